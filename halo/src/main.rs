@@ -11,11 +11,11 @@
 mod admin;
 mod admin_api;
 mod bench;
-mod client;
 mod cluster;
 mod config;
 mod doctor;
 mod founding;
+mod http_client;
 mod join;
 mod logging;
 mod monitoring;

@@ -8,7 +8,7 @@ use serde::Serialize;
 use uuid::Uuid;
 
 use super::Shown;
-use super::client::AdminClient;
+use super::admin_client::AdminClient;
 use crate::admin_api::hosts::HostView;
 use crate::terminal;
 use crate::up::cluster::Cluster;

@@ -11,7 +11,7 @@ use http::StatusCode;
 use ids::DeviceId;
 use ring::{Builder, Device};
 
-use super::client::{AdminClient, AdminError};
+use super::admin_client::{AdminClient, AdminError};
 use super::reach::Reach;
 use super::removal::remove;
 use super::ring_builders::{How, RingBuilders};

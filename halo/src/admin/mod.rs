@@ -3,7 +3,7 @@
 //!
 //! Knows: the API's paths and answers, and how to show them. Must not know: the cluster's inside.
 
-pub mod client;
+pub mod admin_client;
 mod hosts;
 pub mod listener;
 mod membership;
@@ -20,7 +20,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
-pub use self::client::AdminClient;
+pub use self::admin_client::AdminClient;
 use self::reach::Reach;
 use crate::admin_api::model::{
     Buckets, DoneLine, IssuedKeyLine, Keys, NewKey, NewProject, Place, ProjectLine, Projects, Status, Uploads, Where,

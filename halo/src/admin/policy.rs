@@ -6,7 +6,7 @@ use anyhow::Context;
 use clap::Subcommand;
 
 use super::Shown;
-use super::client::AdminClient;
+use super::admin_client::AdminClient;
 use crate::admin_api::policies::{NewPolicy, Policies, PolicyLine};
 use crate::sigv4::{Slash, encode};
 use crate::terminal;

@@ -13,7 +13,7 @@ use node::shard::{ShardOptions, restore};
 use serde::Serialize;
 
 use super::Shown;
-use super::client::{AdminClient, AdminError};
+use super::admin_client::{AdminClient, AdminError};
 use crate::admin_api::model::DoneLine;
 use crate::admin_api::recovery::{BACKUP_MAX, BackUp, JoinToken, NewToken, RECOVER_MAX, Recover};
 use crate::config::load::load;

@@ -7,7 +7,7 @@ use anyhow::bail;
 use ring::Device;
 use tokio::time::Instant;
 
-use super::client::{AdminClient, AdminError};
+use super::admin_client::{AdminClient, AdminError};
 use super::ring_builders::{How, RingBuilders, policies, policy_path};
 use crate::admin_api::model::{DoneLine, Status};
 use crate::admin_api::nodes::RemoveNode;

@@ -8,7 +8,7 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::{Deserialize, Serialize};
 
-use super::client::AdminClient;
+use super::admin_client::AdminClient;
 use crate::admin_api::model::Buckets;
 use crate::admin_api::ring_model::{RepairStatus, VerifyCall, VerifyPage, VerifyPlace, VerifyProblem};
 use crate::terminal;

@@ -12,7 +12,7 @@ use clock::{Dice, SystemClock, SystemDice, WallClock};
 use ids::DeviceId;
 use ring::{Builder, Device, Ring};
 
-use super::client::AdminClient;
+use super::admin_client::AdminClient;
 use crate::admin_api::model::DoneLine;
 use crate::admin_api::nodes::LiveRingFile;
 use crate::admin_api::policies::{Policies, PolicyLine};

@@ -8,7 +8,7 @@ use identity::IdentityError;
 use serde::de::DeserializeOwned;
 use store::{Class, StoreError};
 
-use crate::admin::client::Refusal;
+use crate::admin::admin_client::Refusal;
 
 /// Why a request was not done.
 #[derive(Debug)]

@@ -12,8 +12,8 @@ use identity::policy::Action;
 use super::authorize::{Guard, authorize};
 use super::refusal::ApiError;
 use super::{
-    AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, certificates, handlers, health, hosts, identity as identity_api, nodes,
-    policies, recovery, repairs, rings, stopping, uploads,
+    AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, certificates, handlers, health, hosts, identity_admin, nodes, policies,
+    recovery, repairs, rings, stopping, uploads,
 };
 
 /// One endpoint, for the test that walks them.
@@ -59,8 +59,8 @@ routes! {
     get "/v1/keys" ClusterRead => handlers::keys;
     post "/v1/keys" IdentityWriteCredential => handlers::create_key;
     delete "/v1/keys/{access_key}" IdentityWriteCredential => handlers::revoke_key;
-    post "/v1/identity/bootstrap" IdentityWriteCredential => identity_api::bootstrap;
-    post "/v1/identity/rotate-keys" ClusterWrite => identity_api::rotate_keys;
+    post "/v1/identity/bootstrap" IdentityWriteCredential => identity_admin::bootstrap;
+    post "/v1/identity/rotate-keys" ClusterWrite => identity_admin::rotate_keys;
     post "/v1/certificates/reload" ClusterWrite => certificates::reload; // this process takes what its files hold
     get "/v1/buckets" ClusterRead => handlers::buckets;
     get "/v1/uploads" ClusterRead => uploads::list; // what unfinished uploads hold, by bucket

@@ -2,14 +2,12 @@
 
 use std::ops::Range;
 
-use ::identity::policy::Action;
-use ::identity::token::{
-    AuthMethod, DomainRef, ProjectRef, ROLE_ADMIN, ROLE_READER, Scope, StaticTokens, TokenContext,
-};
 use blobs::{Blob, BlobHeader, BlobKey, BlobSlice};
 use client::{BlobError, DataPlane, MetadataPlane, PlaneError};
 use clock::{ManualClock, SeededDice};
 use http::{Request, StatusCode};
+use identity::policy::Action;
+use identity::token::{AuthMethod, DomainRef, ProjectRef, ROLE_ADMIN, ROLE_READER, Scope, StaticTokens, TokenContext};
 use ids::{PolicyId, RequestId, ShardId};
 use metadata::command::Command;
 use metadata::query::{Answer, Query};
@@ -21,9 +19,9 @@ use url::Url;
 use super::model::{NewKey, Status};
 use super::routes::ROUTES;
 use super::*;
-use crate::admin::client::{AdminClient, AdminError};
-use crate::client::connection::{Connection, Keep, Target};
-use crate::client::payload::Payload;
+use crate::admin::admin_client::{AdminClient, AdminError};
+use crate::http_client::connection::{Connection, Keep, Target};
+use crate::http_client::payload::Payload;
 use crate::released_tests::endpoint;
 
 const TOKEN: &str = "the right token";
@@ -181,12 +179,12 @@ fn parts() -> AdminParts {
         token: Secret::new(TOKEN.into()),
         planes,
         directory: Arc::new(Directory::new(store.clone(), clock.clone(), dice.clone(), &[7; 32])),
-        identity: Arc::new(::identity::Identity::new(
+        identity: Arc::new(identity::Identity::new(
             store.clone(),
             clock.clone(),
             dice.clone(),
             &[7; 32],
-            ::identity::IdentityOptions::default(),
+            identity::IdentityOptions::default(),
         )),
         store,
         compute: None,

@@ -9,8 +9,8 @@ use clock::SystemClock;
 
 use super::run::{Load, S3Load};
 use super::s3::{Call, S3Client, error_code};
-use crate::client::connection::{Answer, Keep};
-use crate::client::payload::Payload;
+use crate::http_client::connection::{Answer, Keep};
+use crate::http_client::payload::Payload;
 
 /// The most connections the preparation uses.
 const CONNECTIONS_MAX: usize = 32;

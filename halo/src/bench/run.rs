@@ -15,8 +15,8 @@ use http::Request;
 use super::histogram::Histogram;
 use super::s3::{Call, S3Client, error_code};
 use super::workload::{Step, Worker, Workload};
-use crate::client::connection::{Answer, Connection, Keep, RequestError, Target};
-use crate::client::payload::Payload;
+use crate::http_client::connection::{Answer, Connection, Keep, RequestError, Target};
+use crate::http_client::payload::Payload;
 use crate::sigv4::Signer;
 
 /// How long a connection rests after a request without an answer, so that a dead server is not hammered.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use clock::WallClock;
 use http::Request;
 
-use crate::client::connection::{Answer, Connection, Keep, RequestError, Target};
-use crate::client::payload::Payload;
+use crate::http_client::connection::{Answer, Connection, Keep, RequestError, Target};
+use crate::http_client::payload::Payload;
 use crate::sigv4::{Signer, Slash, UNSIGNED, Unsigned, amz_time, encode, query_text};
 
 /// A client with one connection.

@@ -1,6 +1,6 @@
 //! `halo cluster check`: what only the machine itself can see, before each start of its node.
 //!
-//! Knows: what is printed, and as whom it is looked. Must not know: what a node needs (`doctor::node`).
+//! Knows: what is printed, and as whom it is looked. Must not know: what a node needs (`doctor::before_start`).
 
 use std::path::PathBuf;
 
@@ -10,7 +10,7 @@ use clap::Args;
 use super::handover::{Account, give};
 use crate::config::load::{Loaded, load};
 use crate::config::{Config, Role};
-use crate::doctor::{Finding, Verdict, node};
+use crate::doctor::{Finding, Verdict, before_start};
 use crate::terminal;
 
 /// Look whether a node can start on this machine: one sentence for each fault. Exit code 1 when it cannot.
@@ -39,7 +39,7 @@ pub(super) fn run(args: &CheckArgs) -> anyhow::Result<bool> {
     for key in unknown {
         terminal::note(format!("halo: the configuration has a key that nobody knows: {key}"));
     }
-    let findings = node::findings(&config, &args.config);
+    let findings = before_start::findings(&config, &args.config);
     for finding in findings.iter().filter(|finding| finding.verdict != Verdict::Good) {
         terminal::note(format!("halo: {}", sentence(finding)));
     }

@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use url::Url;
 
 use super::first_admin::FirstAdmin;
-use crate::admin::client::{AdminClient, AdminError};
+use crate::admin::admin_client::{AdminClient, AdminError};
 use crate::admin::listener::NodePort;
 use crate::config::load::load;
 use crate::config::{Config, NodeAddress};

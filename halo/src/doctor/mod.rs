@@ -5,10 +5,10 @@
 //! Knows: limits, disks, clocks, ports and clients of one machine. Must not know: clusters. It changes nothing; the
 //! file it writes to measure a sync is removed, and the bridge it tries ends with its network.
 
+pub mod before_start;
 mod disk;
 mod machine;
 mod machines;
-pub mod node;
 
 use std::path::{Path, PathBuf};
 
@@ -108,7 +108,7 @@ pub fn run(args: &DoctorArgs) -> anyhow::Result<bool> {
             check_readable(&file)?;
             let config = load(&file, std::env::vars())?.config;
             check_readable(&config.admin.token_file)?;
-            let mut findings = node::findings(&config, &file);
+            let mut findings = before_start::findings(&config, &file);
             findings.push(machine::memory("stop other programs"));
             findings
         }

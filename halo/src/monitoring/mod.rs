@@ -11,7 +11,7 @@
 
 mod catalog;
 mod certificates;
-mod node;
+mod node_metrics;
 mod process;
 mod recorder;
 
@@ -74,9 +74,9 @@ impl Monitoring {
             process::record();
             certificates::record(&self.certificates, self.ca_file.as_deref(), asked.now_ms);
             if let Some(status) = &asked.node {
-                node::record(status);
+                node_metrics::record(status);
             }
-            node::record_led(&asked.led);
+            node_metrics::record_led(&asked.led);
         });
         self.counted.render() + &read.handle().render()
     }

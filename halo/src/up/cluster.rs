@@ -7,7 +7,7 @@ use url::Url;
 use super::create::{self, CreateError};
 use super::folder::Folder;
 use super::plan::ClusterFile;
-use crate::admin::client::AdminClient;
+use crate::admin::admin_client::AdminClient;
 use crate::founding::Credentials;
 use crate::secret::{Secret, SecretError};
 

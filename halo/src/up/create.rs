@@ -19,7 +19,7 @@ use ring::Device;
 use serde::Serialize;
 
 use super::folder::Folder;
-use super::openstack;
+use super::openstack_clients;
 use super::plan::{CLUSTER_FILE_VERSION, ClusterFile, PlannedProcess, Shape};
 use crate::config::{
     AdminSection, CONFIG_VERSION, ClusterSection, ComputeSection, Config, ContainerSyncSection, DeviceSection,
@@ -131,7 +131,7 @@ pub fn create(folder: &Folder, plan: &ClusterFile, clock: &dyn WallClock, dice: 
     }
     let credentials = Credentials::draw(dice);
     write_json(&folder.credentials_file(), &credentials)?;
-    for (path, text) in openstack::files(folder, plan, &credentials) {
+    for (path, text) in openstack_clients::files(folder, plan, &credentials) {
         write_private(&path, text.as_bytes())?;
     }
     if plan.tls {

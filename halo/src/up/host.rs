@@ -23,7 +23,7 @@ use super::processes::{Processes, ProcessesError, StartedProcess};
 use super::root;
 use super::settings_file;
 use super::start::tail_of;
-use crate::admin::client::{AdminClient, AdminError};
+use crate::admin::admin_client::{AdminClient, AdminError};
 use crate::admin_api::hosts::{HostView, NewHost};
 use crate::admin_api::model::DoneLine;
 use crate::secret::{Secret, SecretError, write_private};

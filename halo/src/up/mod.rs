@@ -10,7 +10,7 @@ pub mod folder;
 pub mod grow;
 pub mod host;
 pub mod lock;
-pub mod openstack;
+pub mod openstack_clients;
 pub mod page;
 pub mod plan;
 pub mod ports;

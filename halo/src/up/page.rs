@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::path::Path;
 
 use super::folder::Folder;
-use super::openstack;
+use super::openstack_clients;
 use super::plan::ClusterFile;
 use crate::founding::{ADMIN, CLOUD, Credentials, aws_lines};
 use crate::terminal::pasted;
@@ -103,7 +103,7 @@ fn path_line(path: &OsStr, own: Option<&Path>, clients: Option<&Path>) -> String
 
 /// How OpenStack's clients begin.
 fn openstack_lines(folder: &Folder, plan: &ClusterFile) -> String {
-    let Some(url) = openstack::auth_url(plan) else {
+    let Some(url) = openstack_clients::auth_url(plan) else {
         return String::new();
     };
     format!(

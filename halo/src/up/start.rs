@@ -22,11 +22,11 @@ use super::cluster::Cluster;
 use super::plan::PlannedProcess;
 use super::ports::{PortTaken, check_free};
 use super::processes::{Processes, ProcessesError, StartedProcess};
-use crate::admin::client::{AdminClient, AdminError};
+use crate::admin::admin_client::{AdminClient, AdminError};
 use crate::bench::s3::{Call, S3Client, error_code};
-use crate::client::connection::{Connection, Keep, Target, TargetError};
-use crate::client::payload::Payload;
 use crate::founding::Credentials;
+use crate::http_client::connection::{Connection, Keep, Target, TargetError};
+use crate::http_client::payload::Payload;
 use crate::secret::{Secret, SecretError};
 use crate::sigv4::Signer;
 
@@ -254,7 +254,7 @@ pub async fn ask_ready(admin: SocketAddr) -> Result<(), String> {
 /// Makes known what was generated; a cluster that knows it already says so, and that is fine.
 async fn register(cluster: &Cluster, credentials: &Credentials, ends: Instant) -> Result<(), StartError> {
     let client = cluster.admin_client()?;
-    let requests = match super::openstack::seed(&cluster.plan, credentials) {
+    let requests = match super::openstack_clients::seed(&cluster.plan, credentials) {
         Some(seed) => vec![("/v1/identity/bootstrap", json!(seed))],
         None => key_requests(credentials),
     };

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::folder::Folder;
-use super::openstack;
+use super::openstack_clients;
 use super::plan::ClusterFile;
 use super::processes::Processes;
 use crate::founding::{self, Credentials};
@@ -154,7 +154,7 @@ impl Summary {
                 endpoint: first,
                 endpoints: swift,
             },
-            keystone: openstack::auth_url(plan).map(|auth_url| IdentityService {
+            keystone: openstack_clients::auth_url(plan).map(|auth_url| IdentityService {
                 auth_url,
                 endpoints: plan.keystone_endpoints(),
                 user: founding::ADMIN.to_owned(),

@@ -23,13 +23,13 @@ use wire::status::ShardsStatus;
 use wire::{AddressBook, Credentials, NodeAddress, Peer, Role, Secret};
 
 use crate::backends::{Death, NodeBackends};
-use crate::client::{BUCKET, Client, KEYS};
 use crate::dice::SimDice;
 use crate::history::Told;
 use crate::keeper::SERVICE;
 use crate::machine::{MachineClock, Process};
 use crate::net::{Endpoint, MachineId, Net, SimBlobs, SimCaller};
 use crate::plan::Plan;
+use crate::store_client::{BUCKET, Client, KEYS};
 
 const CLUSTER: ClusterId = ClusterId(0xc1);
 const KEY_SHARDS: u64 = 2;
@@ -565,7 +565,7 @@ impl Client {
             read = self.get(bucket, key).await;
         }
         match read {
-            Ok(state) => self.end(&ticket, &crate::client::End::Told(Told::Saw(state))),
+            Ok(state) => self.end(&ticket, &crate::store_client::End::Told(Told::Saw(state))),
             Err(error) => self.broke(format!(
                 "DUR-1: key {key:?} cannot be read in a healed cluster: {error}"
             )),

@@ -12,8 +12,8 @@ use store::{
     StoreError,
 };
 
-use crate::client::{Client, End, PATIENCE, body};
 use crate::history::{Asked, Given, Told};
+use crate::store_client::{Client, End, PATIENCE, body};
 
 /// The service's project and its bucket.
 pub(crate) const SERVICE: (&str, &str) = (":keeper", "images");

@@ -6,7 +6,6 @@
 //! `simulation --seed 7` runs one seed and says in one line what came out; exit code 1 when a promise was broken.
 
 mod backends;
-mod client;
 mod cluster;
 mod dice;
 mod disk;
@@ -19,6 +18,7 @@ mod os;
 mod pace;
 mod plan;
 mod site;
+mod store_client;
 mod trace;
 mod truth;
 mod values;

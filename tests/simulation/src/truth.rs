@@ -6,9 +6,9 @@ use std::time::Duration;
 use clock::WallClock;
 use node::health::{self, Status};
 
-use crate::client::{Client, KEYS, PATIENCE};
 use crate::cluster::{Held, ProxyMachine};
 use crate::dice::SimDice;
+use crate::store_client::{Client, KEYS, PATIENCE};
 
 /// How long a node may take to say something of itself.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
@@ -103,7 +103,8 @@ impl Held {
 impl Client {
     /// The first thing that everybody should be able to do, and this client is not.
     async fn fails(&self) -> Option<String> {
-        let Ok(Ok(bucket)) = tokio::time::timeout(PATIENCE, self.store.bucket(&self.cx(), crate::client::BUCKET)).await
+        let Ok(Ok(bucket)) =
+            tokio::time::timeout(PATIENCE, self.store.bucket(&self.cx(), crate::store_client::BUCKET)).await
         else {
             return Some("the bucket cannot be found".to_owned());
         };

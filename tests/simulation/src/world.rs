@@ -13,7 +13,6 @@ use parking_lot::Mutex;
 use wire::status::ROWS_DIFFER;
 
 use crate::backends::Death;
-use crate::client::{Client, Notebook};
 use crate::cluster::{Cluster, NodeMachine, ProxyMachine};
 use crate::dice::SimDice;
 use crate::disk::DiskFaults;
@@ -24,6 +23,7 @@ use crate::operator::Order;
 use crate::pace::SimPace;
 use crate::plan::{BadDisk, Fault, Plan};
 use crate::site::Site;
+use crate::store_client::{Client, Notebook};
 use crate::trace::Trace;
 use crate::truth::Lasting;
 

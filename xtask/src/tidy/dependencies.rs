@@ -1,4 +1,4 @@
-//! Rules for `Cargo.toml`: dependencies point one way, and each is used.
+//! Rules for `Cargo.toml`: dependencies point one way, each is used, and no module hides one of ours.
 
 use anyhow::Context;
 use toml::Table;
@@ -125,6 +125,7 @@ pub(super) fn check(tree: &[TrackedFile]) -> anyhow::Result<Vec<String>> {
             for dependency in used {
                 complaints.extend(direction(name, section, dependency));
                 complaints.extend(unused(&file.path, dependency, &code));
+                complaints.extend(hidden(&file.path, dependency, &code));
             }
         }
     }
@@ -132,18 +133,30 @@ pub(super) fn check(tree: &[TrackedFile]) -> anyhow::Result<Vec<String>> {
 }
 
 fn direction(name: &str, section: &str, dependency: &str) -> Option<String> {
-    let ours = MAY_USE.iter().any(|(room, _)| *room == dependency);
     let Some((_, allowed)) = MAY_USE.iter().find(|(room, _)| *room == name) else {
         return Some(format!("{name}: enter this room in xtask/src/tidy/dependencies.rs"));
     };
-    let refused = ours && !allowed.contains(&dependency) && section == "dependencies";
+    let refused = is_ours(dependency) && !allowed.contains(&dependency) && section == "dependencies";
     refused.then(|| format!("{name} must not use {dependency}: dependencies point one way"))
 }
 
 fn unused(manifest: &str, dependency: &str, code: &str) -> Option<String> {
+    (!mentions(code, &name_in_code(dependency))).then(|| format!("{manifest}: {dependency} is not used"))
+}
+
+/// A path that begins with such a name means one thing in one file, and another in the next.
+fn hidden(manifest: &str, dependency: &str, code: &str) -> Option<String> {
+    let is_module = mentions(code, &format!("mod {}", name_in_code(dependency)));
+    (is_ours(dependency) && is_module).then(|| format!("{manifest}: a module bears the name of {dependency}"))
+}
+
+fn is_ours(dependency: &str) -> bool {
+    MAY_USE.iter().any(|(room, _)| *room == dependency)
+}
+
+fn name_in_code(dependency: &str) -> String {
     let other = OTHER_NAMES.iter().find(|(package, _)| *package == dependency);
-    let name = other.map_or_else(|| dependency.replace('-', "_"), |(_, name)| (*name).to_owned());
-    (!mentions(code, &name)).then(|| format!("{manifest}: {dependency} is not used"))
+    other.map_or_else(|| dependency.replace('-', "_"), |(_, name)| (*name).to_owned())
 }
 
 fn mentions(code: &str, name: &str) -> bool {
@@ -197,6 +210,14 @@ mod tests {
         ];
         assert_eq!(code_of(&tree, "a/"), "use bytes::Bytes;");
         assert_eq!(code_of(&tree, "a/b/"), "use md5::Md5;");
+    }
+
+    #[test]
+    fn a_module_with_the_name_of_a_room_is_found() {
+        assert!(hidden("x", "client", "pub mod client;").is_some());
+        assert!(hidden("x", "ring-builder", "mod ring;").is_some());
+        assert!(hidden("x", "client", "mod client_calls;").is_none());
+        assert!(hidden("x", "time", "mod time;").is_none());
     }
 
     #[test]

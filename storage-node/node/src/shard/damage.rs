@@ -16,8 +16,8 @@ use ids::{NodeId, ShardId};
 
 use super::balance::Led;
 use super::group::ShardGroup;
-use super::identity;
 use super::shards::Shards;
+use super::store_identity;
 
 impl ShardGroup {
     /// What an operator is told of a damaged store.
@@ -53,7 +53,9 @@ impl Shards {
         if let Ok(running) = self.running()
             && let Some(damage) = running.node.writer.damage()
         {
-            running.node.enter_quarantine(identity::damaged(&damage.to_string()));
+            running
+                .node
+                .enter_quarantine(store_identity::damaged(&damage.to_string()));
         }
     }
 }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use clock::threads;
 
-use super::identity::emptied;
 use super::opening::OpenError;
 use super::options::{Damage, ShardOptions};
 use super::shards::{Life, Shards};
+use super::store_identity::emptied;
 use super::synced_note;
 use crate::backends::{self, FolderMark, Folders, has_own_file_system};
 

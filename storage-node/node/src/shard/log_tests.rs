@@ -3,9 +3,9 @@ use ids::{ClusterId, NodeId};
 use openraft::storage::RaftLogStorageExt;
 use openraft::{CommittedLeaderId, EntryPayload};
 
-use super::super::identity::StoreIdentity;
 use super::super::memory::MemoryStore;
 use super::super::pool::PoolFault;
+use super::super::store_identity::StoreIdentity;
 use super::super::synced_note::SyncedNote;
 use super::*;
 use crate::shard::ReadSpaces;

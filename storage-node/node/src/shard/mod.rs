@@ -28,7 +28,7 @@
 //! peers speak: each Raft message and answer shows its sender's incarnation and the one it expects at the other end;
 //! every node keeps, synced, the first incarnation it met of each node id and refuses another, and a node that is told
 //! so quarantines itself. It comes back as a new member, with an empty store and a new incarnation: the steps are in
-//! `renewal`, the table of verdicts in `identity`, the file in `synced_note`. Where no majority is left an operator
+//! `renewal`, the table of verdicts in `store_identity`, the file in `synced_note`. Where no majority is left an operator
 //! decides: `recovery`. A replica whose rows alone went wrong takes those anew, without all this: `comparing`. One that
 //! cannot read some of its rows counts until the others can do without it: `damage`.
 //!
@@ -58,7 +58,6 @@ mod founding;
 mod freshness;
 mod group;
 mod handover;
-mod identity;
 mod incoming;
 mod late_store;
 mod layout;
@@ -90,6 +89,7 @@ mod shrinking;
 mod snapshot;
 mod stamp;
 mod state;
+mod store_identity;
 mod synced_note;
 mod tidier;
 mod types;
@@ -100,7 +100,6 @@ mod writer;
 
 pub use backup::BackedUp;
 pub use faulty::{FaultyStore, StoreFaults};
-pub use identity::StoreIdentity;
 pub(crate) use late_store::holds_store;
 pub use memory::MemoryStore;
 pub use opening::OpenError;
@@ -115,6 +114,7 @@ pub use room::DiskSpace;
 pub use row_store::{ReadPurpose, ReadSpaces, RowStore, Space, SpaceRow, StoreFailed, WriteSet};
 pub use shards::Shards;
 pub use stamp::CLOCK_SKEW_MAX_MS;
+pub use store_identity::StoreIdentity;
 
 #[cfg(test)]
 mod conformance_tests;

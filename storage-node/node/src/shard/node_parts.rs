@@ -13,12 +13,12 @@ use wire::{CallKind, Channel, SharedCaller, WireError};
 
 use super::departure::Departures;
 use super::envelope::{self, AnswerHeader, Header, RaftFault, UpkeepAnswer, UpkeepMessage};
-use super::identity::{self, StoreIdentity};
 use super::options::ShardOptions;
 use super::peers::Peers;
 use super::pool::Pool;
 use super::renewal::Newcomer;
 use super::room::Rooms;
+use super::store_identity::{self, StoreIdentity};
 use super::writer::Writer;
 use crate::backends::FolderMark;
 use crate::shard::RowStore;
@@ -114,7 +114,7 @@ impl Node {
             // A quarantined node shows no store of its own.
             Err(RaftFault::Quarantined) => return Err(RaftFault::Quarantined.into()),
             Err(RaftFault::SenderReplaced) => self.refused_by(target, shard).await,
-            Err(RaftFault::SenderGivenUp) => self.enter_quarantine(identity::given_up_by(target)),
+            Err(RaftFault::SenderGivenUp) => self.enter_quarantine(store_identity::given_up_by(target)),
             _ => {}
         }
         let known = self.peers.meet(target, header.incarnation).await;
@@ -162,12 +162,12 @@ impl Node {
     async fn refused_by(&self, peer: NodeId, shard: ShardId) {
         let newcomer = *self.newcomer.borrow() != Newcomer::No;
         if !newcomer {
-            return self.enter_quarantine(identity::refused_by(peer));
+            return self.enter_quarantine(store_identity::refused_by(peer));
         }
         let (kind, question) = (CallKind::RaftUpkeep, UpkeepMessage::Digests);
         let asked = self.exchange::<_, UpkeepAnswer>(peer, shard, kind, &question, WHY_WITHIN);
         if matches!(asked.await, Ok((_, Err(RaftFault::SenderGivenUp)))) {
-            self.enter_quarantine(identity::given_up_by(peer));
+            self.enter_quarantine(store_identity::given_up_by(peer));
         } else {
             self.unwelcome.lock().insert(peer);
         }

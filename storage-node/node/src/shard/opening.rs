@@ -15,13 +15,13 @@ use clock::Dice;
 use devices::{Disk, RealDisk, lacks_room};
 
 use super::faulty::{FaultyStore, StoreFaults};
-use super::identity::{Found, StoreIdentity, Verdict, damaged, emptied, judge};
 use super::late_store::missing;
 use super::layout;
 use super::options::{Damage, ShardOptions};
 use super::renewal::Newcomer;
 use super::rocks::{OpenFailed, RocksStore};
 use super::room::DiskSpace;
+use super::store_identity::{Found, StoreIdentity, Verdict, damaged, emptied, judge};
 use super::synced_note::SyncedNote;
 use super::types::{from_value, to_value};
 use crate::private;

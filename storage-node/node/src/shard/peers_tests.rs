@@ -1,7 +1,7 @@
 use ids::ClusterId;
 
-use super::super::identity::StoreIdentity;
 use super::super::memory::MemoryStore;
+use super::super::store_identity::StoreIdentity;
 use super::super::synced_note::SyncedNote;
 use super::*;
 

@@ -15,8 +15,8 @@ use super::envelope::{
     self, AnswerHeader, AppendMessage, Header, RaftFault, SnapshotAnswer, SnapshotMessage, UpkeepAnswer, UpkeepMessage,
     VoteAnswer, VoteMessage,
 };
-use super::identity::StoreIdentity;
 use super::renewal::Newcomer;
+use super::store_identity::StoreIdentity;
 use super::types::{Applied, Entry, Generations, LogId, Vote, from_value, to_value};
 
 pub(crate) fn messages() -> Vec<Message> {

@@ -4,9 +4,9 @@ use metadata::command::{Batch, Command, Envelope, RecordChange, RecordCondition}
 use metadata::query::{Found, Query, answer};
 use openraft::{CommittedLeaderId, EntryPayload};
 
-use super::super::identity::StoreIdentity;
 use super::super::memory::MemoryStore;
 use super::super::shard_rows::ShardRows;
+use super::super::store_identity::StoreIdentity;
 use super::super::synced_note::SyncedNote;
 use super::super::types::{Entry, LogId, Packed};
 use super::super::writer::Writer;

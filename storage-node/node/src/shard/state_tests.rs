@@ -8,8 +8,8 @@ use metadata::query::{Found, Query, answer};
 use openraft::CommittedLeaderId;
 
 use super::super::faulty::{FaultyStore, StoreFaults};
-use super::super::identity::StoreIdentity;
 use super::super::memory::MemoryStore;
+use super::super::store_identity::StoreIdentity;
 use super::super::synced_note::SyncedNote;
 use super::super::types::Packed;
 use super::*;

@@ -7,7 +7,6 @@ use openraft::testing::{StoreBuilder, Suite};
 use tempfile::TempDir;
 
 use super::faulty::{FaultyStore, StoreFaults};
-use super::identity::StoreIdentity;
 use super::log::{LogParts, ShardLog};
 use super::machine::{ShardMachine, clean_up};
 use super::memory::MemoryStore;
@@ -15,6 +14,7 @@ use super::pool::Pool;
 use super::rocks::{RocksMemory, RocksStore};
 use super::shard_rows::generations;
 use super::state::ShardState;
+use super::store_identity::StoreIdentity;
 use super::synced_note::SyncedNote;
 use super::types::{ShardTypes, StorageError};
 use super::writer::Writer;

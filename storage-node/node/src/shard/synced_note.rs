@@ -20,7 +20,7 @@ use devices::{Disk, DiskFile};
 use ids::{ClusterId, NodeId};
 use tokio::time::Instant;
 
-use super::identity::StoreIdentity;
+use super::store_identity::StoreIdentity;
 
 /// How often the note is synced at most.
 pub(crate) const NOTE_SYNC_INTERVAL: Duration = Duration::from_millis(500);

@@ -9,8 +9,8 @@ use serde::de::DeserializeOwned;
 use url::Url;
 
 use super::listener::{Holder, NodePort};
-use crate::client::connection::{Answer, Connection, Keep, Target, TargetError};
-use crate::client::payload::Payload;
+use crate::http_client::connection::{Answer, Connection, Keep, Target, TargetError};
+use crate::http_client::payload::Payload;
 use crate::secret::Secret;
 
 /// How long one endpoint may take to answer.

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use ::identity::Seed;
 use axum::Json;
 use axum::extract::State;
+use identity::Seed;
 
 use super::AdminParts;
 use super::model::DoneLine;

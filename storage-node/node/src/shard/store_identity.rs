@@ -123,5 +123,5 @@ fn sentence(reason: &str) -> String {
 }
 
 #[cfg(test)]
-#[path = "identity_tests.rs"]
+#[path = "store_identity_tests.rs"]
 mod tests;
