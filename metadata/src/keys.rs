@@ -45,13 +45,26 @@
 
 use ids::{BucketId, MultipartId, PolicyId, RequestId, Seq, ShardId, WriteId};
 
+use crate::apply::ShardKind;
 use crate::command::ReclaimKey;
+use crate::rows::Family;
 
 /// The row of the shard's counters.
 pub(crate) const META: &[u8] = b"s";
 
 /// Which outcomes the shard's commands have, see [`crate::APPLY_VERSION`]; no row is version 0.
 pub(crate) const APPLY_VERSION: &[u8] = b"a";
+
+/// Whether release 0.1 would misjudge a shard with this row: it knows no records of buckets, and no outcomes of commands but its
+/// own. All other rows that it does not know come after the second.
+#[must_use]
+pub fn is_since_0_2(shard: ShardKind, family: Family, key: &[u8]) -> bool {
+    match family {
+        Family::Records => shard == ShardKind::Keys,
+        Family::Meta => key == APPLY_VERSION,
+        _ => false,
+    }
+}
 
 /// The fence of a policy.
 pub(crate) fn fence(policy: PolicyId) -> Vec<u8> {

@@ -39,6 +39,8 @@ CASES = {
     "cut_one_way": cuts.one_way,
     "cut_proxy": cuts.from_proxy,
     "mixed_version": versions.mixed,
+    "downgrade_too_late": versions.too_late,
+    "downgrade_of_one_away": versions.missed_it,
     "grow": growth.grow,
     "machines_move": moved_machines.machines_move,
     "refusals": refusals.refusals,
@@ -58,7 +60,7 @@ SMALL = ("kill_leader", "store_majority_lost", "cut_leader")
 
 def main() -> int:
     runner = Runner("faults", __doc__, tuple(CASES), SMALL, full=True)
-    runner.flags.add_argument("--previous", type=resolved, help="the previous release's executable, for mixed_version")
+    runner.flags.add_argument("--previous", type=resolved, help="the previous release's executable, for mixed_version and downgrade_*")
     options = runner.options()
     apart.enter_mounts()
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! Log                 shard u64 | index u64                             -> version 1 | postcard(Entry)
-//! State    0x01                                                         -> version 1 | postcard(StoreIdentity)
+//! State    0x01                                                         -> version 1 or 2 | postcard(StoreIdentity)
 //!          0x02       node u64                                          -> incarnation of that peer's store, u128
 //!          0x03                                                         -> version 1 | postcard(Newcomer)
 //!          0x04       node u64                                          -> incarnation of its store that was given up
@@ -131,6 +131,12 @@ pub(crate) fn space_of(family: Family) -> Space {
         Family::Requests => Space::Requests,
         _ => Space::Rows,
     }
+}
+
+/// The family and the name of a row of [`Space::Rows`], given without its generation's prefix.
+pub(crate) fn in_rows(key: &[u8]) -> Option<(Family, &[u8])> {
+    let (family, name) = key.split_first()?;
+    Some((*Family::ALL.get(usize::from(*family))?, name))
 }
 
 /// What the rows of a family begin with.

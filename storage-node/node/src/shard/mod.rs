@@ -58,6 +58,7 @@ mod founding;
 mod freshness;
 mod group;
 mod handover;
+mod identity_row;
 mod incoming;
 mod late_store;
 mod layout;

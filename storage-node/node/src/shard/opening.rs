@@ -16,14 +16,14 @@ use devices::{Disk, RealDisk, lacks_room};
 
 use super::faulty::{FaultyStore, StoreFaults};
 use super::late_store::missing;
-use super::layout;
 use super::options::{Damage, ShardOptions};
 use super::renewal::Newcomer;
 use super::rocks::{OpenFailed, RocksStore};
 use super::room::DiskSpace;
 use super::store_identity::{Found, StoreIdentity, Verdict, damaged, emptied, judge};
 use super::synced_note::SyncedNote;
-use super::types::{from_value, to_value};
+use super::types::to_value;
+use super::{identity_row, layout};
 use crate::private;
 use crate::shard::{RowStore, Space, StoreFailed, WriteSet};
 
@@ -97,10 +97,7 @@ pub(crate) fn open(options: &ShardOptions, dice: &dyn Dice) -> Result<Opened, Op
         Err(e @ OpenFailed::InUse(_)) => return Err(OpenError::InUse(e.to_string())),
         Err(e @ OpenFailed::Other(_)) => return Err(unusable(dir)(e)),
     };
-    let stored = store
-        .get(Space::State, &layout::identity())?
-        .map(|value| from_value(&value))
-        .transpose()?;
+    let stored = identity_row::read(store.as_ref())?;
     let found = Found {
         noted,
         stored,
@@ -182,7 +179,7 @@ fn bear(store: &dyn RowStore, options: &ShardOptions, identity: StoreIdentity) -
     let folder = note_folder(options).map_err(unusable(dir))?;
     SyncedNote::create(folder.as_ref(), identity, 0).map_err(unusable(dir))?;
     let mut set = WriteSet::new();
-    set.put(Space::State, layout::identity(), to_value(&identity));
+    identity_row::put(store, &mut set, identity)?;
     store.write(&set)?;
     store.sync()?;
     SyncedNote::create(folder.as_ref(), identity, store.sequence()).map_err(unusable(dir))

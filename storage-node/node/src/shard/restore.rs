@@ -29,7 +29,6 @@ use openraft::{CommittedLeaderId, EmptyNode, EntryPayload};
 use super::backup_file::{Frame, damaged, read_frame, read_magic};
 use super::feed::in_new_history;
 use super::group::time_of;
-use super::layout;
 use super::options::ShardOptions;
 use super::peers::lost;
 use super::rocks::RocksStore;
@@ -39,6 +38,7 @@ use super::store_identity::StoreIdentity;
 use super::synced_note::SyncedNote;
 use super::types::{Applied, Entry, LogId, Membership, Packed, Vote, to_value};
 use super::writer::{Durability, Writer};
+use super::{identity_row, layout};
 use crate::private;
 use crate::shard::{RowStore, Space, WriteSet};
 
@@ -83,6 +83,10 @@ pub fn restore(options: &ShardOptions, from: &mut dyn Read, dice: &dyn Dice) -> 
         incarnation: dice.u128(),
     };
     let store: Arc<dyn RowStore> = Arc::new(RocksStore::open(&building, options.memory).map_err(io::Error::other)?);
+    // Before the shards' rows, which may raise its version.
+    let mut set = WriteSet::new();
+    let born = identity_row::put(store.as_ref(), &mut set, identity).and_then(|()| store.write(&set));
+    born.map_err(io::Error::other)?;
     let writer = Writer::start(Arc::clone(&store), SyncedNote::nowhere(identity))?;
     let restoring = Restoring {
         options,
@@ -92,9 +96,7 @@ pub fn restore(options: &ShardOptions, from: &mut dyn Read, dice: &dyn Dice) -> 
     };
     let restored = futures::executor::block_on(restoring.all(from));
     drop(restoring);
-    let mut set = WriteSet::new();
-    set.put(Space::State, layout::identity(), to_value(&identity));
-    let written = store.write(&set).and_then(|()| store.sync());
+    let written = store.sync();
     let sequence = store.sequence();
     // A restore that failed is closed too: it may be repeated at once.
     close(store)?;

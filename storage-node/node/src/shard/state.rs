@@ -14,16 +14,17 @@ use std::sync::Arc;
 use ids::ShardId;
 use metadata::apply::{ShardKind, apply_batch};
 use metadata::codec::decode_batch;
+use metadata::keys::is_since_0_2;
 use metadata::rows::{Overlay, RowChange};
 use openraft::EntryPayload;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::feed::SystemFeed;
-use super::layout;
 use super::shard_rows::{ShardRows, applied, generations, space_row};
 use super::types::{Applied, Entry, Generations, LogId, Membership, Replies, to_value};
 use super::writer::Writer;
+use super::{identity_row, layout};
 use crate::shard::{RowStore, Space, SpaceRow, StoreFailed, WriteSet};
 
 /// The digest is kept at every log index that this divides, for comparison with other replicas.
@@ -143,10 +144,14 @@ impl ShardState {
         }
         let prefix = layout::generation(self.shard, generation);
         let mut set = WriteSet::new();
-        overlay
-            .into_changes()
-            .into_iter()
-            .for_each(|change| set.push(space_row(&prefix, change)));
+        let mut is_newer = false;
+        for change in overlay.into_changes() {
+            is_newer |= is_since_0_2(self.kind(), change.family, &change.key);
+            set.push(space_row(&prefix, change));
+        }
+        if is_newer {
+            identity_row::shut_out_0_1(self.store.as_ref(), &mut set)?;
+        }
         set.put(Space::State, layout::applied(self.shard), to_value(&applied));
         self.store.write(&set)?;
         self.note_applied(applied, digests);
@@ -185,6 +190,11 @@ impl ShardState {
     pub(crate) fn fill_generation(&self, number: u32, rows: Vec<SpaceRow>) -> Result<(), StoreFailed> {
         let prefix = layout::generation(self.shard, number);
         let mut set = WriteSet::new();
+        let shared = rows.iter().filter(|row| row.space == Space::Rows);
+        let mut named = shared.filter_map(|row| layout::in_rows(&row.key));
+        if named.any(|(family, key)| is_since_0_2(self.kind(), family, key)) {
+            identity_row::shut_out_0_1(self.store.as_ref(), &mut set)?;
+        }
         for row in rows {
             set.push(SpaceRow {
                 key: [prefix.as_slice(), &row.key].concat(),

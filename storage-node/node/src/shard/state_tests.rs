@@ -5,13 +5,14 @@ use ids::{ClusterId, NodeId, RequestId};
 use metadata::codec::encode_batch;
 use metadata::command::{Batch, Command, Envelope, RecordCondition};
 use metadata::query::{Found, Query, answer};
+use metadata::rows::Family;
 use openraft::CommittedLeaderId;
 
 use super::super::faulty::{FaultyStore, StoreFaults};
 use super::super::memory::MemoryStore;
 use super::super::store_identity::StoreIdentity;
 use super::super::synced_note::SyncedNote;
-use super::super::types::Packed;
+use super::super::types::{Packed, from_value};
 use super::*;
 use crate::shard::{ReadPurpose, ReadSpaces};
 
@@ -35,6 +36,10 @@ fn put(index: u64, value: &str) -> Entry {
         expect: RecordCondition::Any,
         value: Bytes::copy_from_slice(value.as_bytes()),
     };
+    entry(index, command)
+}
+
+fn entry(index: u64, command: Command) -> Entry {
     let envelope = Envelope {
         request: RequestId::new(1_000, index.into()),
         command,
@@ -236,4 +241,59 @@ fn a_generation_that_was_given_up_leaves_nothing() {
     state.give_up_generation(number).unwrap();
     assert_eq!(rows(), None);
     assert_eq!(generations(store.as_ref(), SYSTEM).unwrap().dead, Vec::<u32>::new());
+}
+
+fn born() -> Arc<MemoryStore> {
+    let (store, mut set) = (Arc::new(MemoryStore::new()), WriteSet::new());
+    identity_row::put(store.as_ref(), &mut set, IDENTITY).unwrap();
+    store.write(&set).unwrap();
+    store.sync().unwrap();
+    store
+}
+
+/// Release 0.1 reads the identity as any other value.
+fn opens_with_0_1(store: &MemoryStore) -> bool {
+    assert_eq!(identity_row::read(store).unwrap(), Some(IDENTITY));
+    let value = store.get(Space::State, &layout::identity()).unwrap().unwrap();
+    from_value::<StoreIdentity>(&value).is_ok()
+}
+
+#[test]
+fn release_0_1_is_shut_out_by_the_write_that_brings_what_it_does_not_know() {
+    let store = born();
+    let state = open(&store);
+    state.apply(vec![put(1, "a")]).unwrap();
+    assert!(opens_with_0_1(&store), "it knows records of the system shard");
+    store.sync().unwrap();
+    state
+        .apply(vec![entry(2, Command::RaiseApplyVersion { version: 1 })])
+        .unwrap();
+    assert!(opens_with_0_1(&store.crash(0)));
+    assert!(!opens_with_0_1(&store.crash(1)));
+
+    let mut set = WriteSet::new();
+    identity_row::put(store.as_ref(), &mut set, IDENTITY).unwrap();
+    store.write(&set).unwrap();
+    assert!(!opens_with_0_1(&store), "a new life of the store has the same rows");
+}
+
+#[test]
+fn release_0_1_is_shut_out_by_a_snapshot_with_records_of_a_bucket() {
+    for (shard, family, opens) in [
+        (ShardId(1), Family::Records, false),
+        (ShardId(1), Family::Buckets, true),
+        (SYSTEM, Family::Records, true),
+    ] {
+        let store = born();
+        let state = ShardState { shard, ..open(&store) };
+        let row = SpaceRow {
+            space: Space::Rows,
+            key: vec![family as u8, 7],
+            value: Some(Bytes::new()),
+        };
+        state
+            .fill_generation(state.begin_generation().unwrap(), vec![row])
+            .unwrap();
+        assert_eq!(opens_with_0_1(&store), opens, "{shard} {family:?}");
+    }
 }
