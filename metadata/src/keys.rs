@@ -55,14 +55,14 @@ pub(crate) const META: &[u8] = b"s";
 /// Which outcomes the shard's commands have, see [`crate::APPLY_VERSION`]; no row is version 0.
 pub(crate) const APPLY_VERSION: &[u8] = b"a";
 
-/// Whether release 0.1 would misjudge a shard with this row: it knows no records of buckets, and no outcomes of commands but its
-/// own. All other rows that it does not know come after the second.
+/// Whether release 0.1 would misjudge a shard with this row: a record of a bucket, or the row that gives commands other outcomes.
+/// Whatever else it does not know is written only where that row is there already.
 #[must_use]
-pub fn is_since_0_2(shard: ShardKind, family: Family, key: &[u8]) -> bool {
+pub fn is_unknown_to_0_1(shard: ShardKind, family: Family, key: &[u8]) -> bool {
     match family {
         Family::Records => shard == ShardKind::Keys,
         Family::Meta => key == APPLY_VERSION,
-        _ => false,
+        later => later > Family::Changes,
     }
 }
 

@@ -7,7 +7,7 @@ use clap::Args;
 use crate::{cases, released};
 
 /// The cases that need an earlier release.
-const MIXED: [&str; 3] = ["mixed_version", "downgrade_too_late", "downgrade_of_one_away"];
+const WITH_PREVIOUS: [&str; 3] = ["mixed_version", "downgrade_too_late", "downgrade_of_one_away"];
 
 /// Which cases, and where the result goes.
 #[derive(Args)]
@@ -51,7 +51,7 @@ impl FaultsArgs {
 /// # Errors
 /// When a case fails.
 pub fn run(args: &FaultsArgs) -> anyhow::Result<()> {
-    let is_mixed = args.only.is_empty() || args.only.iter().any(|case| MIXED.contains(&case.as_str()));
+    let is_mixed = args.only.is_empty() || args.only.iter().any(|case| WITH_PREVIOUS.contains(&case.as_str()));
     let previous = match &args.previous {
         None if args.full && is_mixed => Some(released::program()?),
         given => given.clone(),

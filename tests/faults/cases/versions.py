@@ -68,13 +68,11 @@ def missed_it(world):
         cluster.kill(3)
         images = with_image(cluster)
 
-        log = world.folder / "missed-it.log"
-        with log.open("w") as lines, subprocess.Popen(server(cluster, previous_of(world), 3), stdout=lines, stderr=lines) as old:
+        with subprocess.Popen(server(cluster, previous_of(world), 3), stderr=subprocess.DEVNULL) as old:
             try:
-                wait_for(lambda: "applying an entry" in log.read_text(), SAID_SECONDS_MAX, "node 3 to meet the image", log.read_text)
+                wait_for(lambda: "it runs an earlier release" in str(cluster.problems()), SAID_SECONDS_MAX, "the cause", cluster.problems)
                 cluster.boto().put_object(Bucket=BUCKET, Key="meanwhile", Body=IMAGE)
                 assert image_bytes(images) == IMAGE
-                wait_for(lambda: "applying an entry" in str(cluster.problems()), SAID_SECONDS_MAX, "the status to say it", cluster.problems)
                 problems = cluster.problems()
             finally:
                 old.kill()

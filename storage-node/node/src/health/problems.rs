@@ -149,7 +149,9 @@ pub(super) fn of_node(node: NodeId, said: &Result<NodeStatus, String>) -> Option
             return Some((Kind::AnotherSecret, sentence));
         }
         Err(why) => {
-            let sentence = format!("node {node} does not answer: start its process, or mend the network ({why})");
+            let sentence = format!(
+                "node {node} does not answer: start its process, after ending it if it hangs, or mend the network ({why})"
+            );
             return Some((Kind::NodeAway, sentence));
         }
     };
@@ -461,9 +463,15 @@ fn members(answers: &Answers, shards: &[ShardLine]) -> Vec<Problem> {
     }
     let faults = faults.into_iter().map(|((node, fault), shards)| {
         let which = named("shard", "shards", shards.into_iter());
+        // Release 0.1 takes a command that it does not know for damage.
+        let is_earlier = matches!(answers.details.get(&node), Some(None));
+        let why = match is_earlier && fault.contains("applying an entry") {
+            true => "it runs an earlier release, which does not know what was used since: start the newer one",
+            false => fault,
+        };
         (
             Kind::ShardFault,
-            format!("node {node} does not do its part in {which}: {fault}"),
+            format!("node {node} does not do its part in {which}: {why}"),
         )
     });
     let behind = shards

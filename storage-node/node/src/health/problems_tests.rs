@@ -228,6 +228,14 @@ const CASES: &[Case] = &[
         "node 2 does not do its part in shard 1: this node's clock is off",
     ),
     (
+        |a| {
+            a.details.insert(NodeId(2), None);
+            report(a, 1).shards.shards[0].fault = Some("failed while applying an entry: the bytes are damaged".into());
+        },
+        "shard_fault",
+        "node 2 does not do its part in shard 1: it runs an earlier release",
+    ),
+    (
         |a| report(a, 1).shards.shards[0].quorum_age_ms = Some(SILENCE_TOLD_MS + 1),
         "shard_behind",
         "shard 1",

@@ -92,7 +92,7 @@ fn write(node: &Node, states: &[std::sync::Arc<super::state::ShardState>], folde
         for state in states {
             let vote = openraft::Vote::default();
             let read = read_view(state, view, vote, &mut |part| {
-                outcome = write_frame(&mut to, &frame(state.shard, part));
+                outcome = frame(state.shard, part).map_or(Ok(()), |frame| write_frame(&mut to, &frame));
                 outcome.is_ok()
             });
             if let Err(e) = read {
@@ -115,10 +115,11 @@ fn write(node: &Node, states: &[std::sync::Arc<super::state::ShardState>], folde
     Ok(BackedUp { file, bytes, shards })
 }
 
-fn frame(shard: ShardId, part: Part) -> Frame {
-    match part {
+fn frame(shard: ShardId, part: Part) -> Option<Frame> {
+    Some(match part {
+        Part::NotFor0_1 => return None,
         Part::Begin { applied, .. } => Frame::Shard { shard, applied },
         Part::Rows { number, rows } => Frame::Rows { number, rows },
         Part::End { parts, hash } => Frame::ShardEnd { parts, hash },
-    }
+    })
 }

@@ -42,6 +42,12 @@ pub(super) fn shut_out_0_1(store: &dyn ReadSpaces, set: &mut WriteSet) -> Result
     Ok(())
 }
 
+/// Whether release 0.1 is kept from opening the store.
+pub(super) fn shuts_out_0_1(store: &dyn ReadSpaces) -> Result<bool, StoreFailed> {
+    let value = store.get(Space::State, &layout::identity())?;
+    Ok(value.is_some_and(|value| value.first() == Some(&SINCE_0_2)))
+}
+
 fn with_version(value: &[u8], version: u8) -> Vec<u8> {
     [&[version], value.get(1..).unwrap_or_default()].concat()
 }

@@ -119,6 +119,9 @@ impl ShardGroup {
         let SnapshotMessage { transfer, part } = message;
         let mut slot = self.receiving.lock().await;
         match part {
+            Part::NotFor0_1 => Ok(SnapshotAnswer {
+                vote: self.metrics().vote,
+            }),
             Part::Begin { vote, applied } => self.begin_transfer(&mut slot, transfer, vote, applied).await,
             Part::Rows { number, rows } => {
                 let mut current = take(&mut slot, transfer)?;

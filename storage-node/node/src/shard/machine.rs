@@ -103,7 +103,7 @@ fn receive(
             Source::Received { generation, applied } => Ok(Some((generation, applied))),
             Source::Empty | Source::Live(_) => Ok(None),
         },
-        (_, None) => Ok(None),
+        (Part::NotFor0_1, _) | (_, None) => Ok(None),
     }
 }
 

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::state::ShardState;
 use super::types::{Applied, Vote};
-use super::{layout, shard_rows};
+use super::{identity_row, layout, shard_rows};
 use crate::shard::{ReadPurpose, ReadSpaces, Space, SpaceRow, StoreFailed};
 
 /// Rows of one part, in bytes of keys and values (and at least one row).
@@ -82,6 +82,9 @@ pub(crate) enum Part {
         /// BLAKE3 over all rows.
         hash: [u8; 32],
     },
+    /// Before the first, from a store that shuts release 0.1 out. That release cannot decode it, and so takes no rows that it
+    /// would misjudge.
+    NotFor0_1,
 }
 
 /// One row in a [`Part`].
@@ -103,7 +106,12 @@ pub(crate) fn read_parts(
 ) -> Result<(), StoreFailed> {
     let mut outcome = Ok(());
     state.store.with_view(ReadPurpose::Bulk, &mut |view| {
-        outcome = read_view(state, view, vote, send)
+        outcome = identity_row::shuts_out_0_1(view).and_then(|is_later| {
+            if is_later && !send(Part::NotFor0_1) {
+                return Ok(());
+            }
+            read_view(state, view, vote, send)
+        });
     });
     outcome
 }

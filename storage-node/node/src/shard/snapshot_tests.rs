@@ -55,7 +55,7 @@ fn receive(parts: Vec<Part>) -> Result<(Arc<ShardState>, SnapshotData), ReceiveF
     let mut receiving = Receiving::begin(Arc::clone(&target), Applied::default())?;
     for part in parts {
         match part {
-            Part::Begin { .. } => {}
+            Part::NotFor0_1 | Part::Begin { .. } => {}
             Part::Rows { number, rows } => receiving.rows(number, rows)?,
             Part::End { parts, hash } => return Ok((target, receiving.end(parts, hash)?)),
         }
@@ -150,4 +150,23 @@ fn records_of_buckets_travel_with_their_shard() {
         let found = answer(&ShardRows::new(view, SHARD, generation), &query).unwrap();
         assert!(matches!(found, Ok(Found::Record(Some(record))) if record.value == "active"));
     });
+}
+
+#[test]
+fn release_0_1_gets_no_snapshot_of_a_store_that_shuts_it_out() {
+    let store = filled();
+    let state = state(&store);
+    let first_part = || {
+        let mut first = None;
+        read_parts(&state, Vote::default(), &mut |part| first.replace(part).is_some()).unwrap();
+        first.unwrap()
+    };
+    let mut set = WriteSet::new();
+    set.put(Space::State, layout::identity(), vec![layout::VALUE_FORMAT]);
+    store.write(&set).unwrap();
+    assert!(matches!(first_part(), Part::Begin { .. }));
+    identity_row::shut_out_0_1(store.as_ref(), &mut set).unwrap();
+    store.write(&set).unwrap();
+    // Release 0.1 knows the kinds of parts from 0 to 2.
+    assert_eq!(postcard::to_stdvec(&first_part()).unwrap(), [3]);
 }

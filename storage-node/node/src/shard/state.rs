@@ -14,7 +14,7 @@ use std::sync::Arc;
 use ids::ShardId;
 use metadata::apply::{ShardKind, apply_batch};
 use metadata::codec::decode_batch;
-use metadata::keys::is_since_0_2;
+use metadata::keys::is_unknown_to_0_1;
 use metadata::rows::{Overlay, RowChange};
 use openraft::EntryPayload;
 use parking_lot::Mutex;
@@ -144,12 +144,12 @@ impl ShardState {
         }
         let prefix = layout::generation(self.shard, generation);
         let mut set = WriteSet::new();
-        let mut is_newer = false;
+        let mut is_unknown = false;
         for change in overlay.into_changes() {
-            is_newer |= is_since_0_2(self.kind(), change.family, &change.key);
+            is_unknown |= is_unknown_to_0_1(self.kind(), change.family, &change.key);
             set.push(space_row(&prefix, change));
         }
-        if is_newer {
+        if is_unknown {
             identity_row::shut_out_0_1(self.store.as_ref(), &mut set)?;
         }
         set.put(Space::State, layout::applied(self.shard), to_value(&applied));
@@ -192,7 +192,7 @@ impl ShardState {
         let mut set = WriteSet::new();
         let shared = rows.iter().filter(|row| row.space == Space::Rows);
         let mut named = shared.filter_map(|row| layout::in_rows(&row.key));
-        if named.any(|(family, key)| is_since_0_2(self.kind(), family, key)) {
+        if named.any(|(family, key)| is_unknown_to_0_1(self.kind(), family, key)) {
             identity_row::shut_out_0_1(self.store.as_ref(), &mut set)?;
         }
         for row in rows {
