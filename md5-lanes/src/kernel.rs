@@ -216,11 +216,11 @@ mod x86_64 {
     /// which costs a third of the speed.
     macro_rules! round {
         (
-            $turned:ident, $mix:ident, $round:literal, $words:ident from $first:literal by $stride:literal,
+            $turned:ident, $mix:ident, $sines:expr, $words:ident from $first:literal by $stride:literal,
             $state:tt, $left:tt
         ) => {
             let word = |step: usize| $words[($first + $stride * step) % 16];
-            let sine = |step: usize| SINES[$round][step];
+            let sine = |step: usize| $sines[step];
             four_steps!($turned, $mix, word, sine, 0, $state, $left);
             four_steps!($turned, $mix, word, sine, 4, $state, $left);
             four_steps!($turned, $mix, word, sine, 8, $state, $left);
@@ -276,13 +276,15 @@ mod x86_64 {
             pub(super) fn $name(states: &mut [State; LANES], blocks: &[&[Block]; LANES]) {
                 let mut all = [0, 1, 2, 3].map(|word| gathered(states, word));
                 let count = blocks.iter().map(|blocks| blocks.len()).min().unwrap_or(0);
+                // Numbers that the compiler knows it adds last, where the next step waits for one addition more.
+                let sines = std::hint::black_box(&SINES);
                 for at in 0..count {
                     let words = words(blocks, at);
                     let [mut a, mut b, mut c, mut d] = all;
-                    round!($turned, mix_1, 0, words from 0 by 1, [a, b, c, d], [7, 12, 17, 22]);
-                    round!($turned, mix_2, 1, words from 1 by 5, [a, b, c, d], [5, 9, 14, 20]);
-                    round!($turned, mix_3, 2, words from 5 by 3, [a, b, c, d], [4, 11, 16, 23]);
-                    round!($turned, mix_4, 3, words from 0 by 7, [a, b, c, d], [6, 10, 15, 21]);
+                    round!($turned, mix_1, sines[0], words from 0 by 1, [a, b, c, d], [7, 12, 17, 22]);
+                    round!($turned, mix_2, sines[1], words from 1 by 5, [a, b, c, d], [5, 9, 14, 20]);
+                    round!($turned, mix_3, sines[2], words from 5 by 3, [a, b, c, d], [4, 11, 16, 23]);
+                    round!($turned, mix_4, sines[3], words from 0 by 7, [a, b, c, d], [6, 10, 15, 21]);
                     all = [
                         _mm256_add_epi32(all[0], a),
                         _mm256_add_epi32(all[1], b),
