@@ -1,7 +1,7 @@
 //! What readers, the writer and reclaim of one device share: index, open files, books, state, counters. Reading, and
 //! scrubbing, happen here; everything that changes the segments is in [`super::writer`].
 //!
-//! All calls block: [`super::disk_device`] keeps them off the async threads.
+//! All calls but [`Core::read_cached`] block: [`super::disk_device`] keeps them off the async threads.
 
 use std::ops::{Bound, Range, RangeInclusive};
 use std::sync::Arc;
@@ -24,6 +24,8 @@ use super::status::{BadPlaces, Status};
 
 /// Times a read looks the blob up again because reclaim moved it away meanwhile.
 const LOOKUPS_MAX: usize = 4;
+/// The longest read that is done where it is asked for: about a fifth of a millisecond.
+const CACHED_READ_BYTES_MAX: usize = 1024 * 1024;
 /// What a device says of itself while it serves and reads nothing.
 const READS_FAIL: &str = "its last reads have failed";
 /// Index entries fetched at once while a digest is computed.
@@ -97,6 +99,24 @@ impl Core {
             let span = frame_span(entry.header.len, range).ok_or(DeviceError::Range)?;
             self.files.get(entry.place.segment)?.read(key, entry, span, purpose)
         })
+    }
+
+    /// As [`Self::read`], if all of it lies in memory. Whatever is not plain, a fault too, is left to that one.
+    pub(super) fn read_cached(&self, key: BlobKey, range: &Range<u32>) -> Option<BlobSlice> {
+        self.status.check_readable().ok()?;
+        let voids = self.voids.load(Ordering::SeqCst);
+        let entry = self.parts.index.get_cached(&key)?;
+        let span = frame_span(entry.header.len, range).filter(|span| span.len() <= CACHED_READ_BYTES_MAX)?;
+        let slice = self
+            .files
+            .get_open(entry.place.segment)?
+            .read_cached(key, &entry, span)?;
+        // Reclaim may have written over it meanwhile: see `with_entry`.
+        if self.voids.load(Ordering::SeqCst) != voids {
+            return None;
+        }
+        count(&self.counters.reads, 1);
+        Some(slice)
     }
 
     /// Reads the whole blob and proves it (INT-1).

@@ -4,7 +4,7 @@
 //! A disk is one flat folder. Nothing here retries a failed sync (DUR-4).
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, IoSlice};
+use std::io::{self, IoSlice, IoSliceMut};
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rustix::buffer::spare_capacity;
-use rustix::fs::{FallocateFlags, FlockOperation};
+use rustix::fs::{FallocateFlags, FlockOperation, OFlags};
+use rustix::io::ReadWriteFlags;
 
 use super::direct::{AlignedBuffer, Cut, Direct, part};
 
@@ -62,6 +63,10 @@ pub trait DiskFile: Send + Sync {
     fn read_once(&self, offset: u64, len: usize) -> io::Result<Bytes> {
         self.read_at(offset, len).map(Bytes::from)
     }
+    /// Exactly `len` bytes at `offset`, if they are to be had without waiting for the disk.
+    fn read_cached(&self, _offset: u64, _len: usize) -> Option<Bytes> {
+        None
+    }
     /// Writes all slices one after the other, beginning at `offset`.
     fn write_at(&self, offset: u64, slices: &[&[u8]]) -> io::Result<()>;
     /// fdatasync: returns when everything written before is on stable storage.
@@ -100,6 +105,8 @@ impl RealDisk {
     }
 
     fn file(&self, file: File, path: PathBuf) -> Arc<dyn DiskFile> {
+        // A read that notes its time waits for the file system's journal, which `read_cached` must not. Only a file's owner may leave that out.
+        let _ = rustix::fs::fcntl_setfl(&file, OFlags::NOATIME);
         Arc::new(RealFile {
             file,
             direct: Direct::new(path),
@@ -194,6 +201,13 @@ impl DiskFile for RealFile {
             Some(bytes) => Ok(bytes),
             None => self.read_at(offset, len).map(Bytes::from),
         }
+    }
+
+    fn read_cached(&self, offset: u64, len: usize) -> Option<Bytes> {
+        let mut bytes = vec![0; len];
+        let room = &mut [IoSliceMut::new(&mut bytes)];
+        let got = rustix::io::preadv2(&self.file, room, offset, ReadWriteFlags::NOWAIT).ok()?;
+        (got == len).then(|| bytes.into())
     }
 
     fn write_at(&self, offset: u64, slices: &[&[u8]]) -> io::Result<()> {

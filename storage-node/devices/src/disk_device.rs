@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! put, remove --(bounded queue)--> one writer thread: takes all that waits, one write, one sync, index, answers
+//! read of what is cached --------> where it is asked for
 //! read, stat, list, digest ------> blocking pool, a bounded number at once
 //! reclaim_step, scrub_step ------> called by their own slow loops; reclaim's copies go through the same writer
 //! ```
@@ -9,12 +10,14 @@
 use std::ops::{Range, RangeInclusive};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use blobs::{Blob, BlobHeader, BlobKey, BlobSlice, BlobStore, DeviceError, Digest, Purpose, REMOVE_BATCH, Usage};
 use clock::threads::{self, BlockingWork};
 use clock::{Dice, WallClock};
 use ids::PolicyId;
+use parking_lot::Mutex;
 use rocksdb::Cache;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
@@ -37,8 +40,16 @@ const GROUP_OPS_MAX: usize = 1024;
 const REMOVES_WAITING_MAX: usize = 64;
 /// Attempts of one put to find out whether the copy that lies here is good.
 const PUT_TURNS: usize = 3;
+/// Looking in the cache for what is not there begins to read it, and a disk whose queue is full holds up the one who looks. So
+/// nobody looks while so many reads are at the disk,
+const BUSY_READS: usize = 8;
+/// or while a write has been there for so long.
+const BUSY_WRITE: Duration = Duration::from_millis(50);
 /// The folder of the index inside the device's.
 const INDEX: &str = "index";
+
+/// Held by the one async thread of the process that looks in a cache: however many disks wait all the same, they stop no second one.
+static LOOKING: Mutex<()> = Mutex::new(());
 
 /// One open device. Cheap to clone; the folder is free again when [`DiskDevice::close`] has returned and the last clone
 /// is gone.
@@ -205,6 +216,17 @@ impl DiskDevice {
         answer.await.map_err(closed)?
     }
 
+    /// Spares a read the way to another thread and back.
+    fn read_cached(&self, key: BlobKey, range: &Range<u32>) -> Option<BlobSlice> {
+        let reads = self.core.options.reads_at_once - self.reads.available_permits();
+        let writes_since = *self.core.at_disk_since.lock();
+        if reads >= BUSY_READS || writes_since.is_some_and(|since| since.elapsed() >= BUSY_WRITE) {
+            return None;
+        }
+        let _alone = LOOKING.try_lock()?;
+        self.core.read_cached(key, range)
+    }
+
     async fn blocking<T: Send + 'static>(
         &self,
         call: impl FnOnce(&Core) -> Result<T, DeviceError> + Send + 'static,
@@ -284,6 +306,9 @@ impl BlobStore for DiskDevice {
     }
 
     async fn read(&self, key: BlobKey, range: Range<u32>) -> Result<BlobSlice, DeviceError> {
+        if let Some(slice) = self.read_cached(key, &range) {
+            return Ok(slice);
+        }
         self.blocking(move |core| core.read(key, &range, Purpose::Serve)).await
     }
 

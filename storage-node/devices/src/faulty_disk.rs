@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::disk::{Disk, DiskFile};
@@ -29,6 +30,10 @@ pub struct DiskFaults {
     pub no_holes: AtomicBool,
     /// Syncs do not return while somebody else holds this.
     pub hang: Mutex<()>,
+    /// The same for reads of what is cached.
+    pub hang_cached_reads: Mutex<()>,
+    /// Reads of what is cached that were begun.
+    pub cached_reads: AtomicU64,
     /// Syncs begun, failed ones included.
     pub syncs: AtomicU64,
 }
@@ -107,6 +112,13 @@ impl DiskFile for FaultyFile {
             return Err(io_error());
         }
         self.inner.read_at(offset, len)
+    }
+
+    fn read_cached(&self, offset: u64, len: usize) -> Option<Bytes> {
+        self.faults.cached_reads.fetch_add(1, Ordering::Relaxed);
+        drop(self.faults.hang_cached_reads.lock());
+        let fails = self.faults.fail_reads.load(Ordering::Relaxed) || self.faults.bad_place.lock().is_some();
+        self.inner.read_cached(offset, len).filter(|_| !fails)
     }
 
     fn write_at(&self, offset: u64, slices: &[&[u8]]) -> io::Result<()> {

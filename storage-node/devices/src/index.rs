@@ -144,6 +144,10 @@ impl IndexError {
 pub trait Index: Send + Sync + 'static {
     /// The entry of a key.
     fn get(&self, key: &BlobKey) -> Result<Option<Entry>, IndexError>;
+    /// The entry of a key, if there is one, and it is to be had without waiting for the disk.
+    fn get_cached(&self, _key: &BlobKey) -> Option<Entry> {
+        None
+    }
     /// Up to `limit` entries in key order, from `from`, placement hashes up to and including `until_placement`.
     fn scan(
         &self,

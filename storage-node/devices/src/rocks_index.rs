@@ -17,7 +17,7 @@ use blobs::{BlobKey, KEY_BYTES};
 use ids::ClusterId;
 use rocksdb::{
     BoundColumnFamily, Cache, ColumnFamilyDescriptor, DB, DBCompressionType, Direction, ErrorKind, IteratorMode,
-    Options, ReadOptions, WriteBatch, WriteOptions,
+    Options, ReadOptions, ReadTier, WriteBatch, WriteOptions,
 };
 
 use super::index::{Entry, Index, IndexBatch, IndexError, Kill, SegmentRow};
@@ -121,6 +121,14 @@ impl Index for RocksIndex {
         found
             .map(|bytes| Entry::decode(&bytes, self.cluster).ok_or_else(unknown_format))
             .transpose()
+    }
+
+    fn get_cached(&self, key: &BlobKey) -> Option<Entry> {
+        let mut options = ReadOptions::default();
+        options.set_read_tier(ReadTier::BlockCache);
+        let entries = self.family(ENTRIES).ok()?;
+        let found = self.db.get_pinned_cf_opt(&entries, key.to_bytes(), &options);
+        Entry::decode(&found.ok()??, self.cluster)
     }
 
     fn scan(

@@ -66,13 +66,30 @@ impl SegmentFile {
         span: Range<u32>,
         purpose: Purpose,
     ) -> Result<BlobSlice, DeviceError> {
-        let bytes = |offset, len| {
-            let read = match purpose {
-                Purpose::Serve => self.file.read_at(offset, len).map(Bytes::from),
-                Purpose::Upkeep => self.file.read_once(offset, len),
-            };
-            read.map_err(|error| DeviceError::io("reading a segment", &error))
+        self.read_by(key, entry, span, &|offset, len| match purpose {
+            Purpose::Serve => self.file.read_at(offset, len).map(Bytes::from),
+            Purpose::Upkeep => self.file.read_once(offset, len),
+        })
+    }
+
+    /// As [`Self::read`], if that needs no disk and finds nothing wrong.
+    pub(super) fn read_cached(&self, key: BlobKey, entry: &Entry, span: Range<u32>) -> Option<BlobSlice> {
+        let cached = |offset, len| {
+            self.file
+                .read_cached(offset, len)
+                .ok_or_else(|| io::ErrorKind::WouldBlock.into())
         };
+        self.read_by(key, entry, span, &cached).ok()
+    }
+
+    fn read_by(
+        &self,
+        key: BlobKey,
+        entry: &Entry,
+        span: Range<u32>,
+        read: &dyn Fn(u64, usize) -> io::Result<Bytes>,
+    ) -> Result<BlobSlice, DeviceError> {
+        let bytes = |offset, len| read(offset, len).map_err(|error| DeviceError::io("reading a segment", &error));
         let head_len = HEAD_BYTES + 4 * frames_of(entry.header.len);
         let at = u64::from(entry.place.offset);
         let (head, payload) = if span.start == 0 {
@@ -168,6 +185,11 @@ impl Files {
     /// The open segment; `NotFound` when reclaim deleted it meanwhile.
     pub(super) fn get(&self, segment: u64) -> Result<Arc<SegmentFile>, DeviceError> {
         self.open.get_or_insert_with(&segment, || self.open_segment(segment))
+    }
+
+    /// The segment, if it is open already.
+    pub(super) fn get_open(&self, segment: u64) -> Option<Arc<SegmentFile>> {
+        self.open.get(&segment)
     }
 
     pub(super) fn insert(&self, segment: u64, file: Arc<SegmentFile>) {

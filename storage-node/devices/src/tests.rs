@@ -1,5 +1,6 @@
 //! Tests of the device below its async face: a writer, a disk that crashes, and a model of what was promised.
 
+mod cached;
 mod crash;
 mod kit;
 mod opening;
