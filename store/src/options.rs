@@ -21,7 +21,9 @@ pub struct StoreOptions {
     pub inline_bytes_max: usize,
     /// Bytes of every chunk but the last; at most a blob's limit.
     pub chunk_bytes: u32,
-    /// As `chunk_bytes`, of bodies that find the memory for large chunks taken.
+    /// As `chunk_bytes`, of the first bodies that find the memory for large chunks taken; not used unless it is less.
+    pub medium_chunk_bytes: u32,
+    /// The same of all further ones.
     pub small_chunk_bytes: u32,
     /// The longest body of one PUT or one part, in bytes (AWS: 5 GiB). Who puts an object may allow it more:
     /// [`PutObject::bytes_max`](crate::PutObject::bytes_max).
@@ -79,6 +81,7 @@ impl StoreOptions {
             cluster,
             inline_bytes_max: metadata::INLINE_BYTES_MAX,
             chunk_bytes: 4 * 1024 * 1024,
+            medium_chunk_bytes: 1024 * 1024,
             small_chunk_bytes: SMALL_CHUNK_BYTES,
             body_bytes_max: 5 * 1024 * 1024 * 1024,
             part_bytes_min: 5 * 1024 * 1024,

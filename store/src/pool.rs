@@ -175,7 +175,6 @@ impl BytePool {
     }
 
     /// Bytes in use now.
-    #[cfg(test)]
     pub(crate) fn used_bytes(&self) -> usize {
         self.bytes - self.state.lock().free
     }

@@ -5,10 +5,11 @@
 //!
 //! ```text
 //! a third   seats of a large chunk
-//! half      seats of a small chunk: for short bodies, and for those that got no large one in time
+//! half      seats of a small chunk: for short bodies, and for those that got no large one in time;
+//!           while this half is nearly empty, those get a medium one
 //! the rest  a body's next chunks, while those before them are on their way to the devices
 //! ```
-//! Small chunks cost more work for each byte. Fast bodies leave their seats soon, so that long ones are cut small only
+//! Small chunks cost three quarters more work for each byte, medium ones a twentieth (`docs/benchmarks.md`). Fast bodies leave their seats soon, so that long ones are cut small only
 //! when slow ones sit on all large seats. A stream names one size for all its chunks, so a body keeps the size that it began
 //! with; small ones are larger for a body of more than a million of them.
 
@@ -24,11 +25,17 @@ use crate::error::StoreError;
 use crate::options::StoreOptions;
 use crate::pool::{BytePool, Share};
 
+/// Medium seats take one in so many bytes of the small ones' memory: the rest still seats 500 slow senders.
+const MEDIUM_PART: usize = 6;
+
 /// All seats.
 #[derive(Debug)]
 pub(crate) struct Seats {
     large: Row,
     small: Row,
+    medium_chunk_bytes: u32,
+    /// No medium seat is given that would fill the small seats' memory beyond this.
+    medium_until_bytes: usize,
     rest: BytePool,
     seat_wait: Duration,
     pool_wait: Duration,
@@ -83,6 +90,8 @@ impl Seats {
                 chunk_bytes: options.small_chunk_bytes.min(options.chunk_bytes),
                 pool: BytePool::new("small_seats", 3 * sixth),
             },
+            medium_chunk_bytes: options.medium_chunk_bytes,
+            medium_until_bytes: 3 * sixth / MEDIUM_PART,
             rest: BytePool::new("next_chunks", sixth),
             seat_wait: options.seat_wait,
             pool_wait: options.pool_wait,
@@ -101,16 +110,30 @@ impl Seats {
         bytes_max: u64,
         code: Option<Code>,
     ) -> Result<Seat, StoreError> {
+        let mut chunk_bytes = self.small_chunk_bytes(length.unwrap_or(bytes_max));
         if length.is_none_or(|length| length > u64::from(self.small.chunk_bytes)) {
-            let (row, chunk_bytes) = (&self.large, self.large.chunk_bytes);
-            let seat = self.take_in(row, chunk_bytes, self.seat_wait, project, length, code);
+            let seat = self.take_in(
+                &self.large,
+                self.large.chunk_bytes,
+                self.seat_wait,
+                project,
+                length,
+                code,
+            );
             if let Ok(seat) = seat.await {
                 return Ok(seat);
             }
+            if self.has_medium_seat(code) {
+                chunk_bytes = chunk_bytes.max(self.medium_chunk_bytes);
+            }
         }
-        let chunk_bytes = self.small_chunk_bytes(length.unwrap_or(bytes_max));
         self.take_in(&self.small, chunk_bytes, self.pool_wait, project, length, code)
             .await
+    }
+
+    fn has_medium_seat(&self, code: Option<Code>) -> bool {
+        let taken = self.small.pool.used_bytes() + with_parity(code, self.medium_chunk_bytes as usize);
+        self.medium_chunk_bytes < self.large.chunk_bytes && taken <= self.medium_until_bytes
     }
 
     /// The size of small chunks, larger where a stream of so many bytes would have too many of them.

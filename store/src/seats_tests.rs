@@ -44,6 +44,18 @@ async fn a_body_is_cut_small_only_when_it_is_short_or_no_large_seat_comes_free()
     assert_eq!(next.unwrap().chunk_bytes, LARGE);
 }
 
+#[tokio::test(start_paused = true)]
+async fn with_the_usual_memory_500_slow_senders_are_seated_and_the_first_ones_well() {
+    let seats = Seats::new(&StoreOptions {
+        write_pool_bytes: (384 << 20) / 9 * 4,
+        ..StoreOptions::new(ClusterId(1))
+    });
+    let seated = join_all((0..500).map(|_| seats.take("p", Some(8 << 20), LONGEST, None))).await;
+    let sizes: Vec<u32> = seated.iter().map(|seat| seat.as_ref().unwrap().chunk_bytes).collect();
+    let count = |kib: u32| sizes.iter().filter(|bytes| **bytes == kib << 10).count();
+    assert_eq!([4096, 1024, 128].map(count), [12, 14, 474]);
+}
+
 /// A stream ended at its millionth chunk, which for small ones is early, and the upload failed with its last byte.
 #[tokio::test(start_paused = true)]
 async fn small_chunks_are_large_enough_for_all_bytes_of_a_body() {

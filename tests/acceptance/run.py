@@ -31,7 +31,7 @@ SMALL = (
 
 
 def main() -> int:
-    runner = Runner("acceptance", __doc__, (*SMALL, "many_keys"), SMALL)
+    runner = Runner("acceptance", __doc__, (*SMALL, "many_keys", "crowds"), SMALL)
     options = runner.options()
     with runner.folder(options) as folder:
         return runner.run(options, folder, lambda name, own: module(name)(OwnClusters(options, own)))
