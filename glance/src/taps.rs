@@ -6,8 +6,8 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use inspector::{Inspector, Refusal, Verdict};
 use serde::{Deserialize, Serialize};
-use sha2::digest::DynDigest;
-use sha2::{Sha256, Sha512};
+use sha2::{Digest, Sha256};
+use sha512::Sha512;
 use store::{Tap, Tapped};
 
 /// The algorithm of the digest.
@@ -17,7 +17,7 @@ pub enum HashAlgo {
     /// What clients of OpenStack know best.
     #[default]
     Sha512,
-    /// Costs a third of it on processors that have instructions for it.
+    /// Costs a third to a half of it on processors that have instructions for it.
     Sha256,
 }
 
@@ -30,17 +30,22 @@ impl HashAlgo {
         }
     }
 
-    fn hasher(self) -> Box<dyn DynDigest + Send> {
+    fn hasher(self) -> Hasher {
         match self {
-            Self::Sha512 => Box::new(Sha512::default()),
-            Self::Sha256 => Box::new(Sha256::default()),
+            Self::Sha512 => Hasher::Sha512(Sha512::default()),
+            Self::Sha256 => Hasher::Sha256(Sha256::default()),
         }
     }
 }
 
+enum Hasher {
+    Sha512(Sha512),
+    Sha256(Sha256),
+}
+
 /// Computes the digest; leaves it in hexadecimal.
 pub(crate) struct HashTap {
-    hasher: Box<dyn DynDigest + Send>,
+    hasher: Hasher,
     found: Arc<OnceLock<String>>,
 }
 
@@ -55,14 +60,20 @@ impl HashTap {
 
 impl Tap for HashTap {
     fn take(&mut self, bytes: &Bytes) -> Result<(), Tapped> {
-        self.hasher.update(bytes);
+        match &mut self.hasher {
+            Hasher::Sha512(sha) => sha.update(bytes),
+            Hasher::Sha256(sha) => sha.update(bytes),
+        }
         Ok(())
     }
 
     fn end(&mut self) -> Result<(), Tapped> {
-        let digest = self.hasher.finalize_reset();
+        let digest = match &mut self.hasher {
+            Hasher::Sha512(sha) => hex::encode(std::mem::take(sha).finish()),
+            Hasher::Sha256(sha) => hex::encode(sha.finalize_reset()),
+        };
         // It ends once, so nothing was found before.
-        let _ = self.found.set(hex::encode(digest));
+        let _ = self.found.set(digest);
         Ok(())
     }
 }

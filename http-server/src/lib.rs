@@ -18,6 +18,7 @@ mod patient;
 mod places;
 mod range;
 mod server;
+mod shared_port;
 mod stalling;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use clock::SystemClock;
 use http::{Request, Response};
 use http_body_util::Either;
 use hyper::body::Incoming;
@@ -16,7 +17,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -25,6 +26,7 @@ use crate::health;
 use crate::linger::{Lingering, RequestBody, Unread};
 use crate::patient::Patient;
 use crate::places::{Answering, Place, Places};
+use crate::shared_port;
 use crate::tls::Tls;
 
 /// The error of a body or service, whatever it is.
@@ -49,7 +51,7 @@ pub struct ServerOptions {
     pub drain: Duration,
     /// Header names of answers as `Title-Case`, for protocols whose clients show them.
     pub title_case: bool,
-    /// Whether other processes of the same user listen there too; each connection goes to one of them.
+    /// Whether other processes of the same user listen there too; one of them gets the connections, until it ends or hangs.
     pub shared: bool,
 }
 
@@ -116,7 +118,7 @@ impl Server {
     pub async fn bind_with(address: SocketAddr, tls: Option<Tls>, options: ServerOptions) -> Result<Self, ServerError> {
         let failed = |source| ServerError::Bind { address, source };
         let listener = match options.shared {
-            true => listen_beside_others(address),
+            true => shared_port::listen(address),
             false => TcpListener::bind(address).await,
         };
         let listener = listener.map_err(failed)?;
@@ -148,10 +150,12 @@ impl Server {
         let places = Places::new(options.connections_max);
         let (tracker, ending) = (TaskTracker::new(), CancellationToken::new());
         let mut shutdown = pin!(shutdown);
+        let mut watching = Box::pin(shared_port::watch(&self.listener, self.address, &SystemClock));
         loop {
             let accepted = tokio::select! {
                 accepted = self.listener.accept() => accepted,
                 () = &mut shutdown => break,
+                never = &mut watching, if options.shared => match never {},
             };
             let (stream, peer) = match accepted {
                 Ok(accepted) => accepted,
@@ -171,6 +175,7 @@ impl Server {
             let place = places.take(peer.ip());
             tracker.spawn(connection.run(stream, place, service.clone()));
         }
+        drop(watching);
         drop(self.listener);
         ending.cancel();
         tracker.close();
@@ -178,18 +183,6 @@ impl Server {
             tracing::warn!(left = tracker.len(), "requests were cut at the end");
         }
     }
-}
-
-/// Listens where others may listen as well, if they say the same (`SO_REUSEPORT`).
-fn listen_beside_others(address: SocketAddr) -> std::io::Result<TcpListener> {
-    let socket = match address {
-        SocketAddr::V4(_) => TcpSocket::new_v4()?,
-        SocketAddr::V6(_) => TcpSocket::new_v6()?,
-    };
-    socket.set_reuseaddr(true)?;
-    socket.set_reuseport(true)?;
-    socket.bind(address)?;
-    socket.listen(WAITING_MAX)
 }
 
 struct Connection {
@@ -296,8 +289,6 @@ impl Connection {
     }
 }
 
-/// Connections that wait to be accepted at a shared address.
-const WAITING_MAX: u32 = 1024;
 /// How long a connection may take to end whose place is wanted.
 const LEAVING_MAX: Duration = Duration::from_secs(1);
 /// Told to a client beyond the limit of connections.

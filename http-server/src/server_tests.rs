@@ -212,7 +212,9 @@ impl Service<Request<RequestBody>> for Says {
     }
 }
 
-/// How often each of two servers is asked at most, until both have answered: the system gives every connection to one of them.
+/// So many answers in a row by one of two servers are no chance.
+const IN_A_ROW: usize = 50;
+/// How often they are asked at most.
 const ASKED_MAX: usize = 500;
 
 #[tokio::test]
@@ -227,15 +229,9 @@ async fn servers_that_share_an_address_stand_in_for_each_other() {
     let alone = Server::bind(address, None).await;
     assert!(alone.is_err(), "who does not share it gets no part of it");
 
-    let mut heard = std::collections::BTreeSet::new();
-    for _ in 0..ASKED_MAX {
-        let answer = ask(address, HEAD).await;
-        heard.insert(answer.rsplit('\n').next().expect("a body").to_owned());
-        if heard.len() == 2 {
-            break;
-        }
+    for _ in 0..IN_A_ROW {
+        assert!(ask(address, HEAD).await.ends_with("one"), "the first gets all");
     }
-    assert_eq!(heard.into_iter().collect::<Vec<_>>(), ["one", "other"]);
 
     stop.send(()).expect("it runs");
     // It takes no connection any more as soon as it alone is not reached.
@@ -249,11 +245,29 @@ async fn servers_that_share_an_address_stand_in_for_each_other() {
         let read = stream.read_to_string(&mut answer).await;
         let by_other = asked.is_ok() && read.is_ok() && answer.ends_with("other");
         last = if by_other { last + 1 } else { 0 };
-        if last == 50 {
+        if last == IN_A_ROW {
             return;
         }
     }
     panic!("the other one does not answer alone");
+}
+
+#[tokio::test]
+async fn a_server_that_hangs_loses_a_shared_address() {
+    let hanging = shared_port::listen(SocketAddr::from(([127, 0, 0, 1], 0))).expect("port 0 is free");
+    let address = hanging.local_addr().expect("it is bound");
+    let shared = ServerOptions {
+        shared: true,
+        ..ServerOptions::default()
+    };
+    let other = Server::bind_with(address, None, shared).await.expect("shared");
+    tokio::spawn(other.run(Says("other"), std::future::pending()));
+    for _ in 0..60 {
+        if let Ok(answer) = tokio::time::timeout(Duration::from_secs(1), ask(address, HEAD)).await {
+            return assert!(answer.ends_with("other"), "{answer}");
+        }
+    }
+    panic!("connections still go to the one that hangs");
 }
 
 #[tokio::test]

@@ -24,7 +24,7 @@ from urllib.parse import urlsplit
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 
-from kit.cluster import Cluster, peak_kib, variables  # noqa: E402
+from kit.cluster import SEPARATE, Cluster, peak_kib, variables  # noqa: E402
 from kit.keystone import Service  # noqa: E402
 
 MIB = 1 << 20
@@ -52,7 +52,7 @@ def main() -> None:
     flags.add_argument("--work", help="folder for data, removed at the end")
     options = flags.parse_args()
     with tempfile.TemporaryDirectory(prefix="halo-images-", dir=options.work) as folder:
-        with variables(NO_SCRUB), Cluster(options.halo, Path(folder, "cluster")) as cluster:
+        with variables(NO_SCRUB), Cluster(options.halo, Path(folder, "cluster"), extra=SEPARATE) as cluster:
             service = Service(cluster.info["keystone"], "image")
             # Lists first: bodies take memory too.
             rows = lists(cluster, service, options.images)
@@ -78,20 +78,17 @@ def random_blocks(mib):
 def bodies(cluster, service, mib):
     """One image of so many MiB, and an object of the same bytes."""
     blocks = random_blocks(mib)
-    begun = time.process_time()
-    digest = hashlib.sha512()
-    for block in blocks:
-        digest.update(block)
-    sha512 = time.process_time() - begun
-
     s3 = cluster.boto()
     s3.create_bucket(Bucket="speed")
     place = {"Bucket": "speed", "Key": "disk"}
     image = create(service, "disk")
     file, token = f"{service.url}/v2/images/{image}/file", {"X-Auth-Token": service.token}
+    typed = token | {"Content-Type": "application/octet-stream"}
     put = measured(cluster, lambda: transfer("PUT", s3.generate_presigned_url("put_object", place), {}, blocks))
-    upload = measured(cluster, lambda: transfer("PUT", file, token | {"Content-Type": "application/octet-stream"}, blocks))
-    assert service.get(f"/v2/images/{image}")["os_hash_value"] == digest.hexdigest()
+    # Between the two: the speed of a virtual machine changes within minutes.
+    digest, sha512 = hashed(blocks)
+    upload = measured(cluster, lambda: transfer("PUT", file, typed, blocks))
+    assert service.get(f"/v2/images/{image}")["os_hash_value"] == digest
     url = s3.generate_presigned_url("get_object", place)
     get, download = best(cluster, lambda: transfer("GET", url)), best(cluster, lambda: transfer("GET", file, token))
     return [
@@ -100,6 +97,14 @@ def bodies(cluster, service, mib):
         ("its download: rate / S3's GET", ">= 0.95", get.seconds / download.seconds),
         ("its download: servers' CPU / S3's GET", "-", download.cpu / max(get.cpu, 1 / TICKS_PER_S)),
     ]
+
+
+def hashed(blocks):
+    """Their SHA-512, and the CPU seconds that OpenSSL takes for it."""
+    begun, digest = time.process_time(), hashlib.sha512()
+    for block in blocks:
+        digest.update(block)
+    return digest.hexdigest(), time.process_time() - begun
 
 
 def at_once(cluster, service, mib):
@@ -148,15 +153,18 @@ def lists(cluster, service, count):
         "a page by name, of one status": "/v2/images?sort=name:asc&status=queued",
     }
     make(service, range(FEW))
+    needed = memory_at_start(cluster)
     few = {what: look(service, path) for what, path in looks.items()}
     before = memory(cluster)
     make(service, range(FEW, count))
     many = {what: look(service, path) for what, path in (looks | orders).items()}
     grown = {role: (kib - before[role]) >> 10 for role, kib in memory(cluster).items()}
+    needs = {role: kib / needed[role] for role, kib in memory_at_start(cluster).items()}
     return [
         *((f"{what}: {count} images / {FEW}", "<= 1.2", many[what] / few[what]) for what in looks),
         *((f"{what}, among {count} images: seconds", "< 1", many[what]) for what in orders),
-        *((f"MiB of memory that {count - FEW} images add to {role}", "<= 1" if role == "proxy" else "-", mib) for role, mib in grown.items()),
+        *((f"MiB of memory that {count - FEW} images add to {role}, caches included", "-", mib) for role, mib in grown.items()),
+        *((f"memory of {role} after a start: {count} images / {FEW}", "-" if "image" in role else "<= 1.1", by) for role, by in needs.items()),
     ]
 
 
@@ -250,6 +258,14 @@ def disk_reads(cluster):
         counts = dict(line.split(": ") for line in Path(f"/proc/{process['pid']}/io").read_text().splitlines())
         total += int(counts["read_bytes"])
     return total
+
+
+def memory_at_start(cluster):
+    """As `memory`, without what only fills caches. The first start reads what was written last into tables."""
+    for _ in range(2):
+        cluster.down()
+        cluster.up()
+    return memory(cluster)
 
 
 def memory(cluster):
