@@ -215,7 +215,7 @@ fn a_stored_object_outlives_a_stop_and_its_copies_can_be_found() {
 fn peers_stand_in_for_each_other_at_one_address_and_grow() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let data = folder.path().join("cluster");
-    let first = up(&data, &["--nodes", "3", "--proxy=false"]);
+    let first = up(&data, &["--nodes", "3"]);
     let _stop = Running(&data);
     let before = pids(&first);
     let names: Vec<&str> = before.iter().map(|(name, _)| name.as_str()).collect();

@@ -22,6 +22,7 @@ CASES = {
     "kill_all": kills.kill_all,
     "stop_node": kills.stop_node,
     "pause_leader": kills.pause_leader,
+    "pause_each": kills.pause_each,
     "disk_full": disks.full,
     "disk_read_only": disks.read_only,
     "disk_damaged": disks.damaged,

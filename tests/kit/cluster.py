@@ -23,7 +23,8 @@ STOP_SECONDS_MAX = 120
 COMMAND_SECONDS_MAX = 120
 #: Problems that a start brings, and that end soon.
 OF_THEMSELVES = {"not_compared", "short_chunks"}
-#: The words of a cluster whose clients speak to a process that is no node: where a node's clock or network is wrong, or only the proxy dies.
+#: The words of a cluster whose clients speak to a process that is no node: where a node hangs, its clock or network is wrong, its
+#: configuration is copied, or only the proxy dies.
 SEPARATE = ("--proxy",)
 #: What begins the names of the variables by which clients find an account of the caller's own.
 OF_ACCOUNTS = ("AWS_", "OS_", "ST_")
@@ -168,6 +169,12 @@ class Cluster:
             if role is not None and role in process["role"]:
                 return process["pid"]
         raise LookupError(f"no process for node {node}, role {role}: {self.info['processes']}")
+
+    def kill_role(self, role: str) -> None:
+        """SIGKILL to every process with the role: which of them has the clients is chance."""
+        for process in self.info["processes"]:
+            if role in process["role"]:
+                kill(process["pid"])
 
     def storage_nodes(self) -> list[int]:
         return sorted(process["node"] for process in self.info["processes"] if "storage" in process["role"])

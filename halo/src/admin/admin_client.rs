@@ -15,6 +15,8 @@ use crate::secret::Secret;
 
 /// How long one endpoint may take to answer.
 const ANSWER_MAX: Duration = Duration::from_secs(30);
+/// How long an endpoint may take to show that it runs, where there is another one to ask.
+const ALIVE_MAX: Duration = Duration::from_secs(3);
 
 /// A client of the admin API.
 #[derive(Clone, Debug)]
@@ -147,6 +149,10 @@ impl AdminClient {
                 }
                 Holder::Stranger => return Err(AdminError::Stranger(target.authority)),
             }
+            if Some(endpoint) != self.endpoints.last() && self.hangs(endpoint).await? {
+                tried.push(format!("{endpoint}: no answer in {} s", ALIVE_MAX.as_secs()));
+                continue;
+            }
             let answer = tokio::time::timeout(longest, Connection::to(target).send(request, Keep::Everything)).await;
             match answer {
                 Ok(Ok(answer)) => return accept(answer),
@@ -158,6 +164,13 @@ impl AdminClient {
             tried: tried.join("; "),
             advice: self.advice,
         })
+    }
+
+    async fn hangs(&self, endpoint: &Url) -> Result<bool, AdminError> {
+        let target = Target::of(endpoint, None)?;
+        let request = self.request(&target, &Method::GET, "/healthz", Bytes::new())?;
+        let answer = tokio::time::timeout(ALIVE_MAX, Connection::to(target).send(request, Keep::Everything)).await;
+        Ok(answer.is_err())
     }
 
     fn request(

@@ -71,8 +71,8 @@ pub struct Config {
     pub version: u32,
     /// What this process does.
     pub roles: BTreeSet<Role>,
-    /// Whether other processes of the cluster on this machine serve clients at the same addresses; each connection goes to one
-    /// of them.
+    /// Whether other processes of the cluster on this machine serve clients at the same addresses; one of them gets all
+    /// connections, until it ends or hangs.
     pub shared_ports: Option<bool>,
     /// The cluster it belongs to.
     pub cluster: ClusterSection,

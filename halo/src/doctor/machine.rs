@@ -1,5 +1,6 @@
 //! Limits, memory, clock, ports and clients.
 
+use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::process::Command;
 
@@ -11,7 +12,7 @@ const CLOCK: &str = "clock";
 /// Files and sockets a node may need: segments, RocksDB's tables, connections.
 const OPEN_FILES_MIN: u64 = 1024;
 const OPEN_FILES_WISHED: u64 = 8192;
-/// Memory for three nodes and a proxy.
+/// Memory for the processes of `halo up`.
 const MEMORY_MIN: u64 = 1 << 30;
 const MEMORY_WISHED: u64 = 3 << 30;
 
@@ -131,7 +132,7 @@ pub(super) fn ports(base: u16, cluster_exists: bool) -> Finding {
     let wish = Wish {
         nodes: 3,
         devices_per_node: 1,
-        shape: Shape::Separate,
+        shape: Shape::usual(),
         tls: false,
         region: String::new(),
     };
@@ -144,6 +145,8 @@ pub(super) fn ports(base: u16, cluster_exists: bool) -> Finding {
     };
     let addresses = planned.processes.iter().flat_map(PlannedProcess::addresses);
     let taken: Vec<String> = addresses
+        .collect::<BTreeSet<_>>()
+        .into_iter()
         .filter(|(_, address)| TcpListener::bind(address).is_err())
         .map(|(purpose, address)| format!("{} ({purpose})", address.port()))
         .collect();

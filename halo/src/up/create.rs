@@ -31,8 +31,6 @@ use crate::logging::LogSettings;
 use crate::secret::{SecretError, write_private};
 use crate::versioned;
 
-/// The least memory budget of a process, in bytes: room for two large chunks.
-const MEMORY_BYTES_MIN: u64 = 64 * 1024 * 1024;
 /// Hours a partition rests after a move. A cluster on one machine is for trying things out, rebalances among them.
 const MIN_PART_HOURS: u32 = 0;
 
@@ -221,18 +219,6 @@ pub(super) fn write_settings(
     )?)
 }
 
-/// The memory budget of each process that serves S3 (MEM-1). Peers divide what a proxy, and a process for images and machines,
-/// would have.
-fn memory_bytes(plan: &ClusterFile) -> u64 {
-    match plan.shape {
-        Shape::Separate | Shape::AllRoles => MEMORY_BYTES_DEFAULT,
-        Shape::Peers => {
-            let share = 2 * MEMORY_BYTES_DEFAULT / (plan.nodes().count() as u64).max(1);
-            share.clamp(MEMORY_BYTES_MIN, MEMORY_BYTES_DEFAULT)
-        }
-    }
-}
-
 /// The configuration of one process; its paths are relative to its file, so that the folder can be moved.
 #[must_use]
 pub fn config_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) -> Config {
@@ -281,7 +267,8 @@ pub fn config_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) 
             region: plan.region.clone(),
             ..S3Options::default()
         },
-        memory_bytes: memory_bytes(plan),
+        // Not a part for each peer: only one of them gets connections.
+        memory_bytes: MEMORY_BYTES_DEFAULT,
         tls: tls.clone(),
         swift: process.swift.map(|address| SwiftSection {
             listen: vec![address],
@@ -342,7 +329,7 @@ pub fn config_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) 
 mod tests {
     use super::*;
     use crate::secret::Secret;
-    use crate::up::plan::{FromBase, NODES_MAX, Wish, plan};
+    use crate::up::plan::{FromBase, Wish, plan};
     use clock::{ManualClock, SeededDice};
     use std::os::unix::fs::PermissionsExt;
 
@@ -374,21 +361,6 @@ mod tests {
                 assert!(loaded.config.cluster.ring_file.exists() && loaded.config.admin.token_file.exists());
             }
         }
-    }
-
-    #[test]
-    fn peers_divide_the_memory_and_each_has_room_for_a_large_chunk() {
-        let budget = |nodes| {
-            let wish = Wish {
-                nodes,
-                devices_per_node: 1,
-                shape: Shape::Peers,
-                tls: false,
-                region: "r".into(),
-            };
-            memory_bytes(&plan("id".into(), &wish, &mut FromBase(9000)).expect("ports")) >> 20
-        };
-        assert_eq!([1, 2, 3, 6, NODES_MAX].map(budget), [384, 384, 256, 128, 64]);
     }
 
     #[test]

@@ -12,6 +12,7 @@ pub mod host;
 pub mod lock;
 pub mod openstack_clients;
 pub mod page;
+mod peers;
 pub mod plan;
 pub mod ports;
 pub mod processes;
@@ -67,11 +68,11 @@ pub struct UpArgs {
     /// They are kept in the folder.
     #[arg(long)]
     port_base: Option<u16>,
-    /// Every process has all roles, instead of a proxy process of its own.
+    /// Every node process serves S3, Swift and identity at addresses of its own.
     #[arg(long)]
     all_roles: bool,
-    /// Serve clients by a process of its own. With `--proxy=false` every node process does everything, at the same addresses
-    /// for clients: their requests pass through one process less. Kept in the folder.
+    /// Serve clients by a process of its own, which stores nothing. Without it every node process does everything, and stands in
+    /// for the others at the same addresses. Kept in the folder; `HALO_UP_PROXY=true` chooses it for every new one.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           conflicts_with = "all_roles")]
     proxy: Option<bool>,
@@ -159,6 +160,9 @@ struct Begun {
 async fn begin(folder: &Folder, args: &UpArgs, asked: Result<(), HostError>) -> anyhow::Result<Begun> {
     let _lock = FolderLock::take(folder).await?;
     let cluster = find_or_create(folder, args)?;
+    peers::differences(folder, &cluster.plan)
+        .into_iter()
+        .for_each(terminal::note);
     let launch = launch(args)?;
     let progress = Progress::new();
     let children = start::start_missing(&cluster, &launch).await?;
@@ -235,7 +239,7 @@ fn find_or_create(folder: &Folder, args: &UpArgs) -> anyhow::Result<Cluster> {
     let wish = Wish {
         nodes: args.nodes.unwrap_or(NODES_DEFAULT),
         devices_per_node: args.devices.unwrap_or(1),
-        shape: args.shape().unwrap_or(Shape::Separate),
+        shape: args.shape().unwrap_or_else(Shape::usual),
         tls: args.tls,
         region: args.region.clone().unwrap_or_else(|| S3Options::default().region),
     };

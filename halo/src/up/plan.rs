@@ -85,6 +85,16 @@ pub enum Shape {
 }
 
 impl Shape {
+    /// That of a new cluster whose command line names none. Scripts for release 0.1 that rely on its processes cannot say
+    /// `--proxy`, which that release refuses; a variable it passes over.
+    #[must_use]
+    pub fn usual() -> Self {
+        match std::env::var("HALO_UP_PROXY").as_deref() {
+            Ok("true" | "1") => Self::Separate,
+            _ => Self::Peers,
+        }
+    }
+
     /// The version of `cluster.json` that has it.
     fn version(self) -> u32 {
         match self {
@@ -98,8 +108,8 @@ impl Shape {
     pub fn in_words(self) -> &'static str {
         match self {
             Self::Separate => "with a proxy process of its own",
-            Self::AllRoles => "whose processes have all roles, each at addresses of its own",
-            Self::Peers => "whose processes do everything, all at the same addresses",
+            Self::AllRoles => "whose processes serve clients each at addresses of its own",
+            Self::Peers => "whose processes all serve clients at the same addresses",
         }
     }
 }

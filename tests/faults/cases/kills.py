@@ -1,10 +1,14 @@
 """kill -9, SIGSTOP and planned stops of processes."""
 
+import contextlib
 import os
 import signal
 import time
 
+from botocore.exceptions import BotoCoreError, ClientError
+
 from kit.cluster import SEPARATE
+from kit.waiting import wait_for
 from load import BUCKET, Load
 
 
@@ -75,7 +79,7 @@ def stop_node(world):
 
 def pause_leader(world):
     """SIGSTOP of the leading node, for 30 seconds in the full run."""
-    with world.cluster("pause-leader") as cluster:
+    with world.cluster("pause-leader", extra=SEPARATE) as cluster:
         with Load(cluster, world.folder / "pause-leader") as load:
             load.run(world.pick(3, 5))
             pid = cluster.process(node=cluster.leader_of(BUCKET))
@@ -87,3 +91,27 @@ def pause_leader(world):
             load.run(world.pick(3, 8))
         healed = cluster.wait_healed(180)
         return {**load.verify(), "healed after": f"{healed:.1f} s"}
+
+
+def pause_each(world):
+    """SIGSTOP of one process after the other, so also of the one that has the clients: new connections find another one."""
+    with world.cluster("pause-each") as cluster:
+        client = cluster.boto(connect_timeout=1, read_timeout=2, retries={"max_attempts": 1})
+        client.create_bucket(Bucket=BUCKET)
+
+        def stored():
+            with contextlib.suppress(BotoCoreError, ClientError):
+                return client.put_object(Bucket=BUCKET, Key="key", Body=b"body")
+
+        figures = {}
+        for node in cluster.storage_nodes():
+            os.kill(cluster.process(node=node), signal.SIGSTOP)
+            try:
+                begun = time.monotonic()
+                wait_for(stored, 60, f"a PUT without node {node}")
+                figures[f"stored without node {node} after"] = f"{time.monotonic() - begun:.1f} s"
+                wait_for(lambda: "node_away" in cluster.problems(), 60, "the status to say it", cluster.problems)
+            finally:
+                os.kill(cluster.process(node=node), signal.SIGCONT)
+            cluster.wait_well(120)
+        return figures

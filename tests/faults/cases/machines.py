@@ -7,6 +7,7 @@ from cases.membership import verify_all, voters
 from cases.refusals import newcomer, serve, start
 from cases.rings import wait_settled
 from cases.stores import start_without_waiting
+from kit.cluster import SEPARATE
 from kit.waiting import wait_for
 from load import BUCKET, Load
 
@@ -63,7 +64,7 @@ def swap_disks(data):
 
 def machine_replaced(world):
     """One of three machines is lost: a new one joins, takes its share, and the lost one goes without an hour's rest."""
-    with world.cluster("machine") as cluster:
+    with world.cluster("machine", extra=SEPARATE) as cluster:
         config, joined = newcomer(cluster, 9, 90), None
         try:
             with Load(cluster, world.folder / "machine") as load:

@@ -4,7 +4,7 @@ import os
 import shutil
 import subprocess
 
-from kit.cluster import free_ports
+from kit.cluster import SEPARATE, free_ports
 from kit.waiting import wait_for
 from load import BUCKET
 
@@ -15,7 +15,7 @@ SAID_SECONDS_MAX = 60
 def refusals(world):
     """Foreign devices and files, a device in use, another cluster's store, used and wrong tokens, two of one identity."""
     said = {}
-    with world.cluster("ours") as cluster, world.cluster("theirs", nodes=1) as other:
+    with world.cluster("ours", extra=SEPARATE) as cluster, world.cluster("theirs", nodes=1) as other:
         cluster.boto().create_bucket(Bucket=BUCKET)
         cluster.boto().put_object(Bucket=BUCKET, Key="k", Body=b"x" * 50_000)
         said.update(devices(cluster, other))
@@ -52,7 +52,13 @@ def devices(cluster, other):
 
 
 def problem(cluster, node):
-    return next(d["problem"] for d in cluster.status()["devices"] if d["node"] == node) or ""
+    """What a node says of its device. A process that found it dead asks it again only after a pause."""
+
+    def said():
+        return next(d["problem"] for d in cluster.status()["devices"] if d["node"] == node) or ""
+
+    wait_for(lambda: "does not answer" not in said(), SAID_SECONDS_MAX, f"node {node} to answer", said)
+    return said()
 
 
 def foreign_store(cluster, other):

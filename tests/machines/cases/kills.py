@@ -26,7 +26,7 @@ def upload_cut_short(cluster, file: Path) -> str:
     upload = cluster.open_upload(image, len(content))
     upload.send(content[: len(content) // 2])
     cluster.wait_image(image, "saving", IMAGE_SECONDS_MAX)
-    kill(cluster.process(role="image"))
+    cluster.kill_role("image")
     upload.close()
     cluster.up()
     cluster.wait_image(image, "queued", QUEUED_SECONDS_MAX)

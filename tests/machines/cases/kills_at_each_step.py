@@ -4,6 +4,7 @@ from pathlib import Path
 
 import host
 from cases.kills import boot_cut_short
+from kit.waiting import kill
 
 
 def run(world) -> dict:
@@ -13,7 +14,14 @@ def run(world) -> dict:
     def file(name: str):
         return lambda machine: list(Path("/var/lib/halo").glob(f"*/machines/{machine}/{name}"))
 
-    agent, compute = host.agent, lambda: cluster.process(role="compute")
+    def compute() -> int:
+        """The last of the processes with the role; the others end now."""
+        *others, last = (process["pid"] for process in cluster.info["processes"] if "compute" in process["role"])
+        for other in others:
+            kill(other)
+        return last
+
+    agent = host.agent
     steps = {
         "the agent, when the machine is accepted": (agent, lambda _: True),
         "the agent, when the machine has a folder": (agent, file("")),

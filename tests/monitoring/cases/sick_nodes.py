@@ -13,7 +13,7 @@ from pathlib import Path
 
 from cases.lost_nodes import SEEN_SECONDS_MAX, listeners
 from kit import apart
-from kit.cluster import Cluster, variables
+from kit.cluster import SEPARATE, Cluster, variables
 from kit.runner import Skipped
 from kit.waiting import wait_for
 from prometheus import Prometheus
@@ -32,7 +32,7 @@ def run(world) -> dict[str, object]:
         raise Skipped("faketime is not installed")
     with (
         small_disk(world.data("sick") / "node-1") as disk,
-        world.cluster("sick", extra=("--tls",)) as cluster,
+        world.cluster("sick", extra=("--tls", *SEPARATE)) as cluster,
         variables({"SSL_CERT_FILE": cluster.s3["ca_file"]}),
         Prometheus(world.folder, listeners(cluster)) as prometheus,
     ):

@@ -2,7 +2,7 @@
 //! `tests/conformance/s3-tests-expected.txt`.
 //!
 //! ```text
-//! halo up (three nodes, a proxy) -> projects and keys -> s3tests.conf -> pytest -> outcomes -> expected?
+//! halo up (three nodes) -> projects and keys -> s3tests.conf -> pytest -> outcomes -> expected?
 //! ```
 //! The checkout is the caller's (`git clone https://github.com/ceph/s3-tests`); nothing of it enters the tree.
 
