@@ -17,7 +17,7 @@ pub enum HashAlgo {
     /// What clients of OpenStack know best.
     #[default]
     Sha512,
-    /// Costs a third to a half of it on processors that have instructions for it.
+    /// Costs less on processors that have instructions for it.
     Sha256,
 }
 

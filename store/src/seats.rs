@@ -9,7 +9,8 @@
 //!           while this half is nearly empty, those get a medium one
 //! the rest  a body's next chunks, while those before them are on their way to the devices
 //! ```
-//! Small chunks cost three quarters more work for each byte, medium ones a twentieth (`docs/benchmarks.md`). Fast bodies leave their seats soon, so that long ones are cut small only
+//! Small chunks cost three quarters more work for each byte, medium ones a twentieth (`docs/benchmarks.md`).
+//! Fast bodies leave their seats soon, so that long ones are cut small only
 //! when slow ones sit on all large seats. A stream names one size for all its chunks, so a body keeps the size that it began
 //! with; small ones are larger for a body of more than a million of them.
 

@@ -163,7 +163,7 @@ def lists(cluster, service, count):
     return [
         *((f"{what}: {count} images / {FEW}", "<= 1.2", many[what] / few[what]) for what in looks),
         *((f"{what}, among {count} images: seconds", "< 1", many[what]) for what in orders),
-        *((f"MiB of memory that {count - FEW} images add to {role}, caches included", "-", mib) for role, mib in grown.items()),
+        *((f"MiB of memory that {count - FEW} images add to {role}, caches too", "<= 1" if role == "proxy" else "-", mib) for role, mib in grown.items()),
         *((f"memory of {role} after a start: {count} images / {FEW}", "-" if "image" in role else "<= 1.1", by) for role, by in needs.items()),
     ]
 
