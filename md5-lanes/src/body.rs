@@ -45,6 +45,15 @@ impl BodyMd5 {
         Ok(())
     }
 
+    /// Waits until the last chunk is read, which then waits for no company.
+    ///
+    /// # Errors
+    /// When the thread that read the body stopped.
+    pub async fn catch_up(&mut self) -> Result<(), Stopped> {
+        self.link = Link::Idle(self.chain().await?);
+        Ok(())
+    }
+
     /// The digest, when all is read.
     ///
     /// # Errors

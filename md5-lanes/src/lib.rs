@@ -10,13 +10,14 @@
 //!          ^ one thread: 8 lanes with AVX2 or AVX-512VL, `md-5` for a chunk that is alone
 //! ```
 //! - A lane holds only bytes that are there already, so a body that stalls delays no other.
-//! - A lone chunk waits a moment for company, while its writer has other things to do.
+//! - Chunks wait a moment for company, while their writers have other things to do.
 //! - Other processors, and simulations, read each chunk with `md-5`.
 //!
 //! Knows: MD5, threads. Must not know: where bytes come from, and what the digest is for.
 
 mod body;
 mod chain;
+mod company;
 mod kernel;
 mod lanes;
 mod threads;

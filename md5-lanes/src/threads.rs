@@ -16,16 +16,14 @@ use parking_lot::{Condvar, Mutex};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::chain::Chain;
+use crate::company::Company;
 use crate::kernel::{Kernel, LANES};
 use crate::lanes::{Unread, step};
 
 /// Chunks that are being read or wait for it; the bodies of further ones wait too.
 const CHUNKS_MAX: usize = 1024;
-/// How long a lone chunk waits for company.
-const ALONE_MAX: Duration = Duration::from_millis(20);
-/// After so many waits in a row to which nobody came, lone chunks wait no more, until two meet by chance: a client that
-/// sends one body after the other is not held up.
-const VAIN_WAITS_MAX: u32 = 4;
+/// How long a chunk waits for company: about the time between two chunks of one of eight bodies that share a slow disk.
+const PATIENCE: Duration = Duration::from_millis(100);
 /// Of so many cores one reads chunks, where there are lanes.
 const CORES_FOR_ONE: usize = 4;
 
@@ -44,10 +42,10 @@ struct Shared {
     /// None where a thread reads one chunk at a time.
     kernel: Option<Kernel>,
     threads_max: usize,
-    alone_max: Duration,
+    patience: Duration,
     places: Arc<Semaphore>,
     queue: Mutex<Queue>,
-    /// Wakes a thread whose chunk waits for company.
+    /// Wakes a thread whose chunks wait for company.
     news: Condvar,
 }
 
@@ -55,8 +53,7 @@ struct Queue {
     waiting: VecDeque<Chunk>,
     /// Threads that read chunks.
     threads: usize,
-    /// Waits of lone chunks in a row to which nobody came.
-    vain_waits: u32,
+    company: Company,
 }
 
 /// A body's next bytes.
@@ -82,26 +79,28 @@ impl Default for Md5Threads {
     fn default() -> Self {
         // A simulation must not depend on the processor that it runs on.
         if clock::threads::simulated() {
-            return Self::new(None, 1, Duration::ZERO);
+            return Self::new(None, 1, Company::new(1), Duration::ZERO);
         }
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         let kernel = Kernel::available().next();
         let threads_max = kernel.map_or(cores, |_| cores.div_ceil(CORES_FOR_ONE));
-        Self::new(kernel, threads_max, ALONE_MAX)
+        // Waiting saves a part of one core, and delays answers a little: with cores to spare only a lone chunk waits.
+        let company_max = if cores <= CORES_FOR_ONE { LANES } else { 2 };
+        Self::new(kernel, threads_max, Company::new(company_max), PATIENCE)
     }
 }
 
 impl Md5Threads {
-    fn new(kernel: Option<Kernel>, threads_max: usize, alone_max: Duration) -> Self {
+    fn new(kernel: Option<Kernel>, threads_max: usize, company: Company, patience: Duration) -> Self {
         let queue = Queue {
             waiting: VecDeque::new(),
             threads: 0,
-            vain_waits: VAIN_WAITS_MAX,
+            company,
         };
         let shared = Shared {
             kernel,
             threads_max,
-            alone_max,
+            patience,
             places: Arc::new(Semaphore::new(CHUNKS_MAX)),
             queue: Mutex::new(queue),
             news: Condvar::new(),
@@ -126,7 +125,7 @@ impl Md5Threads {
             holding,
             answer,
             awaited: awaited.clone(),
-            patient_until: Instant::now() + self.shared.alone_max,
+            patient_until: Instant::now() + self.shared.patience,
             place: place.map_err(|_| Stopped)?,
         });
         Ok(Reading {
@@ -175,7 +174,7 @@ impl Shared {
         drop(clock::threads::blocking(move || reader.run()));
     }
 
-    /// Lets chunks that wait into free lanes, where a lone one waits for company. False when nothing is left to read: the
+    /// Lets chunks that wait into free lanes, where too few wait for company. False when nothing is left to read: the
     /// thread counts as ended then.
     fn board(&self, lanes: &mut Vec<Chunk>) -> bool {
         let mut waited = false;
@@ -183,23 +182,21 @@ impl Shared {
         loop {
             let boarding = queue.waiting.len().min(self.lanes() - lanes.len());
             lanes.extend(queue.waiting.drain(..boarding));
-            let until = match lanes.as_slice() {
-                [] => {
-                    queue.threads -= 1;
-                    return false;
-                }
-                [lone] if queue.vain_waits < VAIN_WAITS_MAX => lone.waits_until(Instant::now()),
-                _ => None,
-            };
+            if lanes.is_empty() {
+                queue.threads -= 1;
+                return false;
+            }
+            if queue.company.is_complete(lanes.len()) {
+                break;
+            }
+            let now = Instant::now();
+            // `None` is less than any time: nobody waits beside one that cannot.
+            let until = lanes.iter().map(|chunk| chunk.waits_until(now)).min().flatten();
             let Some(until) = until else { break };
             self.news.wait_until(&mut queue, until);
             waited = true;
         }
-        if lanes.len() > 1 {
-            queue.vain_waits = 0;
-        } else if waited {
-            queue.vain_waits += 1;
-        }
+        queue.company.met(lanes.len(), waited);
         true
     }
 }

@@ -23,9 +23,14 @@ fn digest(chunks: &[Bytes]) -> Result<[u8; 16], Stopped> {
 
 /// Threads whose lone chunks wait for an hour.
 fn patient() -> Md5Threads {
-    let threads = Md5Threads::new(Kernel::available().next(), 1, HOUR);
-    threads.shared.queue.lock().vain_waits = 0;
-    threads
+    expecting(2, HOUR)
+}
+
+/// Threads on which so many chunks have just met, if they have lanes.
+fn expecting(chunks: usize, patience: Duration) -> Md5Threads {
+    let (kernel, mut company) = (Kernel::available().next(), Company::new(LANES));
+    company.met(kernel.map_or(1, |_| chunks), false);
+    Md5Threads::new(kernel, 1, company, patience)
 }
 
 /// Tells when it is dropped, and where.
@@ -67,7 +72,7 @@ async fn more_bodies_than_have_a_place_have_their_digests() {
 #[tokio::test]
 async fn hundreds_of_bodies_on_many_threads_have_their_digests_and_leave_none_running() {
     for (kernel, threads_max) in [(Kernel::available().next(), 16), (None, 64)] {
-        let threads = Md5Threads::new(kernel, threads_max, ALONE_MAX);
+        let threads = Md5Threads::new(kernel, threads_max, Company::new(LANES), PATIENCE);
         let bodies = (0..300_usize).map(async |number| {
             let chunks = [bytes(33 * 1024 + number, number), bytes(65 * 1024 + 1, number)];
             let mut body = BodyMd5::new(&threads);
@@ -87,7 +92,10 @@ async fn hundreds_of_bodies_on_many_threads_have_their_digests_and_leave_none_ru
 
 #[tokio::test]
 async fn another_thread_begins_when_its_lanes_would_be_full() {
-    let (threads, chunk) = (Md5Threads::new(Kernel::available().next(), 2, HOUR), bytes(40_000, 1));
+    let (threads, chunk) = (
+        Md5Threads::new(Kernel::available().next(), 2, Company::new(LANES), HOUR),
+        bytes(40_000, 1),
+    );
     // The first one never has a lane free.
     threads.shared.queue.lock().threads = 1;
     let mut bodies = Vec::new();
@@ -115,6 +123,19 @@ async fn a_lone_chunk_is_read_when_its_body_waits() {
         body.take(vec![chunk.clone()], ()).await.unwrap();
     }
     assert_eq!(body.finish().await, digest(&[chunk.clone(), chunk]));
+}
+
+#[tokio::test]
+async fn one_body_that_catches_up_has_all_chunks_read_that_wait_for_more() {
+    let threads = expecting(LANES, HOUR);
+    let (mut one, mut other) = (BodyMd5::new(&threads), BodyMd5::new(&threads));
+    let ((held, mut read), (other_held, other_read)) = (Held::new(), Held::new());
+    other.take(vec![bytes(100_000, 2)], other_held).await.unwrap();
+    one.take(vec![bytes(100_000, 1)], held).await.unwrap();
+    one.catch_up().await.unwrap();
+    read.try_recv().unwrap();
+    other_read.await.unwrap();
+    assert_eq!(one.finish().await, digest(&[bytes(100_000, 1)]));
 }
 
 #[tokio::test]
@@ -149,7 +170,7 @@ async fn a_body_that_stalls_or_is_given_up_holds_up_nobody() {
 
 #[tokio::test]
 async fn a_chunk_waits_for_company_while_nobody_needs_it() {
-    let threads = Md5Threads::new(None, 0, HOUR);
+    let threads = Md5Threads::new(None, 0, Company::new(1), HOUR);
     let now = Instant::now();
     let mut reading = threads.read(Chain::new(), vec![], Box::new(())).await.unwrap();
     let waits = |now| threads.shared.queue.lock().waiting[0].waits_until(now).is_some();
@@ -164,7 +185,7 @@ async fn a_chunk_waits_for_company_while_nobody_needs_it() {
 
 #[tokio::test]
 async fn whoever_sends_one_body_after_the_other_is_not_held_up() {
-    let threads = Md5Threads::new(Kernel::available().next(), 1, HOUR);
+    let threads = expecting(1, HOUR);
     for _ in 0..3 {
         let (held, read) = Held::new();
         let mut body = BodyMd5::new(&threads);
@@ -175,10 +196,8 @@ async fn whoever_sends_one_body_after_the_other_is_not_held_up() {
 
 #[tokio::test]
 async fn lone_chunks_wait_no_more_after_some_waits_in_vain() {
-    let threads = Md5Threads::new(Kernel::available().next(), 1, Duration::from_millis(5));
-    threads.shared.queue.lock().vain_waits = 0;
-    // Without lanes there is nothing to wait for.
-    while threads.shared.kernel.is_some() && threads.shared.queue.lock().vain_waits < VAIN_WAITS_MAX {
+    let threads = expecting(3, Duration::from_millis(5));
+    while !threads.shared.queue.lock().company.is_complete(1) {
         let (held, read) = Held::new();
         let mut body = BodyMd5::new(&threads);
         body.take(vec![bytes(40_000, 1)], held).await.unwrap();
