@@ -1,7 +1,7 @@
 //! Who reads along while a body comes in: its digests, and the taps of whoever puts it.
 //!
 //! Each has a chain of its own, in which it takes the bytes in order on the hashing threads, beside the I/O and beside the
-//! others; MD5 on threads that all bodies share ([`md5_lanes`]). A chain is at most one piece behind: the body waits for the
+//! others; MD5 on threads that all bodies share ([`md5_lanes`]), CRCs in place. A chain is at most one piece behind: the body waits for the
 //! slowest. What is still being read holds its chunk's memory (MEM-1).
 
 use std::future::poll_fn;
@@ -29,12 +29,21 @@ const TAPPED_AT_ONCE_BYTES: usize = 1 << 20;
 pub(crate) trait ReadsAlong: Send + 'static {
     /// An error ends the body.
     fn take(&mut self, bytes: &Pieces) -> Result<(), StoreError>;
+
+    /// Whether it takes a whole chunk in less time than handing that to a thread is worth.
+    fn is_quick(&self) -> bool {
+        false
+    }
 }
 
 impl ReadsAlong for BodyChecksums {
     fn take(&mut self, bytes: &Pieces) -> Result<(), StoreError> {
         self.update(bytes);
         Ok(())
+    }
+
+    fn is_quick(&self) -> bool {
+        self.are_crcs()
     }
 }
 
@@ -66,7 +75,7 @@ impl<R: ReadsAlong> Chain<R> {
     /// Takes the next piece; waits only for the one before it. `memory` is held until the piece is read.
     async fn feed(&mut self, bytes: Pieces, memory: Arc<ChunkMemory>) -> Result<(), StoreError> {
         let mut reader = self.reader().await?;
-        if bytes.len() <= HASHED_IN_PLACE_BYTES {
+        if bytes.len() <= HASHED_IN_PLACE_BYTES || reader.is_quick() {
             reader.take(&bytes)?;
             self.link = Link::Idle(reader);
             return Ok(());
@@ -139,6 +148,11 @@ impl DigestChain {
         }
     }
 
+    /// Waits until MD5 has read all chunks, which it puts off while nobody waits.
+    pub(crate) async fn catch_up(&mut self) -> Result<(), StoreError> {
+        self.md5.catch_up().await.map_err(|_| stopped())
+    }
+
     pub(crate) async fn finish(self) -> Result<Digests, StoreError> {
         let md5 = self.md5.finish().await.map_err(|_| stopped())?;
         let checksums = match self.checksums {
@@ -172,21 +186,21 @@ impl Taps {
         if self.0.is_empty() {
             return cutter.chunk(chunk_bytes).await;
         }
-        let mut chunk = Pieces::default();
-        while chunk.len() < chunk_bytes && !cutter.ended() {
-            let most = TAPPED_AT_ONCE_BYTES.min(chunk_bytes - chunk.len());
+        let mut chunk = cutter.begin(chunk_bytes);
+        loop {
             // A client may be slow to send what nobody wants any more.
             let bytes = tokio::select! {
                 biased;
                 error = poll_fn(|cx| self.poll_error(cx)) => return Err(error),
-                bytes = cutter.chunk(most) => bytes?,
+                bytes = cutter.read(&mut chunk, TAPPED_AT_ONCE_BYTES) => bytes?,
             };
             for chain in &mut self.0 {
-                chain.feed(bytes.clone(), memory.clone()).await?;
+                chain.feed(bytes.clone().into(), memory.clone()).await?;
             }
-            bytes.iter().for_each(|piece| chunk.push(piece.clone()));
+            if chunk.is_full() || cutter.ended() {
+                return Ok(chunk.finish());
+            }
         }
-        Ok(chunk)
     }
 
     fn poll_error(&mut self, cx: &mut Context<'_>) -> Poll<StoreError> {

@@ -1,17 +1,14 @@
 //! Cuts a body into chunks, and holds it to its declared length.
+//!
+//! A chunk is gathered in memory of its own, which a device of this process writes as it is. So it also costs no more than its
+//! bytes, in whatever pieces they come (MEM-1).
 
-use blobs::Pieces;
-use bytes::{Bytes, BytesMut};
+use blobs::{PayloadBuffer, Pieces};
+use bytes::Bytes;
 use futures::StreamExt;
 
 use crate::error::StoreError;
 use crate::request::{Body, BodyStream};
-
-/// Pieces of at least this many bytes are passed on as they came; smaller ones are gathered in a buffer, so that a body
-/// in tiny pieces costs no more memory than its bytes.
-const WHOLE_PIECE_BYTES: usize = 16 * 1024;
-/// The size of such a buffer.
-const GATHER_BYTES: usize = 64 * 1024;
 
 /// Where the bytes come from.
 pub(crate) enum Input {
@@ -81,26 +78,47 @@ impl Cutter {
         })
     }
 
-    /// The next chunk: exactly `chunk_bytes`, or less at the body's end. The chunk that completes the declared length
-    /// is given out only after the body ended there without an error, because trailers may still refuse it.
+    /// Begins the next chunk: exactly `chunk_bytes`, or less at the body's end.
+    pub(crate) fn begin(&self, chunk_bytes: usize) -> Chunk {
+        Chunk::new(self.upper_bound(chunk_bytes))
+    }
+
+    /// The next chunk, read at once.
+    ///
+    /// # Errors
+    /// As [`Self::read`].
+    pub(crate) async fn chunk(&mut self, chunk_bytes: usize) -> Result<Pieces, StoreError> {
+        let mut chunk = self.begin(chunk_bytes);
+        self.read(&mut chunk, chunk_bytes).await?;
+        Ok(chunk.finish())
+    }
+
+    /// Adds to `chunk` until `enough` bytes have come, it is full or the body has ended; answers what was added. The bytes that
+    /// complete the declared length are given out only after the body ended there without an error, because trailers may
+    /// still refuse it.
     ///
     /// # Errors
     /// [`StoreError::IncompleteBody`], [`StoreError::EntityTooLarge`], [`StoreError::QuotaExceeded`], and the body's own.
-    pub(crate) async fn chunk(&mut self, chunk_bytes: usize) -> Result<Pieces, StoreError> {
-        let mut gathered = Gathered::new(self.upper_bound(chunk_bytes));
-        let rest = std::mem::take(&mut self.rest);
-        self.give(rest, &mut gathered, chunk_bytes);
-        while !self.ended && (gathered.len() < chunk_bytes || self.complete()) {
+    pub(crate) async fn read(&mut self, chunk: &mut Chunk, enough: usize) -> Result<Bytes, StoreError> {
+        let buffer = &mut chunk.buffer;
+        let until_missing = buffer.missing().saturating_sub(enough);
+        buffer.fill_from(&mut self.rest);
+        while !self.ended && (buffer.missing() > until_missing || self.complete()) {
             match self.input.next().await {
                 Some(piece) => {
-                    let piece = piece?;
+                    let mut piece = piece?;
                     self.count(piece.len())?;
-                    self.give(piece, &mut gathered, chunk_bytes);
+                    buffer.fill_from(&mut piece);
+                    if !piece.is_empty() {
+                        self.rest = piece;
+                    }
                 }
                 None => self.end()?,
             }
         }
-        Ok(gathered.finish())
+        let added = buffer.take();
+        chunk.pieces.push(added.clone());
+        Ok(added)
     }
 
     /// True when all declared bytes came in, so that only the body's end may follow.
@@ -122,14 +140,6 @@ impl Cutter {
         Ok(())
     }
 
-    fn give(&mut self, mut piece: Bytes, gathered: &mut Gathered, chunk_bytes: usize) {
-        let room = chunk_bytes.saturating_sub(gathered.len());
-        if piece.len() > room {
-            self.rest = piece.split_off(room);
-        }
-        gathered.push(piece);
-    }
-
     fn end(&mut self) -> Result<(), StoreError> {
         self.ended = true;
         match self.declared {
@@ -140,51 +150,34 @@ impl Cutter {
 }
 
 /// A chunk that is being filled.
-struct Gathered {
+pub(crate) struct Chunk {
+    buffer: PayloadBuffer,
+    /// What was taken of the buffer.
     pieces: Pieces,
-    small: BytesMut,
-    bytes_max: usize,
 }
 
-impl Gathered {
+impl Chunk {
     fn new(bytes_max: usize) -> Self {
         Self {
+            buffer: PayloadBuffer::new(u32::try_from(bytes_max).expect("a chunk is at most a blob's limit")),
             pieces: Pieces::default(),
-            small: BytesMut::new(),
-            bytes_max,
         }
     }
 
-    fn len(&self) -> usize {
-        self.pieces.len() + self.small.len()
+    pub(crate) fn is_full(&self) -> bool {
+        self.buffer.missing() == 0
     }
 
-    fn push(&mut self, piece: Bytes) {
-        if piece.len() >= WHOLE_PIECE_BYTES {
-            self.close_small();
-            self.pieces.push(piece);
-            return;
+    /// The last chunk of a body without a declared length moves to memory of its size, which is all that is counted for it later.
+    pub(crate) fn finish(self) -> Pieces {
+        if self.is_full() {
+            return self.pieces;
         }
-        if self.small.len() + piece.len() > GATHER_BYTES {
-            self.close_small();
-        }
-        if self.small.capacity() == 0 && !piece.is_empty() {
-            self.small.reserve(
-                GATHER_BYTES
-                    .min(self.bytes_max.saturating_sub(self.pieces.len()))
-                    .max(piece.len()),
-            );
-        }
-        self.small.extend_from_slice(&piece);
-    }
-
-    fn close_small(&mut self) {
-        self.pieces.push(std::mem::take(&mut self.small).freeze());
-    }
-
-    fn finish(mut self) -> Pieces {
-        self.close_small();
+        let mut fitting = Self::new(self.pieces.len()).buffer;
         self.pieces
+            .iter()
+            .for_each(|piece| fitting.fill_from(&mut piece.clone()));
+        fitting.take().into()
     }
 }
 

@@ -62,22 +62,47 @@ async fn a_body_above_the_limit_is_refused() {
     );
 }
 
+/// Where a device wants a payload of `len` bytes within a block of memory.
+fn wanted_place(len: usize) -> usize {
+    4 * blobs::frames_of(len as u32)
+}
+
+fn place(bytes: &Bytes) -> usize {
+    bytes.as_ptr().addr() % blobs::ALIGNMENT_BYTES
+}
+
 #[tokio::test]
-async fn large_pieces_are_not_copied_and_tiny_ones_share_a_buffer() {
-    let large = Bytes::from(vec![7; WHOLE_PIECE_BYTES]);
-    let place = large.as_ptr();
-    let tiny = (0..1000).map(|_| Bytes::from_static(b"x"));
-    let pieces: Vec<_> = std::iter::once(large).chain(tiny).map(Ok).collect();
-    let input = Input::Client(Box::pin(futures::stream::iter(pieces)));
-    let chunk = Cutter::new(input, None, 1 << 20)
-        .ok()
-        .unwrap()
-        .chunk(1 << 20)
-        .await
-        .unwrap();
-    let lengths: Vec<usize> = chunk.iter().map(Bytes::len).collect();
-    assert_eq!(lengths, [WHOLE_PIECE_BYTES, 1000]);
-    assert_eq!(chunk.iter().next().map(|piece| piece.as_ptr()), Some(place));
+async fn a_long_chunk_lies_in_one_piece_where_a_device_wants_it() {
+    let (whole, last) = (1 << 20, 600_000);
+    let pieces: Vec<_> = vec![7; whole + last].chunks(9_999).map(<[u8]>::to_vec).collect();
+    for declared in [Some((whole + last) as u64), None] {
+        let mut cutter = Cutter::new(good(&pieces), declared, u64::MAX).ok().unwrap();
+        for len in [whole, last] {
+            let chunk = cutter.chunk(whole).await.unwrap();
+            let found: Vec<_> = chunk.iter().map(|piece| (piece.len(), place(piece))).collect();
+            assert_eq!(found, [(len, wanted_place(len))], "{declared:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn parts_of_a_chunk_lie_behind_each_other() {
+    let pieces = vec![vec![7; 100_000]; 11];
+    let mut cutter = Cutter::new(good(&pieces), None, u64::MAX).ok().unwrap();
+    let mut chunk = cutter.begin(1 << 20);
+    let first = cutter.read(&mut chunk, 650_000).await.unwrap();
+    let second = cutter.read(&mut chunk, 650_000).await.unwrap();
+    assert_eq!([first.len(), second.len()], [700_000, (1 << 20) - 700_000]);
+    assert_eq!(first.as_ptr_range().end, second.as_ptr());
+    assert!(chunk.finish().iter().eq([&first, &second]));
+    assert_eq!(cutter.chunk(1 << 20).await.unwrap().len(), 1_100_000 - (1 << 20));
+}
+
+#[tokio::test]
+async fn mem_1_a_short_body_of_unknown_length_keeps_no_memory_of_a_whole_chunk() {
+    let mut cutter = Cutter::new(good(&[vec![7; 10]]), None, u64::MAX).ok().unwrap();
+    let bytes = cutter.chunk(4 << 20).await.unwrap().to_bytes();
+    assert_eq!(Vec::from(bytes).capacity(), 10);
 }
 
 proptest! {

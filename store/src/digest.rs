@@ -29,6 +29,10 @@ impl BodyChecksums {
         Self(sums)
     }
 
+    pub(crate) fn are_crcs(&self) -> bool {
+        self.0.iter().all(|(_, sum)| matches!(sum, Sum::Crc(..)))
+    }
+
     pub(crate) fn update(&mut self, pieces: &Pieces) {
         for piece in pieces.iter() {
             for (_, sum) in &mut self.0 {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use blobs::{Blob, BlobHeader, BlobKey, FrameHasher, Pieces};
+use blobs::{Blob, BlobHeader, BlobKey, Pieces};
 use bytes::Bytes;
 use client::erasure::Code;
 use md5_lanes::Md5Threads;
@@ -48,23 +48,9 @@ impl HashThreads {
     }
 
     /// Makes a blob of a chunk: BLAKE3 and the frames' CRCs.
-    pub(crate) async fn seal(&self, key: BlobKey, mut header: BlobHeader, payload: Pieces) -> Result<Blob, StoreError> {
-        let hashing = move || {
-            let (mut hash, mut frames) = (blake3::Hasher::new(), FrameHasher::new(key.id));
-            for piece in payload.iter() {
-                hash.update(piece);
-                frames.update(piece);
-            }
-            header.len = u32::try_from(payload.len()).expect("a chunk is at most a blob's limit");
-            header.blake3 = *hash.finalize().as_bytes();
-            Blob {
-                key,
-                header,
-                frame_crcs: frames.finish(),
-                payload,
-            }
-        };
-        self.run(header.len as usize, hashing).await
+    pub(crate) async fn seal(&self, key: BlobKey, header: BlobHeader, payload: Pieces) -> Result<Blob, StoreError> {
+        self.run(payload.len(), move || Blob::seal_pieces(key, header, payload))
+            .await
     }
 
     /// Makes the blobs of a chunk's fragments.

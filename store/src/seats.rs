@@ -188,7 +188,8 @@ impl Seat {
         }
     }
 
-    fn try_chunk(&self, bytes: usize) -> Option<ChunkMemory> {
+    /// The same, unless the body would have to wait.
+    pub(crate) fn try_chunk(&self, bytes: usize) -> Option<ChunkMemory> {
         let mut chunks = self.held.chunks.lock();
         if chunks.count > 0 {
             let bytes = with_parity(self.code, bytes);

@@ -32,7 +32,7 @@ use crate::error::StoreError;
 use crate::metrics::{SHORT_CHUNKS, WRITTEN_BYTES};
 use crate::placement::Placement;
 use crate::request::{Digests, Tap};
-use crate::seats::ChunkMemory;
+use crate::seats::{ChunkMemory, Seat};
 use crate::short::ShortList;
 use crate::store::Store;
 use crate::unfinished::Unfinished;
@@ -93,7 +93,7 @@ impl Store {
             let chunk_bytes = seat.chunk_bytes as usize;
             let mut writer: Option<StreamWriter> = None;
             while !cutter.ended() {
-                let memory = Arc::new(seat.chunk(cutter.upper_bound(chunk_bytes)).await);
+                let memory = next_memory(&seat, cutter.upper_bound(chunk_bytes), writer.as_mut()).await?;
                 let chunk = taps.chunk(&mut cutter, chunk_bytes, &memory).await?;
                 if writer.is_none() && spec.inline_max.is_some_and(|max| chunk.len() <= max) && cutter.ended() {
                     taps.end().await?;
@@ -170,6 +170,21 @@ impl Store {
             outcome?.map_err(|refusal| self.refused(bucket, refusal))
         })
     }
+}
+
+/// Memory for a body's next chunk. Whoever has to wait for that of the last one must not leave it waiting for MD5.
+async fn next_memory(
+    seat: &Seat,
+    bytes: usize,
+    writer: Option<&mut StreamWriter>,
+) -> Result<Arc<ChunkMemory>, StoreError> {
+    if let Some(memory) = seat.try_chunk(bytes) {
+        return Ok(Arc::new(memory));
+    }
+    if let Some(writer) = writer {
+        writer.digests.catch_up().await?;
+    }
+    Ok(Arc::new(seat.chunk(bytes).await))
 }
 
 /// A stream that is being written.

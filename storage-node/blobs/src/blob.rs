@@ -2,7 +2,7 @@
 //!
 //! The payload is cut into frames of [`FRAME_BYTES`]; each frame has a CRC-32C over the blob's id, the frame's offset
 //! and its bytes, so that a frame that ends up under another name or at another place does not verify (INT-1). The
-//! writer computes the CRCs once; the device checks them before it stores, the last hop checks them before it serves.
+//! writer computes the CRCs once; a device of another process checks them before it stores, the last hop before it serves.
 
 use std::ops::Range;
 
@@ -19,6 +19,9 @@ pub const BLOB_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The most frames a blob can have.
 pub const FRAMES_MAX: usize = BLOB_BYTES_MAX / FRAME_BYTES;
+
+/// So many bytes that were just touched are still in a core's own cache.
+pub(crate) const CACHED_BYTES: usize = 4 * FRAME_BYTES;
 
 /// Length of an encoded [`BlobKey`].
 pub const KEY_BYTES: usize = 8 + 16 + 4;
@@ -112,10 +115,10 @@ pub struct Pieces {
 }
 
 impl Pieces {
-    pub(crate) fn with_crcs(bytes: Bytes, id: BlobId, crcs: Vec<u32>) -> Self {
+    pub(crate) fn with_crcs(self, id: BlobId, crcs: Vec<u32>) -> Self {
         Self {
             crcs: Some((id, crcs)),
-            ..bytes.into()
+            ..self
         }
     }
 
@@ -198,14 +201,26 @@ pub struct Blob {
 impl Blob {
     /// Makes a blob from its bytes, computing BLAKE3 and frame CRCs; `header`'s length and hash are filled in.
     #[must_use]
-    pub fn seal(key: BlobKey, mut header: BlobHeader, payload: Bytes) -> Self {
+    pub fn seal(key: BlobKey, header: BlobHeader, payload: Bytes) -> Self {
+        Self::seal_pieces(key, header, payload.into())
+    }
+
+    /// As [`Self::seal`], of bytes in pieces.
+    #[must_use]
+    pub fn seal_pieces(key: BlobKey, mut header: BlobHeader, payload: Pieces) -> Self {
+        let (mut hash, mut frames) = (blake3::Hasher::new(), FrameHasher::new(key.id));
+        for bytes in payload.iter().flat_map(|piece| piece.chunks(CACHED_BYTES)) {
+            hash.update(bytes);
+            frames.update(bytes);
+        }
         header.len = u32::try_from(payload.len()).unwrap_or(u32::MAX);
-        header.blake3 = *blake3::hash(&payload).as_bytes();
+        header.blake3 = *hash.finalize().as_bytes();
+        let frame_crcs = frames.finish();
         Self {
             key,
             header,
-            frame_crcs: frame_crcs(key.id, 0, &payload),
-            payload: payload.into(),
+            payload: payload.with_crcs(key.id, frame_crcs.clone()),
+            frame_crcs,
         }
     }
 
@@ -350,7 +365,7 @@ fn seeded(id: BlobId, offset: u32) -> Digest {
 
 /// Computes frame CRCs of a payload that arrives in pieces of any size.
 #[derive(Debug)]
-pub struct FrameHasher {
+pub(crate) struct FrameHasher {
     id: BlobId,
     done: Vec<u32>,
     open: Option<Digest>,
@@ -359,8 +374,7 @@ pub struct FrameHasher {
 
 impl FrameHasher {
     /// Begins at the first byte of blob `id`.
-    #[must_use]
-    pub fn new(id: BlobId) -> Self {
+    pub(crate) fn new(id: BlobId) -> Self {
         Self {
             id,
             done: Vec::new(),
@@ -370,7 +384,7 @@ impl FrameHasher {
     }
 
     /// Takes the next bytes.
-    pub fn update(&mut self, mut bytes: &[u8]) {
+    pub(crate) fn update(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let take = bytes.len().min(FRAME_BYTES - self.open_len);
             let (now, later) = bytes.split_at(take);
@@ -385,8 +399,7 @@ impl FrameHasher {
     }
 
     /// The CRCs of all frames, the last one possibly short.
-    #[must_use]
-    pub fn finish(mut self) -> Vec<u32> {
+    pub(crate) fn finish(mut self) -> Vec<u32> {
         self.close_frame();
         self.done
     }

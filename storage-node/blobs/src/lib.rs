@@ -16,12 +16,12 @@ mod memory_device;
 mod payload_buffer;
 
 pub use blob::{
-    BLOB_BYTES_MAX, Blob, BlobFault, BlobHeader, BlobKey, BlobSlice, FRAME_BYTES, FRAMES_MAX, FrameHasher, KEY_BYTES,
-    Pieces, frame_crc, frame_crcs, frame_span, frames_of,
+    BLOB_BYTES_MAX, Blob, BlobFault, BlobHeader, BlobKey, BlobSlice, FRAME_BYTES, FRAMES_MAX, KEY_BYTES, Pieces,
+    frame_crc, frame_crcs, frame_span, frames_of,
 };
 pub use blob_store::{BlobStore, DeviceState, Digest, FULL_PERMILLE, LIST_MAX, Purpose, REMOVE_BATCH, Usage, permille};
 pub use device_set::DeviceSet;
 pub use error::DeviceError;
 pub use faulty_device::FaultyDevice;
 pub use memory_device::MemoryDevice;
-pub use payload_buffer::{ALIGNED_BYTES_MIN, ALIGNMENT_BYTES, PayloadBuffer};
+pub use payload_buffer::{ALIGNED_BYTES_MIN, ALIGNMENT_BYTES, ArrivingPayload, PayloadBuffer};

@@ -1,7 +1,6 @@
-//! A payload that comes in from another process.
+//! Memory for a payload that is coming in, from a client or from another process.
 //!
-//! A long one is gathered in the memory that a device writes it from, and its CRCs are taken while its bytes are in the
-//! processor's cache. So nobody has to read it again.
+//! A long one is gathered where a device can write it from, so that nobody has to copy it again.
 //!
 //! ```text
 //! memory    | room for the CRCs | payload ...        |                    |
@@ -9,77 +8,103 @@
 //! ```
 //! A device that puts the CRCs at a block's boundary too finds every block of the payload at a boundary of its memory.
 
-use bytes::Bytes;
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ids::BlobId;
 
-use crate::blob::{BLOB_BYTES_MAX, FrameHasher, Pieces, frames_of};
+use crate::blob::{CACHED_BYTES, FrameHasher, Pieces, frames_of};
 
 /// The block of a write past the page cache. A disk with larger ones refuses that, and is written through the cache.
 pub const ALIGNMENT_BYTES: usize = 4096;
 
-/// Shorter payloads stay in their pieces: the padding that a device puts before an aligned one would be too large a share.
+/// Shorter payloads are not aligned: the padding that a device puts before an aligned one would be too large a share.
 pub const ALIGNED_BYTES_MIN: u32 = 512 * 1024;
 
-/// What has come of a payload.
+/// Memory of one payload.
 #[derive(Debug)]
-pub struct PayloadBuffer(Memory);
-
-#[derive(Debug)]
-enum Memory {
-    Unaligned(Pieces),
-    Aligned {
-        id: BlobId,
-        memory: Vec<u8>,
-        start: usize,
-        crcs: Box<FrameHasher>,
-    },
+pub struct PayloadBuffer {
+    /// What has come and was not taken.
+    memory: BytesMut,
+    /// The most that `memory` may hold.
+    bytes_max: usize,
 }
 
 impl PayloadBuffer {
-    /// For the payload of blob `id`, of which `len` bytes will come.
+    /// For a payload of `len` bytes; the caller bounds them.
     #[must_use]
-    pub fn new(id: BlobId, len: u32) -> Self {
-        if len < ALIGNED_BYTES_MIN || len as usize > BLOB_BYTES_MAX {
-            return Self(Memory::Unaligned(Pieces::default()));
+    pub fn new(len: u32) -> Self {
+        let bytes_max = len as usize;
+        if len < ALIGNED_BYTES_MIN {
+            let memory = BytesMut::with_capacity(bytes_max);
+            return Self { memory, bytes_max };
         }
         let table = size_of::<u32>() * frames_of(len);
-        let mut memory = Vec::<u8>::with_capacity(ALIGNMENT_BYTES + table + len as usize);
+        let mut memory = BytesMut::with_capacity(ALIGNMENT_BYTES + table + bytes_max);
         let address = memory.as_ptr().addr();
         let start = address.next_multiple_of(ALIGNMENT_BYTES) - address + table;
         memory.resize(start, 0);
-        Self(Memory::Aligned {
-            id,
-            memory,
-            start,
-            crcs: Box::new(FrameHasher::new(id)),
-        })
+        memory.advance(start);
+        Self { memory, bytes_max }
     }
 
-    /// Takes the next bytes.
-    pub fn push(&mut self, piece: Bytes) {
-        match &mut self.0 {
-            Memory::Unaligned(pieces) => pieces.push(piece),
-            Memory::Aligned { memory, crcs, .. } => {
-                let from = memory.len();
-                memory.extend_from_slice(&piece);
-                // INT-1: of the copy, which is what reaches the disk.
-                crcs.update(&memory[from..]);
-            }
+    /// How many more bytes fit.
+    #[must_use]
+    pub fn missing(&self) -> usize {
+        self.bytes_max - self.memory.len()
+    }
+
+    /// Takes as much from the front of `bytes` as fits.
+    pub fn fill_from(&mut self, bytes: &mut Bytes) {
+        let fitting = bytes.split_to(bytes.len().min(self.missing()));
+        self.memory.extend_from_slice(&fitting);
+    }
+
+    /// What has come since the last call.
+    pub fn take(&mut self) -> Bytes {
+        self.bytes_max -= self.memory.len();
+        self.memory.split().freeze()
+    }
+}
+
+/// A blob's payload that comes from another process. Its CRCs are taken while its bytes are in the processor's cache.
+#[derive(Debug)]
+pub struct ArrivingPayload {
+    id: BlobId,
+    buffer: PayloadBuffer,
+    crcs: FrameHasher,
+    /// Bytes that `crcs` has seen.
+    seen: usize,
+}
+
+impl ArrivingPayload {
+    /// Of blob `id`, of which `len` bytes will come; the caller bounds them.
+    #[must_use]
+    pub fn new(id: BlobId, len: u32) -> Self {
+        Self {
+            id,
+            buffer: PayloadBuffer::new(len),
+            crcs: FrameHasher::new(id),
+            seen: 0,
         }
+    }
+
+    /// Where the next bytes go; `None` when all have come.
+    pub fn room(&mut self) -> Option<impl BufMut + '_> {
+        self.take_crcs();
+        let room = self.buffer.missing().min(CACHED_BYTES);
+        (room > 0).then(|| (&mut self.buffer.memory).limit(room))
     }
 
     /// All that came.
     #[must_use]
-    pub fn finish(self) -> Pieces {
-        match self.0 {
-            Memory::Unaligned(pieces) => pieces,
-            Memory::Aligned {
-                id,
-                memory,
-                start,
-                crcs,
-            } => Pieces::with_crcs(Bytes::from(memory).slice(start..), id, crcs.finish()),
-        }
+    pub fn finish(mut self) -> Pieces {
+        self.take_crcs();
+        Pieces::from(self.buffer.take()).with_crcs(self.id, self.crcs.finish())
+    }
+
+    /// INT-1: of the memory that reaches the disk.
+    fn take_crcs(&mut self) {
+        self.crcs.update(&self.buffer.memory[self.seen..]);
+        self.seen = self.buffer.memory.len();
     }
 }
 
@@ -89,7 +114,7 @@ mod tests {
 
     use super::*;
     use crate::conformance::sample_blob;
-    use crate::{Blob, BlobFault, FRAME_BYTES};
+    use crate::{BLOB_BYTES_MAX, Blob, BlobFault, FRAME_BYTES};
 
     const LONG: usize = ALIGNED_BYTES_MIN as usize;
 
@@ -99,12 +124,13 @@ mod tests {
 
     /// The blob, with `bytes` in place of its payload.
     fn arrived(blob: &Blob, bytes: &[u8]) -> Blob {
-        let mut buffer = PayloadBuffer::new(blob.key.id, bytes.len() as u32);
+        let mut payload = ArrivingPayload::new(blob.key.id, bytes.len() as u32);
         for piece in bytes.chunks(100_003) {
-            buffer.push(Bytes::copy_from_slice(piece));
+            payload.room().unwrap().put_slice(piece);
         }
+        assert!(payload.room().is_none());
         Blob {
-            payload: buffer.finish(),
+            payload: payload.finish(),
             ..blob.clone()
         }
     }

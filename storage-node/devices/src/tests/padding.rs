@@ -27,9 +27,9 @@ fn a_long_payload_lies_among_blocks_as_it_arrived() {
     let (mut writer, _) = world(1).open().unwrap();
     put_all(&mut writer, &mut Model::default());
     for blob in LONG.map(blob) {
-        let mut buffer = PayloadBuffer::new(blob.key.id, blob.header.len);
-        buffer.push(blob.payload.to_bytes());
-        let address = buffer.finish().to_bytes().as_ptr().addr();
+        let mut buffer = PayloadBuffer::new(blob.header.len);
+        buffer.fill_from(&mut blob.payload.to_bytes());
+        let address = buffer.take().as_ptr().addr();
         let place = writer.core.entry(&blob.key).unwrap().unwrap().place;
         let offset = (place.offset + payload_offset(blob.header.len)) as usize;
         assert_eq!(offset % ALIGNMENT_BYTES, address % ALIGNMENT_BYTES);

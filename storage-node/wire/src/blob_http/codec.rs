@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 /// The format version of heads and bodies.
 const FORMAT: u8 = 1;
 /// Length of a head without its CRCs.
-const FIXED_BYTES: usize = 1 + 16 + 8 + 8 + 4 + 32 + 8 + 4 + 2;
+pub(super) const FIXED_BYTES: usize = 1 + 16 + 8 + 8 + 4 + 32 + 8 + 4 + 2;
 /// The longest head.
 pub(super) const HEAD_BYTES_MAX: usize = FIXED_BYTES + 4 * FRAMES_MAX;
 /// The longest body of a PUT or of the answer to a GET.
@@ -34,7 +34,7 @@ pub(super) struct Head {
 }
 
 impl Head {
-    pub(super) fn encoded_bytes(&self) -> usize {
+    fn encoded_bytes(&self) -> usize {
         FIXED_BYTES + 4 * self.frame_crcs.len()
     }
 
@@ -93,47 +93,6 @@ impl Head {
         let start = (self.first_frame as usize).checked_mul(FRAME_BYTES)?;
         let end = start.checked_add(self.frame_crcs.len() * FRAME_BYTES)?.min(len);
         (len <= BLOB_BYTES_MAX).then(|| end.checked_sub(start)).flatten()
-    }
-}
-
-/// Collects the first bytes of a body, arriving in pieces, until the head is whole.
-#[derive(Debug, Default)]
-pub(super) struct HeadReader {
-    bytes: BytesMut,
-}
-
-/// What [`HeadReader::push`] found.
-#[derive(Debug)]
-pub(super) enum HeadProgress {
-    /// More bytes are needed.
-    More,
-    /// The head is whole; the rest of the piece is payload.
-    Whole(Head, Bytes),
-    /// This is no head.
-    Bad,
-}
-
-impl HeadReader {
-    pub(super) fn push(&mut self, mut piece: Bytes) -> HeadProgress {
-        loop {
-            let wanted = if self.bytes.len() < FIXED_BYTES {
-                FIXED_BYTES
-            } else {
-                match Head::length(&self.bytes) {
-                    Some(length) => length,
-                    None => return HeadProgress::Bad,
-                }
-            };
-            if self.bytes.len() == wanted {
-                let head = Head::decode(&self.bytes);
-                return head.map_or(HeadProgress::Bad, |head| HeadProgress::Whole(head, piece));
-            }
-            if piece.is_empty() {
-                return HeadProgress::More;
-            }
-            let take = piece.len().min(wanted - self.bytes.len());
-            self.bytes.extend_from_slice(&piece.split_to(take));
-        }
     }
 }
 

@@ -3,27 +3,27 @@
 //! A request that finds its pool of bytes empty waits a moment with its body unread (the sender's socket fills up), then
 //! is told `busy` (503), MEM-1.
 
+use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use blobs::{
-    BLOB_BYTES_MAX, Blob, BlobHeader, BlobKey, BlobStore, DeviceError, DeviceSet, FRAME_BYTES, PayloadBuffer, Pieces,
-    REMOVE_BATCH, frame_span, frames_of,
+    ArrivingPayload, BLOB_BYTES_MAX, Blob, BlobHeader, BlobKey, BlobStore, DeviceError, DeviceSet, FRAME_BYTES, Pieces,
+    Purpose, REMOVE_BATCH, frame_span, frames_of,
 };
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use http::{Method, Request, Response, StatusCode, header};
-use http_body_util::BodyExt;
-use hyper::body::{Body, Incoming};
 use ids::{DeviceId, PolicyId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::body::PieceBody;
 use super::codec::{
-    BODY_BYTES_MAX, DigestCall, Head, HeadProgress, HeadReader, ListCall, POST_BYTES_MAX, PolicyDigestCall, RemoveCall,
-    StatAnswer, StatCall, decode, encode, parse_key, parse_range,
+    BODY_BYTES_MAX, DigestCall, FIXED_BYTES, Head, ListCall, POST_BYTES_MAX, PolicyDigestCall, RemoveCall, StatAnswer,
+    StatCall, decode, encode, parse_key, parse_range,
 };
+use super::connection::Connection;
 use super::fault::Fault;
-use super::server::{Admission, STALL_MAX};
+use super::server::Admission;
 use super::{FAULT_HEADER, HEAD_HEADER, PURPOSE_HEADER, UPKEEP, WHY_HEADER};
 
 /// How long a request may wait for room in its pool.
@@ -45,11 +45,37 @@ impl From<DeviceError> for Failure {
     }
 }
 
+/// What went wrong with a request's body.
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        match error.kind() {
+            io::ErrorKind::TimedOut => Self(Fault::Slow, "the body did not arrive in time".to_owned()),
+            io::ErrorKind::InvalidData => Self(Fault::Malformed, error.to_string()),
+            _ => bad(&format!("the body broke off: {error}")),
+        }
+    }
+}
+
 fn bad(why: &str) -> Failure {
     Failure(Fault::BadRequest, why.to_owned())
 }
 
-type Answer = Result<Response<PieceBody>, Failure>;
+/// A request that has come in whole; a body holds its bytes of the pool.
+enum Work<'a> {
+    Put(Blob, OwnedSemaphorePermit),
+    Get(BlobKey, Range<u32>, Purpose),
+    Stat(BlobKey),
+    Prove(BlobKey),
+    Call(&'a str, Bytes, OwnedSemaphorePermit),
+}
+
+/// What is to be sent, and the bytes of the pool that it holds until then.
+pub(super) struct Reply {
+    pub(super) response: Response<Pieces>,
+    _room: Option<OwnedSemaphorePermit>,
+}
+
+type Answer = Result<Reply, Failure>;
 
 impl Handlers {
     pub(super) fn new(devices: DeviceSet, admission: Admission) -> Self {
@@ -59,84 +85,73 @@ impl Handlers {
         Self { devices, writes, reads }
     }
 
-    pub(super) async fn answer(&self, request: Request<Incoming>) -> Response<PieceBody> {
-        self.serve(request).await.unwrap_or_else(|Failure(fault, why)| {
-            let mut response = Response::new(PieceBody::default());
-            *response.status_mut() = fault.status();
-            let code = header::HeaderValue::from(fault as u8 as u16);
-            response.headers_mut().insert(FAULT_HEADER, code);
-            if let Ok(why) = header::HeaderValue::from_str(&why) {
-                response.headers_mut().insert(WHY_HEADER, why);
-            }
-            response
-        })
+    /// Reads the request's body, if it is wanted. `None` when the peer has gone: a disk that hangs must not keep the pools
+    /// from the others.
+    pub(super) async fn answer(&self, request: &Request<()>, from: &mut Connection) -> Option<Reply> {
+        let answer = match self.receive(request, from).await {
+            Ok((device, work)) => tokio::select! {
+                biased;
+                answer = self.work(&*device, work) => answer,
+                () = from.closed() => return None,
+            },
+            Err(failure) => Err(failure),
+        };
+        Some(answer.unwrap_or_else(refusal))
     }
 
-    async fn serve(&self, request: Request<Incoming>) -> Answer {
-        let path = request.uri().path().to_owned();
+    async fn receive<'a>(
+        &self,
+        request: &'a Request<()>,
+        from: &mut Connection,
+    ) -> Result<(Arc<dyn BlobStore>, Work<'a>), Failure> {
+        let path = request.uri().path();
         let rest = path.strip_prefix("/v1/devices/").ok_or_else(|| bad("no such path"))?;
         let (id, what) = rest.split_once('/').ok_or_else(|| bad("no such path"))?;
         let id = DeviceId(id.parse().map_err(|_| bad("the device id is no number"))?);
         let device = self.devices.get(id);
         let device =
             device.ok_or_else(|| Failure(Fault::NoSuchDevice, format!("device {id} does not serve on this node")))?;
-        if let Some(key) = what.strip_prefix("blobs/") {
-            let key = parse_key(key).ok_or_else(|| bad("the key is malformed"))?;
-            return match *request.method() {
-                Method::PUT => self.put(&*device, key, request).await,
-                Method::GET => self.get(&*device, key, &request).await,
-                Method::HEAD => Ok(with_head(stat(&*device, key).await?)),
-                Method::POST => self.prove(&*device, key).await,
-                _ => Err(bad("no such method")),
-            };
-        }
-        match (request.method(), what) {
-            (&Method::POST, "remove" | "stat" | "list" | "digest" | "policy-digest") => {
-                self.post(&*device, what.to_owned(), request).await
+        let key = what.strip_prefix("blobs/").map(parse_key);
+        let key = key.map(|key| key.ok_or_else(|| bad("the key is malformed")));
+        let work = match (request.method(), key.transpose()?) {
+            (&Method::PUT, Some(key)) => {
+                let room = admit(&self.writes, body_length(from, BODY_BYTES_MAX)?).await?;
+                Work::Put(read_blob(key, from).await?, room)
             }
-            _ => Err(bad("no such path")),
-        }
-    }
-
-    async fn put(&self, device: &dyn BlobStore, key: BlobKey, request: Request<Incoming>) -> Answer {
-        let length = content_length(&request, BODY_BYTES_MAX)?;
-        let _room = admit(&self.writes, length).await?;
-        let (head, payload) = read_blob(key, request.into_body(), length).await?;
-        let whole = head.first_frame == 0 && head.frame_crcs.len() == frames_of(head.header.len);
-        if !whole || payload.len() != head.header.len as usize {
-            return Err(Failure(
-                Fault::Malformed,
-                "head and payload do not fit each other".to_owned(),
-            ));
-        }
-        device
-            .put(Blob {
-                key,
-                header: head.header,
-                frame_crcs: head.frame_crcs,
-                payload,
-            })
-            .await?;
-        Ok(empty(StatusCode::NO_CONTENT))
-    }
-
-    async fn get(&self, device: &dyn BlobStore, key: BlobKey, request: &Request<Incoming>) -> Answer {
-        let range = match request.headers().get(header::RANGE) {
-            None => 0..u32::MAX,
-            Some(range) => range
-                .to_str()
-                .ok()
-                .and_then(parse_range)
-                .ok_or_else(|| bad("the range is malformed"))?,
+            (&Method::GET, Some(key)) => Work::Get(key, range_of(request)?, purpose_of(request)),
+            (&Method::HEAD, Some(key)) => Work::Stat(key),
+            (&Method::POST, Some(key)) => Work::Prove(key),
+            (_, Some(_)) => return Err(bad("no such method")),
+            (&Method::POST, None) if matches!(what, "remove" | "stat" | "list" | "digest" | "policy-digest") => {
+                let length = body_length(from, POST_BYTES_MAX)?;
+                let room = admit(&self.writes, length).await?;
+                Work::Call(what, from.read_exact(length).await?, room)
+            }
+            (_, None) => return Err(bad("no such path")),
         };
+        Ok((device, work))
+    }
+
+    async fn work(&self, device: &dyn BlobStore, work: Work<'_>) -> Answer {
+        match work {
+            Work::Put(blob, _room) => {
+                device.put(blob).await?;
+                Ok(empty(StatusCode::NO_CONTENT))
+            }
+            Work::Get(key, range, purpose) => self.get(device, key, range, purpose).await,
+            Work::Stat(key) => Ok(with_head(stat(device, key).await?)),
+            Work::Prove(key) => self.prove(device, key).await,
+            Work::Call(what, body, _room) => self.call(device, what, &body).await,
+        }
+    }
+
+    async fn get(&self, device: &dyn BlobStore, key: BlobKey, range: Range<u32>, purpose: Purpose) -> Answer {
         let longest = BLOB_BYTES_MAX as u32;
         let span = frame_span(longest, &range).unwrap_or(0..FRAME_BYTES as u32);
         let room = admit(&self.reads, span.len()).await?;
-        let upkeep = request.headers().get(PURPOSE_HEADER).is_some_and(|what| what == UPKEEP);
-        let read = if upkeep {
-            device.read_for_upkeep(key, range)
-        } else {
-            device.read(key, range)
+        let read = match purpose {
+            Purpose::Serve => device.read(key, range),
+            Purpose::Upkeep => device.read_for_upkeep(key, range),
         };
         let slice = read.await?;
         let head = Head {
@@ -144,9 +159,7 @@ impl Handlers {
             first_frame: slice.first_frame,
             frame_crcs: slice.frame_crcs,
         };
-        Ok(Response::new(
-            PieceBody::new([head.encode(), slice.payload]).holding(room),
-        ))
+        Ok(with_body(Pieces::from_iter([head.encode(), slice.payload]), room))
     }
 
     async fn prove(&self, device: &dyn BlobStore, key: BlobKey) -> Answer {
@@ -154,21 +167,18 @@ impl Handlers {
         Ok(with_head(device.prove(key).await?))
     }
 
-    async fn post(&self, device: &dyn BlobStore, what: String, request: Request<Incoming>) -> Answer {
-        let length = content_length(&request, POST_BYTES_MAX)?;
-        let _room = admit(&self.writes, length).await?;
-        let body = read_all(request.into_body(), length).await?;
+    async fn call(&self, device: &dyn BlobStore, what: &str, body: &[u8]) -> Answer {
         let malformed = || bad("the body is malformed");
-        match what.as_str() {
+        match what {
             "remove" => {
-                let RemoveCall { keys } = decode(&body).ok_or_else(malformed)?;
+                let RemoveCall { keys } = decode(body).ok_or_else(malformed)?;
                 for keys in keys.chunks(REMOVE_BATCH) {
                     device.remove(keys.to_vec()).await?;
                 }
                 Ok(empty(StatusCode::NO_CONTENT))
             }
             "stat" => {
-                let StatCall { keys } = decode(&body).ok_or_else(malformed)?;
+                let StatCall { keys } = decode(body).ok_or_else(malformed)?;
                 let mut headers = Vec::with_capacity(keys.len());
                 for key in keys {
                     headers.push(device.stat(key).await?);
@@ -180,17 +190,17 @@ impl Handlers {
                     after,
                     until_placement,
                     limit,
-                } = decode(&body).ok_or_else(malformed)?;
+                } = decode(body).ok_or_else(malformed)?;
                 self.found(&device.list(after, until_placement, limit as usize).await?)
                     .await
             }
             "policy-digest" => {
-                let PolicyDigestCall { policy, placements } = decode(&body).ok_or_else(malformed)?;
+                let PolicyDigestCall { policy, placements } = decode(body).ok_or_else(malformed)?;
                 let DigestCall { first, last } = placements;
                 self.found(&device.digest(first..=last, policy).await?).await
             }
             _ => {
-                let DigestCall { first, last } = decode(&body).ok_or_else(malformed)?;
+                let DigestCall { first, last } = decode(body).ok_or_else(malformed)?;
                 self.found(&device.digest(first..=last, PolicyId::default()).await?)
                     .await
             }
@@ -200,7 +210,7 @@ impl Handlers {
     async fn found<T: serde::Serialize>(&self, value: &T) -> Answer {
         let body = encode(value);
         let room = admit(&self.reads, body.len()).await?;
-        Ok(Response::new(PieceBody::new([body]).holding(room)))
+        Ok(with_body(body.into(), room))
     }
 }
 
@@ -208,36 +218,63 @@ async fn stat(device: &dyn BlobStore, key: BlobKey) -> Result<BlobHeader, Device
     device.stat(key).await?.ok_or(DeviceError::NotFound)
 }
 
-fn with_head(header: BlobHeader) -> Response<PieceBody> {
+fn range_of(request: &Request<()>) -> Result<Range<u32>, Failure> {
+    let Some(range) = request.headers().get(header::RANGE) else {
+        return Ok(0..u32::MAX);
+    };
+    let range = range.to_str().ok().and_then(parse_range);
+    range.ok_or_else(|| bad("the range is malformed"))
+}
+
+fn purpose_of(request: &Request<()>) -> Purpose {
+    match request.headers().get(PURPOSE_HEADER) {
+        Some(what) if what == UPKEEP => Purpose::Upkeep,
+        _ => Purpose::Serve,
+    }
+}
+
+fn with_head(header: BlobHeader) -> Reply {
     let head = Head {
         header,
         first_frame: 0,
         frame_crcs: Vec::new(),
     };
-    let mut response = empty(StatusCode::OK);
+    let mut reply = empty(StatusCode::OK);
     let text = header::HeaderValue::from_str(&hex::encode(head.encode())).expect("hex digits are a header value");
-    response.headers_mut().insert(HEAD_HEADER, text);
-    response
+    reply.response.headers_mut().insert(HEAD_HEADER, text);
+    reply
 }
 
-fn empty(status: StatusCode) -> Response<PieceBody> {
-    let mut response = Response::new(PieceBody::default());
+fn with_body(body: Pieces, room: OwnedSemaphorePermit) -> Reply {
+    Reply {
+        response: Response::new(body),
+        _room: Some(room),
+    }
+}
+
+fn empty(status: StatusCode) -> Reply {
+    let mut response = Response::new(Pieces::default());
     *response.status_mut() = status;
-    response
+    Reply { response, _room: None }
+}
+
+fn refusal(Failure(fault, why): Failure) -> Reply {
+    let mut reply = empty(fault.status());
+    let headers = reply.response.headers_mut();
+    headers.insert(FAULT_HEADER, header::HeaderValue::from(fault as u8 as u16));
+    if let Ok(why) = header::HeaderValue::from_str(&why) {
+        headers.insert(WHY_HEADER, why);
+    }
+    reply
 }
 
 /// The length the body has; bodies without one, or with too much, are refused unread.
-fn content_length(request: &Request<Incoming>, at_most: usize) -> Result<usize, Failure> {
-    let exact = request
-        .body()
-        .size_hint()
-        .exact()
-        .ok_or_else(|| bad("the length is missing"))?;
-    match usize::try_from(exact) {
-        Ok(length) if length <= at_most => Ok(length),
-        _ => Err(Failure(
+fn body_length(from: &Connection, at_most: usize) -> Result<usize, Failure> {
+    match from.unread().ok_or_else(|| bad("the length is missing"))? {
+        length if length <= at_most => Ok(length),
+        length => Err(Failure(
             Fault::TooLarge,
-            format!("{exact} bytes are more than {at_most}"),
+            format!("{length} bytes are more than {at_most}"),
         )),
     }
 }
@@ -254,51 +291,34 @@ async fn admit(pool: &Arc<Semaphore>, bytes: usize) -> Result<OwnedSemaphorePerm
     }
 }
 
-/// The next piece of a body; a peer that sends nothing is cut.
-async fn next_piece(body: &mut Incoming) -> Result<Option<Bytes>, Failure> {
-    loop {
-        match tokio::time::timeout(STALL_MAX, body.frame()).await {
-            Ok(Some(Ok(frame))) => match frame.into_data() {
-                Ok(piece) => return Ok(Some(piece)),
-                Err(_trailers) => continue,
-            },
-            Ok(Some(Err(e))) => return Err(bad(&format!("the body broke off: {e}"))),
-            Ok(None) => return Ok(None),
-            Err(_) => return Err(Failure(Fault::Slow, "the body did not arrive in time".to_owned())),
-        }
+/// The blob that a body is.
+async fn read_blob(key: BlobKey, from: &mut Connection) -> Result<Blob, Failure> {
+    let head = read_head(from).await?;
+    let len = head.header.len;
+    // MEM-1: memory is taken for bytes that were admitted only, whatever the head says.
+    if head.first_frame != 0 || head.frame_crcs.len() != frames_of(len) || from.unread() != Some(len as usize) {
+        let why = "head and payload do not fit each other";
+        return Err(Failure(Fault::Malformed, why.to_owned()));
     }
+    let mut payload = ArrivingPayload::new(key.id, len);
+    while let Some(room) = payload.room() {
+        from.read_some(room).await?;
+    }
+    Ok(Blob {
+        key,
+        header: head.header,
+        frame_crcs: head.frame_crcs,
+        payload: payload.finish(),
+    })
 }
 
-/// Head and payload of a body of `length` bytes.
-async fn read_blob(key: BlobKey, mut body: Incoming, length: usize) -> Result<(Head, Pieces), Failure> {
+async fn read_head(from: &mut Connection) -> Result<Head, Failure> {
     let malformed = || {
-        Failure(
-            Fault::Malformed,
-            "the body does not begin with a blob's head".to_owned(),
-        )
+        let why = "the body does not begin with a blob's head";
+        Failure(Fault::Malformed, why.to_owned())
     };
-    let mut reader = HeadReader::default();
-    let (head, first) = loop {
-        let piece = next_piece(&mut body).await?.ok_or_else(malformed)?;
-        match reader.push(piece) {
-            HeadProgress::More => {}
-            HeadProgress::Whole(head, rest) => break (head, rest),
-            HeadProgress::Bad => return Err(malformed()),
-        }
-    };
-    // MEM-1: memory is taken for the bytes that were admitted, whatever the head says.
-    let mut payload = PayloadBuffer::new(key.id, (length - head.encoded_bytes()) as u32);
-    payload.push(first);
-    while let Some(piece) = next_piece(&mut body).await? {
-        payload.push(piece);
-    }
-    Ok((head, payload.finish()))
-}
-
-async fn read_all(mut body: Incoming, length: usize) -> Result<Bytes, Failure> {
-    let mut bytes = BytesMut::with_capacity(length);
-    while let Some(piece) = next_piece(&mut body).await? {
-        bytes.extend_from_slice(&piece);
-    }
-    Ok(bytes.freeze())
+    let fixed = from.read_exact(FIXED_BYTES).await?;
+    let length = Head::length(&fixed).ok_or_else(malformed)?;
+    let crcs = from.read_exact(length - FIXED_BYTES).await?;
+    Head::decode(&[fixed, crcs].concat()).ok_or_else(malformed)
 }

@@ -21,8 +21,8 @@
 //!
 //! Knows: one node's devices. Must not know: rings, shards, quorums.
 
-mod body;
 mod codec;
+mod connection;
 mod fault;
 mod handlers;
 mod pool;

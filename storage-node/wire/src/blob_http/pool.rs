@@ -1,29 +1,24 @@
 //! Kept-alive connections to the blob servers of other nodes.
 
 use std::collections::HashMap;
+use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
+use blobs::Pieces;
+use bytes::Bytes;
 use clock::Dice;
 use http::{Request, Response};
-use hyper::body::Incoming;
-use hyper::client::conn::http1::{Builder, SendRequest};
-use hyper_util::rt::TokioIo;
 use ids::NodeId;
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
 
-use super::body::PieceBody;
+use super::connection::Connection;
 use crate::{AddressBook, Channel, Credentials, Greeting, connect_and_greet};
 
 /// Connections to one node, idle ones included; one more request waits.
 const CONNECTIONS_MAX: usize = 64;
 /// Connections to one node that are kept while nobody uses them.
 const IDLE_MAX: usize = 32;
-/// The largest read buffer of a connection.
-const READ_BUFFER_BYTES: usize = 512 * 1024;
-/// A peer that takes no byte of a request for this long is cut.
-const STALL_MAX: Duration = Duration::from_secs(10);
 
 /// Why a request has no answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,15 +39,8 @@ pub(super) struct Pool {
 }
 
 struct Node {
-    places: Arc<Semaphore>,
-    idle: Mutex<Vec<SendRequest<PieceBody>>>,
-}
-
-/// A connection in use. Given back by [`Lease::done`]; dropped otherwise, because a half-read answer spoils it.
-pub(super) struct Lease {
-    node: Arc<Node>,
-    sender: SendRequest<PieceBody>,
-    _place: OwnedSemaphorePermit,
+    places: Semaphore,
+    idle: Mutex<Vec<Connection>>,
 }
 
 impl Pool {
@@ -70,53 +58,53 @@ impl Pool {
     fn node(&self, id: NodeId) -> Arc<Node> {
         let fresh = || {
             Arc::new(Node {
-                places: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
+                places: Semaphore::new(CONNECTIONS_MAX),
                 idle: Mutex::default(),
             })
         };
         Arc::clone(self.nodes.lock().entry(id).or_insert_with(fresh))
     }
 
-    /// Sends a request and waits for the head of its answer. `request` makes it anew for the second try, which is made
-    /// once when a kept connection turns out to have been closed by the other side.
-    pub(super) async fn send(
+    /// Sends a request and reads its answer, whose body may have `at_most` bytes. It is sent a second time when a kept
+    /// connection turns out to have been closed by the other side.
+    pub(super) async fn exchange(
         &self,
         id: NodeId,
-        request: &(dyn Fn() -> Request<PieceBody> + Sync),
-    ) -> Result<(Response<Incoming>, Lease), PoolError> {
+        request: &Request<Pieces>,
+        at_most: usize,
+    ) -> Result<Response<Bytes>, PoolError> {
         let node = self.node(id);
-        let place = Arc::clone(&node.places).acquire_owned().await;
-        let place = place.map_err(|_| PoolError::Refused("the pool is closed".to_owned()))?;
+        let place = node.places.acquire().await;
+        let _place = place.map_err(|_| PoolError::Refused("the pool is closed".to_owned()))?;
         let mut kept = node.take_idle();
-        loop {
+        let (mut connection, answer) = loop {
             let reused = kept.is_some();
-            let mut sender = match kept.take() {
-                Some(sender) => sender,
-                None => self.open(id).await.map_err(PoolError::Refused)?,
+            let mut connection = match kept.take() {
+                Some(connection) => connection,
+                None => Box::pin(self.open(id)).await.map_err(PoolError::Refused)?,
             };
-            match sender.send_request(request()).await {
-                Ok(response) => {
-                    let lease = Lease {
-                        node,
-                        sender,
-                        _place: place,
-                    };
-                    return Ok((response, lease));
-                }
+            match ask(&mut connection, request).await {
+                Ok(answer) => break (connection, answer),
                 Err(_) if reused => {}
                 Err(e) => return Err(PoolError::Broken(e.to_string())),
             }
-        }
+        };
+        let length = connection.unread().filter(|length| *length <= at_most);
+        let length = length.ok_or_else(|| PoolError::Broken("the answer has no length, or is too long".to_owned()))?;
+        let body = connection.read_exact(length).await;
+        let body = body.map_err(|e| PoolError::Broken(format!("the answer broke off: {e}")))?;
+        node.keep(connection);
+        Ok(answer.map(|()| body))
     }
 
     /// Tries every address of the node; the last failure is told.
-    async fn open(&self, id: NodeId) -> Result<SendRequest<PieceBody>, String> {
+    async fn open(&self, id: NodeId) -> Result<Connection, String> {
         let mut why = format!("the address of node {id} is not known");
         for address in self.book.get(id) {
             match self.open_at(id, &address.blobs).await {
-                Ok(sender) => {
+                Ok(connection) => {
                     self.book.reached(id, &address);
-                    return Ok(sender);
+                    return Ok(connection);
                 }
                 Err(error) => why = format!("{}: {error}", address.blobs),
             }
@@ -124,7 +112,7 @@ impl Pool {
         Err(why)
     }
 
-    async fn open_at(&self, id: NodeId, address: &str) -> Result<SendRequest<PieceBody>, String> {
+    async fn open_at(&self, id: NodeId, address: &str) -> Result<Connection, String> {
         let greeting = Greeting {
             me: &self.me,
             process: self.process,
@@ -132,33 +120,31 @@ impl Pool {
             channel: Channel::Blobs,
         };
         let socket = connect_and_greet(&greeting, &*self.dice, address).await?;
-        let mut builder = Builder::new();
-        builder.max_buf_size(READ_BUFFER_BYTES);
-        let io = TokioIo::new(socket.stalling(STALL_MAX));
-        let (sender, connection) = builder.handshake(io).await.map_err(|e| e.to_string())?;
-        tokio::spawn(async move {
-            if let Err(e) = connection.await {
-                tracing::debug!(error = %e, "a blob connection ended early");
-            }
-        });
-        Ok(sender)
+        Ok(Connection::new(socket))
     }
+}
+
+/// Sends a request and reads the head of its answer.
+async fn ask(connection: &mut Connection, request: &Request<Pieces>) -> io::Result<Response<()>> {
+    match connection.ask(request).await {
+        // A node of an earlier release closes the connection behind the answer to a body that it does not want.
+        Err(e) if matches!(e.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset) => {}
+        sent => sent?,
+    }
+    connection.read_answer(request.method()).await
 }
 
 impl Node {
     /// The connection used last that is still open; closed ones are dropped.
-    fn take_idle(&self) -> Option<SendRequest<PieceBody>> {
-        let mut idle = self.idle.lock();
-        std::iter::from_fn(|| idle.pop()).find(SendRequest::is_ready)
+    fn take_idle(&self) -> Option<Connection> {
+        let mut idle = std::iter::from_fn(|| self.idle.lock().pop());
+        idle.find_map(|mut connection| connection.is_idle().then_some(connection))
     }
-}
 
-impl Lease {
-    /// The answer was read to its end: the connection serves again.
-    pub(super) fn done(self) {
-        let mut idle = self.node.idle.lock();
-        if idle.len() < IDLE_MAX && !self.sender.is_closed() {
-            idle.push(self.sender);
+    fn keep(&self, connection: Connection) {
+        let mut idle = self.idle.lock();
+        if idle.len() < IDLE_MAX {
+            idle.push(connection);
         }
     }
 }

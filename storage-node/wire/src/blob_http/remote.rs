@@ -4,15 +4,12 @@ use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use blobs::{BLOB_BYTES_MAX, Blob, BlobHeader, BlobKey, BlobSlice, Digest, Purpose, REMOVE_BATCH};
-use bytes::{Bytes, BytesMut};
+use blobs::{BLOB_BYTES_MAX, Blob, BlobHeader, BlobKey, BlobSlice, Digest, Pieces, Purpose, REMOVE_BATCH};
+use bytes::Bytes;
 use clock::Dice;
 use http::{Method, Request, Response, StatusCode, header};
-use http_body_util::BodyExt;
-use hyper::body::{Body, Incoming};
 use ids::{DeviceId, NodeId, PolicyId};
 
-use super::body::PieceBody;
 use super::codec::{
     BODY_BYTES_MAX, DigestCall, Head, ListAnswer, ListCall, POST_BYTES_MAX, PolicyDigestCall, RemoveCall, StatAnswer,
     StatCall, decode, encode, key_text,
@@ -134,8 +131,8 @@ impl RemoteBlobs for BlobClient {
         }
         .encode();
         let path = blob_path(device, &blob.key);
-        let body = || PieceBody::new(std::iter::once(head.clone()).chain(blob.payload.iter().cloned()));
-        self.ask(node, 0, &|| request(Method::PUT, &path, body())).await?;
+        let body = std::iter::once(head).chain(blob.payload.iter().cloned()).collect();
+        self.ask(node, 0, request(Method::PUT, &path, body)).await?;
         Ok(())
     }
 
@@ -149,18 +146,14 @@ impl RemoteBlobs for BlobClient {
     ) -> Result<BlobSlice, BlobClientError> {
         let path = blob_path(device, &key);
         let range = format!("bytes={}-{}", range.start, range.end.max(range.start + 1) - 1);
-        let (_, mut body) = self
-            .ask(node, BODY_BYTES_MAX, &|| {
-                let mut request = request(Method::GET, &path, PieceBody::default());
-                let range = header::HeaderValue::from_str(&range).expect("digits are a header value");
-                request.headers_mut().insert(header::RANGE, range);
-                if purpose == Purpose::Upkeep {
-                    let upkeep = header::HeaderValue::from_static(UPKEEP);
-                    request.headers_mut().insert(PURPOSE_HEADER, upkeep);
-                }
-                request
-            })
-            .await?;
+        let mut request = request(Method::GET, &path, Pieces::default());
+        let range = header::HeaderValue::from_str(&range).expect("digits are a header value");
+        request.headers_mut().insert(header::RANGE, range);
+        if purpose == Purpose::Upkeep {
+            let upkeep = header::HeaderValue::from_static(UPKEEP);
+            request.headers_mut().insert(PURPOSE_HEADER, upkeep);
+        }
+        let (_, mut body) = self.ask(node, BODY_BYTES_MAX, request).await?;
         let length = Head::length(&body)
             .filter(|length| *length <= body.len())
             .ok_or_else(senseless)?;
@@ -184,10 +177,7 @@ impl RemoteBlobs for BlobClient {
 
     async fn prove(&self, node: NodeId, device: DeviceId, key: BlobKey) -> Result<BlobHeader, BlobClientError> {
         let path = blob_path(device, &key);
-        let asked = self
-            .ask(node, 0, &|| request(Method::POST, &path, PieceBody::default()))
-            .await;
-        match asked {
+        match self.ask(node, 0, request(Method::POST, &path, Pieces::default())).await {
             Ok((head, _)) => header_of(&head),
             // A node from before this request.
             Err(BlobClientError::Fault(Fault::BadRequest, _)) => prove_here(self, node, device, key).await,
@@ -197,10 +187,7 @@ impl RemoteBlobs for BlobClient {
 
     async fn stat(&self, node: NodeId, device: DeviceId, key: BlobKey) -> Result<Option<BlobHeader>, BlobClientError> {
         let path = blob_path(device, &key);
-        let asked = self
-            .ask(node, 0, &|| request(Method::HEAD, &path, PieceBody::default()))
-            .await;
-        let head = match asked {
+        let head = match self.ask(node, 0, request(Method::HEAD, &path, Pieces::default())).await {
             Ok((head, _)) => head,
             Err(BlobClientError::Fault(Fault::Absent, _)) => return Ok(None),
             Err(e) => return Err(e),
@@ -227,10 +214,7 @@ impl RemoteBlobs for BlobClient {
         let path = format!("/v1/devices/{device}/remove");
         for keys in keys.chunks(REMOVE_BATCH) {
             let body = encode(&RemoveCall { keys: keys.to_vec() });
-            self.ask(node, 0, &|| {
-                request(Method::POST, &path, PieceBody::new([body.clone()]))
-            })
-            .await?;
+            self.ask(node, 0, request(Method::POST, &path, body.into())).await?;
         }
         Ok(())
     }
@@ -269,8 +253,8 @@ impl BlobClient {
         call: &C,
     ) -> Result<A, BlobClientError> {
         let (path, body) = (format!("/v1/devices/{device}/{what}"), encode(call));
-        let request = || request(Method::POST, &path, PieceBody::new([body.clone()]));
-        let (_, answer) = self.ask(node, POST_BYTES_MAX, &request).await?;
+        let request = request(Method::POST, &path, body.into());
+        let (_, answer) = self.ask(node, POST_BYTES_MAX, request).await?;
         decode(&answer).ok_or_else(senseless)
     }
 
@@ -279,24 +263,17 @@ impl BlobClient {
         &self,
         node: NodeId,
         at_most: usize,
-        request: &(dyn Fn() -> Request<PieceBody> + Sync),
+        request: Request<Pieces>,
     ) -> Result<(http::response::Parts, Bytes), BlobClientError> {
-        let (response, lease) = self.pool.send(node, request).await.map_err(|e| match e {
+        let response = self.pool.exchange(node, &request, at_most).await.map_err(|e| match e {
             PoolError::Refused(why) => BlobClientError::Refused(why),
             PoolError::Broken(why) => BlobClientError::Broken(why),
         })?;
-        let fault = fault_of(&response);
-        let (head, body) = response.into_parts();
-        let body = read_all(body, at_most).await?;
-        lease.done();
-        match fault {
-            Some(fault) => Err(fault),
-            None => Ok((head, body)),
-        }
+        fault_of(&response).map_or_else(|| Ok(response.into_parts()), Err)
     }
 }
 
-fn request(method: Method, path: &str, body: PieceBody) -> Request<PieceBody> {
+fn request(method: Method, path: &str, body: Pieces) -> Request<Pieces> {
     let request = Request::builder()
         .method(method)
         .uri(path)
@@ -335,7 +312,7 @@ fn senseless() -> BlobClientError {
     BlobClientError::Broken("the answer makes no sense".to_owned())
 }
 
-fn fault_of(response: &Response<Incoming>) -> Option<BlobClientError> {
+fn fault_of(response: &Response<Bytes>) -> Option<BlobClientError> {
     if matches!(response.status(), StatusCode::OK | StatusCode::NO_CONTENT) {
         return None;
     }
@@ -344,19 +321,6 @@ fn fault_of(response: &Response<Incoming>) -> Option<BlobClientError> {
         Some(fault) => BlobClientError::Fault(fault, text(WHY_HEADER).unwrap_or("no reason given").to_owned()),
         None => BlobClientError::Broken(format!("status {}", response.status())),
     })
-}
-
-async fn read_all(mut body: Incoming, at_most: usize) -> Result<Bytes, BlobClientError> {
-    let length = body.size_hint().exact().and_then(|length| usize::try_from(length).ok());
-    let length = length.filter(|length| *length <= at_most).ok_or_else(senseless)?;
-    let mut bytes = BytesMut::with_capacity(length);
-    while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|e| BlobClientError::Broken(format!("the answer broke off: {e}")))?;
-        if let Ok(piece) = frame.into_data() {
-            bytes.extend_from_slice(&piece);
-        }
-    }
-    Ok(bytes.freeze())
 }
 
 fn blob_path(device: DeviceId, key: &BlobKey) -> String {

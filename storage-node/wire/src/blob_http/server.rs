@@ -1,35 +1,32 @@
 //! The serving side of blob bodies: connections whose other side has proven itself, each answered by the [`Handlers`].
 //!
-//! Bounds (MEM-1): connections; a peer that neither sends nor takes bytes for [`STALL_MAX`] is cut.
+//! Bounds (MEM-1): connections; a peer that neither sends nor takes bytes for [`STALL_MAX`](super::connection::STALL_MAX) is cut.
 
-use std::convert::Infallible;
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use blobs::DeviceSet;
 use clock::Dice;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use http::Request;
 use ids::NodeId;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::codec::BODY_BYTES_MAX;
+use super::connection::Connection;
 use super::handlers::Handlers;
 use crate::{Channel, Credentials, Door, Handshakes, ListenError, accepted, listen};
 
 /// Open connections whose other side has proven itself; one more waits.
 const CONNECTIONS_MAX: usize = 1024;
-/// How long a peer may send nothing in the middle of a body, or take nothing of an answer.
-pub(super) const STALL_MAX: Duration = Duration::from_secs(10);
 /// How long a connection may be idle or take for the head of a request.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 /// The pause after a failed accept (out of file descriptors).
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-/// The largest read buffer of a connection.
-const READ_BUFFER_BYTES: usize = 512 * 1024;
 
 /// The pools of bytes that bodies are admitted to.
 #[derive(Clone, Copy, Debug)]
@@ -40,12 +37,22 @@ pub struct Admission {
     pub read_bytes: usize,
 }
 
+impl Admission {
+    /// Pools that have `bytes` together. However small, each takes one body at a time.
+    #[must_use]
+    pub fn within(bytes: u64) -> Self {
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        let seventh = bytes.min(Semaphore::MAX_PERMITS) / 7;
+        Self {
+            write_bytes: 4 * seventh,
+            read_bytes: 3 * seventh,
+        }
+    }
+}
+
 impl Default for Admission {
     fn default() -> Self {
-        Self {
-            write_bytes: 64 * 1024 * 1024,
-            read_bytes: 48 * 1024 * 1024,
-        }
+        Self::within(112 * 1024 * 1024)
     }
 }
 
@@ -173,25 +180,24 @@ async fn connection(tcp: TcpStream, server: Arc<Server>, stop: CancellationToken
     let Some(Ok(_place)) = stop.run_until_cancelled(server.places.acquire()).await else {
         return;
     };
-    let shared = Arc::clone(&server);
-    let service = service_fn(move |request| {
-        let server = Arc::clone(&shared);
-        async move { Ok::<_, Infallible>(server.handlers.answer(request).await) }
-    });
-    let connection = hyper::server::conn::http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(IDLE_MAX)
-        .max_buf_size(READ_BUFFER_BYTES)
-        .serve_connection(TokioIo::new(socket.stalling(STALL_MAX)), service);
-    let mut connection = std::pin::pin!(connection);
-    let ended = tokio::select! {
-        ended = connection.as_mut() => ended,
-        () = stop.cancelled() => {
-            connection.as_mut().graceful_shutdown();
-            connection.await
-        }
-    };
-    if let Err(e) = ended {
-        tracing::debug!(error = %e, "a blob connection ended early");
+    if let Err(e) = converse(Connection::new(socket), &server.handlers, &stop).await {
+        tracing::debug!(error = %e, "a blob connection ended");
     }
+}
+
+/// Answers one request after the other. When the server stops, one that has begun is still answered.
+async fn converse(mut connection: Connection, handlers: &Handlers, stop: &CancellationToken) -> io::Result<()> {
+    while let Some(request) = stop.run_until_cancelled(next_request(&mut connection)).await {
+        let Some(reply) = handlers.answer(&request?, &mut connection).await else {
+            break;
+        };
+        connection.answer(&reply.response).await?;
+    }
+    Ok(())
+}
+
+async fn next_request(connection: &mut Connection) -> io::Result<Request<()>> {
+    // The sender of a body that was refused reads its answer only when it has sent everything.
+    connection.skip_body(BODY_BYTES_MAX).await?;
+    tokio::time::timeout(IDLE_MAX, connection.read_request()).await?
 }

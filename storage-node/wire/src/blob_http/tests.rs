@@ -14,10 +14,11 @@ use proptest::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::codec::{Head, HeadProgress, HeadReader, key_text, parse_key, parse_range};
+use super::codec::{Head, key_text, parse_key, parse_range};
 use super::*;
 use crate::{AddressBook, Channel, Credentials, Greeting, NodeAddress, Role, Secret, Socket, connect_and_greet};
 
+mod connections;
 mod conversation;
 
 const NODE: NodeId = NodeId(1);
@@ -372,36 +373,17 @@ fn ranges_and_keys_are_read_strictly() {
 
 proptest! {
     #[test]
-    fn a_head_survives_any_cut_and_hostile_bytes_never_panic(
-        cuts in prop::collection::vec(0_usize..200, 0..6),
+    fn a_head_is_read_as_it_was_written_and_hostile_bytes_never_panic(
         noise in prop::collection::vec(any::<u8>(), 0..300),
-        frames in 0_usize..64,
+        frames in 0_u32..64,
     ) {
         let head = Head {
             header: blob(3, 10).header,
             first_frame: 0,
-            frame_crcs: (0..frames as u32).collect(),
+            frame_crcs: (0..frames).collect(),
         };
-        let bytes = [&head.encode()[..], b"payload"].concat();
-        let mut reader = HeadReader::default();
-        let (mut at, mut found, mut rest) = (0, None, Vec::new());
-        for end in cuts.into_iter().chain([bytes.len()]) {
-            let end = end.clamp(at, bytes.len());
-            let piece = Bytes::copy_from_slice(&bytes[at..end]);
-            at = end;
-            if found.is_some() {
-                rest.extend_from_slice(&piece);
-                continue;
-            }
-            match reader.push(piece) {
-                HeadProgress::More => {}
-                HeadProgress::Whole(head, payload) => { found = Some(head); rest.extend_from_slice(&payload); }
-                HeadProgress::Bad => prop_assert!(false, "a good head was refused"),
-            }
-        }
-        prop_assert_eq!(found, Some(head));
-        prop_assert_eq!(rest, b"payload");
-        if let HeadProgress::Whole(head, _) = HeadReader::default().push(Bytes::from(noise)) {
+        prop_assert_eq!(Head::decode(&head.encode()), Some(head));
+        if let Some(head) = Head::decode(&noise) {
             let _ = head.payload_bytes();
         }
     }
