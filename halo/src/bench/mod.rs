@@ -196,10 +196,10 @@ fn measure(
     let client = [own()];
     let running = run::start(load).context("cannot start the load")?;
     std::thread::sleep(running.course.counted_from.saturating_duration_since(Instant::now()));
-    let (servers_before, client_before, begun) = (ticks(servers), ticks(&client), Instant::now());
+    let (servers_before, client_before, begun) = (ticks(servers), ticks(&client), running.course.counted_from);
     let flushes_before = flushes::so_far();
-    let tally = watch(running, args);
-    let seconds = begun.elapsed().as_secs_f64();
+    let (tally, ended) = watch(running, args);
+    let seconds = (ended - begun).as_secs_f64();
     // Servers of which no process is known here have their disks elsewhere.
     let before = flushes_before.filter(|_| !servers.is_empty());
     let flushes = flushes::so_far()
@@ -219,7 +219,7 @@ fn measure(
 }
 
 /// Draws the progress until the load has ended.
-fn watch(running: Running, args: &BenchArgs) -> Tally {
+fn watch(running: Running, args: &BenchArgs) -> (Tally, Instant) {
     let begun = Instant::now();
     let total = args.count.unwrap_or_else(|| milliseconds(args.duration));
     let bar = progress_bar(total, "measuring");

@@ -151,7 +151,7 @@ enum Counts {
 pub struct Running {
     /// Its moments and counters.
     pub course: Arc<Course>,
-    threads: Vec<std::thread::JoinHandle<Tally>>,
+    threads: Vec<std::thread::JoinHandle<(Tally, Instant)>>,
 }
 
 impl Running {
@@ -161,14 +161,16 @@ impl Running {
         self.threads.iter().all(std::thread::JoinHandle::is_finished)
     }
 
-    /// Waits for the end.
+    /// Waits for the end, and tells when it was: whoever watches notices it later.
     #[must_use]
-    pub fn finish(self) -> Tally {
-        let mut all = Tally::default();
+    pub fn finish(self) -> (Tally, Instant) {
+        let (mut all, mut last) = (Tally::default(), self.course.counted_from);
         for thread in self.threads {
-            all.merge(thread.join().expect("a load thread does not panic"));
+            let (tally, ended) = thread.join().expect("a load thread does not panic");
+            all.merge(tally);
+            last = last.max(ended);
         }
-        all
+        (all, last)
     }
 }
 
@@ -184,7 +186,7 @@ pub fn start(load: &Load) -> std::io::Result<Running> {
         let connections: Vec<usize> = (thread..load.concurrency).step_by(count).collect();
         std::thread::Builder::new()
             .name("load".to_owned())
-            .spawn(move || drive(&load, &course, &connections))
+            .spawn(move || (drive(&load, &course, &connections), Instant::now()))
     });
     Ok(Running {
         threads: threads.collect::<std::io::Result<_>>()?,
