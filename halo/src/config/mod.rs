@@ -22,6 +22,7 @@
 mod file_path;
 mod given;
 pub mod load;
+pub mod memory;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -45,8 +46,6 @@ pub const CONFIG_VERSION: u32 = 1;
 pub const KEY_SHARDS_DEFAULT: u64 = 8;
 /// The most key shards that may be asked for.
 pub const KEY_SHARDS_MAX: u64 = 256;
-/// The memory budget of a process unless told otherwise, in bytes (MEM-1).
-pub const MEMORY_BYTES_DEFAULT: u64 = 384 * 1024 * 1024;
 
 /// What a process does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -156,6 +155,8 @@ pub struct StorageSection {
     pub listen_wire: Option<SocketAddr>,
     /// Where blob bodies are taken, if not at the node's address in `cluster.nodes`.
     pub listen_blobs: Option<SocketAddr>,
+    /// Memory for blobs from and to other processes, in bytes (MEM-1). Unset: [`memory::of_storage`].
+    pub memory_bytes: Option<u64>,
     /// Pace and patience of its background work.
     #[serde(flatten)]
     pub work: WorkSettings,
@@ -195,9 +196,8 @@ pub struct ProxySection {
     /// How it is served.
     #[serde(flatten)]
     pub s3: S3Options,
-    /// Memory for bodies in flight, in bytes (MEM-1).
-    #[serde(default = "usual::<MEMORY_BYTES_DEFAULT>")]
-    pub memory_bytes: u64,
+    /// Memory for bodies in flight, in bytes (MEM-1). Unset: [`memory::of_proxy`].
+    pub memory_bytes: Option<u64>,
     /// HTTPS; plain HTTP without it.
     pub tls: Option<TlsSection>,
     /// The Swift edge; not served without it.

@@ -188,7 +188,6 @@ faults = { sync_delay_ms = 0 }
 region = "us-east-1"
 domains = []
 sigv2 = false
-memory_bytes = 402653184
 [proxy.swift]
 policy = "Policy-0"
 v1_access_keys = false
@@ -328,6 +327,7 @@ fn every_key_has_its_variable() {
 #[test]
 fn what_is_not_given_has_its_default() {
     says(FEWEST_KEYS, Vec::new(), DEFAULTS);
+    assert_eq!(super::memory::of_proxy(super::memory::SMALL_MACHINE_BYTES), 402_653_184);
 }
 
 #[test]

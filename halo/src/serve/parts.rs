@@ -17,12 +17,13 @@ use proxy::s3::{S3Edge, S3Options};
 use proxy::swift::{SwiftEdge, SwiftOptions, V1Auth, project_quotas};
 use ring::Ring;
 use store::{Planes, Store, StoreOptions};
+use wire::blob_http::Admission;
 use wire::{AddressBook, Credentials, NodeAddress, Role as WireRole, Secret as WireSecret, TcpCaller, Tls as PeerTls};
 use zeroize::Zeroizing;
 
 use super::directories::directories;
 use super::{ClockAndDice, container_sync, listening};
-use crate::config::{ClusterSection, Config, DeviceSection, ProxySection, StorageSection, SwiftSection};
+use crate::config::{ClusterSection, Config, DeviceSection, ProxySection, StorageSection, SwiftSection, memory};
 use crate::secret::{Secret, read_secret};
 
 /// The largest file of users, in bytes: a hundred thousand of them.
@@ -60,6 +61,10 @@ pub(super) fn node_config(
     settings.shards.key_shards = shared.key_shards;
     settings.devices = devices(config, section);
     settings.caches = section.caches;
+    let blob_bytes = section
+        .memory_bytes
+        .unwrap_or_else(|| memory::of_storage(memory::of_machine()));
+    settings.admission = Admission::within(blob_bytes);
     settings.work.settings = section.work;
     settings.sync_delay = Duration::from_millis(section.faults.sync_delay_ms);
     Ok(settings)
@@ -177,13 +182,15 @@ pub(super) fn remote_client(
     ))
 }
 
+/// The memory for bodies in flight; a process without a proxy has the default.
+fn proxy_bytes(section: Option<&ProxySection>) -> u64 {
+    let given = section.and_then(|proxy| proxy.memory_bytes);
+    given.unwrap_or_else(|| memory::of_proxy(memory::of_machine()))
+}
+
 /// The store, its memory divided among writing, laggards, reading and documents (MEM-1).
 pub(super) fn store_over(config: &Config, cluster: ClusterId, planes: Planes, clock_and_dice: &ClockAndDice) -> Store {
-    let memory = config
-        .proxy
-        .as_ref()
-        .map_or(crate::config::MEMORY_BYTES_DEFAULT, |proxy| proxy.memory_bytes);
-    let ninth = usize::try_from(memory / 9).unwrap_or(usize::MAX / 9);
+    let ninth = usize::try_from(proxy_bytes(config.proxy.as_ref()) / 9).unwrap_or(usize::MAX / 9);
     let swift = config.proxy.as_ref().and_then(|proxy| proxy.swift.as_ref());
     let policy = swift.map_or_else(
         || SwiftOptions::default().policy,
@@ -241,7 +248,7 @@ pub(super) fn edge(
 ) -> S3Edge {
     let options = S3Options {
         admission: AdmissionOptions {
-            bytes_max: section.memory_bytes,
+            bytes_max: proxy_bytes(Some(section)),
             ..AdmissionOptions::default()
         },
         ..section.s3.clone()
@@ -281,7 +288,7 @@ pub(super) fn swift_edge(
         v1,
         sync: container_sync::options(&section.container_sync)?,
         admission: AdmissionOptions {
-            bytes_max: proxy.memory_bytes,
+            bytes_max: proxy_bytes(Some(proxy)),
             ..AdmissionOptions::default()
         },
         ..section.options.clone()

@@ -23,8 +23,8 @@ use super::openstack_clients;
 use super::plan::{CLUSTER_FILE_VERSION, ClusterFile, PlannedProcess, Shape};
 use crate::config::{
     AdminSection, CONFIG_VERSION, ClusterSection, ComputeSection, Config, ContainerSyncSection, DeviceSection,
-    FaultSection, FilePath, IdentitySection, ImageSection, KEY_SHARDS_DEFAULT, MEMORY_BYTES_DEFAULT, NodeAddress,
-    ProxySection, ServiceSection, StorageSection, SwiftSection, TlsSection,
+    FaultSection, FilePath, IdentitySection, ImageSection, KEY_SHARDS_DEFAULT, NodeAddress, ProxySection,
+    ServiceSection, StorageSection, SwiftSection, TlsSection,
 };
 use crate::founding::{Credentials, draw_secret, first_ring};
 use crate::logging::LogSettings;
@@ -246,6 +246,7 @@ pub fn config_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) 
             .collect(),
         listen_wire: None,
         listen_blobs: None,
+        memory_bytes: None,
         work: WorkSettings::default(),
         caches: CacheSettings::default(),
         faults: FaultSection::default(),
@@ -267,8 +268,8 @@ pub fn config_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) 
             region: plan.region.clone(),
             ..S3Options::default()
         },
-        // Not a part for each peer: only one of them gets connections.
-        memory_bytes: MEMORY_BYTES_DEFAULT,
+        // The default, not a part of it for each peer: only one of them gets connections.
+        memory_bytes: None,
         tls: tls.clone(),
         swift: process.swift.map(|address| SwiftSection {
             listen: vec![address],
