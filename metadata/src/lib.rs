@@ -51,6 +51,8 @@ pub const PARTS_MAX: u16 = 10_000;
 pub const RECORD_NAME_BYTES_MAX: usize = 1024;
 /// The largest value of a bucket's record, in bytes.
 pub const BUCKET_RECORD_BYTES_MAX: usize = 256 << 10;
+/// How many records that are asked for by name are read at one moment, however large they are.
+pub const NAMED_RECORDS_MIN: usize = 4;
 /// The largest number of changes of records in one command.
 pub const RECORD_CHANGES_MAX: usize = 4096;
 /// The largest size of a command's names and values of records together, in bytes: about what one Raft entry carries.

@@ -5,6 +5,7 @@
 use std::sync::atomic::Ordering;
 
 use client::LEVEL_OF_RECORDS;
+use metadata::NAMED_RECORDS_MIN;
 use metadata::command::{self, Command, Condition, RecordChange};
 use metadata::model::{Key, Record, VersionSelector};
 use metadata::query::{Found, Query};
@@ -14,9 +15,6 @@ use crate::bucket::Bucket;
 use crate::context::RequestContext;
 use crate::error::StoreError;
 use crate::store::{Store, unexpected};
-
-/// How many records that are asked for by name are read at one moment, however large they are.
-pub const NAMED_RECORDS_MIN: usize = 4;
 
 /// What changes of records may do to an object in the same entry. An object is put together with records by
 /// [`Store::put_object`], whose `finish` returns them.

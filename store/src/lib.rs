@@ -62,7 +62,7 @@ mod write;
 
 pub use crate::abandoned::OpenUploads;
 pub use crate::bucket::{Bucket, Created};
-pub use crate::bucket_records::{NAMED_RECORDS_MIN, ObjectChange, RecordsChanged};
+pub use crate::bucket_records::{ObjectChange, RecordsChanged};
 pub use crate::context::RequestContext;
 pub use crate::copy::{CopyOutcome, CopySource, CopyTarget};
 pub use crate::error::{Class, StoreError};
@@ -92,6 +92,6 @@ pub use metadata::model::{
 pub use metadata::query::{ListObjects, ListUploads, ListVersions, Page, VersionFound};
 pub use metadata::reply::{DeleteDone as DeleteOutcome, RecordRefusal};
 pub use metadata::{
-    BUCKET_RECORD_BYTES_MAX, INLINE_BYTES_MAX, KEY_BYTES_MAX, PAGE_MAX, PARTS_MAX, Quota, RECORD_CHANGES_BYTES_MAX,
-    RECORD_CHANGES_MAX, RECORD_NAME_BYTES_MAX, STREAM_BYTES_MAX, WRITTEN_AHEAD_MS,
+    BUCKET_RECORD_BYTES_MAX, INLINE_BYTES_MAX, KEY_BYTES_MAX, NAMED_RECORDS_MIN, PAGE_MAX, PARTS_MAX, Quota,
+    RECORD_CHANGES_BYTES_MAX, RECORD_CHANGES_MAX, RECORD_NAME_BYTES_MAX, STREAM_BYTES_MAX, WRITTEN_AHEAD_MS,
 };

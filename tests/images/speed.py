@@ -27,7 +27,7 @@ from urllib.parse import urlsplit
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 
-from kit.cluster import SEPARATE, Cluster, default_memory_mib, peak_kib, variables  # noqa: E402
+from kit.cluster import SEPARATE, Cluster, peak_kib, variables  # noqa: E402
 from kit.keystone import Service  # noqa: E402
 
 MIB = 1 << 20
@@ -49,7 +49,7 @@ WARM_UP_MIB = 128
 #: Where a rate is wanted besides the CPU time.
 CORES_MIN = 8
 #: The default of `memory_bytes`, by which a process without a proxy goes.
-BUDGET_MIB = default_memory_mib()
+BUDGET_MIB = 384
 
 
 def main() -> None:

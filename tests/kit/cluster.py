@@ -280,12 +280,6 @@ def variables(values: Mapping[str, str]) -> Iterator[None]:
                 os.environ[name] = value
 
 
-def default_memory_mib() -> int:
-    """The most that `proxy.memory_bytes` is on this machine unless it is set."""
-    machine_mib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >> 20
-    return min(max(384, machine_mib // 64), 3072)
-
-
 def free_ports(count: int) -> list[int]:
     """Ports of this machine that nobody has now."""
     with contextlib.ExitStack() as stack:

@@ -6,10 +6,10 @@ use super::Found;
 use super::system::page;
 use crate::model::Record;
 use crate::rows::{Family, ReadRows, RowsError};
-use crate::{BUCKET_RECORD_BYTES_MAX, keys, read};
+use crate::{BUCKET_RECORD_BYTES_MAX, NAMED_RECORDS_MIN, keys, read};
 
 /// Once the records that were asked for by name come to so many bytes, the other names are left for another query.
-const NAMED_BYTES_MAX: usize = 4 * BUCKET_RECORD_BYTES_MAX;
+const NAMED_BYTES_MAX: usize = NAMED_RECORDS_MIN * BUCKET_RECORD_BYTES_MAX;
 
 pub(super) fn named(
     rows: &dyn ReadRows,

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from typing import Any
 from urllib.parse import urlsplit
 
-from kit.cluster import default_memory_mib, peak_kib
+from kit.cluster import peak_kib
 from kit.keystone import Keystone
 
 UPLOADS = 1000
@@ -22,7 +22,7 @@ BODY = random.Random(1).randbytes(1 << 20)
 SENT_BYTES = (64 << 10) + 1
 ROUNDS = 300
 #: What a process may add to its memory in the calm: `proxy.memory_bytes`.
-BUDGET_MIB = default_memory_mib()
+BUDGET_MIB = 384
 
 
 def run(world: Any) -> dict[str, object]:
