@@ -55,7 +55,7 @@ use self::ending::EndSignals;
 pub use self::parts::{devices, note_beside};
 use crate::admin_api::{self, AdminParts, Readiness};
 use crate::config::load::{Loaded, load};
-use crate::config::{Config, Role};
+use crate::config::{Config, MemoryBudget, Role};
 use crate::monitoring::{CertificateEnds, Monitoring};
 use crate::operator::WireOperator;
 use crate::readiness::{EdgeReadiness, StorageReadiness};
@@ -235,7 +235,14 @@ async fn serve(config: Config, args: &ServerArgs) -> anyhow::Result<()> {
         parts_of_api,
         admin_ending.clone().cancelled_owned(),
     ));
-    tracing::info!(roles = ?config.roles, admin = %config.admin.listen, "started");
+    let memory = MemoryBudget::here(&config);
+    tracing::info!(
+        roles = ?config.roles,
+        admin = %config.admin.listen,
+        proxy.memory_bytes = memory.proxy_bytes,
+        storage.memory_bytes = storage.is_some().then_some(memory.storage_bytes),
+        "started"
+    );
 
     let mut signals = EndSignals::listen()?;
     let refused = tokio::select! {
@@ -358,7 +365,8 @@ impl Edges {
         };
         edges.certificate = certificates.of(Role::Proxy);
         edges.shared = config.shares_ports();
-        let edge = parts::edge(section, store.clone(), identity.directory(), clock_and_dice);
+        let budget = MemoryBudget::here(config);
+        let edge = parts::edge(section, budget, store.clone(), identity.directory(), clock_and_dice);
         for address in &section.listen {
             let server = edges.bind(*address).await?;
             edges
@@ -371,7 +379,7 @@ impl Edges {
             edges.keep_on(proxy::s3::end_old_uploads(store.clone(), clock, dice, age));
         }
         if let Some(swift) = &section.swift {
-            let edge = parts::swift_edge(section, swift, store.clone(), identity, at_rest, clock_and_dice)?;
+            let edge = parts::swift_edge(swift, budget, store.clone(), identity, at_rest, clock_and_dice)?;
             for address in &swift.listen {
                 let server = edges.bind_swift(*address).await?;
                 edges

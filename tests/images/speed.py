@@ -27,7 +27,7 @@ from urllib.parse import urlsplit
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 
-from kit.cluster import SEPARATE, Cluster, peak_kib, variables  # noqa: E402
+from kit.cluster import FIXED_MEMORY, SEPARATE, Cluster, peak_kib, variables  # noqa: E402
 from kit.keystone import Service  # noqa: E402
 
 MIB = 1 << 20
@@ -79,7 +79,7 @@ def main() -> None:
 def started(halo, work):
     """A new cluster and its image service."""
     with tempfile.TemporaryDirectory(prefix="halo-images-", dir=work) as folder:
-        with variables(NO_SCRUB), Cluster(halo, Path(folder, "cluster"), extra=SEPARATE) as cluster:
+        with variables(NO_SCRUB | FIXED_MEMORY), Cluster(halo, Path(folder, "cluster"), extra=SEPARATE) as cluster:
             yield cluster, Service(cluster.info["keystone"], "image")
 
 

@@ -26,6 +26,8 @@ OF_THEMSELVES = {"not_compared", "short_chunks"}
 #: The words of a cluster whose clients speak to a process that is no node: where a node hangs, its clock or network is wrong, its
 #: configuration is copied, or only the proxy dies.
 SEPARATE = ("--proxy",)
+#: Variables for a cluster whose budgets of memory are the same on every machine.
+FIXED_MEMORY = {"HALO_MEMORY_FOLLOWS_MACHINE": "false"}
 #: The `retries` of a boto3 client that does not repeat a request. Its `max_attempts` counts only the repeats.
 ONCE = {"total_max_attempts": 1}
 #: What begins the names of the variables by which clients find an account of the caller's own.

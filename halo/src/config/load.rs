@@ -14,7 +14,7 @@ use super::{CONFIG_VERSION, Config, KEY_SHARDS_MAX, Role, ServiceSection};
 
 /// Environment variables with this prefix and a double underscore, or named in [`TOP_LEVEL`], are settings.
 const ENV_PREFIX: &str = "HALO_";
-const TOP_LEVEL: [&str; 2] = ["HALO_ROLES", "HALO_SHARED_PORTS"];
+const TOP_LEVEL: [&str; 3] = ["HALO_ROLES", "HALO_SHARED_PORTS", "HALO_MEMORY_FOLLOWS_MACHINE"];
 
 /// A configuration that cannot be used.
 #[derive(Debug, thiserror::Error)]

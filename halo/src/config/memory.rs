@@ -1,43 +1,62 @@
-//! The memory for bytes on their way (MEM-1), where the configuration names none: it follows the machine's.
+//! The memory for bytes on their way (MEM-1).
 //!
-//! What suffices for a few cores and disks keeps those of a large machine waiting.
+//! What suffices for a few cores and disks keeps those of a large machine waiting, so the defaults may follow the machine's memory.
+//! They do only when asked to: release 0.1 had fixed ones.
 
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+use wire::blob_http::Admission;
+
+use super::Config;
 
 const MIB: u64 = 1024 * 1024;
-/// `proxy.memory_bytes` of a small machine.
-const PROXY_BYTES_MIN: u64 = 384 * MIB;
-/// `storage.memory_bytes` of a small machine.
-const STORAGE_BYTES_MIN: u64 = 112 * MIB;
-/// Up to this much memory a machine is small.
-pub(super) const SMALL_MACHINE_BYTES: u64 = 24 * 1024 * MIB;
-/// No pool grows to more than so many times that of a small machine.
+/// The default of `proxy.memory_bytes`.
+const PROXY_BYTES_DEFAULT: u64 = 384 * MIB;
+/// The defaults are those of a machine with this much memory, or less.
+const SMALL_MACHINE_BYTES: u64 = 24 * 1024 * MIB;
+/// No default grows to more than so many times itself.
 const TIMES_MAX: u64 = 8;
 
-/// The default of `proxy.memory_bytes`.
-#[must_use]
-pub fn of_proxy(machine_bytes: u64) -> u64 {
-    grown(PROXY_BYTES_MIN, machine_bytes)
-}
-
-/// The default of `storage.memory_bytes`.
-#[must_use]
-pub fn of_storage(machine_bytes: u64) -> u64 {
-    grown(STORAGE_BYTES_MIN, machine_bytes)
-}
-
-fn grown(least: u64, machine_bytes: u64) -> u64 {
-    let counted = machine_bytes.clamp(SMALL_MACHINE_BYTES, TIMES_MAX * SMALL_MACHINE_BYTES);
-    least / MIB * counted / SMALL_MACHINE_BYTES * MIB
-}
-
 /// The memory that this process may count on: the machine's, or less in a container or a unit with a limit.
-#[must_use]
-pub fn of_machine() -> u64 {
+static MACHINE_BYTES: LazyLock<u64> = LazyLock::new(|| {
     let system = rustix::system::sysinfo();
     let installed = u128::from(system.totalram) * u128::from(system.mem_unit);
     let limit = limit_of_groups(|path| std::fs::read_to_string(path).ok());
     u64::try_from(installed).unwrap_or(u64::MAX).min(limit)
+});
+
+/// What the two `memory_bytes` of a process come to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemoryBudget {
+    /// For bodies of clients, in a process without a proxy too.
+    pub proxy_bytes: u64,
+    /// For blobs from and to other processes.
+    pub storage_bytes: u64,
+}
+
+impl MemoryBudget {
+    /// On this machine.
+    #[must_use]
+    pub fn here(config: &Config) -> Self {
+        Self::of(config, *MACHINE_BYTES)
+    }
+
+    pub(super) fn of(config: &Config, machine_bytes: u64) -> Self {
+        let follows = config.memory_follows_machine.unwrap_or_default();
+        let default = |bytes| if follows { grown(bytes, machine_bytes) } else { bytes };
+        let proxy = config.proxy.as_ref().and_then(|section| section.memory_bytes);
+        let storage = config.storage.as_ref().and_then(|section| section.memory_bytes);
+        Self {
+            proxy_bytes: proxy.unwrap_or_else(|| default(PROXY_BYTES_DEFAULT)),
+            storage_bytes: storage.unwrap_or_else(|| default(Admission::BYTES_DEFAULT)),
+        }
+    }
+}
+
+fn grown(default_bytes: u64, machine_bytes: u64) -> u64 {
+    let counted = machine_bytes.clamp(SMALL_MACHINE_BYTES, TIMES_MAX * SMALL_MACHINE_BYTES);
+    default_bytes / MIB * counted / SMALL_MACHINE_BYTES * MIB
 }
 
 /// The lowest limit of the control groups that this process is in, and of those above them.
@@ -66,7 +85,7 @@ mod tests {
 
     #[test]
     fn pools_grow_with_the_machine_between_two_bounds() {
-        let mib = |gib: u64| [of_proxy(gib << 30) / MIB, of_storage(gib << 30) / MIB];
+        let mib = |gib: u64| [PROXY_BYTES_DEFAULT, Admission::BYTES_DEFAULT].map(|bytes| grown(bytes, gib << 30) / MIB);
         assert_eq!([0, 2, 24].map(mib), [[384, 112]; 3]);
         assert_eq!(mib(64), [1024, 298]);
         assert_eq!([192, u64::MAX >> 30].map(mib), [[3072, 896]; 2]);

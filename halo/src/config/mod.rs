@@ -22,7 +22,7 @@
 mod file_path;
 mod given;
 pub mod load;
-pub mod memory;
+mod memory;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -37,6 +37,7 @@ use proxy::swift::{SwiftOptions, SyncOptions};
 use serde::{Deserialize, Serialize};
 
 pub use file_path::FilePath;
+pub use memory::MemoryBudget;
 
 use crate::logging::LogSettings;
 
@@ -73,6 +74,8 @@ pub struct Config {
     /// Whether other processes of the cluster on this machine serve clients at the same addresses; one of them gets all
     /// connections, until it ends or hangs.
     pub shared_ports: Option<bool>,
+    /// Whether each `memory_bytes` that is not set grows with the memory of a large machine.
+    pub memory_follows_machine: Option<bool>,
     /// The cluster it belongs to.
     pub cluster: ClusterSection,
     /// For role `storage`.
@@ -155,7 +158,7 @@ pub struct StorageSection {
     pub listen_wire: Option<SocketAddr>,
     /// Where blob bodies are taken, if not at the node's address in `cluster.nodes`.
     pub listen_blobs: Option<SocketAddr>,
-    /// Memory for blobs from and to other processes, in bytes (MEM-1). Unset: [`memory::of_storage`].
+    /// Memory for blobs from and to other processes, in bytes (MEM-1). Unset: see [`MemoryBudget`].
     pub memory_bytes: Option<u64>,
     /// Pace and patience of its background work.
     #[serde(flatten)]
@@ -196,7 +199,7 @@ pub struct ProxySection {
     /// How it is served.
     #[serde(flatten)]
     pub s3: S3Options,
-    /// Memory for bodies in flight, in bytes (MEM-1). Unset: [`memory::of_proxy`].
+    /// Memory for bodies in flight, in bytes (MEM-1). Unset: see [`MemoryBudget`].
     pub memory_bytes: Option<u64>,
     /// HTTPS; plain HTTP without it.
     pub tls: Option<TlsSection>,

@@ -23,7 +23,7 @@ use zeroize::Zeroizing;
 
 use super::directories::directories;
 use super::{ClockAndDice, container_sync, listening};
-use crate::config::{ClusterSection, Config, DeviceSection, ProxySection, StorageSection, SwiftSection, memory};
+use crate::config::{ClusterSection, Config, DeviceSection, MemoryBudget, ProxySection, StorageSection, SwiftSection};
 use crate::secret::{Secret, read_secret};
 
 /// The largest file of users, in bytes: a hundred thousand of them.
@@ -61,10 +61,7 @@ pub(super) fn node_config(
     settings.shards.key_shards = shared.key_shards;
     settings.devices = devices(config, section);
     settings.caches = section.caches;
-    let blob_bytes = section
-        .memory_bytes
-        .unwrap_or_else(|| memory::of_storage(memory::of_machine()));
-    settings.admission = Admission::within(blob_bytes);
+    settings.admission = Admission::within(MemoryBudget::here(config).storage_bytes);
     settings.work.settings = section.work;
     settings.sync_delay = Duration::from_millis(section.faults.sync_delay_ms);
     Ok(settings)
@@ -182,15 +179,9 @@ pub(super) fn remote_client(
     ))
 }
 
-/// The memory for bodies in flight; a process without a proxy has the default.
-fn proxy_bytes(section: Option<&ProxySection>) -> u64 {
-    let given = section.and_then(|proxy| proxy.memory_bytes);
-    given.unwrap_or_else(|| memory::of_proxy(memory::of_machine()))
-}
-
 /// The store, its memory divided among writing, laggards, reading and documents (MEM-1).
 pub(super) fn store_over(config: &Config, cluster: ClusterId, planes: Planes, clock_and_dice: &ClockAndDice) -> Store {
-    let ninth = usize::try_from(proxy_bytes(config.proxy.as_ref()) / 9).unwrap_or(usize::MAX / 9);
+    let ninth = usize::try_from(MemoryBudget::here(config).proxy_bytes / 9).unwrap_or(usize::MAX / 9);
     let swift = config.proxy.as_ref().and_then(|proxy| proxy.swift.as_ref());
     let policy = swift.map_or_else(
         || SwiftOptions::default().policy,
@@ -242,13 +233,14 @@ pub(super) fn v1_users(path: &Path) -> anyhow::Result<Zeroizing<String>> {
 
 pub(super) fn edge(
     section: &ProxySection,
+    budget: MemoryBudget,
     store: Store,
     directory: Arc<Directory>,
     clock_and_dice: &ClockAndDice,
 ) -> S3Edge {
     let options = S3Options {
         admission: AdmissionOptions {
-            bytes_max: proxy_bytes(Some(section)),
+            bytes_max: budget.proxy_bytes,
             ..AdmissionOptions::default()
         },
         ..section.s3.clone()
@@ -267,8 +259,8 @@ pub(super) fn edge(
 /// # Errors
 /// When the file of users cannot be read.
 pub(super) fn swift_edge(
-    proxy: &ProxySection,
     section: &SwiftSection,
+    budget: MemoryBudget,
     store: Store,
     identity: &Arc<Identity>,
     at_rest: &[u8; 32],
@@ -288,7 +280,7 @@ pub(super) fn swift_edge(
         v1,
         sync: container_sync::options(&section.container_sync)?,
         admission: AdmissionOptions {
-            bytes_max: proxy_bytes(Some(proxy)),
+            bytes_max: budget.proxy_bytes,
             ..AdmissionOptions::default()
         },
         ..section.options.clone()

@@ -300,6 +300,7 @@ pub fn config_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) 
         version: CONFIG_VERSION,
         roles: process.roles().into_iter().collect::<BTreeSet<_>>(),
         shared_ports: (plan.shape == Shape::Peers).then_some(true),
+        memory_follows_machine: Some(true),
         cluster: ClusterSection {
             id: plan.id.clone(),
             secret_file: near(folder.cluster_secret()),

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from typing import Any
 from urllib.parse import urlsplit
 
-from kit.cluster import peak_kib
+from kit.cluster import FIXED_MEMORY, peak_kib, variables
 from kit.keystone import Keystone
 
 UPLOADS = 1000
@@ -28,7 +28,7 @@ BUDGET_MIB = 384
 def run(world: Any) -> dict[str, object]:
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-    with world.cluster("crowds") as cluster:
+    with variables(FIXED_MEMORY), world.cluster("crowds") as cluster:
         crowd, neighbour = cluster.boto(), of_another_project(cluster)
         crowd.create_bucket(Bucket="crowd")
         crowd.put_object(Bucket="crowd", Key="large", Body=BODY * 32)

@@ -38,6 +38,9 @@ pub struct Admission {
 }
 
 impl Admission {
+    /// What the pools have together unless told otherwise.
+    pub const BYTES_DEFAULT: u64 = 112 * 1024 * 1024;
+
     /// Pools that have `bytes` together. However small, each takes one body at a time.
     #[must_use]
     pub fn within(bytes: u64) -> Self {
@@ -52,7 +55,7 @@ impl Admission {
 
 impl Default for Admission {
     fn default() -> Self {
-        Self::within(112 * 1024 * 1024)
+        Self::within(Self::BYTES_DEFAULT)
     }
 }
 
