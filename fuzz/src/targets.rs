@@ -177,6 +177,16 @@ fn cluster() -> Vec<Target> {
             words: &[b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01", b"\x80\x80\x01"],
         },
         Target {
+            name: "blob-message",
+            run: wire::blob_http::fuzz_head,
+            seeds: || {
+                let rest = "\r\nhost: blobs\r\ncontent-length: 97\r\n\r\n";
+                let lines = ["PUT /v1/devices/4/blobs/0.5.0 HTTP/1.1", "HTTP/1.1 409 Conflict"];
+                lines.map(|line| format!("{line}{rest}").into_bytes()).into()
+            },
+            words: &[b"\r\n", b"content-length: 0\r\n", b"transfer-encoding: chunked\r\n"],
+        },
+        Target {
             name: "device-record",
             run: devices::fuzz_record,
             seeds: || (0..6).map(|kind| [&[kind][..], &[0; 127]].concat()).collect(),

@@ -105,7 +105,7 @@ pub struct BlobHeader {
     pub written_ms: u64,
 }
 
-/// A payload in the pieces it arrived in, so that it reaches the disk without being copied together.
+/// Bytes in one piece or several, which reach a disk or a socket as they lie.
 #[derive(Clone, Debug, Default)]
 pub struct Pieces {
     pieces: Vec<Bytes>,
@@ -225,6 +225,9 @@ impl Blob {
     }
 
     /// Whether lengths agree and every frame carries its CRC. Says what is wrong.
+    ///
+    /// Memory is read for its CRCs once: when it is sealed, or when it arrives from another process. A payload that got there
+    /// otherwise, or has grown since, is read now.
     pub fn check(&self) -> Result<(), BlobFault> {
         let len = self.payload.len();
         if len > BLOB_BYTES_MAX || len != self.header.len as usize {

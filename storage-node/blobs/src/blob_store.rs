@@ -26,7 +26,7 @@ const CHUNK_ON_DISK_MAX: u64 = BLOB_BYTES_MAX as u64 + 64 * 1024;
 /// Immutable blobs on one device.
 #[async_trait]
 pub trait BlobStore: Send + Sync {
-    /// Stores a blob and returns only after a sync covers it (DUR-1). Frame CRCs are verified first.
+    /// Stores a blob and returns only after a sync covers it (DUR-1). It has to pass [`Blob::check`] first.
     ///
     /// The same key with the same bytes again is `Ok`; if the copy here is damaged it is replaced, which is how repair
     /// heals. Other bytes under the same key are [`DeviceError::Conflict`]. Dropping the future does not undo the write.

@@ -15,8 +15,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::socket::Socket;
 
-/// The longest head of a message, and the most that is read ahead with it (MEM-1).
-const HEAD_BYTES_MAX: usize = 16 * 1024;
+/// The most that is read ahead, and so the longest head of a message (MEM-1).
+const AHEAD_BYTES_MAX: usize = 16 * 1024;
 /// The most headers of a message.
 const HEADERS_MAX: usize = 32;
 /// How long a peer may send nothing in the middle of a body, or take nothing of a message.
@@ -38,7 +38,7 @@ impl Connection {
     pub(super) fn new(socket: Socket) -> Self {
         Self {
             socket: socket.stalling(STALL_MAX),
-            ahead: BytesMut::with_capacity(HEAD_BYTES_MAX),
+            ahead: BytesMut::with_capacity(AHEAD_BYTES_MAX),
             unread: Some(0),
         }
     }
@@ -101,13 +101,13 @@ impl Connection {
     }
 
     async fn read_ahead(&mut self) -> io::Result<()> {
-        let room = HEAD_BYTES_MAX - self.ahead.len();
+        let room = AHEAD_BYTES_MAX - self.ahead.len();
         if room == 0 {
             return Err(malformed("a head is too long"));
         }
         self.ahead.reserve(room);
         match self.socket.read_buf(&mut (&mut self.ahead).limit(room)).await? {
-            0 => Err(closed()),
+            0 => Err(ended()),
             _ => Ok(()),
         }
     }
@@ -133,7 +133,7 @@ impl Connection {
             got = tokio::time::timeout(STALL_MAX, self.socket.read_buf(&mut room)).await??;
         }
         self.unread = Some(unread - got);
-        if got == 0 { Err(closed()) } else { Ok(()) }
+        if got == 0 { Err(ended()) } else { Ok(()) }
     }
 
     /// The body's next `len` bytes; the caller bounds them.
@@ -152,14 +152,14 @@ impl Connection {
             return Err(malformed("the body has no length, or is too long"));
         }
         while let Some(unread @ 1..) = self.unread {
-            self.read_exact(unread.min(HEAD_BYTES_MAX)).await?;
+            self.read_exact(unread.min(AHEAD_BYTES_MAX)).await?;
         }
         Ok(())
     }
 
     /// Ends when the peer has gone without waiting for its answer. It may be dropped.
     pub(super) async fn closed(&mut self) {
-        while self.ahead.len() < HEAD_BYTES_MAX {
+        while self.ahead.len() < AHEAD_BYTES_MAX {
             if self.read_ahead().await.is_err() {
                 return;
             }
@@ -237,6 +237,20 @@ fn malformed(why: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Er
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
-fn closed() -> io::Error {
+fn ended() -> io::Error {
     io::Error::new(io::ErrorKind::UnexpectedEof, "the other side closed the connection")
+}
+
+/// For the fuzzer: bytes as the head of a request or of an answer. What is read is what would be written.
+#[must_use]
+pub fn fuzz(bytes: &[u8]) -> String {
+    let headers = match (parse_request(bytes), parse_answer(bytes)) {
+        (Ok(Some((request, _))), _) => request.into_parts().0.headers,
+        (_, Ok(Some((answer, _)))) => answer.into_parts().0.headers,
+        (Err(request), Err(answer)) => return format!("{request}, {answer}"),
+        _ => return "not whole".to_owned(),
+    };
+    let again = parse_answer(&encode_head("HTTP/1.1 200 OK".to_owned(), &headers, None));
+    assert!(matches!(again, Ok(Some((again, _))) if *again.headers() == headers));
+    format!("length {:?}", body_length(&headers).map(|length| length.min(2)))
 }

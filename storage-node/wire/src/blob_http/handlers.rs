@@ -61,12 +61,34 @@ fn bad(why: &str) -> Failure {
 }
 
 /// A request that has come in whole; a body holds its bytes of the pool.
-enum Work<'a> {
-    Put(Blob, OwnedSemaphorePermit),
+enum Work {
+    Put(Box<Blob>, OwnedSemaphorePermit),
     Get(BlobKey, Range<u32>, Purpose),
     Stat(BlobKey),
     Prove(BlobKey),
-    Call(&'a str, Bytes, OwnedSemaphorePermit),
+    Call(Call, Bytes, OwnedSemaphorePermit),
+}
+
+/// What is asked of a device as a whole.
+enum Call {
+    Remove,
+    Stat,
+    List,
+    Digest,
+    PolicyDigest,
+}
+
+impl Call {
+    fn named(name: &str) -> Option<Self> {
+        match name {
+            "remove" => Some(Self::Remove),
+            "stat" => Some(Self::Stat),
+            "list" => Some(Self::List),
+            "digest" => Some(Self::Digest),
+            "policy-digest" => Some(Self::PolicyDigest),
+            _ => None,
+        }
+    }
 }
 
 /// What is to be sent, and the bytes of the pool that it holds until then.
@@ -99,11 +121,11 @@ impl Handlers {
         Some(answer.unwrap_or_else(refusal))
     }
 
-    async fn receive<'a>(
+    async fn receive(
         &self,
-        request: &'a Request<()>,
+        request: &Request<()>,
         from: &mut Connection,
-    ) -> Result<(Arc<dyn BlobStore>, Work<'a>), Failure> {
+    ) -> Result<(Arc<dyn BlobStore>, Work), Failure> {
         let path = request.uri().path();
         let rest = path.strip_prefix("/v1/devices/").ok_or_else(|| bad("no such path"))?;
         let (id, what) = rest.split_once('/').ok_or_else(|| bad("no such path"))?;
@@ -116,32 +138,33 @@ impl Handlers {
         let work = match (request.method(), key.transpose()?) {
             (&Method::PUT, Some(key)) => {
                 let room = admit(&self.writes, body_length(from, BODY_BYTES_MAX)?).await?;
-                Work::Put(read_blob(key, from).await?, room)
+                Work::Put(Box::new(read_blob(key, from).await?), room)
             }
             (&Method::GET, Some(key)) => Work::Get(key, range_of(request)?, purpose_of(request)),
             (&Method::HEAD, Some(key)) => Work::Stat(key),
             (&Method::POST, Some(key)) => Work::Prove(key),
             (_, Some(_)) => return Err(bad("no such method")),
-            (&Method::POST, None) if matches!(what, "remove" | "stat" | "list" | "digest" | "policy-digest") => {
+            (&Method::POST, None) => {
+                let call = Call::named(what).ok_or_else(|| bad("no such path"))?;
                 let length = body_length(from, POST_BYTES_MAX)?;
                 let room = admit(&self.writes, length).await?;
-                Work::Call(what, from.read_exact(length).await?, room)
+                Work::Call(call, from.read_exact(length).await?, room)
             }
             (_, None) => return Err(bad("no such path")),
         };
         Ok((device, work))
     }
 
-    async fn work(&self, device: &dyn BlobStore, work: Work<'_>) -> Answer {
+    async fn work(&self, device: &dyn BlobStore, work: Work) -> Answer {
         match work {
             Work::Put(blob, _room) => {
-                device.put(blob).await?;
+                device.put(*blob).await?;
                 Ok(empty(StatusCode::NO_CONTENT))
             }
             Work::Get(key, range, purpose) => self.get(device, key, range, purpose).await,
             Work::Stat(key) => Ok(with_head(stat(device, key).await?)),
             Work::Prove(key) => self.prove(device, key).await,
-            Work::Call(what, body, _room) => self.call(device, what, &body).await,
+            Work::Call(call, body, _room) => self.call(device, call, &body).await,
         }
     }
 
@@ -167,17 +190,17 @@ impl Handlers {
         Ok(with_head(device.prove(key).await?))
     }
 
-    async fn call(&self, device: &dyn BlobStore, what: &str, body: &[u8]) -> Answer {
+    async fn call(&self, device: &dyn BlobStore, call: Call, body: &[u8]) -> Answer {
         let malformed = || bad("the body is malformed");
-        match what {
-            "remove" => {
+        match call {
+            Call::Remove => {
                 let RemoveCall { keys } = decode(body).ok_or_else(malformed)?;
                 for keys in keys.chunks(REMOVE_BATCH) {
                     device.remove(keys.to_vec()).await?;
                 }
                 Ok(empty(StatusCode::NO_CONTENT))
             }
-            "stat" => {
+            Call::Stat => {
                 let StatCall { keys } = decode(body).ok_or_else(malformed)?;
                 let mut headers = Vec::with_capacity(keys.len());
                 for key in keys {
@@ -185,7 +208,7 @@ impl Handlers {
                 }
                 self.found(&StatAnswer { headers }).await
             }
-            "list" => {
+            Call::List => {
                 let ListCall {
                     after,
                     until_placement,
@@ -194,12 +217,12 @@ impl Handlers {
                 self.found(&device.list(after, until_placement, limit as usize).await?)
                     .await
             }
-            "policy-digest" => {
+            Call::PolicyDigest => {
                 let PolicyDigestCall { policy, placements } = decode(body).ok_or_else(malformed)?;
                 let DigestCall { first, last } = placements;
                 self.found(&device.digest(first..=last, policy).await?).await
             }
-            _ => {
+            Call::Digest => {
                 let DigestCall { first, last } = decode(body).ok_or_else(malformed)?;
                 self.found(&device.digest(first..=last, PolicyId::default()).await?)
                     .await
@@ -293,7 +316,7 @@ async fn admit(pool: &Arc<Semaphore>, bytes: usize) -> Result<OwnedSemaphorePerm
 
 /// The blob that a body is.
 async fn read_blob(key: BlobKey, from: &mut Connection) -> Result<Blob, Failure> {
-    let head = read_head(from).await?;
+    let head = read_blob_head(from).await?;
     let len = head.header.len;
     // MEM-1: memory is taken for bytes that were admitted only, whatever the head says.
     if head.first_frame != 0 || head.frame_crcs.len() != frames_of(len) || from.unread() != Some(len as usize) {
@@ -312,7 +335,7 @@ async fn read_blob(key: BlobKey, from: &mut Connection) -> Result<Blob, Failure>
     })
 }
 
-async fn read_head(from: &mut Connection) -> Result<Head, Failure> {
+async fn read_blob_head(from: &mut Connection) -> Result<Head, Failure> {
     let malformed = || {
         let why = "the body does not begin with a blob's head";
         Failure(Fault::Malformed, why.to_owned())

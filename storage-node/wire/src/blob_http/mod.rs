@@ -34,6 +34,7 @@ mod server;
 mod tests;
 
 pub use codec::{DigestCall, ListAnswer, ListCall, PolicyDigestCall};
+pub use connection::fuzz as fuzz_head;
 pub use fault::Fault;
 pub use remote::{BlobClient, BlobClientError, RemoteBlobs};
 pub use server::{Admission, BlobServer, BoundBlobs};

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use blobs::Pieces;
 use bytes::Bytes;
@@ -11,6 +12,7 @@ use http::{Request, Response};
 use ids::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 use super::connection::Connection;
 use crate::{AddressBook, Channel, Credentials, Greeting, connect_and_greet};
@@ -19,6 +21,8 @@ use crate::{AddressBook, Channel, Credentials, Greeting, connect_and_greet};
 const CONNECTIONS_MAX: usize = 64;
 /// Connections to one node that are kept while nobody uses them.
 const IDLE_MAX: usize = 32;
+/// How often the kept connections to all nodes are looked at: nobody else notices that the other side has closed one.
+pub(super) const SWEEP_EVERY: Duration = Duration::from_secs(10);
 
 /// Why a request has no answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +40,7 @@ pub(super) struct Pool {
     dice: Arc<dyn Dice>,
     process: u64,
     nodes: Mutex<HashMap<NodeId, Arc<Node>>>,
+    swept: Mutex<Instant>,
 }
 
 struct Node {
@@ -52,6 +57,7 @@ impl Pool {
             dice,
             process,
             nodes: Mutex::default(),
+            swept: Mutex::new(Instant::now()),
         }
     }
 
@@ -65,6 +71,17 @@ impl Pool {
         Arc::clone(self.nodes.lock().entry(id).or_insert_with(fresh))
     }
 
+    fn sweep(&self) {
+        let Some(mut swept) = self.swept.try_lock().filter(|swept| swept.elapsed() >= SWEEP_EVERY) else {
+            return;
+        };
+        *swept = Instant::now();
+        let nodes: Vec<_> = self.nodes.lock().values().cloned().collect();
+        for node in nodes {
+            node.idle.lock().retain_mut(Connection::is_idle);
+        }
+    }
+
     /// Sends a request and reads its answer, whose body may have `at_most` bytes. It is sent a second time when a kept
     /// connection turns out to have been closed by the other side.
     pub(super) async fn exchange(
@@ -73,6 +90,7 @@ impl Pool {
         request: &Request<Pieces>,
         at_most: usize,
     ) -> Result<Response<Bytes>, PoolError> {
+        self.sweep();
         let node = self.node(id);
         let place = node.places.acquire().await;
         let _place = place.map_err(|_| PoolError::Refused("the pool is closed".to_owned()))?;

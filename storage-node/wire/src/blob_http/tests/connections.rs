@@ -5,10 +5,12 @@ use std::io;
 use blobs::FaultyDevice;
 use http::Method;
 use tokio::net::TcpListener;
+use tokio::task::JoinHandle;
 
 use super::*;
 use crate::blob_http::codec::BODY_BYTES_MAX;
 use crate::blob_http::connection::Connection;
+use crate::blob_http::pool::SWEEP_EVERY;
 use crate::{Door, Handshakes, accepted};
 
 /// A connection on which `bytes` come, at most `at_once` at a time, and then its end.
@@ -148,14 +150,14 @@ async fn mem_1_a_disk_that_hangs_keeps_no_memory_of_a_peer_that_has_gone() {
     client(SECRET, &server).put(NODE, DeviceId(5), &blob).await.unwrap();
 }
 
-/// A node that says `answer` as soon as it has the head of a request, and closes the connection.
-async fn curt_node(answer: String) -> BlobClient {
+/// A node that says `answer` as soon as it has the head of a request; then its task ends with the connection.
+async fn hasty_node(answer: String) -> (BlobClient, JoinHandle<Socket>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = NodeAddress {
         wire: String::new(),
         blobs: listener.local_addr().unwrap().to_string(),
     };
-    tokio::spawn(async move {
+    let node = tokio::spawn(async move {
         let door = Door {
             me: &credentials(SECRET),
             node: NODE,
@@ -169,9 +171,33 @@ async fn curt_node(answer: String) -> BlobClient {
             head.push(socket.read_u8().await.unwrap());
         }
         socket.write_all(answer.as_bytes()).await.unwrap();
+        socket
     });
     let book = AddressBook::new([(NODE, address)]);
-    BlobClient::new(credentials(SECRET), book, Arc::new(SystemDice))
+    (BlobClient::new(credentials(SECRET), book, Arc::new(SystemDice)), node)
+}
+
+/// The same, which closes the connection at once.
+async fn curt_node(answer: String) -> BlobClient {
+    hasty_node(answer).await.0
+}
+
+#[tokio::test]
+async fn a_kept_connection_that_a_node_has_closed_goes_though_only_others_are_asked() {
+    let (client, node) = hasty_node("HTTP/1.1 404 Not Found\r\nx-halo-fault: 1\r\n\r\n".to_owned()).await;
+    let key = blob(0, 1).key;
+    assert_eq!(client.stat(NODE, DEVICE, key).await, Ok(None));
+    let mut socket = node.await.unwrap();
+    socket.shutdown().await.unwrap();
+    tokio::time::pause();
+    for _ in 0..1000 {
+        let mut byte = [0];
+        if let Ok(read) = tokio::time::timeout(SWEEP_EVERY, socket.read(&mut byte)).await {
+            return assert_eq!(read.unwrap(), 0);
+        }
+        client.stat(NodeId(9), DEVICE, key).await.unwrap_err();
+    }
+    panic!("the connection was kept");
 }
 
 #[tokio::test]
