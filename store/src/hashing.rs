@@ -49,8 +49,7 @@ impl HashThreads {
 
     /// Makes a blob of a chunk: BLAKE3 and the frames' CRCs.
     pub(crate) async fn seal(&self, key: BlobKey, header: BlobHeader, payload: Pieces) -> Result<Blob, StoreError> {
-        self.run(payload.len(), move || Blob::seal_pieces(key, header, payload))
-            .await
+        self.run(payload.len(), move || Blob::seal(key, header, payload)).await
     }
 
     /// Makes the blobs of a chunk's fragments.

@@ -192,7 +192,7 @@ pub struct Blob {
     pub key: BlobKey,
     /// What it says about itself.
     pub header: BlobHeader,
-    /// One CRC per frame, made by [`frame_crc`].
+    /// One CRC per frame.
     pub frame_crcs: Vec<u32>,
     /// The bytes.
     pub payload: Pieces,
@@ -201,13 +201,8 @@ pub struct Blob {
 impl Blob {
     /// Makes a blob from its bytes, computing BLAKE3 and frame CRCs; `header`'s length and hash are filled in.
     #[must_use]
-    pub fn seal(key: BlobKey, header: BlobHeader, payload: Bytes) -> Self {
-        Self::seal_pieces(key, header, payload.into())
-    }
-
-    /// As [`Self::seal`], of bytes in pieces.
-    #[must_use]
-    pub fn seal_pieces(key: BlobKey, mut header: BlobHeader, payload: Pieces) -> Self {
+    pub fn seal(key: BlobKey, mut header: BlobHeader, payload: impl Into<Pieces>) -> Self {
+        let payload = payload.into();
         let (mut hash, mut frames) = (blake3::Hasher::new(), FrameHasher::new(key.id));
         for bytes in payload.iter().flat_map(|piece| piece.chunks(CACHED_BYTES)) {
             hash.update(bytes);
@@ -342,18 +337,10 @@ pub fn frame_span(len: u32, range: &Range<u32>) -> Option<Range<u32>> {
 }
 
 /// CRC-32C of one frame, seeded by blob id and offset. The same on proxies, devices and readers.
-#[must_use]
-pub fn frame_crc(id: BlobId, offset: u32, payload: &[u8]) -> u32 {
+fn frame_crc(id: BlobId, offset: u32, payload: &[u8]) -> u32 {
     let mut digest = seeded(id, offset);
     digest.update(payload);
     digest.finalize() as u32
-}
-
-/// The CRCs of consecutive frames whose first byte lies at `offset` (a multiple of [`FRAME_BYTES`]).
-#[must_use]
-pub fn frame_crcs(id: BlobId, offset: u32, payload: &[u8]) -> Vec<u32> {
-    let frames = payload.chunks(FRAME_BYTES).zip((offset..).step_by(FRAME_BYTES));
-    frames.map(|(frame, offset)| frame_crc(id, offset, frame)).collect()
 }
 
 fn seeded(id: BlobId, offset: u32) -> Digest {

@@ -34,7 +34,7 @@ pub fn sample_blob(cluster: ClusterId, placement: u64, write: u128, len: usize, 
             },
         },
         header,
-        payload.into(),
+        Bytes::from(payload),
     )
 }
 

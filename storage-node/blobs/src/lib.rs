@@ -17,7 +17,7 @@ mod payload_buffer;
 
 pub use blob::{
     BLOB_BYTES_MAX, Blob, BlobFault, BlobHeader, BlobKey, BlobSlice, FRAME_BYTES, FRAMES_MAX, KEY_BYTES, Pieces,
-    frame_crc, frame_crcs, frame_span, frames_of,
+    frame_span, frames_of,
 };
 pub use blob_store::{BlobStore, DeviceState, Digest, FULL_PERMILLE, LIST_MAX, Purpose, REMOVE_BATCH, Usage, permille};
 pub use device_set::DeviceSet;

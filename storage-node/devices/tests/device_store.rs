@@ -492,7 +492,7 @@ async fn zeros_take_no_place_in_real_files() {
     };
     let zeros = |n| {
         let Blob { key, header, .. } = blob(n, 0);
-        Blob::seal(key, header, vec![0; 4 << 20].into())
+        Blob::seal(key, header, bytes::Bytes::from(vec![0; 4 << 20]))
     };
     let device = open();
     for n in 0..24 {

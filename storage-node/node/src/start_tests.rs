@@ -115,7 +115,7 @@ fn blob() -> Blob {
         blake3: [0; 32],
         written_ms: SystemClock.now_ms(),
     };
-    Blob::seal(KEY, header, PAYLOAD.into())
+    Blob::seal(KEY, header, bytes::Bytes::from(PAYLOAD))
 }
 
 async fn is_known_with(node: &StorageNode, devices: &[DeviceId]) {

@@ -27,7 +27,7 @@ fn blob(len: usize) -> Blob {
             id: id(7, 1),
         },
         header,
-        payload.into(),
+        Bytes::from(payload),
     )
 }
 

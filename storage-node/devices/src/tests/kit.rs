@@ -55,7 +55,7 @@ pub(super) fn blob(n: u64) -> Blob {
 /// A blob of zeros.
 pub(super) fn zeros(n: u64, len: usize) -> Blob {
     let Blob { key, header, .. } = sample_blob(CLUSTER, n % 3, u128::from(n), 0, 0);
-    Blob::seal(key, header, vec![0; len].into())
+    Blob::seal(key, header, bytes::Bytes::from(vec![0; len]))
 }
 
 pub(super) struct DirectHand<'a>(pub(super) &'a mut Writer);

@@ -187,7 +187,7 @@ fn int1_user_bytes_that_look_like_a_record_are_not_taken_for_one() {
     }
     let shift = 128 - (entry.place.offset as usize + record.len() + 132) % 128;
     bytes[shift..shift + record.len()].copy_from_slice(&record);
-    carrier = blobs::Blob::seal(carrier.key, carrier.header, bytes.into());
+    carrier = blobs::Blob::seal(carrier.key, carrier.header, bytes::Bytes::from(bytes));
     let at = writer.active.as_ref().unwrap().len as usize;
     writer
         .commit(&[Op::Put {

@@ -123,7 +123,7 @@ fn fullness_counts_blocks_and_not_lengths() {
     );
     assert!(writer.core.usage().fill_permille() < 60);
     let (chunk, small) = (
-        Blob::seal(zeros(200, 0).key, blob(1).header, vec![1; CHUNK].into()),
+        Blob::seal(zeros(200, 0).key, blob(1).header, bytes::Bytes::from(vec![1; CHUNK])),
         blob(7),
     );
     assert_eq!(

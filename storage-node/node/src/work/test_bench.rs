@@ -249,7 +249,7 @@ impl Bench {
             .update(&stream.write.0.to_be_bytes())
             .finalize_xof()
             .fill(&mut bytes);
-        let blob = Blob::seal(chunk_key(&stream, 0), header, bytes.into());
+        let blob = Blob::seal(chunk_key(&stream, 0), header, bytes::Bytes::from(bytes));
         (stream, blob, primaries)
     }
 

@@ -241,7 +241,7 @@ impl Cluster {
             blake3: [0; 32],
             written_ms: self.clock.now_ms(),
         };
-        Blob::seal(chunk_key(stream, chunk), header, payload.into())
+        Blob::seal(chunk_key(stream, chunk), header, Bytes::from(payload))
     }
 
     pub async fn put(&self, key: &str, stored: Stored) {

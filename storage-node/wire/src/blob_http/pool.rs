@@ -15,6 +15,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::connection::Connection;
+use super::remote::BlobClientError;
 use crate::{AddressBook, Channel, Credentials, Greeting, connect_and_greet};
 
 /// Connections to one node, idle ones included; one more request waits.
@@ -23,15 +24,6 @@ const CONNECTIONS_MAX: usize = 64;
 const IDLE_MAX: usize = 32;
 /// How often the kept connections to all nodes are looked at: nobody else notices that the other side has closed one.
 pub(super) const SWEEP_EVERY: Duration = Duration::from_secs(10);
-
-/// Why a request has no answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum PoolError {
-    /// There is no connection; nothing was sent.
-    Refused(String),
-    /// The connection broke after bytes were sent.
-    Broken(String),
-}
 
 /// Connections by node.
 pub(super) struct Pool {
@@ -89,28 +81,29 @@ impl Pool {
         id: NodeId,
         request: &Request<Pieces>,
         at_most: usize,
-    ) -> Result<Response<Bytes>, PoolError> {
+    ) -> Result<Response<Bytes>, BlobClientError> {
         self.sweep();
         let node = self.node(id);
         let place = node.places.acquire().await;
-        let _place = place.map_err(|_| PoolError::Refused("the pool is closed".to_owned()))?;
+        let _place = place.map_err(|_| BlobClientError::Refused("the pool is closed".to_owned()))?;
         let mut kept = node.take_idle();
         let (mut connection, answer) = loop {
             let reused = kept.is_some();
             let mut connection = match kept.take() {
                 Some(connection) => connection,
-                None => Box::pin(self.open(id)).await.map_err(PoolError::Refused)?,
+                None => Box::pin(self.open(id)).await.map_err(BlobClientError::Refused)?,
             };
             match ask(&mut connection, request).await {
                 Ok(answer) => break (connection, answer),
                 Err(_) if reused => {}
-                Err(e) => return Err(PoolError::Broken(e.to_string())),
+                Err(e) => return Err(BlobClientError::Broken(e.to_string())),
             }
         };
         let length = connection.unread().filter(|length| *length <= at_most);
-        let length = length.ok_or_else(|| PoolError::Broken("the answer has no length, or is too long".to_owned()))?;
+        let length =
+            length.ok_or_else(|| BlobClientError::Broken("the answer has no length, or is too long".to_owned()))?;
         let body = connection.read_exact(length).await;
-        let body = body.map_err(|e| PoolError::Broken(format!("the answer broke off: {e}")))?;
+        let body = body.map_err(|e| BlobClientError::Broken(format!("the answer broke off: {e}")))?;
         node.keep(connection);
         Ok(answer.map(|()| body))
     }

@@ -15,7 +15,7 @@ use super::codec::{
     StatCall, decode, encode, key_text,
 };
 use super::fault::Fault;
-use super::pool::{Pool, PoolError};
+use super::pool::Pool;
 use super::{FAULT_HEADER, HEAD_HEADER, PURPOSE_HEADER, UPKEEP, WHY_HEADER};
 use crate::{AddressBook, Credentials};
 
@@ -265,10 +265,7 @@ impl BlobClient {
         at_most: usize,
         request: Request<Pieces>,
     ) -> Result<(http::response::Parts, Bytes), BlobClientError> {
-        let response = self.pool.exchange(node, &request, at_most).await.map_err(|e| match e {
-            PoolError::Refused(why) => BlobClientError::Refused(why),
-            PoolError::Broken(why) => BlobClientError::Broken(why),
-        })?;
+        let response = self.pool.exchange(node, &request, at_most).await?;
         fault_of(&response).map_or_else(|| Ok(response.into_parts()), Err)
     }
 }

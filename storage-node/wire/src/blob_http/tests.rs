@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use blobs::{
     BLOB_BYTES_MAX, Blob, BlobHeader, BlobKey, BlobStore, DeviceSet, FRAME_BYTES, MemoryDevice, Pieces, Purpose,
-    frame_crcs,
 };
 use bytes::Bytes;
 use clock::SystemDice;
@@ -100,7 +99,7 @@ fn blob(chunk: u32, len: usize) -> Blob {
         written_ms: 1_700_000_000_000,
     };
     let payload: Vec<u8> = (0..len).map(|at| (at * 7 + chunk as usize) as u8).collect();
-    Blob::seal(key, header, payload.into())
+    Blob::seal(key, header, Bytes::from(payload))
 }
 
 #[tokio::test]
@@ -205,9 +204,7 @@ async fn faults_travel_as_codes() {
     foreign.header.cluster = ClusterId(1);
     assert_eq!(fault(client.put(NODE, DEVICE, &foreign).await), Fault::ForeignCluster);
     client.put(NODE, DEVICE, &good).await.unwrap();
-    let mut other = blob(1, FRAME_BYTES * 2);
-    other.key = good.key;
-    other.frame_crcs = frame_crcs(good.key.id, 0, &other.payload.to_bytes());
+    let other = Blob::seal(good.key, good.header, blob(1, FRAME_BYTES * 2).payload);
     assert_eq!(fault(client.put(NODE, DEVICE, &other).await), Fault::Conflict);
     assert_eq!(
         fault(

@@ -70,9 +70,7 @@ fn exchanges(text: &str) -> Vec<(Said, Said)> {
 /// Asks for everything that release 0.1 knows; tells what came of it.
 async fn ask(client: &BlobClient) -> Vec<String> {
     let (here, absent) = (blob(0, 10), blob(1, 10).key);
-    let mut other = blob(1, 10);
-    other.key = here.key;
-    other.frame_crcs = frame_crcs(here.key.id, 0, &other.payload.to_bytes());
+    let other = Blob::seal(here.key, here.header, blob(1, 10).payload);
     let everything = ListCall {
         after: Some(BlobKey::first(0)),
         until_placement: u64::MAX,
