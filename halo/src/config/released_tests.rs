@@ -327,24 +327,24 @@ fn every_key_has_its_variable() {
 #[test]
 fn what_is_not_given_has_its_default() {
     says(FEWEST_KEYS, Vec::new(), DEFAULTS);
-    assert_eq!(budget_mib(FEWEST_KEYS, &[]), [384, 112]);
+    assert_eq!(budget(FEWEST_KEYS, &[]), [402_653_184, 117_440_512]);
 }
 
 /// The two `memory_bytes` on a machine of 48 GiB.
-fn budget_mib(text: &str, environment: &[(&str, &str)]) -> [u64; 2] {
+fn budget(text: &str, environment: &[(&str, &str)]) -> [u64; 2] {
     let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
     let loaded = read(text, environment.iter().map(owned).collect()).expect("good");
     let budget = super::MemoryBudget::of(&loaded.config, 48 << 30);
-    [budget.proxy_bytes >> 20, budget.storage_bytes >> 20]
+    [budget.proxy_bytes, budget.storage_bytes]
 }
 
 #[test]
 fn memory_that_is_given_stays_when_the_rest_follows_the_machine() {
     let follows = ("HALO_MEMORY_FOLLOWS_MACHINE", "true");
-    assert_eq!(budget_mib(FEWEST_KEYS, &[follows]), [768, 224]);
-    assert_eq!(budget_mib(EVERY_KEY, &[follows]), [900_000_000 >> 20, 224]);
+    assert_eq!(budget(FEWEST_KEYS, &[follows]), [768 << 20, 224 << 20]);
+    assert_eq!(budget(EVERY_KEY, &[follows]), [900_000_000, 224 << 20]);
     let storage = ("HALO_STORAGE__MEMORY_BYTES", "10485760");
-    assert_eq!(budget_mib(FEWEST_KEYS, &[follows, storage]), [768, 10]);
+    assert_eq!(budget(FEWEST_KEYS, &[follows, storage]), [768 << 20, 10 << 20]);
 }
 
 #[test]
