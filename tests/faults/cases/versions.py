@@ -32,8 +32,8 @@ def mixed(world):
                 cluster.halo = str(halo)
                 for process in cluster.info["processes"]:
                     kill(process["pid"])
-                    if halo == previous and "image" in process["role"]:
-                        # The earlier release has no such process.
+                    if halo == previous and process["role"] == "image+compute":
+                        # Release 0.1 has no such process.
                         continue
                     cluster.up()
                     load.run(world.pick(3, 6))
