@@ -149,6 +149,7 @@ impl Comparison<'_> {
             };
             Ok(Sample::of(&serde_json::from_str(&output(&mut bench)?)?))
         };
+        site.wait_for_calm()?;
         LOADS.iter().map(one).collect()
     }
 }

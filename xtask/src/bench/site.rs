@@ -2,11 +2,16 @@
 
 use std::ffi::OsStr;
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::Context;
 
 /// `/proc/PID/stat` counts hundredths of a second.
 const TICKS_PER_SECOND: f64 = 100.0;
+/// A store that uses less of one core has nothing left to do.
+const CALM_SHARE: f64 = 0.15;
+/// One that never gets so calm is measured after this many seconds.
+const CALM_WAIT_MAX_S: u32 = 30;
 
 /// An S3 endpoint on this machine.
 #[derive(Clone, Default)]
@@ -46,6 +51,22 @@ impl Site {
         let all: Option<u64> = self.pids.iter().map(of).sum();
         let all = all.with_context(|| format!("a process of {} has ended", self.endpoint))?;
         Ok(all as f64 / TICKS_PER_SECOND)
+    }
+
+    /// Waits for the end of its own work: a new cluster of ours compares its partitions first.
+    pub fn wait_for_calm(&self) -> anyhow::Result<()> {
+        for _ in 0..CALM_WAIT_MAX_S {
+            let before = self.cpu_seconds()?;
+            std::thread::sleep(Duration::from_secs(1));
+            if self.cpu_seconds()? - before < CALM_SHARE {
+                return Ok(());
+            }
+        }
+        eprintln!(
+            "{} is still busy without clients: that work counts as the load's",
+            self.endpoint
+        );
+        Ok(())
     }
 }
 
