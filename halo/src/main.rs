@@ -10,6 +10,7 @@
 
 mod admin;
 mod admin_api;
+mod allocator;
 mod bench;
 mod cluster;
 mod config;
@@ -39,9 +40,6 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use clock::{SystemClock, WallClock};
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed (a sentence on standard error says why), 2 wrong usage.";
 
 /// Object storage, images and machines behind S3 and OpenStack's APIs.
@@ -69,6 +67,7 @@ enum HaloCommand {
 }
 
 fn main() -> ExitCode {
+    allocator::keep_freed_memory();
     let line: Vec<OsString> = std::env::args_os().collect();
     let done = match ring_live::parse(&line) {
         Some(args) => live_ring(args),

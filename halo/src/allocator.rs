@@ -1,0 +1,56 @@
+//! The program's allocator, and how long it keeps memory that was freed.
+//!
+//! Every chunk of an upload is some MiB that live for a moment. Memory that went back to the system in between has to be cleared
+//! again, and what comes back is often in small pages, from which a direct write was half as fast as from huge ones. Keeping it
+//! makes PUTs of 1 MiB a quarter faster, and larger ones in their first seconds; docs/benchmarks.md has the figures.
+
+use std::ffi::c_long;
+
+use libmimalloc_sys::{mi_option_set_default, mi_option_t};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// `mi_option_purge_delay` of `mimalloc.h`, for which the crate has no name.
+const PURGE_DELAY: mi_option_t = 15;
+/// Ten times mimalloc's own.
+const PURGE_DELAY_MS: c_long = 10_000;
+
+/// Has freed memory kept for longer, unless `MIMALLOC_PURGE_DELAY` is set. To be called before a second thread runs.
+#[expect(unsafe_code, reason = "mimalloc's options are set through C alone")]
+pub fn keep_freed_memory() {
+    // SAFETY: the call stores one number in a table, and checks the index. No other thread reads the table yet.
+    unsafe { mi_option_set_default(PURGE_DELAY, PURGE_DELAY_MS) }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    const EXPECTED: &str = "EXPECTED_PURGE_DELAY_MS";
+
+    /// mimalloc reads its variables when a program is loaded, so each case runs in a process of its own. The second one shows that
+    /// the option's number is still right.
+    #[test]
+    #[expect(unsafe_code, reason = "mimalloc's options are read through C alone")]
+    fn freed_memory_is_kept_for_ten_seconds_unless_the_environment_says_otherwise() {
+        if let Ok(expected) = std::env::var(EXPECTED) {
+            keep_freed_memory();
+            // SAFETY: the call reads one number, and nobody writes it meanwhile.
+            let delay = unsafe { libmimalloc_sys::mi_option_get(PURGE_DELAY) };
+            return assert_eq!(delay.to_string(), expected);
+        }
+        for given in [None, Some("1234")] {
+            let mut again = Command::new(std::env::current_exe().unwrap());
+            again
+                .arg("allocator::tests::freed_memory")
+                .env_remove("MIMALLOC_PURGE_DELAY");
+            again.envs(given.map(|delay| ("MIMALLOC_PURGE_DELAY", delay)));
+            let said = again.env(EXPECTED, given.unwrap_or("10000")).output().unwrap().stdout;
+            let said = String::from_utf8(said).unwrap();
+            assert!(said.contains("1 passed"), "{said}");
+        }
+    }
+}
