@@ -1,7 +1,21 @@
-//! Why a request to a device failed, as a code that travels.
+//! Why a request to a device failed. What the serving node tells is a code that travels.
 
 use blobs::DeviceError;
 use http::StatusCode;
+
+/// Why a device of another node did not do what was asked.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BlobClientError {
+    /// There is no connection; nothing was sent.
+    #[error("no connection: {0}")]
+    Refused(String),
+    /// The connection broke, or the answer makes no sense; a write may have happened.
+    #[error("no answer: {0}")]
+    Broken(String),
+    /// The node answered with a fault.
+    #[error("{1}")]
+    Fault(Fault, String),
+}
 
 /// A fault told by the serving node. The number is the wire name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

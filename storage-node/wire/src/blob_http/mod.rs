@@ -35,8 +35,8 @@ mod tests;
 
 pub use codec::{DigestCall, ListAnswer, ListCall, PolicyDigestCall};
 pub use connection::fuzz as fuzz_head;
-pub use fault::Fault;
-pub use remote::{BlobClient, BlobClientError, RemoteBlobs};
+pub use fault::{BlobClientError, Fault};
+pub use remote::{BlobClient, RemoteBlobs};
 pub use server::{Admission, BlobServer, BoundBlobs};
 
 /// The header that says what a read is for; without it a client waits for the bytes.

@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::connection::Connection;
-use super::remote::BlobClientError;
+use super::fault::BlobClientError;
 use crate::{AddressBook, Channel, Credentials, Greeting, connect_and_greet};
 
 /// Connections to one node, idle ones included; one more request waits.

@@ -14,24 +14,10 @@ use super::codec::{
     BODY_BYTES_MAX, DigestCall, Head, ListAnswer, ListCall, POST_BYTES_MAX, PolicyDigestCall, RemoveCall, StatAnswer,
     StatCall, decode, encode, key_text,
 };
-use super::fault::Fault;
+use super::fault::{BlobClientError, Fault};
 use super::pool::Pool;
 use super::{FAULT_HEADER, HEAD_HEADER, PURPOSE_HEADER, UPKEEP, WHY_HEADER};
 use crate::{AddressBook, Credentials};
-
-/// Why a device of another node did not do what was asked.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BlobClientError {
-    /// There is no connection; nothing was sent.
-    #[error("no connection: {0}")]
-    Refused(String),
-    /// The connection broke, or the answer makes no sense; a write may have happened.
-    #[error("no answer: {0}")]
-    Broken(String),
-    /// The node answered with a fault.
-    #[error("{1}")]
-    Fault(Fault, String),
-}
 
 /// The devices of other nodes. The caller sets deadlines by dropping futures: every request may be repeated.
 #[async_trait]
