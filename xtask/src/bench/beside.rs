@@ -21,15 +21,14 @@ use crate::cargo::output;
 const ROUNDS: usize = 3;
 /// The erasure code that is measured: 1.5 bytes stored for each.
 const CODED: &str = "ec-4-2";
-/// With the number of requests of large uploads: measured by time, those cut off at the end would cost without counting.
-const LOADS: [(Load, Option<u64>); 7] = [
-    (Load::new("put", "4KiB", 32), None),
-    (Load::new("get", "4KiB", 32), None),
-    (Load::new("put", "1MiB", 8), Some(800)),
-    (Load::new("get", "1MiB", 8), None),
-    (Load::new("put", "64MiB", 2), Some(16)),
-    (Load::new("put", "64MiB", 8), Some(16)),
-    (Load::new("get", "64MiB", 2), None),
+const LOADS: [Load; 7] = [
+    Load::new("put", "4KiB", 32),
+    Load::new("get", "4KiB", 32),
+    Load::new("put", "1MiB", 8).counted(800),
+    Load::new("get", "1MiB", 8),
+    Load::new("put", "64MiB", 2).counted(16),
+    Load::new("put", "64MiB", 8).counted(16),
+    Load::new("get", "64MiB", 2),
 ];
 
 /// What is compared, and how.
@@ -85,7 +84,7 @@ impl Comparison<'_> {
                 turns.push(self.turn(store, &uploaders, &file)?);
             }
         }
-        let loads = LOADS.iter().map(|(load, _)| load.to_string());
+        let loads = LOADS.iter().map(Load::to_string);
         let loads: Vec<_> = loads.chain(uploaders.iter().map(|one| one.name().to_owned())).collect();
         let names: Vec<_> = stores.iter().map(|(name, _)| *name).collect();
         Ok(render(&loads, &names, &turns))
@@ -136,17 +135,14 @@ impl Comparison<'_> {
     }
 
     fn loads(&self, site: &Site, more: &[&str]) -> anyhow::Result<Vec<Sample>> {
-        let one = |(load, count): &(Load, Option<u64>)| {
+        let one = |load: &Load| {
             let mut bench = site.client(self.halo);
             bench
                 .args(load.words())
                 .args(["--pids", &site.pids.join(",")])
                 .args(more);
             bench.env_remove("HALO_DATA");
-            match count {
-                Some(count) => bench.args(["--warm-up", "0s", "--count", &count.to_string()]),
-                None => bench.args(["--duration", &format!("{}s", self.seconds)]),
-            };
+            bench.args(load.end(self.seconds)).args(load.warm_up());
             Ok(Sample::of(&serde_json::from_str(&output(&mut bench)?)?))
         };
         site.wait_for_calm()?;

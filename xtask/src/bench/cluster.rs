@@ -42,7 +42,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts three nodes in a new folder.
+    /// Starts three nodes in a new folder, and waits until they are calm.
     pub fn start(halo: &Path, data: &Path, shape: Shape, extra: &[&str]) -> anyhow::Result<Self> {
         let mut command = Command::new(halo);
         command
@@ -71,6 +71,7 @@ impl Cluster {
             secret_key: s3("secret_key"),
             pids: processes.map(|process| process["pid"].to_string()).collect(),
         };
+        cluster.site.wait_for_calm()?;
         Ok(cluster)
     }
 
@@ -81,33 +82,27 @@ impl Cluster {
         Ok(serde_json::from_str(&output(command.arg(&self.data))?)?)
     }
 
-    /// Measures one load.
+    /// Measures one load, and the syncs of one that writes.
     pub fn measure(&self, target: &str, load: &Load, seconds: u64) -> anyhow::Result<Row> {
-        eprintln!("== {target}: {load}");
-        let report = output(&mut self.bench(load, seconds))?;
-        let mut row = Row::of(target, load, &serde_json::from_str::<Value>(&report)?);
+        let mut row = self.measure_once(target, load, seconds)?;
         if load.operation == "put" {
             row.syncs = self.count_syncs(load, seconds, &mut row)?;
         }
         Ok(row)
     }
 
-    /// Measures so many requests.
-    pub fn measure_some(&self, target: &str, load: &Load, count: u64) -> anyhow::Result<Row> {
-        eprintln!("== {target}: {} {}", load.operation, load.size);
-        let mut bench = self.request(load);
-        bench.args(["--count", &count.to_string(), "--warm-up", "0s"]);
-        Ok(Row::of(
-            target,
-            load,
-            &serde_json::from_str::<Value>(&output(&mut bench)?)?,
-        ))
+    /// Measures one load.
+    pub fn measure_once(&self, target: &str, load: &Load, seconds: u64) -> anyhow::Result<Row> {
+        eprintln!("== {target}: {load}");
+        let report = output(self.request(load).args(load.end(seconds)).args(load.warm_up()))?;
+        Ok(Row::of(target, load, &serde_json::from_str::<Value>(&report)?))
     }
 
     /// Profiles one load, which runs for as long as the sampling and a little longer.
     pub fn profile(&self, load: &Load, seconds: u64, file: &Path) -> anyhow::Result<Option<Costs>> {
         eprintln!("== profile: {} {}", load.operation, load.size);
-        let mut bench = self.bench(load, seconds + PROFILE_MARGIN_S);
+        let mut bench = self.request(load);
+        bench.args(["--duration", &format!("{}s", seconds + PROFILE_MARGIN_S)]);
         if load.size == "64MiB" {
             bench.args(["--objects", PROFILE_OBJECTS]);
         }
@@ -122,12 +117,6 @@ impl Cluster {
         Ok(costs)
     }
 
-    fn bench(&self, load: &Load, seconds: u64) -> Command {
-        let mut command = self.request(load);
-        command.args(["--duration", &format!("{seconds}s")]);
-        command
-    }
-
     fn request(&self, load: &Load) -> Command {
         let mut command = Command::new(&self.halo);
         command.args(load.words()).arg("--data").arg(&self.data);
@@ -138,8 +127,9 @@ impl Cluster {
     /// bucket's creation and idle seconds at both ends are in it; they are few syncs among thousands.
     fn count_syncs(&self, load: &Load, seconds: u64, row: &mut Row) -> anyhow::Result<Vec<u64>> {
         let before = self.syncs()?;
-        let mut bench = self.bench(load, seconds);
-        let report: Value = serde_json::from_str(&output(bench.args(["--warm-up", "0s", "--keep"]))?)?;
+        let mut bench = self.request(load);
+        bench.args(load.end(seconds)).args(["--warm-up", "0s", "--keep"]);
+        let report: Value = serde_json::from_str(&output(&mut bench)?)?;
         let after = self.syncs()?;
         row.synced_requests = report["requests"].as_u64().unwrap_or_default();
         let pairs = before.iter().zip(&after);

@@ -75,6 +75,8 @@ struct Load {
     operation: &'static str,
     size: &'static str,
     connections: u32,
+    /// It ends after so many requests, not by time: large uploads that are cut off would cost without counting.
+    count: Option<u64>,
 }
 
 impl fmt::Display for Load {
@@ -95,6 +97,28 @@ impl Load {
             operation,
             size,
             connections,
+            count: None,
+        }
+    }
+
+    const fn counted(self, count: u64) -> Self {
+        let count = Some(count);
+        Self { count, ..self }
+    }
+
+    /// The words that say when it ends.
+    fn end(&self, seconds: u64) -> [String; 2] {
+        match self.count {
+            Some(count) => ["--count".to_owned(), count.to_string()],
+            None => ["--duration".to_owned(), format!("{seconds}s")],
+        }
+    }
+
+    /// A warm-up ends by time, so a counted load has none.
+    fn warm_up(&self) -> &'static [&'static str] {
+        match self.count {
+            Some(_) => &["--warm-up", "0s"],
+            None => &[],
         }
     }
 
@@ -122,9 +146,9 @@ impl Load {
 const LOADS: [Load; 8] = [
     Load::new("put", "4KiB", 64),
     Load::new("get", "4KiB", 64),
-    Load::new("put", "1MiB", 8),
+    Load::new("put", "1MiB", 8).counted(800),
     Load::new("get", "1MiB", 8),
-    Load::new("put", "64MiB", 2),
+    Load::new("put", "64MiB", 2).counted(16),
     Load::new("get", "64MiB", 2),
     Load::new("list", "4KiB", 8),
     Load::new("mixed", "4KiB", 32),

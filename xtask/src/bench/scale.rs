@@ -52,15 +52,11 @@ pub fn measure(work: &Path) -> anyhow::Result<(String, bool)> {
 
 /// Asks both in turns, so that what the machine does meanwhile meets both.
 fn compare(clusters: [&Cluster; 2], operation: &'static str) -> anyhow::Result<Cost> {
-    let load = Load {
-        operation,
-        size: SIZE,
-        connections: 16,
-    };
+    let load = Load::new(operation, SIZE, 16).counted(REQUESTS);
     let mut rounds = [Vec::new(), Vec::new()];
     for _ in 0..ROUNDS {
         for (cluster, rounds) in clusters.into_iter().zip(&mut rounds) {
-            let row = cluster.measure_some("small objects", &load, REQUESTS)?;
+            let row = cluster.measure_once("small objects", &load, 0)?;
             rounds.push(row.us_per_request.context("the servers' CPU time is not known")?);
         }
     }

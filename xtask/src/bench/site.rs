@@ -8,10 +8,12 @@ use anyhow::Context;
 
 /// `/proc/PID/stat` counts hundredths of a second.
 const TICKS_PER_SECOND: f64 = 100.0;
-/// A store that uses less of one core has nothing left to do.
-const CALM_SHARE: f64 = 0.15;
-/// One that never gets so calm is measured after this many seconds.
-const CALM_WAIT_MAX_S: u32 = 30;
+/// A store that uses less of one core has nothing left to do. Ours uses half of it then, and 0.15 to 0.3 after its start.
+const CALM_SHARE: f64 = 0.1;
+/// For how long it has to.
+const CALM_FOR: Duration = Duration::from_secs(2);
+/// One that never gets so calm is measured after this many looks.
+const LOOKS_MAX: u32 = 15;
 
 /// An S3 endpoint on this machine.
 #[derive(Clone, Default)]
@@ -55,10 +57,10 @@ impl Site {
 
     /// Waits for the end of its own work: a new cluster of ours compares its partitions first.
     pub fn wait_for_calm(&self) -> anyhow::Result<()> {
-        for _ in 0..CALM_WAIT_MAX_S {
+        for _ in 0..LOOKS_MAX {
             let before = self.cpu_seconds()?;
-            std::thread::sleep(Duration::from_secs(1));
-            if self.cpu_seconds()? - before < CALM_SHARE {
+            std::thread::sleep(CALM_FOR);
+            if self.cpu_seconds()? - before < CALM_SHARE * CALM_FOR.as_secs_f64() {
                 return Ok(());
             }
         }
