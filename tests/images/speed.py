@@ -38,6 +38,8 @@ DOWNLOADS = 64
 SHARED_MIB = 512
 #: Scrub reads the disks too, and its bytes would count as the downloads'.
 NO_SCRUB = {"HALO_STORAGE__SCRUB_BYTES_PER_S": "1"}
+#: Memory that was freed and is kept for long would hide what images add.
+FREED_SOON = {"MIMALLOC_PURGE_DELAY": "1000"}
 FEW = 1000
 MAKERS = 16
 #: Of a page that takes a millisecond, and of one that walks all images.
@@ -60,7 +62,7 @@ def main() -> None:
     flags.add_argument("--work", help="folder for data, removed at the end")
     options = flags.parse_args()
     start = functools.partial(started, options.halo, options.work)
-    with start() as (_, few), start() as (cluster, service):
+    with variables(FREED_SOON), start() as (_, few), start() as (cluster, service):
         rows = lists(cluster, service, options.images, few)
     rounds = []
     for _ in range(ROUNDS):
