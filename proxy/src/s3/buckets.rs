@@ -2,10 +2,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use http::HeaderMap;
 use s3s::dto::{self, BucketLocationConstraint, CreateBucketConfiguration};
 use s3s::path::check_bucket_name;
-use s3s::{S3Request, S3Response, S3Result};
+use s3s::{S3Error, S3Request, S3Response, S3Result};
 use store::{BucketInfo, Created, PolicyId};
 
 use super::errors::{error, error_with, from_store, invalid_argument, not_implemented};
@@ -96,26 +95,31 @@ async fn page(
     }
 }
 
+/// The name of a storage policy behind the region, as in `us-east-1:ec-4-2`. Ceph's gateway has that form for its placement
+/// targets, and clients can send it that have no option for a header.
+///
 /// Any region will do, as in signatures: clients rarely know the name of a private cluster's region.
-fn check_location(configuration: Option<&CreateBucketConfiguration>) -> S3Result<()> {
+fn policy_in_location(configuration: Option<&CreateBucketConfiguration>) -> S3Result<Option<&str>> {
     let Some(configuration) = configuration else {
-        return Ok(());
+        return Ok(None);
     };
     if configuration.bucket.is_some() || configuration.location.is_some() {
         return Err(not_implemented("directory buckets"));
     }
-    let region = configuration
-        .location_constraint
-        .as_ref()
-        .map(BucketLocationConstraint::as_str);
-    match region {
-        None | Some("") => Ok(()),
-        Some(region) if guard::is_region(&region.to_ascii_lowercase()) => Ok(()),
-        Some(_) => Err(error_with(
-            "InvalidLocationConstraint",
-            "The specified location-constraint is not valid",
-        )),
+    let location = configuration.location_constraint.as_ref();
+    let location = location.map_or("", BucketLocationConstraint::as_str);
+    let (region, policy) = match location.split_once(':') {
+        Some((region, policy)) => (region, Some(policy)),
+        None => (location, None),
+    };
+    if !guard::is_region(&region.to_ascii_lowercase()) {
+        return Err(invalid_location("The specified location-constraint is not valid"));
     }
+    Ok(policy)
+}
+
+fn invalid_location(message: &'static str) -> S3Error {
+    error_with("InvalidLocationConstraint", message)
 }
 
 /// Names that AWS refuses beyond what s3s checks: dashes beside dots, and what AWS keeps for itself.
@@ -127,23 +131,30 @@ fn reserved(name: &str) -> bool {
         || ENDS.iter().any(|end| name.ends_with(end))
 }
 
-/// The storage policy that CreateBucket names in `x-amz-storage-class`: `STANDARD` is the default one, every other by its
-/// own name.
-fn asked_policy(edge: &Edge, headers: &HeaderMap) -> S3Result<Option<PolicyId>> {
-    let Some(class) = headers.get("x-amz-storage-class") else {
-        return Ok(None);
-    };
-    let class = class.to_str().unwrap_or_default();
-    if class == "STANDARD" {
-        return Ok(Some(PolicyId::default()));
+/// `STANDARD` is the default policy; every other goes by its own name.
+fn policy_named(edge: &Edge, name: &str) -> Option<PolicyId> {
+    match name {
+        "STANDARD" => Some(PolicyId::default()),
+        _ => edge.store.policies().named(name).map(|policy| policy.id()),
     }
-    let found = edge.store.policies().named(class).map(|policy| Some(policy.id()));
-    found.ok_or_else(|| {
-        error_with(
-            "InvalidStorageClass",
-            "No storage policy of this cluster has the name given as storage class",
-        )
-    })
+}
+
+/// The storage policy that CreateBucket names, in its location constraint or in `x-amz-storage-class`.
+fn asked_policy(edge: &Edge, request: &S3Request<dto::CreateBucketInput>) -> S3Result<Option<PolicyId>> {
+    let by_location = policy_in_location(request.input.create_bucket_configuration.as_ref())?.map(|name| {
+        let unknown = "No storage policy of this cluster has the name behind the colon of the location-constraint";
+        policy_named(edge, name).ok_or_else(|| invalid_location(unknown))
+    });
+    let by_class = request.headers.get("x-amz-storage-class").map(|class| {
+        let unknown = "No storage policy of this cluster has the name given as storage class";
+        policy_named(edge, class.to_str().unwrap_or_default()).ok_or_else(|| error_with("InvalidStorageClass", unknown))
+    });
+    match (by_location.transpose()?, by_class.transpose()?) {
+        (Some(one), Some(other)) if one != other => Err(invalid_location(
+            "The location-constraint and the storage class name different storage policies",
+        )),
+        (one, other) => Ok(one.or(other)),
+    }
 }
 
 /// CreateBucket.
@@ -152,8 +163,7 @@ pub(crate) async fn create(
     request: S3Request<dto::CreateBucketInput>,
 ) -> S3Result<S3Response<dto::CreateBucketOutput>> {
     let caller = Caller::of(&request, "CreateBucket")?;
-    check_location(request.input.create_bucket_configuration.as_ref())?;
-    let policy = asked_policy(edge, &request.headers)?;
+    let policy = asked_policy(edge, &request)?;
     let name = request.input.bucket;
     if reserved(&name) {
         return Err(error("InvalidBucketName"));

@@ -1,4 +1,4 @@
-//! Buckets under storage policies, named by `x-amz-storage-class`.
+//! Buckets under storage policies, named by `x-amz-storage-class` or in the location constraint.
 
 use store::PolicyKind;
 
@@ -38,5 +38,49 @@ async fn a_bucket_is_born_under_the_policy_its_storage_class_names() {
         .send(&edge)
         .await
         .is("400 InvalidStorageClass");
+    assert_eq!(Call::head("/other").send(&edge).await.status, 404);
+}
+
+#[tokio::test]
+async fn a_bucket_is_born_under_the_policy_behind_the_colon_of_its_location() {
+    let edge = Edge::start().await;
+    edge.cluster
+        .data
+        .add_policy("pair", PolicyKind::Replicated { copies: 2 });
+    let at = |path: &str, location: &str| {
+        Call::put(path).body(format!(
+            "<CreateBucketConfiguration><LocationConstraint>{location}</LocationConstraint></CreateBucketConfiguration>"
+        ))
+    };
+    let mut copies = 0;
+    for (bucket, location, more) in [
+        ("/one", "eu-west-1:pair", 2),
+        ("/two", ":Pair", 2),
+        ("/three", ":STANDARD", 3),
+    ] {
+        at(bucket, location).send(&edge).await.ok();
+        Call::put(&format!("{bucket}/k"))
+            .body("x".repeat(20_000))
+            .send(&edge)
+            .await
+            .ok();
+        copies += more;
+        assert_eq!(edge.copies().await, copies, "{location}");
+    }
+    at("/one", ":pair")
+        .header("x-amz-storage-class", "pair")
+        .send(&edge)
+        .await
+        .ok();
+    at("/three", ":pair")
+        .send(&edge)
+        .await
+        .is("409 BucketAlreadyOwnedByYou");
+
+    let wrong = [":shiny", "us-east-1:", ":pair:pair", "no region:pair"].map(|location| at("/other", location));
+    let torn = at("/other", ":pair").header("x-amz-storage-class", "STANDARD");
+    for call in wrong.into_iter().chain([torn]) {
+        call.send(&edge).await.is("400 InvalidLocationConstraint");
+    }
     assert_eq!(Call::head("/other").send(&edge).await.status, 404);
 }
