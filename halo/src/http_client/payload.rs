@@ -8,8 +8,9 @@ use bytes::Bytes;
 use clock::Dice;
 use hyper::body::{Body, Frame, SizeHint};
 
-/// The block that is repeated.
-const BLOCK_BYTES: usize = 1024 * 1024;
+/// The block that is repeated. Its length is odd, so that no two chunks or fragments of a body are the same: the parity of equal
+/// fragments is zeros, which are not written.
+const BLOCK_BYTES: usize = 1024 * 1024 + 1;
 
 /// A body of known length.
 #[derive(Clone, Debug)]
@@ -80,6 +81,8 @@ impl Body for Payload {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
     use clock::SeededDice;
     use http_body_util::BodyExt;
@@ -91,5 +94,13 @@ mod tests {
         assert_eq!(payload.size_hint().exact(), Some(size));
         let sent = payload.collect().await.expect("infallible").to_bytes();
         assert_eq!(sent.len() as u64, size);
+    }
+
+    #[tokio::test]
+    async fn no_two_fragments_of_a_long_body_are_the_same() {
+        let payload = Payload::random(16 << 20, &SeededDice::new(1));
+        let sent = payload.collect().await.expect("infallible").to_bytes();
+        let fragments: BTreeSet<&[u8]> = sent.chunks(256 << 10).collect();
+        assert_eq!(fragments.len(), 64);
     }
 }

@@ -1,20 +1,19 @@
 """An erasure coded policy on six devices of three nodes: real clients over S3 and Swift, a lost node, a lost device."""
 
-import hashlib
 import shutil
 import subprocess
 import time
 
 from botocore.exceptions import ClientError
-from cases.policies import fill, read_all
+from cases.policies import body, fill, read_all
 from kit import clients
-from kit.cluster import create_bucket
 from kit.tree import assert_same, build, digest
 from kit.waiting import wait_for
 
 SMALL = {"objects": 40, "large": 24 << 20, "files": 60, "file": 4 << 20}
 FULL = {"objects": 1_000, "large": 400 << 20, "files": 1_000, "file": 32 << 20}
 HEAL_SECONDS_MAX = 300
+STATUS_SECONDS_MAX = 30
 TIMEOUT = 1800
 DATA, PARITY = 4, 2
 BUCKET = "coded"
@@ -25,12 +24,11 @@ def run(world):
     with world.cluster("erasure-coding", extra=["--devices", "2"]) as cluster:
         make_policy(cluster)
         s3 = cluster.boto()
-        create_bucket(s3, BUCKET, "ec-4-2")
+        s3.create_bucket(Bucket=BUCKET, CreateBucketConfiguration={"LocationConstraint": ":ec-4-2"})
         used_before = live_bytes(cluster)
         written = fill(s3, BUCKET, "s3", size)
         spread(cluster, BUCKET, "s3/large")
-        used = live_bytes(cluster) - used_before
-        ratio = used / sum(written.values())
+        ratio = stored_for_each(cluster, used_before, sum(written.values()))
         multipart(s3, size)
         tree = backups(world, cluster, size)
 
@@ -85,16 +83,27 @@ def live_bytes(cluster):
     return sum(device["live_bytes"] for device in cluster.status()["devices"])
 
 
+def stored_for_each(cluster, used_before, written_bytes):
+    """Bytes on the devices for each that was written. The status of other nodes is a moment old."""
+
+    def ratio():
+        return (live_bytes(cluster) - used_before) / written_bytes
+
+    wanted = (DATA + PARITY) / DATA
+    wait_for(lambda: abs(ratio() - wanted) < 0.05, STATUS_SECONDS_MAX, f"{wanted} bytes for each", ratio)
+    return ratio()
+
+
 def multipart(s3, size):
     upload = s3.create_multipart_upload(Bucket=BUCKET, Key="parts")["UploadId"]
-    body = hashlib.sha256(b"parts").digest() * ((6 << 20) // 32)
+    first, second = body("first", 6 << 20), body("second", 6 << 20)
     parts = []
-    for number in (1, 2):
-        etag = s3.upload_part(Bucket=BUCKET, Key="parts", UploadId=upload, PartNumber=number, Body=body)["ETag"]
+    for number, part in ((1, first), (2, second)):
+        etag = s3.upload_part(Bucket=BUCKET, Key="parts", UploadId=upload, PartNumber=number, Body=part)["ETag"]
         parts.append({"PartNumber": number, "ETag": etag})
     s3.complete_multipart_upload(Bucket=BUCKET, Key="parts", UploadId=upload, MultipartUpload={"Parts": parts})
     ranged = s3.get_object(Bucket=BUCKET, Key="parts", Range=f"bytes={(6 << 20) - 100}-{(6 << 20) + 99}")["Body"].read()
-    assert ranged == body[-100:] + body[:100]
+    assert ranged == first[-100:] + second[:100]
 
 
 def backups(world, cluster, size):

@@ -66,8 +66,8 @@ def expect(code, call):
 
 
 def body(key, length):
-    seed = hashlib.sha256(key.encode()).digest()
-    return (seed * (length // len(seed) + 1))[:length]
+    """Nothing in it repeats: equal chunks or fragments could be mixed up unseen."""
+    return hashlib.shake_128(key.encode()).digest(length)
 
 
 def fill(s3, bucket, prefix, size):
