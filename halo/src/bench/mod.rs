@@ -4,7 +4,7 @@
 //! prints what the load generator itself used, because client and servers often share cores.
 
 pub mod cpu;
-pub mod flushes;
+pub mod disks;
 pub mod histogram;
 pub mod prepare;
 pub mod report;
@@ -24,6 +24,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use url::Url;
 
 use self::cpu::{Watched, own, ticks, used};
+use self::disks::Disks;
 use self::report::{Circumstances, Report};
 use self::run::{Kind, Load, Running, S3Load, Tally, Until};
 use self::workload::{Operation, Workload};
@@ -197,14 +198,11 @@ fn measure(
     let running = run::start(load).context("cannot start the load")?;
     std::thread::sleep(running.course.counted_from.saturating_duration_since(Instant::now()));
     let (servers_before, client_before, begun) = (ticks(servers), ticks(&client), running.course.counted_from);
-    let flushes_before = flushes::so_far();
+    let disks_before = Disks::now();
     let (tally, ended) = watch(running, args);
     let seconds = (ended - begun).as_secs_f64();
     // Servers of which no process is known here have their disks elsewhere.
-    let before = flushes_before.filter(|_| !servers.is_empty());
-    let flushes = flushes::so_far()
-        .zip(before)
-        .map(|(after, before)| after.saturating_sub(before));
+    let disks = Disks::now().since(&disks_before).filter(|_| !servers.is_empty());
     let servers_used = used(servers, &servers_before, &ticks(servers));
     let client_used = used(&client, &client_before, &ticks(&client)).remove(0);
     let about = Circumstances {
@@ -213,7 +211,7 @@ fn measure(
         concurrency: load.concurrency,
         threads: load.threads,
         seconds,
-        flushes,
+        disks,
     };
     Ok(Report::new(about, tally, servers_used, client_used))
 }

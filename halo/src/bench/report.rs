@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::cpu::CpuSeconds;
+use super::disks::Work;
 use super::histogram::Histogram;
 use super::run::Tally;
 use crate::terminal;
@@ -43,6 +44,8 @@ pub struct Report {
     pub client: Cpu,
     /// Flushes of this machine's disks for each request, whoever caused them; absent when no server runs here.
     pub disk_flushes_per_request: Option<f64>,
+    /// The share of the time in which this machine's busiest disk had a request to serve; absent likewise.
+    pub disk_busy_share: Option<f64>,
 }
 
 /// Latencies in milliseconds.
@@ -88,8 +91,8 @@ pub struct Circumstances {
     pub threads: usize,
     /// Length in seconds.
     pub seconds: f64,
-    /// Flushes of this machine's disks meanwhile.
-    pub flushes: Option<u64>,
+    /// What this machine's disks did meanwhile.
+    pub disks: Option<Work>,
 }
 
 impl Report {
@@ -121,9 +124,11 @@ impl Report {
             servers: (!servers.is_empty()).then(|| cpu(servers)),
             client: cpu(vec![client]),
             disk_flushes_per_request: about
-                .flushes
+                .disks
                 .filter(|_| requests > 0)
-                .map(|flushes| flushes as f64 / requests as f64),
+                .map(|work| work.flushes as f64 / requests as f64),
+            // The counters are read a moment after the last request.
+            disk_busy_share: about.disks.map(|work| (work.busy_ms as f64 / 1e3 / seconds).min(1.0)),
             errors: tally.errors,
         }
     }
@@ -165,6 +170,9 @@ impl Report {
         print_cpu("client", &self.client);
         if let Some(flushes) = self.disk_flushes_per_request {
             terminal::line(format!("  disk flushes {flushes:.2} a request"));
+        }
+        if let Some(share) = self.disk_busy_share {
+            terminal::line(format!("  disk busy    {:.0} % of the time", share * 100.0));
         }
         for (code, count) in &self.errors {
             let text = format!("  failed       {count} x {code}");
@@ -221,7 +229,10 @@ mod tests {
             concurrency: 4,
             threads: 1,
             seconds: 10.0,
-            flushes: Some(500),
+            disks: Some(Work {
+                flushes: 500,
+                busy_ms: 2500,
+            }),
         };
         let report = Report::new(
             about,
@@ -232,6 +243,7 @@ mod tests {
         assert!((report.requests_per_s - 100.0).abs() < 1e-9);
         assert!((report.mib_per_s - 204.8).abs() < 1e-9);
         assert_eq!(report.disk_flushes_per_request, Some(0.5));
+        assert_eq!(report.disk_busy_share, Some(0.25));
         let servers = report.servers.expect("named");
         assert_eq!(servers.seconds_per_gib, Some(2.0));
         assert_eq!(servers.us_per_request, Some(4000.0));
