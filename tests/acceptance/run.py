@@ -22,6 +22,7 @@ SMALL = (
     "large_objects",
     "races",
     "manners",
+    "crowds",
     "policies",
     "erasure_coding",
     "released_data",
@@ -31,7 +32,7 @@ SMALL = (
 
 
 def main() -> int:
-    runner = Runner("acceptance", __doc__, (*SMALL, "many_keys", "crowds"), SMALL)
+    runner = Runner("acceptance", __doc__, (*SMALL, "many_keys", "slow_senders"), SMALL)
     options = runner.options()
     with runner.folder(options) as folder:
         return runner.run(options, folder, lambda name, own: module(name)(OwnClusters(options, own)))

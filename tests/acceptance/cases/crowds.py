@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import random
 import resource
 import socket
@@ -17,38 +18,45 @@ from kit.keystone import Keystone
 
 UPLOADS = 1000
 DOWNLOADS = 300
-BODY = random.Random(1).randbytes(1 << 20)
-#: One byte more than whole blocks of MD5, and more than is hashed in place.
-SENT_BYTES = (64 << 10) + 1
-ROUNDS = 300
+#: One byte more than whole blocks of MD5.
+BODY = random.Random(1).randbytes((1 << 20) + 1)
+#: An upload stalls one byte behind its first chunk, which is hashed in a lane by then. The first few have large chunks.
+LARGE_SEATS = 12
+LARGE_CHUNK_BYTES, SMALL_CHUNK_BYTES = 4 << 20, 128 << 10
 #: What a process may add to its memory in the calm: `proxy.memory_bytes`.
 BUDGET_MIB = 384
 
 
 def run(world: Any) -> dict[str, object]:
-    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    allow_many_connections()
+    rounds = world.pick(20, 300)
     with variables(FIXED_MEMORY), world.cluster("crowds") as cluster:
         crowd, neighbour = cluster.boto(), of_another_project(cluster)
         crowd.create_bucket(Bucket="crowd")
         crowd.put_object(Bucket="crowd", Key="large", Body=BODY * 32)
         neighbour.create_bucket(Bucket="neighbour")
-        calm, calm_mib = rate(neighbour), peak_mib(cluster)
+        calm, calm_mib = rate(neighbour, rounds), peak_mib(cluster)
 
         with stalled_uploads(crowd):
-            beside_uploads = rate(neighbour)
+            beside_uploads = rate(neighbour, rounds)
         with trickling_downloads(crowd):
-            beside_downloads = rate(neighbour)
-        calm = (calm + rate(neighbour)) / 2
+            beside_downloads = rate(neighbour, rounds)
+        calm = (calm + rate(neighbour, rounds)) / 2
 
         assert [found["Key"] for found in crowd.list_objects_v2(Bucket="crowd")["Contents"]] == ["large"], "half a body was stored"
         grown = peak_mib(cluster) - calm_mib
         assert grown <= BUDGET_MIB, f"a process grew by {grown} MiB"
-        return {
+        rates = {
             f"rate beside {UPLOADS} uploads that stall / alone": f"{beside_uploads / calm:.2f}",
             f"rate beside {DOWNLOADS} downloads of a byte a second / alone": f"{beside_downloads / calm:.2f}",
-            "MiB that the largest process grew by": grown,
         }
+        # A few rounds are over before the crowd has settled.
+        return world.pick({}, rates) | {"MiB that the largest process grew by": grown}
+
+
+def allow_many_connections() -> None:
+    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
 
 
 def of_another_project(cluster: Any) -> Any:
@@ -59,13 +67,17 @@ def of_another_project(cluster: Any) -> Any:
     return cluster.boto_of(key)
 
 
-def rate(s3: Any) -> float:
+def rate(s3: Any, rounds: int) -> float:
     """Writes and reads a second; none may be refused."""
-    begun = time.monotonic()
-    for _ in range(ROUNDS):
-        s3.put_object(Bucket="neighbour", Key="key", Body=BODY)
+    etag, begun = etag_of(BODY), time.monotonic()
+    for _ in range(rounds):
+        assert s3.put_object(Bucket="neighbour", Key="key", Body=BODY)["ETag"] == etag
         assert s3.get_object(Bucket="neighbour", Key="key")["Body"].read() == BODY
-    return ROUNDS / (time.monotonic() - begun)
+    return rounds / (time.monotonic() - begun)
+
+
+def etag_of(body: bytes) -> str:
+    return f'"{hashlib.md5(body).hexdigest()}"'
 
 
 def peak_mib(cluster: Any) -> int:
@@ -84,9 +96,10 @@ def stalled_uploads(s3: Any) -> Iterator[None]:
     with contextlib.ExitStack() as connections:
         for number in range(UPLOADS):
             connection = connections.enter_context(begun_request(s3, "PUT", f"half-{number}", f"Content-Length: {8 << 20}\r\n"))
+            sent_bytes = (LARGE_CHUNK_BYTES if number < LARGE_SEATS else SMALL_CHUNK_BYTES) + 1
             # Those beyond the project's share are refused.
             with contextlib.suppress(ConnectionError):
-                connection.sendall(BODY[:SENT_BYTES])
+                connection.sendall(b"x" * sent_bytes)
         yield
 
 
