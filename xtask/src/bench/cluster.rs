@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::Load;
 use super::profile::{Costs, Profile};
-use super::site::Site;
+use super::site::{self, Site};
 use super::table::Row;
 use crate::cargo::output;
 
@@ -44,6 +44,13 @@ pub struct Cluster {
 impl Cluster {
     /// Starts three nodes in a new folder, and waits until they are calm.
     pub fn start(halo: &Path, data: &Path, shape: Shape, extra: &[&str]) -> anyhow::Result<Self> {
+        let cluster = Self::begin(halo, data, shape, extra)?;
+        site::wait_for_calm(&[&cluster.site])?;
+        Ok(cluster)
+    }
+
+    /// The same without the wait, for who starts several.
+    pub fn begin(halo: &Path, data: &Path, shape: Shape, extra: &[&str]) -> anyhow::Result<Self> {
         let mut command = Command::new(halo);
         command
             .args(["up", "--detach", "--json", "--port-base", "0", "--data"])
@@ -70,8 +77,8 @@ impl Cluster {
             access_key: s3("access_key"),
             secret_key: s3("secret_key"),
             pids: processes.map(|process| process["pid"].to_string()).collect(),
+            ..Site::default()
         };
-        cluster.site.wait_for_calm()?;
         Ok(cluster)
     }
 

@@ -13,6 +13,7 @@ mod nginx;
 mod peer;
 mod profile;
 mod reference;
+mod samples;
 mod scale;
 mod site;
 mod table;

@@ -24,6 +24,7 @@ impl Peer {
             access_key: key("AWS_ACCESS_KEY_ID")?,
             secret_key: key("AWS_SECRET_ACCESS_KEY")?,
             pids: servers_of(&self.url)?,
+            ..Site::default()
         })
     }
 }

@@ -1,6 +1,7 @@
 //! A store under measurement, ours or another: where it serves, with which key, and what its processes have used.
 
 use std::ffi::OsStr;
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -11,9 +12,9 @@ const TICKS_PER_SECOND: f64 = 100.0;
 /// A store that uses less of one core has nothing left to do. Ours uses half of it then, and 0.15 to 0.3 after its start.
 const CALM_SHARE: f64 = 0.1;
 /// For how long it has to.
-const CALM_FOR: Duration = Duration::from_secs(2);
+const CALM_FOR: Duration = Duration::from_secs(1);
 /// One that never gets so calm is measured after this many looks.
-const LOOKS_MAX: u32 = 15;
+const LOOKS_MAX: u32 = 30;
 
 /// An S3 endpoint on this machine.
 #[derive(Clone, Default)]
@@ -26,6 +27,10 @@ pub struct Site {
     pub secret_key: String,
     /// All processes of the store.
     pub pids: Vec<String>,
+    /// The storage policy that new buckets name.
+    pub policy: Option<&'static str>,
+    /// The authority that its certificate is from.
+    pub ca_file: Option<PathBuf>,
 }
 
 impl Site {
@@ -44,6 +49,7 @@ impl Site {
             ("AWS_DEFAULT_REGION", "us-east-1"),
             ("AWS_EC2_METADATA_DISABLED", "true"),
         ]);
+        command.envs(self.ca_file.iter().map(|file| ("AWS_CA_BUNDLE", file)));
         command
     }
 
@@ -54,22 +60,31 @@ impl Site {
         let all = all.with_context(|| format!("a process of {} has ended", self.endpoint))?;
         Ok(all as f64 / TICKS_PER_SECOND)
     }
+}
 
-    /// Waits for the end of its own work: a new cluster of ours compares its partitions first.
-    pub fn wait_for_calm(&self) -> anyhow::Result<()> {
-        for _ in 0..LOOKS_MAX {
-            let before = self.cpu_seconds()?;
-            std::thread::sleep(CALM_FOR);
-            if self.cpu_seconds()? - before < CALM_SHARE * CALM_FOR.as_secs_f64() {
-                return Ok(());
-            }
+/// Waits until all have ended their own work: a new cluster of ours compares its partitions first.
+pub fn wait_for_calm(sites: &[&Site]) -> anyhow::Result<()> {
+    let used = || {
+        sites
+            .iter()
+            .map(|site| site.cpu_seconds())
+            .collect::<anyhow::Result<Vec<_>>>()
+    };
+    for _ in 0..LOOKS_MAX {
+        let before = used()?;
+        std::thread::sleep(CALM_FOR);
+        if are_calm(&before, &used()?) {
+            return Ok(());
         }
-        eprintln!(
-            "{} is still busy without clients: that work counts as the load's",
-            self.endpoint
-        );
-        Ok(())
     }
+    eprintln!("a store is still busy without clients: that work is in the next figure");
+    Ok(())
+}
+
+/// By the CPU seconds of each store, [`CALM_FOR`] apart.
+fn are_calm(before: &[f64], after: &[f64]) -> bool {
+    let mut used = after.iter().zip(before).map(|(after, before)| after - before);
+    used.all(|seconds| seconds < CALM_SHARE * CALM_FOR.as_secs_f64())
 }
 
 /// User and system time: the twelfth and thirteenth field behind the program's name, which may hold anything.
@@ -82,6 +97,12 @@ fn ticks(stat: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_store_has_to_be_calm_by_itself() {
+        assert!(are_calm(&[10.0, 20.0, 30.0], &[10.06, 20.06, 30.06]));
+        assert!(!are_calm(&[10.0, 20.0, 30.0], &[10.0, 20.0, 30.15]));
+    }
 
     #[test]
     fn user_and_system_time_are_found_behind_any_name() {

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use anyhow::Context;
 
-use super::beside::Sample;
+use super::samples::Sample;
 use super::site::Site;
 use crate::cargo::{has, output};
 use crate::cases::clients;
@@ -57,15 +57,14 @@ impl Uploader {
 
     /// Uploads the file into a new bucket, and removes that.
     pub fn measure(self, site: &Site, file: &Path) -> anyhow::Result<Sample> {
-        let bucket = format!("s3://{BUCKET}");
-        output(aws_s3(site).args(["mb", &bucket]))?;
+        make_bucket(site)?;
         let mut upload = self.ready(site, file)?;
         let (before, begun) = (site.cpu_seconds()?, Instant::now());
         output(&mut upload)?;
         let (seconds, used) = (begun.elapsed().as_secs_f64(), site.cpu_seconds()? - before);
-        output(aws_s3(site).args(["rb", "--force", &bucket]))?;
+        output(aws_at(site).args(["s3", "rb", "--force", &format!("s3://{BUCKET}")]))?;
         Ok(Sample {
-            mib_per_s: Some(FILE_MIB as f64 / seconds),
+            mib_per_s: FILE_MIB as f64 / seconds,
             seconds_per_gib: Some(used * 1024.0 / FILE_MIB as f64),
             ..Sample::default()
         })
@@ -77,8 +76,11 @@ impl Uploader {
         let mut command;
         match self {
             Self::Aws => {
-                command = aws_s3(site);
-                command.args(["cp", "--quiet"]).arg(file).arg(format!("s3://{BUCKET}/"));
+                command = aws_at(site);
+                command
+                    .args(["s3", "cp", "--quiet"])
+                    .arg(file)
+                    .arg(format!("s3://{BUCKET}/"));
             }
             Self::Rclone => {
                 let remote = format!(":s3,provider=Other,env_auth,endpoint='{endpoint}':{BUCKET}");
@@ -99,10 +101,22 @@ fn aws() -> PathBuf {
     clients().map_or_else(|| PathBuf::from("aws"), |folder| folder.join("aws"))
 }
 
-fn aws_s3(site: &Site) -> Command {
+fn aws_at(site: &Site) -> Command {
     let mut command = site.client(aws());
-    command.args(["--endpoint-url", &site.endpoint, "s3"]);
+    command.args(["--endpoint-url", &site.endpoint]);
     command
+}
+
+fn make_bucket(site: &Site) -> anyhow::Result<()> {
+    let mut command = aws_at(site);
+    command.args(["s3api", "create-bucket", "--bucket", BUCKET]);
+    if let Some(policy) = site.policy {
+        command.args([
+            "--create-bucket-configuration",
+            &format!("LocationConstraint=:{policy}"),
+        ]);
+    }
+    output(&mut command).map(drop)
 }
 
 fn restic(site: &Site) -> Command {
