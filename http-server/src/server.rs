@@ -16,6 +16,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
@@ -203,6 +204,7 @@ impl Connection {
     {
         // Without it a small answer waits for the delayed acknowledgement of the one before: 40 ms.
         let _ = stream.set_nodelay(true);
+        let _ = SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
         let Some(place) = place.map(Arc::new) else {
             if self.tls.is_none() {
                 let _ = stream.write_all(TOO_MANY).await;
@@ -292,6 +294,10 @@ impl Connection {
 /// How long a connection may take to end whose place is wanted.
 const LEAVING_MAX: Duration = Duration::from_secs(1);
 /// Told to a client beyond the limit of connections.
+/// MEM-1: what the kernel keeps for a client beyond the bytes that are on their way. Left alone it keeps up to 4 MiB for each
+/// that reads slowly, outside every budget.
+const UNSENT_BYTES_MAX: u32 = 128 * 1024;
+
 const TOO_MANY: &[u8] = b"HTTP/1.1 503 Slow Down\r\ncontent-length: 0\r\nretry-after: 1\r\nconnection: close\r\n\r\n";
 
 #[cfg(test)]

@@ -3,26 +3,28 @@
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import random
-import resource
 import socket
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
-from urllib.parse import urlsplit
 
-from kit.cluster import FIXED_MEMORY, peak_kib, variables
+from kit.cluster import FIXED_MEMORY, variables
+from kit.crowd import allow_many_connections, begun_request, etag_of, longest_send_queue_kib, peak_mib
 from kit.keystone import Keystone
 
 UPLOADS = 1000
 DOWNLOADS = 300
 #: One byte more than whole blocks of MD5.
 BODY = random.Random(1).randbytes((1 << 20) + 1)
-#: An upload stalls one byte behind its first chunk, which is hashed in a lane by then. The first few have large chunks.
-LARGE_SEATS = 12
-LARGE_CHUNK_BYTES, SMALL_CHUNK_BYTES = 4 << 20, 128 << 10
+#: An upload stalls one byte behind whole chunks, which go through a lane of MD5. Only the first ones have longer chunks than the
+#: smallest (`store/src/seats.rs`).
+FIRST_UPLOADS = 32
+LARGEST_CHUNK_BYTES, SMALLEST_CHUNK_BYTES = 4 << 20, 128 << 10
+#: What the kernel may hold for one download: 128 KiB, a last write, and what is on its way.
+SEND_QUEUE_KIB = 512
 #: What a process may add to its memory in the calm: `proxy.memory_bytes`.
 BUDGET_MIB = 384
 
@@ -41,22 +43,19 @@ def run(world: Any) -> dict[str, object]:
             beside_uploads = rate(neighbour, rounds)
         with trickling_downloads(crowd):
             beside_downloads = rate(neighbour, rounds)
+            queued = longest_send_queue_kib(cluster)
         calm = (calm + rate(neighbour, rounds)) / 2
 
         assert [found["Key"] for found in crowd.list_objects_v2(Bucket="crowd")["Contents"]] == ["large"], "half a body was stored"
         grown = peak_mib(cluster) - calm_mib
         assert grown <= BUDGET_MIB, f"a process grew by {grown} MiB"
+        assert queued <= SEND_QUEUE_KIB, f"the kernel held {queued} KiB for one download"
         rates = {
             f"rate beside {UPLOADS} uploads that stall / alone": f"{beside_uploads / calm:.2f}",
             f"rate beside {DOWNLOADS} downloads of a byte a second / alone": f"{beside_downloads / calm:.2f}",
         }
         # A few rounds are over before the crowd has settled.
-        return world.pick({}, rates) | {"MiB that the largest process grew by": grown}
-
-
-def allow_many_connections() -> None:
-    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+        return world.pick({}, rates) | {"MiB that the largest process grew by": grown, "KiB in the longest send queue": queued}
 
 
 def of_another_project(cluster: Any) -> Any:
@@ -76,37 +75,24 @@ def rate(s3: Any, rounds: int) -> float:
     return rounds / (time.monotonic() - begun)
 
 
-def etag_of(body: bytes) -> str:
-    return f'"{hashlib.md5(body).hexdigest()}"'
-
-
-def peak_mib(cluster: Any) -> int:
-    return max(peak_kib(process["pid"]) for process in cluster.info["processes"]) >> 10
-
-
-def begun_request(s3: Any, method: str, key: str, headers: str = "") -> socket.socket:
-    url = urlsplit(s3.generate_presigned_url(f"{method.lower()}_object", {"Bucket": "crowd", "Key": key}))
-    connection = socket.create_connection((url.hostname, url.port), timeout=60)
-    connection.sendall(f"{method} {url.path}?{url.query} HTTP/1.1\r\nHost: {url.netloc}\r\n{headers}\r\n".encode())
-    return connection
-
-
 @contextlib.contextmanager
 def stalled_uploads(s3: Any) -> Iterator[None]:
-    with contextlib.ExitStack() as connections:
-        for number in range(UPLOADS):
-            connection = connections.enter_context(begun_request(s3, "PUT", f"half-{number}", f"Content-Length: {8 << 20}\r\n"))
-            sent_bytes = (LARGE_CHUNK_BYTES if number < LARGE_SEATS else SMALL_CHUNK_BYTES) + 1
-            # Those beyond the project's share are refused.
-            with contextlib.suppress(ConnectionError):
-                connection.sendall(b"x" * sent_bytes)
+    def send(number: int, connection: socket.socket) -> None:
+        # Those beyond the project's share are refused.
+        with contextlib.suppress(ConnectionError):
+            connection.sendall(b"x" * ((LARGEST_CHUNK_BYTES if number < FIRST_UPLOADS else SMALLEST_CHUNK_BYTES) + 1))
+
+    with contextlib.ExitStack() as stack:
+        heads = (begun_request(s3, "PUT", "crowd", f"half-{number}", f"Content-Length: {8 << 20}\r\n") for number in range(UPLOADS))
+        with ThreadPoolExecutor(2 * FIRST_UPLOADS) as senders:
+            list(senders.map(send, range(UPLOADS), map(stack.enter_context, heads)))
         yield
 
 
 @contextlib.contextmanager
 def trickling_downloads(s3: Any) -> Iterator[None]:
     with contextlib.ExitStack() as stack:
-        connections = [stack.enter_context(begun_request(s3, "GET", "large")) for _ in range(DOWNLOADS)]
+        connections = [stack.enter_context(begun_request(s3, "GET", "crowd", "large")) for _ in range(DOWNLOADS)]
         ended = threading.Event()
 
         def trickle() -> None:

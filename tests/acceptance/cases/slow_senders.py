@@ -8,8 +8,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from cases.crowds import allow_many_connections, begun_request, etag_of, peak_mib
 from kit.cluster import FIXED_MEMORY, variables
+from kit.crowd import allow_many_connections, begun_request, etag_of, peak_mib
 
 CLIENTS = 500
 BODY = random.Random(2).randbytes(4 << 20)
@@ -23,7 +23,7 @@ def run(world: Any) -> dict[str, object]:
     allow_many_connections()
     with variables(FIXED_MEMORY), world.cluster("slow-senders") as cluster:
         s3 = cluster.boto()
-        s3.create_bucket(Bucket="crowd")
+        s3.create_bucket(Bucket="slow")
         begun = time.monotonic()
         with ThreadPoolExecutor(CLIENTS) as clients:
             each = list(clients.map(lambda number: upload(s3, f"slow-{number}"), range(CLIENTS)))
@@ -38,7 +38,7 @@ def run(world: Any) -> dict[str, object]:
 
 def upload(s3: Any, key: str) -> float:
     """Returns the seconds until it was acknowledged."""
-    with begun_request(s3, "PUT", key, f"Content-Length: {len(BODY)}\r\n") as connection:
+    with begun_request(s3, "PUT", "slow", key, f"Content-Length: {len(BODY)}\r\n") as connection:
         begun = time.monotonic()
         for end in range(PIECE_BYTES, len(BODY) + 1, PIECE_BYTES):
             time.sleep(max(0.0, begun + end / (MIB_PER_S * (1 << 20)) - time.monotonic()))
