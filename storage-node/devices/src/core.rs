@@ -24,8 +24,8 @@ use super::status::{BadPlaces, Status};
 
 /// Times a read looks the blob up again because reclaim moved it away meanwhile.
 const LOOKUPS_MAX: usize = 4;
-/// The longest read that is done where it is asked for: about a fifth of a millisecond.
-const CACHED_READ_BYTES_MAX: usize = 1024 * 1024;
+/// The longest read that is done where it is asked for. With 1 MiB that is slower than another thread (`docs/benchmarks.md`).
+const CACHED_READ_BYTES_MAX: usize = 256 * 1024;
 /// What a device says of itself while it serves and reads nothing.
 const READS_FAIL: &str = "its last reads have failed";
 /// Index entries fetched at once while a digest is computed.

@@ -62,13 +62,16 @@ fn segment(dir: &Path, writer: &Writer) -> std::fs::File {
 fn what_is_cached_is_read_in_place_and_nothing_else() {
     let (_dir, mut writer, blob) = warmed(2 << 20, &Arc::default());
     let core = Arc::clone(&writer.core);
-    for range in [0..70_000, 200_000..200_001, 1 << 20..2 << 20] {
+    for range in [0..70_000, 200_000..200_001, 1 << 20..(1 << 20) + (256 << 10)] {
         let slice = core.read_cached(blob.key, &range).expect("it is cached");
         slice.verify().unwrap();
         let bytes = range.start as usize..range.end as usize;
         assert_eq!(slice.bytes(range), blob.payload.to_bytes().slice(bytes));
     }
-    assert!(core.read_cached(blob.key, &ALL).is_none(), "that takes too long");
+    assert!(
+        core.read_cached(blob.key, &(0..(256 << 10) + 1)).is_none(),
+        "that takes too long"
+    );
 
     writer.commit(&[Op::Remove { keys: vec![blob.key] }]).remove(0).unwrap();
     assert!(core.read_cached(blob.key, &(0..1)).is_none());
@@ -77,8 +80,8 @@ fn what_is_cached_is_read_in_place_and_nothing_else() {
 /// A read that finds nothing has the system fetch it, so the answer is either none or the right one.
 #[test]
 fn what_left_the_cache_is_never_answered_in_part() {
-    let (dir, writer, blob) = warmed(1 << 20, &Arc::default());
-    rustix::fs::fadvise(segment(dir.path(), &writer), 512 << 10, None, Advice::DontNeed).unwrap();
+    let (dir, writer, blob) = warmed(256 << 10, &Arc::default());
+    rustix::fs::fadvise(segment(dir.path(), &writer), 128 << 10, None, Advice::DontNeed).unwrap();
     let slice = writer.core.read_cached(blob.key, &ALL);
     assert!(slice.is_none_or(|slice| slice.payload == blob.payload.to_bytes()));
     assert_eq!(writer.core.usage().corrupt_records, 0);
