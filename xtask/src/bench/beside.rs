@@ -69,6 +69,8 @@ impl Comparison<'_> {
     /// # Errors
     /// When a cluster does not start, or a store refuses everything.
     pub fn measure(&self) -> anyhow::Result<String> {
+        let work = self.work.display();
+        eprintln!("Clusters run in {work}. After Ctrl-C, `halo down --data` each folder there, and remove it.");
         let file = self.work.join("upload");
         uploaders::make_file(&file)?;
         let uploads = uploaders::installed().into_iter().map(|one| Job::Upload(one, &file));
@@ -85,7 +87,7 @@ impl Comparison<'_> {
     /// The first is the one that all are compared with.
     fn stores(&self, job: &Job<'_>) -> Vec<(&str, Store<'_>)> {
         let cluster = |program, shape| Store::Cluster { program, shape };
-        let mut stores = vec![("Halo", cluster(self.halo, Shape::Peers))];
+        let mut stores = vec![("Halo", cluster(self.halo, Shape::SharedAddresses))];
         stores.extend(self.peers.iter().map(|peer| (peer.name.as_str(), Store::Peer(peer))));
         stores.push(("Halo, `ec-4-2`", Store::Coded));
         stores.push(("Halo, a proxy apart", cluster(self.halo, Shape::Separate)));
@@ -119,21 +121,17 @@ impl Comparison<'_> {
     }
 
     fn start(&self, store: &Store<'_>, data: &Path) -> anyhow::Result<Serving> {
-        let ours = |more| Cluster::begin(self.halo, data, Shape::Peers, more);
+        let ours = |more| Cluster::start_unsettled(self.halo, data, Shape::SharedAddresses, more);
         Ok(match store {
             Store::Peer(peer) => Serving::Theirs(peer.site()?),
-            Store::Cluster { program, shape } => Serving::Ours(Cluster::begin(program, data, *shape, &[])?),
+            Store::Cluster { program, shape } => Serving::Ours(Cluster::start_unsettled(program, data, *shape, &[])?),
             Store::Coded => {
                 let mut cluster = ours(&["--devices", "2"])?;
                 cluster.admin(&["policy", "create", CODED, "--data-fragments", "4", "--parity", "2"])?;
                 cluster.site.policy = Some(CODED);
                 Serving::Ours(cluster)
             }
-            Store::Tls => {
-                let mut cluster = ours(&["--tls"])?;
-                cluster.site.ca_file = Some(data.join("tls/certificate.pem"));
-                Serving::Ours(cluster)
-            }
+            Store::Tls => Serving::Ours(ours(&["--tls"])?),
         })
     }
 

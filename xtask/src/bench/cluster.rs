@@ -27,7 +27,7 @@ pub enum Shape {
     /// All roles in each.
     AllRoles,
     /// All roles in each, at the same addresses.
-    Peers,
+    SharedAddresses,
     /// What the program makes unless it is told: an earlier one may not know the others.
     Default,
 }
@@ -44,13 +44,13 @@ pub struct Cluster {
 impl Cluster {
     /// Starts three nodes in a new folder, and waits until they are calm.
     pub fn start(halo: &Path, data: &Path, shape: Shape, extra: &[&str]) -> anyhow::Result<Self> {
-        let cluster = Self::begin(halo, data, shape, extra)?;
+        let cluster = Self::start_unsettled(halo, data, shape, extra)?;
         site::wait_for_calm(&[&cluster.site])?;
         Ok(cluster)
     }
 
     /// The same without the wait, for who starts several.
-    pub fn begin(halo: &Path, data: &Path, shape: Shape, extra: &[&str]) -> anyhow::Result<Self> {
+    pub fn start_unsettled(halo: &Path, data: &Path, shape: Shape, extra: &[&str]) -> anyhow::Result<Self> {
         let mut command = Command::new(halo);
         command
             .args(["up", "--detach", "--json", "--port-base", "0", "--data"])
@@ -59,7 +59,7 @@ impl Cluster {
         command.args(match shape {
             Shape::Separate => Some("--proxy"),
             Shape::AllRoles => Some("--all-roles"),
-            Shape::Peers => Some("--proxy=false"),
+            Shape::SharedAddresses => Some("--proxy=false"),
             Shape::Default => None,
         });
         let mut cluster = Self {
@@ -77,7 +77,8 @@ impl Cluster {
             access_key: s3("access_key"),
             secret_key: s3("secret_key"),
             pids: processes.map(|process| process["pid"].to_string()).collect(),
-            ..Site::default()
+            policy: None,
+            ca_file: started["s3"]["ca_file"].as_str().map(PathBuf::from),
         };
         Ok(cluster)
     }

@@ -15,7 +15,6 @@ use crate::cases::clients;
 
 /// The size of the file that each of them sends.
 pub const FILE_MIB: u64 = 512;
-const BUCKET: &str = "halo-bench-uploads";
 
 /// A client.
 #[derive(Clone, Copy)]
@@ -57,12 +56,14 @@ impl Uploader {
 
     /// Uploads the file into a new bucket, and removes that.
     pub fn measure(self, site: &Site, file: &Path) -> anyhow::Result<Sample> {
-        make_bucket(site)?;
-        let mut upload = self.ready(site, file)?;
+        // A run that was interrupted has left its bucket at the other stores.
+        let bucket = format!("halo-bench-uploads-{}", std::process::id());
+        make_bucket(site, &bucket)?;
+        let mut upload = self.ready(site, &bucket, file)?;
         let (before, begun) = (site.cpu_seconds()?, Instant::now());
         output(&mut upload)?;
         let (seconds, used) = (begun.elapsed().as_secs_f64(), site.cpu_seconds()? - before);
-        output(aws_at(site).args(["s3", "rb", "--force", &format!("s3://{BUCKET}")]))?;
+        output(aws_at(site).args(["s3", "rb", "--force", &format!("s3://{bucket}")]))?;
         Ok(Sample {
             mib_per_s: FILE_MIB as f64 / seconds,
             seconds_per_gib: Some(used * 1024.0 / FILE_MIB as f64),
@@ -71,7 +72,7 @@ impl Uploader {
     }
 
     /// The upload, with all done that comes before it.
-    fn ready(self, site: &Site, file: &Path) -> anyhow::Result<Command> {
+    fn ready(self, site: &Site, bucket: &str, file: &Path) -> anyhow::Result<Command> {
         let endpoint = &site.endpoint;
         let mut command;
         match self {
@@ -80,16 +81,16 @@ impl Uploader {
                 command
                     .args(["s3", "cp", "--quiet"])
                     .arg(file)
-                    .arg(format!("s3://{BUCKET}/"));
+                    .arg(format!("s3://{bucket}/"));
             }
             Self::Rclone => {
-                let remote = format!(":s3,provider=Other,env_auth,endpoint='{endpoint}':{BUCKET}");
+                let remote = format!(":s3,provider=Other,env_auth,endpoint='{endpoint}':{bucket}");
                 command = site.client("rclone");
                 command.args(["copy", "--quiet"]).arg(file).arg(remote);
             }
             Self::Restic => {
-                output(restic(site).arg("init"))?;
-                command = restic(site);
+                output(restic(site, bucket).arg("init"))?;
+                command = restic(site, bucket);
                 command.arg("backup").arg(file);
             }
         }
@@ -107,9 +108,9 @@ fn aws_at(site: &Site) -> Command {
     command
 }
 
-fn make_bucket(site: &Site) -> anyhow::Result<()> {
+fn make_bucket(site: &Site, bucket: &str) -> anyhow::Result<()> {
     let mut command = aws_at(site);
-    command.args(["s3api", "create-bucket", "--bucket", BUCKET]);
+    command.args(["s3api", "create-bucket", "--bucket", bucket]);
     if let Some(policy) = site.policy {
         command.args([
             "--create-bucket-configuration",
@@ -119,9 +120,9 @@ fn make_bucket(site: &Site) -> anyhow::Result<()> {
     output(&mut command).map(drop)
 }
 
-fn restic(site: &Site) -> Command {
+fn restic(site: &Site, bucket: &str) -> Command {
     let mut command = site.client("restic");
-    let repository = format!("s3:{}/{BUCKET}", site.endpoint);
+    let repository = format!("s3:{}/{bucket}", site.endpoint);
     command.args(["--quiet", "--no-cache", "--repo", &repository]);
     command.env("RESTIC_PASSWORD", "measured and removed");
     command
