@@ -12,8 +12,8 @@ use inspector::{DiskFormat, Inspector};
 use openstack::Refusal;
 use serde::{Deserialize, Serialize};
 use store::{
-    Bucket, DEFAULT_POLICY, ObjectChange, PAGE_MAX, PolicyId, Record, RecordChange, RecordRefusal, RequestContext,
-    RequestId, STREAM_BYTES_MAX, Store, StoreError,
+    Bucket, ObjectChange, PAGE_MAX, Record, RecordChange, RecordRefusal, RequestContext, RequestId, STREAM_BYTES_MAX,
+    Store, StoreError,
 };
 use tokio::sync::OnceCell;
 use tokio_util::task::TaskTracker;
@@ -175,15 +175,11 @@ impl Images {
         let Some(name) = &self.options.settings.storage_policy else {
             return Ok(bucket.clone());
         };
-        if name.eq_ignore_ascii_case(DEFAULT_POLICY) {
-            return Ok(bucket.storing_under(PolicyId::default()));
-        }
-        let policies = self.store.policies();
-        let policy = policies.named(name).ok_or_else(|| {
+        let policy = self.store.policies().id_of(name).ok_or_else(|| {
             let why = format!("there is no storage policy {name}, which [image] names: see `halo admin policy list`");
             StoreError::Unavailable(why)
         })?;
-        Ok(bucket.storing_under(policy.id()))
+        Ok(bucket.storing_under(policy))
     }
 
     /// The inspector of data that is declared to be of this format.

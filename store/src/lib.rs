@@ -77,7 +77,7 @@ pub use crate::request::{
 };
 pub use crate::store::Store;
 pub use crate::verify::{Lack, NotWhole, Verified, VerifyAfter};
-pub use client::{AWS_CLASSES, DEFAULT_POLICY, Planes, Policy, PolicyKind, PolicyList};
+pub use client::{AWS_CLASSES, Planes, Policy, PolicyKind, PolicyList};
 pub use ids::{
     BadId, BlobId, BucketId, ClusterId, DeviceId, MultipartId, NodeId, PolicyId, RequestId, Seq, ShardId, WriteId,
 };

@@ -26,7 +26,7 @@ use crate::error::StoreError;
 use crate::options::StoreOptions;
 use crate::pool::{BytePool, Share};
 
-/// Medium seats take one in so many bytes of the small ones' memory: the rest still seats 500 slow senders.
+/// Medium seats take one in so many bytes of the small ones' memory: the rest still seats 500 slow senders of whole copies.
 const MEDIUM_PART: usize = 6;
 
 /// All seats.

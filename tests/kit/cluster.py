@@ -248,7 +248,7 @@ def peak_kib(pid: int) -> int:
 
 
 def create_bucket(s3: Any, bucket: str, policy: str | None = None) -> None:
-    """Makes a bucket under a storage policy, for which boto3 has no parameter."""
+    """Makes a bucket under a storage policy by the header, which release 0.1 knows too."""
 
     def name_policy(request: Any, **_: object) -> None:
         if policy is not None:

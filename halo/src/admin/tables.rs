@@ -181,7 +181,7 @@ pub(super) fn projects(projects: &Projects) {
 
 pub(super) fn buckets(buckets: &Buckets) {
     let mut table = terminal::table(&[
-        "bucket", "project", "shard", "objects", "bytes", "uploads", "made", "state",
+        "bucket", "project", "shard", "objects", "bytes", "uploads", "made", "state", "policy",
     ]);
     for bucket in &buckets.buckets {
         table.add_row([
@@ -193,6 +193,7 @@ pub(super) fn buckets(buckets: &Buckets) {
             number(bucket.uploads),
             terminal::date(bucket.created_ms),
             bucket.state.clone(),
+            bucket.policy.clone().unwrap_or_else(|| "?".to_owned()),
         ]);
     }
     terminal::line(table.to_string());

@@ -158,6 +158,7 @@ async fn bucket_line(parts: &AdminParts, info: BucketInfo) -> BucketLine {
         objects: totals.map(|totals| totals.objects),
         bytes: totals.map(|totals| totals.bytes + totals.noncurrent_bytes),
         uploads: totals.map(|totals| totals.uploads),
+        policy: Some(parts.store.policies().name_of(info.policy)),
     }
 }
 

@@ -36,6 +36,9 @@ pub struct BucketLine {
     /// Uploads that nobody has finished yet; null when its shard could not be asked.
     #[serde(default)]
     pub uploads: Option<u64>,
+    /// The name of its storage policy.
+    #[serde(default)]
+    pub policy: Option<String>,
 }
 
 /// `GET /v1/uploads`

@@ -2,14 +2,14 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use s3s::dto::{self, BucketLocationConstraint, CreateBucketConfiguration};
+use s3s::dto::{self, BucketLocationConstraint};
 use s3s::path::check_bucket_name;
-use s3s::{S3Error, S3Request, S3Response, S3Result};
-use store::{BucketInfo, Created, PolicyId};
+use s3s::{S3Request, S3Response, S3Result};
+use store::{BucketInfo, Created};
 
-use super::errors::{error, error_with, from_store, invalid_argument, not_implemented};
-use super::guard;
+use super::errors::{error, error_with, from_store, invalid_argument};
 use super::names::{owner, timestamp};
+use super::policies;
 use super::request::Caller;
 use super::service::Edge;
 use crate::bucket_deletion::delete_bucket;
@@ -95,33 +95,6 @@ async fn page(
     }
 }
 
-/// The name of a storage policy behind the region, as in `us-east-1:ec-4-2`. Ceph's gateway has that form for its placement
-/// targets, and clients can send it that have no option for a header.
-///
-/// Any region will do, as in signatures: clients rarely know the name of a private cluster's region.
-fn policy_in_location(configuration: Option<&CreateBucketConfiguration>) -> S3Result<Option<&str>> {
-    let Some(configuration) = configuration else {
-        return Ok(None);
-    };
-    if configuration.bucket.is_some() || configuration.location.is_some() {
-        return Err(not_implemented("directory buckets"));
-    }
-    let location = configuration.location_constraint.as_ref();
-    let location = location.map_or("", BucketLocationConstraint::as_str);
-    let (region, policy) = match location.split_once(':') {
-        Some((region, policy)) => (region, Some(policy)),
-        None => (location, None),
-    };
-    if !guard::is_region(&region.to_ascii_lowercase()) {
-        return Err(invalid_location("The specified location-constraint is not valid"));
-    }
-    Ok(policy)
-}
-
-fn invalid_location(message: &'static str) -> S3Error {
-    error_with("InvalidLocationConstraint", message)
-}
-
 /// Names that AWS refuses beyond what s3s checks: dashes beside dots, and what AWS keeps for itself.
 fn reserved(name: &str) -> bool {
     const BEGINNINGS: [&str; 3] = ["xn--", "sthree-", "amzn-s3-demo-"];
@@ -131,39 +104,13 @@ fn reserved(name: &str) -> bool {
         || ENDS.iter().any(|end| name.ends_with(end))
 }
 
-/// `STANDARD` is the default policy; every other goes by its own name.
-fn policy_named(edge: &Edge, name: &str) -> Option<PolicyId> {
-    match name {
-        "STANDARD" => Some(PolicyId::default()),
-        _ => edge.store.policies().named(name).map(|policy| policy.id()),
-    }
-}
-
-/// The storage policy that CreateBucket names, in its location constraint or in `x-amz-storage-class`.
-fn asked_policy(edge: &Edge, request: &S3Request<dto::CreateBucketInput>) -> S3Result<Option<PolicyId>> {
-    let by_location = policy_in_location(request.input.create_bucket_configuration.as_ref())?.map(|name| {
-        let unknown = "No storage policy of this cluster has the name behind the colon of the location-constraint";
-        policy_named(edge, name).ok_or_else(|| invalid_location(unknown))
-    });
-    let by_class = request.headers.get("x-amz-storage-class").map(|class| {
-        let unknown = "No storage policy of this cluster has the name given as storage class";
-        policy_named(edge, class.to_str().unwrap_or_default()).ok_or_else(|| error_with("InvalidStorageClass", unknown))
-    });
-    match (by_location.transpose()?, by_class.transpose()?) {
-        (Some(one), Some(other)) if one != other => Err(invalid_location(
-            "The location-constraint and the storage class name different storage policies",
-        )),
-        (one, other) => Ok(one.or(other)),
-    }
-}
-
 /// CreateBucket.
 pub(crate) async fn create(
     edge: &Edge,
     request: S3Request<dto::CreateBucketInput>,
 ) -> S3Result<S3Response<dto::CreateBucketOutput>> {
     let caller = Caller::of(&request, "CreateBucket")?;
-    let policy = asked_policy(edge, &request)?;
+    let policy = policies::asked(edge, &caller, &request)?;
     let name = request.input.bucket;
     if reserved(&name) {
         return Err(error("InvalidBucketName"));
@@ -174,7 +121,9 @@ pub(crate) async fn create(
         .await
         .map_err(from_store)?;
     if policy.is_some_and(|policy| policy != bucket.info.policy) {
-        return Err(error("BucketAlreadyOwnedByYou"));
+        let its = edge.store.policies().name_of(bucket.info.policy);
+        let text = format!("You own this bucket already, and it keeps its storage policy {its}");
+        return Err(error_with("BucketAlreadyOwnedByYou", text));
     }
     if created == Created::AlreadyOwned && &*edge.region != DEFAULT_REGION {
         return Err(error("BucketAlreadyOwnedByYou"));

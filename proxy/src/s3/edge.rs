@@ -215,6 +215,7 @@ impl Inner {
                 }
             }
         };
+        parts.extensions.insert(mechanism);
         parts.extensions.insert(ticket.clone());
         self.verify
             .call(Request::from_parts(parts, body))

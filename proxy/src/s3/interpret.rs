@@ -15,7 +15,7 @@ use store::{RequestContext, Store, StoreError};
 use super::chunked::Framing;
 use super::conditions::Conditions;
 use super::errors::{error, error_with, invalid_argument, message};
-use super::guard::is_v4_parameter;
+use super::guard::{Mechanism, is_v4_parameter};
 use super::location::Address;
 use super::query::Query;
 use super::request::{Caller, Ticket, Unmeasured};
@@ -98,6 +98,7 @@ impl Interpreter {
         let trailers = request.trailing_headers.take();
         let mut caller = Caller {
             trailers: trailers.clone(),
+            vouches_for_body: matches!(request.extensions.get(), Some(Mechanism::Header(_))),
             ..read(ticket.clone(), cx, key, &query, &mut headers, address)?
         };
         if let Some(body) = unmeasured {
@@ -251,6 +252,7 @@ fn read(
         ticket,
         cx,
         key,
+        vouches_for_body: false,
         action: OnceLock::new(),
         expected_owner,
         expected_source_owner,

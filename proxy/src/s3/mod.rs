@@ -41,6 +41,7 @@ mod multipart;
 mod names;
 mod objects;
 mod parts;
+mod policies;
 mod public_access;
 mod query;
 mod range;

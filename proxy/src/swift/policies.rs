@@ -14,8 +14,7 @@ pub(crate) fn name_of(list: &PolicyList, default: &str, policy: PolicyId) -> Str
     if policy == PolicyId::default() {
         return default.to_owned();
     }
-    let known = list.get(policy).map(|policy| policy.name.clone());
-    known.unwrap_or_else(|| format!("Policy-{}", policy.0))
+    list.name_of(policy)
 }
 
 /// The policy that a request names, if it names one.

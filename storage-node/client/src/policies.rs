@@ -216,6 +216,22 @@ impl PolicyList {
         self.0.iter().find(|policy| policy.name.eq_ignore_ascii_case(name))
     }
 
+    /// The number of the one of this name; [`DEFAULT_POLICY`] is known too.
+    #[must_use]
+    pub fn id_of(&self, name: &str) -> Option<PolicyId> {
+        match name.eq_ignore_ascii_case(DEFAULT_POLICY) {
+            true => Some(PolicyId::default()),
+            false => self.named(name).map(Policy::id),
+        }
+    }
+
+    /// The name of the one with this number; the default one, and one that is not known here yet, go by their numbers.
+    #[must_use]
+    pub fn name_of(&self, id: PolicyId) -> String {
+        let known = self.get(id).map(|policy| policy.name.clone());
+        known.unwrap_or_else(|| format!("Policy-{}", id.0))
+    }
+
     /// Adds one, for planes in memory.
     pub fn push(&mut self, policy: Policy) {
         self.0.push(policy);
@@ -271,6 +287,9 @@ mod tests {
         assert_eq!(Policy::decode(&coded.encode()), Ok(coded));
         let list = PolicyList::read(&[("00001".into(), record(&text)), ("00002".into(), record("{}"))]);
         assert_eq!(list.named("GOLD"), Some(&gold));
+        let ids = ["policy-0", "Gold", "silver"].map(|name| list.id_of(name));
+        assert_eq!(ids, [Some(PolicyId(0)), Some(PolicyId(1)), None]);
+        assert_eq!([0, 1].map(|id| list.name_of(PolicyId(id))), [DEFAULT_POLICY, "gold"]);
         assert_eq!((list.get(PolicyId(1)), list.get(PolicyId(2))), (Some(&gold), None));
     }
 }

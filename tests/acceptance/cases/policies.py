@@ -37,6 +37,9 @@ def run(world):
         expect("BucketAlreadyOwnedByYou", lambda: create_bucket(s3, "pair", "STANDARD"))
         expect("InvalidStorageClass", lambda: create_bucket(s3, "other", "SHINY"))
 
+        listed = {bucket["name"]: bucket["policy"] for bucket in cluster.admin("bucket", "list")["buckets"]}
+        assert (listed["plain"], listed["pair"]) == ("Policy-0", "pair"), listed
+
         written = {bucket: fill(s3, bucket, "before", size) for bucket in COPIES}
         check_places(cluster, "before")
         victim = cluster.storage_nodes()[0]
