@@ -13,6 +13,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 
+use bytes::Buf;
 use http::{Response, StatusCode};
 use http_body::{Body, Frame, SizeHint};
 use tokio_util::sync::CancellationToken;
@@ -40,6 +41,8 @@ struct Guest {
     stranger: bool,
     /// Since when; `None` while a request is in progress.
     idle: Option<u64>,
+    /// In progress: the next one may begin while the answer before it is still being written.
+    requests: usize,
     leave: CancellationToken,
 }
 
@@ -69,7 +72,13 @@ fn is_introduction<B>(answer: &Response<B>) -> bool {
 /// An answer's body: its request is in progress until it is out.
 pub(crate) struct Answering<B> {
     body: Pin<Box<B>>,
-    _busy: Busy,
+    busy: Arc<Busy>,
+}
+
+/// A piece of an answer. hyper drops the body when it has the last piece, long before a slow client has taken that.
+pub(crate) struct Leaving<D> {
+    data: D,
+    _busy: Arc<Busy>,
 }
 
 impl State {
@@ -109,6 +118,7 @@ impl Places {
             address,
             stranger: true,
             idle: Some(number),
+            requests: 0,
             leave: leave.clone(),
         };
         state.guests.insert(number, guest);
@@ -126,6 +136,7 @@ impl Place {
     pub(crate) fn busy(self: &Arc<Self>) -> Busy {
         if let Some(guest) = self.places.state().guests.get_mut(&self.number) {
             guest.idle = None;
+            guest.requests += 1;
         }
         Busy(Arc::clone(self))
     }
@@ -152,7 +163,8 @@ impl Drop for Busy {
         let mut state = self.0.places.state();
         let now = state.tick();
         if let Some(guest) = state.guests.get_mut(&self.0.number) {
-            guest.idle = Some(now);
+            guest.requests -= 1;
+            guest.idle = (guest.requests == 0).then_some(now);
         }
     }
 }
@@ -165,17 +177,22 @@ impl Drop for Place {
 
 impl<B> Answering<B> {
     pub(crate) fn new(body: B, busy: Busy) -> Self {
-        let body = Box::pin(body);
-        Self { body, _busy: busy }
+        let (body, busy) = (Box::pin(body), Arc::new(busy));
+        Self { body, busy }
     }
 }
 
 impl<B: Body> Body for Answering<B> {
-    type Data = B::Data;
+    type Data = Leaving<B::Data>;
     type Error = B::Error;
 
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<B::Data>, B::Error>>> {
-        self.body.as_mut().poll_frame(cx)
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Self::Data>, B::Error>>> {
+        let poll = self.body.as_mut().poll_frame(cx);
+        let leaving = |data| Leaving {
+            data,
+            _busy: Arc::clone(&self.busy),
+        };
+        poll.map_ok(|frame| frame.map_data(leaving))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -184,6 +201,20 @@ impl<B: Body> Body for Answering<B> {
 
     fn size_hint(&self) -> SizeHint {
         self.body.size_hint()
+    }
+}
+
+impl<D: Buf> Buf for Leaving<D> {
+    fn remaining(&self) -> usize {
+        self.data.remaining()
+    }
+
+    fn chunk(&self) -> &[u8] {
+        self.data.chunk()
+    }
+
+    fn advance(&mut self, bytes: usize) {
+        self.data.advance(bytes);
     }
 }
 

@@ -293,11 +293,11 @@ impl Connection {
 
 /// How long a connection may take to end whose place is wanted.
 const LEAVING_MAX: Duration = Duration::from_secs(1);
-/// Told to a client beyond the limit of connections.
 /// MEM-1: what the kernel keeps for a client beyond the bytes that are on their way. Left alone it keeps up to 4 MiB for each
 /// that reads slowly, outside every budget.
 const UNSENT_BYTES_MAX: u32 = 128 * 1024;
 
+/// Told to a client beyond the limit of connections.
 const TOO_MANY: &[u8] = b"HTTP/1.1 503 Slow Down\r\ncontent-length: 0\r\nretry-after: 1\r\nconnection: close\r\n\r\n";
 
 #[cfg(test)]

@@ -131,6 +131,24 @@ async fn requests_in_progress_are_not_ended_for_one_connection_too_many() {
     assert!(answer.await.expect("no panic").ends_with("done"));
 }
 
+#[tokio::test]
+async fn an_answer_that_is_still_being_taken_is_not_ended_for_one_connection_too_many() {
+    let options = ServerOptions {
+        connections_max: 1,
+        ..ServerOptions::default()
+    };
+    let long = "x".repeat(16 << 20).leak();
+    let (address, _stop) = start_with(Says(long), None, options).await;
+    let mut slow = TcpStream::connect(address).await.expect("it listens");
+    slow.write_all(HEAD.as_bytes()).await.expect("sent");
+    slow.read_u8().await.expect("it has begun");
+    let other = ask(address, "").await;
+    assert!(other.starts_with("HTTP/1.1 503"), "{other}");
+    let mut rest = String::new();
+    slow.read_to_string(&mut rest).await.expect("all of it");
+    assert!(rest.ends_with(&*long));
+}
+
 /// Sends all of a large upload, as a client does that looks at the answer afterwards, and reads the answer to its end.
 async fn upload(mut stream: impl AsyncRead + AsyncWrite + Unpin, bytes: usize) -> io::Result<String> {
     let head = format!("PUT /x HTTP/1.1\r\nhost: h\r\ncontent-length: {bytes}\r\n\r\n");

@@ -49,7 +49,7 @@ def run(world: Any) -> dict[str, object]:
         assert [found["Key"] for found in crowd.list_objects_v2(Bucket="crowd")["Contents"]] == ["large"], "half a body was stored"
         grown = peak_mib(cluster) - calm_mib
         assert grown <= BUDGET_MIB, f"a process grew by {grown} MiB"
-        assert queued <= SEND_QUEUE_KIB, f"the kernel held {queued} KiB for one download"
+        assert 0 < queued <= SEND_QUEUE_KIB, f"the kernel held {queued} KiB for one download"
         rates = {
             f"rate beside {UPLOADS} uploads that stall / alone": f"{beside_uploads / calm:.2f}",
             f"rate beside {DOWNLOADS} downloads of a byte a second / alone": f"{beside_downloads / calm:.2f}",
