@@ -163,7 +163,7 @@ impl Reading {
         let pool = self.store.inner.read_pool.clone();
         let options = &self.store.inner.options;
         let (soon, late) = (options.seat_wait, options.pool_wait_begun);
-        if let Some((first, rest)) = self.halves(slice) {
+        if let Some((first, rest)) = halves(slice) {
             let bytes = self.held_bytes(slice);
             if let Ok(memory) = pool.acquire(&self.cx.project, bytes, soon).await {
                 return Ok(memory);
@@ -173,18 +173,6 @@ impl Reading {
         }
         let bytes = self.held_bytes(slice);
         pool.acquire(&self.cx.project, bytes, late).await
-    }
-
-    /// A long slice as a short one and its rest. Of an erasure coded chunk all is read at once.
-    fn halves(&self, slice: &Slice) -> Option<(Slice, Slice)> {
-        let end = (slice.range.start / SHORT_SLICE_BYTES + 1).saturating_mul(SHORT_SLICE_BYTES);
-        if end >= slice.range.end || self.store.inner.code(slice.policy).is_some() {
-            return None;
-        }
-        let (mut first, mut rest) = (slice.clone(), slice.clone());
-        first.range.end = end;
-        rest.range.start = end;
-        Some((first, rest))
     }
 
     /// What a slice holds in memory.
@@ -239,6 +227,18 @@ impl Reading {
             _ => Err(StoreError::NoSuchKey),
         }
     }
+}
+
+/// A long slice as a short one and its rest.
+fn halves(slice: &Slice) -> Option<(Slice, Slice)> {
+    let end = (slice.range.start / SHORT_SLICE_BYTES + 1).saturating_mul(SHORT_SLICE_BYTES);
+    if end >= slice.range.end {
+        return None;
+    }
+    let (mut first, mut rest) = (slice.clone(), slice.clone());
+    first.range.end = end;
+    rest.range.start = end;
+    Some((first, rest))
 }
 
 impl Store {

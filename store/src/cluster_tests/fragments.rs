@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use client::{PolicyKind, chunk_key};
+use futures::StreamExt;
 use ids::{NodeId, PolicyId};
 use metadata::model::{Body, Stream};
 
@@ -22,6 +23,10 @@ async fn coded(nodes: u64, devices_per_node: u32) -> (Cluster, Bucket) {
         ..Shape::default()
     };
     shape.options.chunk_bytes = CHUNK;
+    coded_in(shape).await
+}
+
+async fn coded_in(shape: Shape) -> (Cluster, Bucket) {
     let cluster = Cluster::new(shape);
     let policy = cluster.data.add_policy("ec-4-2", CODED);
     assert_eq!(policy, PolicyId(1));
@@ -268,4 +273,28 @@ async fn dur_3_a_broken_off_body_of_fragments_is_taken_back() {
     assert!(broken.is_err());
     cluster.settle().await;
     assert_eq!(cluster.data.copies().await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn mem_1_a_client_reads_on_in_short_slices_while_slow_ones_hold_whole_chunks() {
+    let mut shape = Shape {
+        nodes: 6,
+        ..Shape::default()
+    };
+    shape.options.chunk_bytes = 2 << 20;
+    shape.options.read_pool_bytes = 6 << 20;
+    let (cluster, bucket) = coded_in(shape).await;
+    let bytes = pattern(2 << 20, 1);
+    cluster.put(&bucket, "k", &bytes).await.unwrap();
+    cluster.settle().await;
+    let mut slow = cluster.open(&bucket, "k").await.unwrap().read(0..u64::MAX);
+    let held = slow.next().await.unwrap().unwrap();
+    assert_eq!(held.len(), bytes.len());
+    assert!(cluster.get(&bucket, "k").await.unwrap() == bytes);
+    for lost in 0..6 {
+        cluster.data.set_health(device(lost), Health::Down);
+        assert!(cluster.get(&bucket, "k").await.unwrap() == bytes, "without {lost}");
+        cluster.data.set_health(device(lost), Health::Good);
+    }
+    drop(held);
 }
