@@ -98,7 +98,7 @@ impl Interpreter {
         let trailers = request.trailing_headers.take();
         let mut caller = Caller {
             trailers: trailers.clone(),
-            vouches_for_body: matches!(request.extensions.get(), Some(Mechanism::Header(_))),
+            is_signer: matches!(request.extensions.get(), Some(Mechanism::Header(_))),
             ..read(ticket.clone(), cx, key, &query, &mut headers, address)?
         };
         if let Some(body) = unmeasured {
@@ -252,7 +252,7 @@ fn read(
         ticket,
         cx,
         key,
-        vouches_for_body: false,
+        is_signer: false,
         action: OnceLock::new(),
         expected_owner,
         expected_source_owner,

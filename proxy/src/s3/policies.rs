@@ -31,7 +31,7 @@ pub(crate) fn asked(
             "The location-constraint and the storage class name different storage policies",
         )),
         // SEC-1: who was only given a URL must not choose in how many copies the signer's data is kept.
-        (Some(_), None) if !caller.vouches_for_body => Err(error_with(
+        (Some(_), None) if !caller.is_signer => Err(error_with(
             "AccessDenied",
             "This signature does not cover the location-constraint: name the storage policy in a signed x-amz-storage-class",
         )),

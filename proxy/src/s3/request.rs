@@ -81,8 +81,8 @@ pub(crate) struct Caller {
     pub(crate) cx: RequestContext,
     /// What it was signed with: whom the policy table is asked about.
     pub(crate) key: Arc<AccessKey>,
-    /// Whether the body is the signer's. Of a signed URL, and under version 2, it is anybody's who has the signature.
-    pub(crate) vouches_for_body: bool,
+    /// Whether the signer sends the request. A signed URL is made to be handed on, and version 2 does not tell the two apart.
+    pub(crate) is_signer: bool,
     /// What the policy table was asked for.
     pub(crate) action: OnceLock<Action>,
     /// `x-amz-expected-bucket-owner`.
