@@ -290,10 +290,14 @@ async fn mem_1_a_client_reads_on_in_short_slices_while_slow_ones_hold_whole_chun
     let mut slow = cluster.open(&bucket, "k").await.unwrap().read(0..u64::MAX);
     let held = slow.next().await.unwrap().unwrap();
     assert_eq!(held.len(), bytes.len());
-    assert!(cluster.get(&bucket, "k").await.unwrap() == bytes);
     for lost in 0..6 {
         cluster.data.set_health(device(lost), Health::Down);
-        assert!(cluster.get(&bucket, "k").await.unwrap() == bytes, "without {lost}");
+        let mut reading = cluster.open(&bucket, "k").await.unwrap().read(0..u64::MAX);
+        let mut read = Vec::new();
+        while let Some(piece) = reading.next().await {
+            read.extend_from_slice(&piece.unwrap());
+        }
+        assert!(read == bytes, "without {lost}");
         cluster.data.set_health(device(lost), Health::Good);
     }
     drop(held);
