@@ -57,13 +57,18 @@ async fn ask_leader(cluster: &Cluster, command: Command) -> Result<(), ShardFaul
     ask_leader_of(cluster, SYSTEM, command).await
 }
 
+/// A leader whose disk fills up hands the lead to a node that has not said so of its own yet; then that one is asked.
 async fn ask_leader_of(cluster: &Cluster, shard: ShardId, command: Command) -> Result<(), ShardFault> {
-    let leader = cluster.leader(shard).await;
     let envelope = Envelope {
         request: cluster.request(),
         command,
     };
-    let replies = cluster.node(leader).propose(shard, vec![envelope]).await?;
+    let answer = || async {
+        let leader = cluster.node(cluster.leader(shard).await);
+        let answer = leader.propose(shard, vec![envelope.clone()]).await;
+        (!matches!(answer, Err(ShardFault::NotLeader { .. }))).then_some(answer)
+    };
+    let replies = cluster.until_async("a leader answers", answer).await?;
     assert!(replies[0].is_ok(), "{replies:?}");
     Ok(())
 }
@@ -102,11 +107,12 @@ async fn a_disk_that_fills_up_takes_deletes_and_gives_what_it_has() {
     }
     let why = refused(&cluster).await;
     assert!(why.contains("the metadata disk") && why.contains("is full"), "{why}");
-    let leader = cluster.leader(SYSTEM).await;
-    let status = cluster.node(leader).status();
-    assert_eq!(status.store_failed, None, "it serves");
-    let fault = status.shards[0].fault.clone().unwrap_or_default();
-    assert!(fault.contains(DISK_FULL), "{fault}");
+    let tells = || async {
+        let status = cluster.node(cluster.leader(SYSTEM).await).status();
+        assert_eq!(status.store_failed, None, "it serves");
+        status.shards[0].fault.clone().filter(|fault| fault.contains(DISK_FULL))
+    };
+    cluster.until_async("the leader tells of its disk", tells).await;
     assert_eq!(cluster.get("key").await.as_deref(), Some("value"));
     ask_leader(&cluster, delete("key")).await.unwrap();
     assert_eq!(cluster.get("key").await, None);
