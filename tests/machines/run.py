@@ -77,7 +77,7 @@ def main() -> int:
         if options.image:
             shutil.copyfile(options.image, image)
         else:
-            subprocess.run([DEV.parent / "images" / "tiny" / "build", image], check=True)
+            subprocess.run([DEV.parent / "packaging" / "tiny-image" / "build", image], check=True)
         return enclosure.run([sys.executable, *sys.argv, "--folder", folder])
 
 

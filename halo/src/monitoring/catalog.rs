@@ -147,12 +147,12 @@ mod tests {
     /// Where metrics are counted, seen from this crate.
     const COUNTING: [&str; 14] = [
         ".",
-        "../http-server",
-        "../openstack",
+        "../lib/http-server",
+        "../lib/openstack",
         "../proxy",
         "../store",
         "../identity",
-        "../keystone",
+        "../identity/keystone",
         "../glance",
         "../compute",
         "../storage-node/blobs",

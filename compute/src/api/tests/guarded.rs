@@ -62,9 +62,9 @@ fn words(server: &str) -> Vec<Word> {
 #[test]
 fn sec_1_the_walk_says_all_that_is_read() {
     let (words, none) = (words("server"), Vec::<String>::new());
-    let shared = ["../openstack/src/call.rs", "../openstack/src/paging.rs"];
+    let shared = ["../lib/openstack/src/call.rs", "../lib/openstack/src/paging.rs"];
     assert_eq!(unsaid_parameters(&[&["src/api"][..], &shared].concat(), &words), none);
-    let shared = ["../openstack/src", "../http-server/src"];
+    let shared = ["../lib/openstack/src", "../lib/http-server/src"];
     assert_eq!(unsaid_headers(&[&["src/api"][..], &shared].concat(), &words), none);
 }
 

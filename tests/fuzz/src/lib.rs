@@ -49,7 +49,7 @@ pub fn home() -> PathBuf {
     PathBuf::from(here)
 }
 
-/// Inputs that once were findings: the files of `fuzz/regressions/TARGET/`.
+/// Inputs that once were findings: the files of `tests/fuzz/regressions/TARGET/`.
 #[must_use]
 pub fn regressions(target: &Target) -> Vec<Vec<u8>> {
     let folder = home().join("regressions").join(target.name);

@@ -2,7 +2,7 @@
 //!
 //! Knows: the command line. Must not know: the parsers.
 //!
-//! A finding is written to `fuzz/findings/`; what it teaches goes into `fuzz/regressions/TARGET/`, which every run and
+//! A finding is written to `fuzz/findings/`; what it teaches goes into `tests/fuzz/regressions/TARGET/`, which every run and
 //! every test tries first.
 
 use std::path::PathBuf;
