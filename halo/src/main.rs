@@ -8,37 +8,20 @@
     reason = "an executable has no outside; `pub` marks what other modules use"
 )]
 
-mod admin;
-mod admin_api;
 mod allocator;
-mod bench;
-mod cluster;
-mod config;
-mod doctor;
-mod founding;
-mod http_client;
-mod join;
-mod logging;
-mod monitoring;
-mod operator;
-mod readiness;
 mod reference;
 #[cfg(test)]
 mod released_tests;
-mod ring_live;
-mod secret;
 mod serve;
-mod sigv4;
-mod terminal;
-mod up;
-mod versioned;
-mod waiting;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use clock::{SystemClock, WallClock};
+use halo_admin::ring_live;
+use halo_cli::{sentence, small_runtime, terminal};
+use halo_deploy::{cluster, doctor, up};
 
 const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed (a sentence on standard error says why), 2 wrong usage.";
 
@@ -56,11 +39,11 @@ enum HaloCommand {
     Down(up::DownArgs),
     Server(serve::ServerArgs),
     Cluster(cluster::ClusterArgs),
-    Admin(admin::AdminArgs),
+    Admin(halo_admin::commands::AdminArgs),
     /// Build and rebalance rings, the same as `ring-builder`; and `apply`, `status`, `pause`, `resume`, `throttle`, `abort`
     /// on a running cluster.
     Ring(ring::command::Args),
-    Bench(Box<bench::BenchArgs>),
+    Bench(Box<halo_bench::BenchArgs>),
     Doctor(doctor::DoctorArgs),
     #[command(hide = true)]
     Reference(reference::ReferenceArgs),
@@ -85,9 +68,9 @@ fn run(command: HaloCommand) -> anyhow::Result<ExitCode> {
         HaloCommand::Down(args) => small_runtime()?.block_on(up::down(args)).map(|()| true)?,
         HaloCommand::Server(args) => serve::run(&args).map(|()| true)?,
         HaloCommand::Cluster(args) => cluster::run(&args)?,
-        HaloCommand::Admin(args) => small_runtime()?.block_on(admin::run(args))?,
+        HaloCommand::Admin(args) => small_runtime()?.block_on(halo_admin::commands::run(args))?,
         HaloCommand::Ring(args) => return Ok(ring(&args)),
-        HaloCommand::Bench(args) => bench::run(&args).map(|()| true)?,
+        HaloCommand::Bench(args) => halo_bench::run(&args).map(|()| true)?,
         HaloCommand::Doctor(args) => doctor::run(&args)?,
         HaloCommand::Reference(args) => reference::run(&args).map(|()| true)?,
     };
@@ -108,25 +91,6 @@ fn ring(args: &ring::command::Args) -> ExitCode {
     ring::command::run(args, SystemClock.now_ms(), &mut console)
 }
 
-/// For commands that only wait for others.
-fn small_runtime() -> std::io::Result<tokio::runtime::Runtime> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build()
-}
-
-/// An error and its causes in one line; causes that repeat what was said are left out.
-fn sentence(error: &anyhow::Error) -> String {
-    let mut text = String::new();
-    for cause in error.chain() {
-        let cause = cause.to_string();
-        if text.is_empty() {
-            text = cause;
-        } else if !text.contains(&cause) {
-            text = format!("{text}: {cause}");
-        }
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -135,13 +99,5 @@ mod tests {
     #[test]
     fn the_commands_are_well_formed() {
         Halo::command().debug_assert();
-    }
-
-    #[test]
-    fn a_cause_that_repeats_its_effect_is_said_once() {
-        let error = anyhow::anyhow!("port 9000 is taken")
-            .context("cannot start: port 9000 is taken")
-            .context("halo up");
-        assert_eq!(sentence(&error), "halo up: cannot start: port 9000 is taken");
     }
 }

@@ -12,17 +12,12 @@
 //!
 //! Knows: which part is made of which. Must not know: what a part does.
 
-mod certificates;
-pub mod check;
-mod container_sync;
-mod directories;
 mod disks;
 mod ending;
 #[cfg(test)]
 mod join_tests;
 mod joining;
 mod learned_addresses;
-pub mod listening;
 mod parts;
 mod services;
 
@@ -37,6 +32,16 @@ use axum::Router;
 use clap::Args;
 use client::WrongDisks;
 use clock::{Dice, SystemClock, SystemDice, WallClock};
+use halo_admin::api::{self, AdminParts, Readiness};
+use halo_admin::monitoring::{CertificateEnds, Monitoring};
+use halo_admin::operator::WireOperator;
+use halo_admin::readiness::{EdgeReadiness, StorageReadiness};
+use halo_admin::waiting::Waiting;
+use halo_cli::secret::read_secret;
+use halo_cli::terminal;
+use halo_config::certificates::Certificates;
+use halo_config::load::{Loaded, load};
+use halo_config::{Config, DRAIN_MAX, MemoryBudget, Role, check, files, listening, logging};
 use http_server::{Server, ServerOptions, Tls};
 use hyper_util::service::TowerToHyperService;
 use ids::ClusterId;
@@ -49,25 +54,10 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use wire::Role as WireRole;
 
-use self::certificates::Certificates;
 use self::disks::Disks;
 use self::ending::EndSignals;
-pub use self::parts::{devices, note_beside};
-use crate::admin_api::{self, AdminParts, Readiness};
-use crate::config::load::{Loaded, load};
-use crate::config::{Config, MemoryBudget, Role};
-use crate::monitoring::{CertificateEnds, Monitoring};
-use crate::operator::WireOperator;
-use crate::readiness::{EdgeReadiness, StorageReadiness};
-use crate::secret::read_secret;
-use crate::waiting::Waiting;
-use crate::{logging, terminal};
 use joining::TokenSource;
 use learned_addresses::LearnedAddresses;
-
-/// How long requests in progress may take after the end was asked for, unless their service has a setting for it; `halo down`
-/// waits a little longer.
-pub const DRAIN_MAX: Duration = Duration::from_secs(15);
 
 /// Connections at once to an address for health and metrics: a few programs ask there, each seldom.
 const WATCHERS_MAX: usize = 64;
@@ -161,7 +151,7 @@ async fn serve(config: Config, args: &ServerArgs) -> anyhow::Result<()> {
     let monitoring = Monitoring::start(&config, ends_of(&certificates))?;
     let cluster: ClusterId = config.cluster.id.parse().context("cluster.id")?;
     // Bound first: a second start of the same process fails here, before it touches a disk.
-    let listener = admin_api::bind(config.admin.listen).await?;
+    let listener = api::bind(config.admin.listen).await?;
     let token = read_secret(&config.admin.token_file)?;
     tokio::spawn(certificates.clone().keep(signal(SignalKind::hangup())?));
 
@@ -193,7 +183,7 @@ async fn serve(config: Config, args: &ServerArgs) -> anyhow::Result<()> {
     let waiting = Arc::new(Waiting::new(planes.clone(), operator.clone()));
     beside.spawn(waiting.clone().run());
     let store = parts::store_over(&config, cluster, planes.clone(), &clock_and_dice);
-    let at_rest = parts::at_rest_key(&config.cluster)?;
+    let at_rest = files::at_rest_key(&config.cluster)?;
     let identity = Arc::new(parts::identity(&config, store.clone(), &at_rest, &clock_and_dice)?);
     let directory = identity.directory();
     let foundation = services::Foundation {
@@ -230,7 +220,7 @@ async fn serve(config: Config, args: &ServerArgs) -> anyhow::Result<()> {
     });
     let watched = Edges::watched(&config, &parts_of_api).await?;
     let admin_ending = CancellationToken::new();
-    let admin = tokio::spawn(admin_api::serve(
+    let admin = tokio::spawn(api::serve(
         listener,
         parts_of_api,
         admin_ending.clone().cancelled_owned(),
@@ -298,9 +288,9 @@ async fn start_storage(
         );
         return Ok(None);
     };
-    let ring = parts::read_ring(&config.cluster)?;
+    let ring = files::read_ring(&config.cluster)?;
     let mut settings = parts::node_config(config, section, cluster, tls, learned.book(&config.cluster))?;
-    settings.note = Some(parts::note_beside(&args.config)?);
+    settings.note = Some(files::note_beside(&args.config)?);
     let others = learned.book(&config.cluster);
     others.forget(settings.node);
     let (source, has_run) = (TokenSource::of(args), settings.has_run().await);
@@ -412,7 +402,7 @@ impl Edges {
                 connections_max: WATCHERS_MAX,
                 ..ServerOptions::default()
             };
-            let router = admin_api::health_router(parts.clone());
+            let router = api::health_router(parts.clone());
             edges.serve_with(&section.listen, router, &options).await?;
         }
         Ok(edges)

@@ -56,7 +56,11 @@ fn sec_1_the_walk_says_all_that_is_read() {
     let (words, none) = (words("image"), Vec::<String>::new());
     let shared = ["../lib/openstack/src/call.rs", "../lib/openstack/src/paging.rs"];
     assert_eq!(unsaid_parameters(&[&["src"][..], &shared].concat(), &words), none);
-    let shared = ["../lib/openstack/src", "../lib/http-server/src", "../identity/src/ticket.rs"];
+    let shared = [
+        "../lib/openstack/src",
+        "../lib/http-server/src",
+        "../identity/src/ticket.rs",
+    ];
     assert_eq!(unsaid_headers(&[&["src"][..], &shared].concat(), &words), none);
 }
 

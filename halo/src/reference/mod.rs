@@ -12,8 +12,9 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use clap::{Args, Command, CommandFactory};
 use clap_complete::Shell;
+use halo_admin::ring_live;
 
-use crate::{Halo, ring_live};
+use crate::Halo;
 
 /// The shells whose completion is written.
 const SHELLS: [Shell; 3] = [Shell::Bash, Shell::Zsh, Shell::Fish];

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
+use halo_admin::join::JoinTokens;
 use ids::NodeId;
 use node::NodeConfig;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
@@ -11,7 +12,6 @@ use wire::{Secret, Tls};
 
 use super::joining::{Admission, join, put_away};
 use super::*;
-use crate::join::JoinTokens;
 
 const SECRET: &str = "the secret of a test's own cluster";
 const CLUSTER: &str = "000102030405060708090a0b0c0d0e0f";
@@ -116,7 +116,7 @@ async fn joining(
     let (section, book) = (config.storage.as_ref().expect("a node"), learned.book(&config.cluster));
     let tls = Certificates::read(config, parts.clock.clone())?.cluster();
     let mut settings = parts::node_config(config, section, cluster, tls, book)?;
-    settings.note = Some(parts::note_beside(&file)?);
+    settings.note = Some(files::note_beside(&file)?);
     let others = learned.book(&config.cluster);
     others.forget(NEWCOMER);
     let admission = join(

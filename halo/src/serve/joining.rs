@@ -8,7 +8,7 @@
 //! So a start that fails may be repeated as it was. A file beside a node that has joined already, because removing it failed
 //! or somebody copied it there again, stops nothing.
 //!
-//! Knows: one node's token. Must not know: how tokens are kept (`crate::join`).
+//! Knows: one node's token. Must not know: how tokens are kept (`halo_admin::join`).
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -16,15 +16,15 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use client::{ClusterClient, PlaneError};
 use clock::threads;
+use halo_admin::join::JoinTokens;
+use halo_admin::waiting;
+use halo_cli::secret::{Secret, read_secret};
+use halo_config::ClusterSection;
 use ids::NodeId;
 use node::NodeConfig;
 use wire::{AddressBook, Role as WireRole};
 
 use super::{ClockAndDice, ServerArgs, parts};
-use crate::config::ClusterSection;
-use crate::join::JoinTokens;
-use crate::secret::{Secret, read_secret};
-use crate::waiting;
 
 /// The name of the file that is read without being named.
 const BESIDE: &str = "join-token";

@@ -22,13 +22,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clock::threads;
+use halo_config::ClusterSection;
 use ids::{ClusterId, NodeId};
 use node::backends::{Folders, SystemFolders, has_own_file_system};
 use serde::{Deserialize, Serialize};
 use wire::{AddressBook, NodeAddress};
 
 use super::parts;
-use crate::config::ClusterSection;
 
 /// The version of the file.
 const FORMAT: u32 = 1;

@@ -1,33 +1,30 @@
 //! Settings of the configuration turned into those of the libraries, each part from its own section.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use client::{ClientConfig, ClusterClient, RecordError};
-use devices::DeviceOptions;
+use halo_config::directories::directories;
+use halo_config::files::{cluster_secret, devices, v1_users};
+use halo_config::{
+    ClusterSection, Config, MemoryBudget, ProxySection, StorageSection, SwiftSection, container_sync, listening,
+};
 use http_server::AdmissionOptions;
 use identity::{Directory, Identity, IdentityOptions};
-use ids::{ClusterId, DeviceId, NodeId, PolicyId};
+use ids::{ClusterId, NodeId, PolicyId};
+use node::NodeConfig;
 use node::shard::VOTERS_WANTED;
-use node::{DeviceConfig, FolderRule, NodeConfig};
 use proxy::s3::{S3Edge, S3Options};
 use proxy::swift::{SwiftEdge, SwiftOptions, V1Auth, project_quotas};
 use ring::Ring;
 use store::{Planes, Store, StoreOptions};
 use wire::blob_http::Admission;
-use wire::{AddressBook, Credentials, NodeAddress, Role as WireRole, Secret as WireSecret, TcpCaller, Tls as PeerTls};
-use zeroize::Zeroizing;
+use wire::{AddressBook, Credentials, NodeAddress, Role as WireRole, TcpCaller, Tls as PeerTls};
 
-use super::directories::directories;
-use super::{ClockAndDice, container_sync, listening};
-use crate::config::{ClusterSection, Config, DeviceSection, MemoryBudget, ProxySection, StorageSection, SwiftSection};
-use crate::secret::{Secret, read_secret};
+use super::ClockAndDice;
 
-/// The largest file of users, in bytes: a hundred thousand of them.
-const USERS_BYTES_MAX: u64 = 16 << 20;
 /// How long one attempt to make the first ring known may take.
 const RING_MAX: Duration = Duration::from_secs(5);
 /// The pause between two attempts.
@@ -67,33 +64,6 @@ pub(super) fn node_config(
     Ok(settings)
 }
 
-/// The disks of a node.
-#[must_use]
-pub fn devices(config: &Config, section: &StorageSection) -> Vec<DeviceConfig> {
-    // Nodes on loopback share one computer, where their folders usually lie on the disk of its system.
-    let alone = listening::of_node(&config.cluster, section).is_ok_and(|[calls, _]| calls.ip().is_loopback());
-    let device = |device: &DeviceSection| DeviceConfig {
-        id: DeviceId(device.id),
-        path: device.path.to_path_buf(),
-        rule: match device.mounted {
-            Some(true) => FolderRule::Disk,
-            Some(false) => FolderRule::Any,
-            None if alone => FolderRule::Any,
-            None => FolderRule::Folder,
-        },
-        options: DeviceOptions::default(),
-    };
-    section.devices.iter().map(device).collect()
-}
-
-/// Where a storage node notes that it is in use: beside its configuration, which is there when its disks are not.
-///
-/// # Errors
-/// When the current folder is gone.
-pub fn note_beside(configuration: &Path) -> anyhow::Result<PathBuf> {
-    Ok(std::path::absolute(configuration)?.with_extension("member"))
-}
-
 /// The first nodes with the lowest ids; every node of a new cluster names the same.
 pub(super) fn founders(section: &ClusterSection) -> BTreeSet<NodeId> {
     first_nodes(section).into_iter().take(VOTERS_WANTED).collect()
@@ -119,25 +89,9 @@ pub(super) async fn install_first_ring(client: ClusterClient, ring: Ring) {
     }
 }
 
-/// The ring file of the configuration.
-///
-/// # Errors
-/// When it cannot be read or is damaged.
-pub(super) fn read_ring(section: &ClusterSection) -> anyhow::Result<Ring> {
-    let path = &*section.ring_file;
-    let bytes = std::fs::read(path).with_context(|| format!("cannot read the ring {}", path.display()))?;
-    Ring::from_bytes(&bytes).with_context(|| path.display().to_string())
-}
-
-/// The secret that all processes of the cluster share (SEC-1).
-pub(super) fn cluster_secret(section: &ClusterSection) -> anyhow::Result<WireSecret> {
-    let secret = read_secret(&section.secret_file)?;
-    WireSecret::new(secret.reveal().as_bytes()).with_context(|| section.secret_file.display().to_string())
-}
-
 /// The nodes as they are configured.
 pub(super) fn address_book(section: &ClusterSection) -> AddressBook {
-    let entry = |node: &crate::config::NodeAddress| {
+    let entry = |node: &halo_config::NodeAddress| {
         (
             NodeId(node.id),
             NodeAddress {
@@ -201,34 +155,6 @@ pub(super) fn store_over(config: &Config, cluster: ClusterId, planes: Planes, cl
         clock_and_dice.dice.clone(),
         options,
     )
-}
-
-pub(super) fn at_rest_key(section: &ClusterSection) -> anyhow::Result<[u8; 32]> {
-    let path = &section.at_rest_key_file;
-    let text = read_secret(path)?;
-    let key = hex::decode(text.reveal()).ok().and_then(|bytes| bytes.try_into().ok());
-    key.with_context(|| format!("{} must hold 64 hex digits", path.display()))
-}
-
-/// The users of Swift's old authentication, one a line.
-///
-/// # Errors
-/// When the file cannot be read, is no text in UTF-8 or names a user without a key.
-pub(super) fn v1_users(path: &Path) -> anyhow::Result<Zeroizing<String>> {
-    let named = || path.display().to_string();
-    if Secret::readable_by_others(path) {
-        tracing::warn!(path = named(), "a file of keys can be read by others: chmod 600 it");
-    }
-    let size = std::fs::metadata(path).with_context(named)?.len();
-    ensure!(
-        size <= USERS_BYTES_MAX,
-        "{} has more than {USERS_BYTES_MAX} bytes",
-        named()
-    );
-    let bytes = Zeroizing::new(std::fs::read(path).with_context(named)?);
-    let users = text::read(&bytes).with_context(named)?;
-    V1Auth::check(users).with_context(named)?;
-    Ok(Zeroizing::new(users.to_owned()))
 }
 
 pub(super) fn edge(

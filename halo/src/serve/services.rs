@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use compute::{CatalogUnavailable, Compute, ImageCatalog, ImageFacts, ImageTicket};
 use glance::{Images, ImagesOptions};
+use halo_config::{Config, Role};
 use identity::Identity;
 use openstack::Kit;
 use store::Store;
@@ -14,7 +15,6 @@ use uuid::Uuid;
 
 use super::certificates::Certificates;
 use super::{ClockAndDice, Edges};
-use crate::config::{Config, Role};
 
 /// What the services are made of.
 pub(super) struct Foundation<'a> {

@@ -1,0 +1,190 @@
+//! The admin API of one process: health, metrics, status, keys, buckets, devices.
+//!
+//! Every endpoint stands in one table, [`routes`]; what they take and answer in [`model`] and in the modules of their subjects.
+//!
+//! The token is the cluster's own (`Authorization: Bearer`), or one of an administrator's (`X-Auth-Token`): identity's
+//! policy table decides. It listens on loopback only, because tokens travel unencrypted (SEC-1); that is also why health and
+//! metrics need none. Any process of the cluster answers for the whole cluster. Refusals are `{"error": "a sentence"}`.
+//!
+//! Knows: the cluster's parts by their own interfaces. Must not know: how they do it.
+
+mod authorize;
+mod certificates;
+mod evidence;
+mod handlers;
+mod health;
+pub mod hosts;
+mod identity_admin;
+pub mod model;
+pub mod nodes;
+pub mod policies;
+pub mod recovery;
+mod refusal;
+mod repairs;
+pub mod ring_model;
+mod rings;
+mod routes;
+pub mod stopping;
+#[cfg(test)]
+pub(crate) mod tests;
+mod uploads;
+
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use client::ClusterClient;
+use clock::{Dice, WallClock};
+use compute::Compute;
+use halo_cli::secret::Secret;
+use http::StatusCode;
+use identity::token::TokenSource;
+use identity::{Directory, Identity};
+use ids::{ClusterId, DeviceId, NodeId};
+use store::{Planes, Store};
+use tokio::net::TcpListener;
+use wire::WireError;
+use wire::admin::AdminCall;
+use wire::status::{NodeDetails, NodeStatus};
+
+use self::certificates::ReloadCertificates;
+use self::refusal::ApiError;
+use crate::monitoring::Monitoring;
+pub use routes::{ROUTES, Route, health_router};
+
+/// The largest request body; all of ours are small documents.
+const BODY_BYTES_MAX: usize = 64 * 1024;
+/// The largest request body with a ring in it, in hex.
+const RING_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// How long requests in progress may take at the end.
+const DRAIN_MAX: Duration = Duration::from_secs(5);
+
+/// What the cluster's nodes can be asked for and told, as far as operators need it.
+#[async_trait]
+pub trait Operator: Send + Sync + 'static {
+    /// What every node says of itself, or why it does not.
+    async fn answers(&self) -> BTreeMap<NodeId, Result<NodeStatus, WireError>>;
+
+    /// As [`Self::answers`], in sentences.
+    async fn reports(&self) -> BTreeMap<NodeId, Result<NodeStatus, String>> {
+        let answers = self.answers().await.into_iter();
+        answers
+            .map(|(node, said)| (node, said.map_err(|error| error.to_string())))
+            .collect()
+    }
+
+    /// What the nodes know beside that. A node of an earlier release does not say, and is there with nothing; one that did
+    /// not answer is absent.
+    async fn details(&self) -> BTreeMap<NodeId, Option<NodeDetails>> {
+        BTreeMap::new()
+    }
+
+    /// What the node in this process says of itself; nothing when there is none.
+    async fn own_report(&self) -> Option<NodeStatus>;
+
+    /// Has one node do something; answers with its sentence.
+    async fn tell(&self, node: NodeId, call: &AdminCall, longest: Duration) -> Result<String, String>;
+
+    /// The whole cluster, for what is asked of its shards; nothing in tests of single answers.
+    fn cluster(&self) -> Option<&ClusterClient> {
+        None
+    }
+
+    /// Has other devices stand in for one that failed, or takes it back.
+    async fn device_failed(&self, device: DeviceId, failed: bool) -> Result<String, String>;
+
+    /// Throws away a device's index and builds it anew from the segments; answers with a sentence.
+    async fn rebuild_index(&self, device: DeviceId) -> Result<String, String>;
+
+    /// Lets the collector remove more unreferenced blobs from a device than it would without asking (DUR-3).
+    async fn approve_orphans(&self, device: DeviceId) -> Result<String, String>;
+}
+
+/// Whether a process serves.
+#[async_trait]
+pub trait Readiness: Send + Sync + 'static {
+    /// Why it does not; nothing when it does.
+    async fn missing(&self) -> Option<String>;
+
+    /// What is worth knowing although it serves.
+    fn remark(&self) -> Option<String> {
+        None
+    }
+}
+
+/// What the API is made of.
+pub struct AdminParts {
+    /// The cluster.
+    pub cluster: ClusterId,
+    /// The bearer token.
+    pub token: Secret,
+    /// Shards, for their own numbers.
+    pub planes: Planes,
+    /// Buckets and objects.
+    pub store: Store,
+    /// Projects and keys.
+    pub directory: Arc<Directory>,
+    /// Users, tokens, roles.
+    pub identity: Arc<Identity>,
+    /// The machines, in a process that serves them.
+    pub compute: Option<Arc<Compute>>,
+    /// Who judges tokens: identity.
+    pub tokens: Arc<dyn TokenSource>,
+    /// Nodes.
+    pub operator: Arc<dyn Operator>,
+    /// Whether this process serves.
+    pub readiness: Arc<dyn Readiness>,
+    /// This process's metrics.
+    pub monitoring: Monitoring,
+    /// This process's certificates.
+    pub reload_certificates: ReloadCertificates,
+    /// The time.
+    pub clock: Arc<dyn WallClock>,
+    /// Request ids.
+    pub dice: Arc<dyn Dice>,
+}
+
+/// The client of all nodes.
+fn cluster(parts: &AdminParts) -> Result<&ClusterClient, ApiError> {
+    let none = || {
+        ApiError::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "this process does not reach the cluster",
+        )
+    };
+    parts.operator.cluster().ok_or_else(none)
+}
+
+/// Serves on `listener` until `shutdown` ends.
+///
+/// # Errors
+/// When the listener fails.
+pub async fn serve(
+    listener: TcpListener,
+    parts: Arc<AdminParts>,
+    shutdown: impl Future<Output = ()> + Send + 'static,
+) -> std::io::Result<()> {
+    let (told, tell) = tokio::sync::oneshot::channel::<()>();
+    let ending = async move {
+        shutdown.await;
+        drop(told);
+    };
+    let serving = axum::serve(listener, routes::router(parts)).with_graceful_shutdown(ending);
+    tokio::select! {
+        ended = serving => ended,
+        // A client that keeps its connection open must not keep the process.
+        () = async { let _ = tell.await; tokio::time::sleep(DRAIN_MAX).await } => Ok(()),
+    }
+}
+
+/// Binds the address; its errors name it.
+///
+/// # Errors
+/// With the address in the sentence.
+pub async fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
+    let named = |error: std::io::Error| std::io::Error::new(error.kind(), format!("admin API on {address}: {error}"));
+    TcpListener::bind(address).await.map_err(named)
+}

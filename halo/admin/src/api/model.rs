@@ -1,0 +1,221 @@
+//! What the admin API answers, as JSON. `halo admin` reads the same types; other programs may too.
+
+pub use halo_cli::admin_documents::DoneLine;
+use serde::{Deserialize, Serialize};
+
+/// `GET /v1/status`, and what it is made of.
+pub use node::health::{DELETED_COUNTED_MAX, MemberLine, ShardHealth, ShardLine, Status};
+
+/// `GET /v1/buckets`
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Buckets {
+    /// All buckets, by id.
+    pub buckets: Vec<BucketLine>,
+}
+
+/// A bucket.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketLine {
+    /// Its name.
+    pub name: String,
+    /// Its id.
+    pub id: u64,
+    /// Whose it is.
+    pub project: String,
+    /// Whether its name is also the global S3 name.
+    pub global: bool,
+    /// The shard that owns its keys.
+    pub shard: u64,
+    /// When it was made, in milliseconds since the Unix epoch.
+    pub created_ms: u64,
+    /// `active` or `deleting`.
+    pub state: String,
+    /// Current objects; null when its shard could not be asked.
+    pub objects: Option<u64>,
+    /// Bytes of all versions; null when its shard could not be asked.
+    pub bytes: Option<u64>,
+    /// Uploads that nobody has finished yet; null when its shard could not be asked.
+    #[serde(default)]
+    pub uploads: Option<u64>,
+    /// The name of its storage policy.
+    #[serde(default)]
+    pub policy: Option<String>,
+}
+
+/// `GET /v1/uploads`
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Uploads {
+    /// The buckets in which uploads are open.
+    pub buckets: Vec<UploadsLine>,
+}
+
+/// What the open uploads of a bucket hold.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UploadsLine {
+    /// The bucket.
+    pub bucket: String,
+    /// Whose it is.
+    pub project: String,
+    /// How many there are.
+    pub uploads: u64,
+    /// Their parts.
+    pub parts: u64,
+    /// The bytes of these.
+    pub bytes: u64,
+    /// When the oldest one was begun, in milliseconds since the Unix epoch.
+    pub oldest_ms: u64,
+}
+
+/// `POST /v1/projects`
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct NewProject {
+    /// What people call it.
+    pub name: String,
+    /// Its id; drawn when absent.
+    #[serde(default)]
+    pub id: Option<String>,
+}
+
+/// `GET /v1/projects`
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Projects {
+    /// All projects, by id.
+    pub projects: Vec<ProjectLine>,
+}
+
+/// A project.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ProjectLine {
+    /// Its id.
+    pub id: String,
+    /// What people call it.
+    pub name: String,
+    /// When it was made, in milliseconds since the Unix epoch.
+    pub created_ms: u64,
+}
+
+/// `POST /v1/keys`
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct NewKey {
+    /// The project it acts for.
+    pub project: String,
+    /// What it is for.
+    #[serde(default)]
+    pub description: String,
+    /// An access key that is brought along, together with its secret; both are drawn when absent.
+    #[serde(default)]
+    pub access_key: Option<String>,
+    /// Its secret.
+    #[serde(default)]
+    pub secret_key: Option<String>,
+}
+
+/// A key just made: the only time its secret is shown.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct IssuedKeyLine {
+    /// The access key.
+    pub access_key: String,
+    /// The secret key.
+    pub secret_key: String,
+    /// The project it acts for.
+    pub project: String,
+}
+
+/// `GET /v1/keys`
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Keys {
+    /// All keys, without their secrets.
+    pub keys: Vec<KeyLine>,
+}
+
+/// A key.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct KeyLine {
+    /// The access key.
+    pub access_key: String,
+    /// The project it acts for.
+    pub project: String,
+    /// What it is for.
+    pub description: String,
+    /// When it was made, in milliseconds since the Unix epoch.
+    pub created_ms: u64,
+}
+
+/// `POST /v1/objects/where`
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Where {
+    /// The bucket.
+    pub bucket: String,
+    /// The key.
+    pub key: String,
+    /// A version; the newest when absent. `null` names the null version.
+    #[serde(default)]
+    pub version: Option<String>,
+    /// Whose bucket it is, when its name is not global.
+    #[serde(default)]
+    pub project: Option<String>,
+    /// True: every copy is read and verified; false: the devices are asked what they believe to hold.
+    #[serde(default)]
+    pub verify: bool,
+}
+
+/// Where an object's bytes are.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Place {
+    /// The bucket.
+    pub bucket: String,
+    /// The key.
+    pub key: String,
+    /// The version; `null` for the null version.
+    pub version: String,
+    /// Length in bytes.
+    pub size: u64,
+    /// The entity tag.
+    pub etag: String,
+    /// The shard that owns the key.
+    pub shard: u64,
+    /// True when the bytes lie in the metadata plane, beside the key.
+    pub inline: bool,
+    /// The streams of a larger object, in their order.
+    pub streams: Vec<StreamLine>,
+    /// True when there are more chunks than were asked for.
+    pub truncated: bool,
+}
+
+/// The body of a PUT or of a part.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct StreamLine {
+    /// The part's number, for a multipart object.
+    pub part: Option<u16>,
+    /// The name its blobs carry.
+    pub write: String,
+    /// Length in bytes.
+    pub size: u64,
+    /// Its chunks.
+    pub chunks: Vec<ChunkLine>,
+}
+
+/// A chunk.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ChunkLine {
+    /// Its number.
+    pub chunk: u32,
+    /// Its partition in the ring.
+    pub partition: u32,
+    /// Its copies.
+    pub copies: Vec<CopyLine>,
+}
+
+/// A copy, or the place where one should be.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CopyLine {
+    /// The device.
+    pub device: u32,
+    /// Which fragment of the chunk it is; null: all of it.
+    #[serde(default)]
+    pub fragment: Option<u8>,
+    /// Whether the ring names the device for it.
+    pub primary: bool,
+    /// `ok`, `absent`, `corrupt` or `unreachable`.
+    pub state: String,
+}

@@ -1,0 +1,123 @@
+//! Every endpoint: method, path, the action the policy table is asked for, and its handler. A test walks them.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::DefaultBodyLimit;
+use axum::middleware::from_fn_with_state;
+use axum::routing::{MethodRouter, any, delete, get, post};
+use http::StatusCode;
+use identity::policy::Action;
+
+use super::authorize::{Guard, authorize};
+use super::refusal::ApiError;
+use super::{
+    AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, certificates, handlers, health, hosts, identity_admin, nodes, policies,
+    recovery, repairs, rings, stopping, uploads,
+};
+
+/// One endpoint, for the test that walks them.
+pub struct Route {
+    /// The HTTP method, lower case.
+    pub method: &'static str,
+    /// The path, parameters in braces.
+    pub path: &'static str,
+    /// What the policy table is asked for.
+    pub action: Action,
+}
+
+macro_rules! routes {
+    ($($method:ident $path:literal $action:ident => $handler:path $(, body up to $bytes:expr)?;)+) => {
+        /// All endpoints.
+        pub const ROUTES: &[Route] = &[$(Route {
+            method: stringify!($method),
+            path: $path,
+            action: Action::$action,
+        }),+];
+
+        fn routes(parts: &Arc<AdminParts>) -> Router<Arc<AdminParts>> {
+            let router = Router::new();
+            $(
+                let handler = $method($handler)$(.layer(DefaultBodyLimit::max($bytes)))?;
+                let router = router.route($path, guarded(handler, parts, Action::$action));
+            )+
+            router
+        }
+    };
+}
+
+routes! {
+    get "/healthz" ClusterOpen => health::healthz; // the process lives
+    get "/readyz" ClusterOpen => health::readyz; // it serves
+    get "/metrics" ClusterOpen => health::metrics; // Prometheus's
+
+    get "/v1/status" ClusterRead => handlers::status; // nodes, devices, shards
+    get "/v1/projects" ClusterRead => handlers::projects;
+    post "/v1/projects" ClusterWrite => handlers::create_project;
+    get "/v1/keys" ClusterRead => handlers::keys;
+    post "/v1/keys" IdentityWriteCredential => handlers::create_key;
+    delete "/v1/keys/{access_key}" IdentityWriteCredential => handlers::revoke_key;
+    post "/v1/identity/bootstrap" IdentityWriteCredential => identity_admin::bootstrap;
+    post "/v1/identity/rotate-keys" ClusterWrite => identity_admin::rotate_keys;
+    post "/v1/certificates/reload" ClusterWrite => certificates::reload; // this process takes what its files hold
+    get "/v1/buckets" ClusterRead => handlers::buckets;
+    get "/v1/uploads" ClusterRead => uploads::list; // what unfinished uploads hold, by bucket
+    post "/v1/objects/where" ClusterRead => handlers::locate; // every copy of every chunk
+    post "/v1/devices/{id}/rebuild-index" ClusterWrite => handlers::rebuild_index;
+    post "/v1/devices/{id}/approve-orphans" ClusterWrite => handlers::approve_orphans;
+    post "/v1/devices/{id}/failed" ClusterWrite => recovery::device_failed; // others stand in for it, or it is back
+    get "/v1/nodes" ClusterRead => nodes::list; // what every node has recorded of itself
+    post "/v1/nodes/{id}/remove" ClusterWrite => nodes::remove; // a drained and stopped node never comes back
+    get "/v1/nodes/{id}/may-stop" ClusterRead => stopping::may_stop; // whether the others take every write without it
+    get "/v1/nodes/{id}/lost" ClusterRead => stopping::lost; // whether it is gone, and not merely restarting
+    post "/v1/nodes/tokens" ClusterWrite => recovery::join_token; // a token to join with
+    post "/v1/shards/recover" ClusterWrite => recovery::recover; // go on with one node's metadata
+    post "/v1/metadata/backup" ClusterWrite => recovery::back_up;
+    post "/v1/metadata/accept" ClusterWrite => recovery::accept_restored; // restored metadata is believed
+    get "/v1/policies" ClusterRead => policies::list;
+    post "/v1/policies" ClusterWrite => policies::create, body up to RING_BYTES_MAX;
+    get "/v1/policies/{name}" ClusterRead => policies::show;
+    // Of the default policy, or of the one that `?policy=NAME` names.
+    get "/v1/ring" ClusterRead => rings::status;
+    get "/v1/ring/file" ClusterRead => nodes::ring_file; // the live ring, in hex
+    post "/v1/ring/apply" ClusterWrite => rings::apply, body up to RING_BYTES_MAX;
+    post "/v1/ring/pause" ClusterWrite => rings::pause;
+    post "/v1/ring/resume" ClusterWrite => rings::resume;
+    post "/v1/ring/throttle" ClusterWrite => rings::throttle;
+    post "/v1/ring/abort" ClusterWrite => rings::abort;
+    // The hosts of machines; asked of a process with that role.
+    get "/v1/compute/hosts" ClusterRead => hosts::list;
+    post "/v1/compute/hosts" ClusterWrite => hosts::add;
+    get "/v1/repair" ClusterRead => repairs::status; // what lacks copies, from the log (HEAL-1)
+    post "/v1/verify" ClusterWrite => repairs::verify; // one page of a count of everything
+}
+
+/// The whole API.
+pub(super) fn router(parts: Arc<AdminParts>) -> Router {
+    routes(&parts)
+        .fallback_service(guarded(any(nothing_here), &parts, Action::ClusterRead).with_state(parts.clone()))
+        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+        .with_state(parts)
+}
+
+/// Health and metrics alone, for a listener that other machines reach.
+pub fn health_router(parts: Arc<AdminParts>) -> Router {
+    Router::new()
+        .route("/healthz", get(health::healthz))
+        .route("/readyz", get(health::readyz))
+        .route("/metrics", get(health::metrics))
+        .with_state(parts)
+}
+
+fn guarded(
+    handler: MethodRouter<Arc<AdminParts>>,
+    parts: &Arc<AdminParts>,
+    action: Action,
+) -> MethodRouter<Arc<AdminParts>> {
+    let parts = parts.clone();
+    handler.layer(from_fn_with_state(Guard { parts, action }, authorize))
+}
+
+async fn nothing_here() -> ApiError {
+    ApiError::new(StatusCode::NOT_FOUND, "there is nothing under this path")
+}

@@ -1,0 +1,473 @@
+//! `halo admin node add | may-stop | drain | remove` and `halo admin device add | drain`: what an operator means, as changes
+//! of the rings of all policies that it concerns.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, bail};
+use clap::{Args, Subcommand};
+use halo_cli::admin_client::{AdminClient, AdminError};
+use halo_cli::terminal;
+use halo_deploy::reach::Reach;
+use http::StatusCode;
+use ids::DeviceId;
+use ring::{Builder, Device};
+
+use super::removal::remove;
+use super::ring_builders::{How, RingBuilders};
+use super::{Shown, recovery};
+use crate::api::model::{DoneLine, Status};
+use crate::api::nodes::{KnownNode, Nodes};
+use crate::api::stopping::{Lost, MayStop};
+
+/// How long a node that was started a moment ago may take to be heard of.
+const START_MAX: Duration = Duration::from_secs(10);
+/// The pause between two looks.
+const START_LOOK: Duration = Duration::from_millis(500);
+/// How long it may take to learn whether a silent node is lost.
+const LOST_KNOWN_WITHIN: Duration = Duration::from_secs(60);
+
+#[derive(Subcommand, Debug)]
+pub(super) enum NodeAction {
+    /// Make a token with which one machine may join the cluster once. Its disks get data by `halo admin device add`.
+    Add {
+        /// How long it may be used, in hours.
+        #[arg(long, default_value_t = 24, value_parser = clap::value_parser!(u64).range(1..=24 * 365))]
+        valid_hours: u64,
+        /// Write the token into this file, which only you can read, and do not show it. On the new machine it is the file
+        /// `join-token` beside `node.toml`.
+        #[arg(long, value_name = "FILE")]
+        token_out: Option<PathBuf>,
+    },
+    /// Whether a node can be stopped now without a write being refused. Exit code 0: yes; 1: no.
+    MayStop {
+        /// Its id; without it this machine's node.
+        node: Option<u64>,
+    },
+    /// Move everything off a node, alive or lost. `halo ring status` shows how far that is.
+    Drain {
+        /// Its id.
+        node: u64,
+        #[command(flatten)]
+        how: How,
+    },
+    /// Forget a node that was drained and stopped. Its id never comes back.
+    Remove {
+        /// Its id.
+        node: u64,
+        /// Wait until its copies are made elsewhere and its seats in the shards have moved.
+        #[arg(long)]
+        wait: bool,
+        #[command(flatten)]
+        how: How,
+    },
+}
+
+#[derive(Args, Debug)]
+pub(super) struct NewDevices {
+    /// Its number in the ring, as its node's configuration says. Several get data by one change of the ring.
+    #[arg(value_name = "DEVICE", required = true)]
+    devices: Vec<u32>,
+    /// Its share of the data, or that of each; by its size, compared with the others, without this.
+    #[arg(long)]
+    weight: Option<f64>,
+    /// The zone of its node: a room or rack. Needed for a node's first device; then its node's id without this.
+    #[arg(long)]
+    zone: Option<u32>,
+    /// The region of its node: a site.
+    #[arg(long)]
+    region: Option<u32>,
+    #[command(flatten)]
+    how: How,
+}
+
+pub(super) async fn node(
+    client: &AdminClient,
+    reach: &Reach,
+    action: NodeAction,
+    shown: &Shown,
+) -> anyhow::Result<bool> {
+    let data = reach.folder();
+    let done = match action {
+        NodeAction::Add { valid_hours, token_out } => {
+            recovery::join_token(client, valid_hours, token_out, shown).await?;
+            return Ok(true);
+        }
+        NodeAction::MayStop { node } => {
+            let own = || {
+                reach
+                    .own_node()
+                    .context("say which node: none of a cluster runs on this machine")
+            };
+            return may_stop(client, node.map_or_else(own, Ok)?, shown).await;
+        }
+        NodeAction::Drain { node, how } => drain_node(client, data, node, &how).await?,
+        NodeAction::Remove { node, wait, how } => remove(client, data, node, wait, &how).await?,
+    };
+    shown.show(&done, || terminal::line(&done.done))?;
+    Ok(true)
+}
+
+async fn may_stop(client: &AdminClient, node: u64, shown: &Shown) -> anyhow::Result<bool> {
+    let answer = match client.get::<MayStop>(&format!("/v1/nodes/{node}/may-stop")).await {
+        Err(AdminError::Refused { status, message }) if status == StatusCode::NOT_FOUND => {
+            let state: Status = client.get("/v1/status").await?;
+            by_status(node, &state).with_context(|| message)?
+        }
+        answer => answer?,
+    };
+    shown.show(&answer, || match answer.reasons.split_first() {
+        None => terminal::line(format!("node {node} may be stopped now: the others take every write")),
+        Some((first, others)) => {
+            terminal::line(format!("node {node} must run on: {first}"));
+            others.iter().for_each(terminal::line);
+        }
+    })?;
+    Ok(answer.may_stop)
+}
+
+/// What a process of release 0.1, which is asked until it is upgraded itself, says by its status. `None`: it knows no such
+/// node.
+fn by_status(node: u64, state: &Status) -> Option<MayStop> {
+    state.nodes.iter().find(|line| line.node == node)?;
+    let mut reasons: Vec<String> = state.problems.iter().map(|problem| problem.sentence.clone()).collect();
+    if state.nodes.len() < 2 {
+        reasons.push("there is no other node".to_owned());
+    } else if !state.healthy && reasons.is_empty() {
+        reasons.push("the cluster is not healthy: see `halo admin status`".to_owned());
+    }
+    Some(MayStop {
+        node,
+        may_stop: reasons.is_empty(),
+        reasons,
+    })
+}
+
+/// The devices of a lost node leave the rings at once, as failed ones do: nobody reads the copies that they had, so nothing is
+/// gained by letting these rest.
+async fn drain_node(client: &AdminClient, data: Option<&Path>, node: u64, how: &How) -> anyhow::Result<DoneLine> {
+    let of_node = |device: &Device| device.node == node;
+    let none = format!("no ring has a device of node {node} with a weight above 0");
+    if !is_lost(client, node).await? {
+        return drain(client, data, how, of_node, &format!("node {node}"), &none).await;
+    }
+    let mut rings = RingBuilders::open_where(client, data, how, of_node).await?;
+    if rings.is_empty() {
+        bail!("{none}");
+    }
+    rings
+        .forget(of_node, &format!("node {node}, which is lost, is drained"))
+        .await
+}
+
+async fn is_lost(client: &AdminClient, node: u64) -> anyhow::Result<bool> {
+    let status: Status = client.get("/v1/status").await?;
+    if status.nodes.iter().all(|line| line.node != node || line.up) {
+        return Ok(false);
+    }
+    terminal::note(format!(
+        "node {node} does not answer; when it has not for half a minute, it counts as lost"
+    ));
+    match client
+        .get_within::<Lost>(&format!("/v1/nodes/{node}/lost"), LOST_KNOWN_WITHIN)
+        .await
+    {
+        Ok(found) => Ok(found.lost),
+        // A process of release 0.1 does not say.
+        Err(AdminError::Refused {
+            status: StatusCode::NOT_FOUND,
+            ..
+        }) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub(super) async fn add_devices(
+    client: &AdminClient,
+    data: Option<&Path>,
+    wanted: NewDevices,
+    shown: &Shown,
+) -> anyhow::Result<()> {
+    let mut rings = RingBuilders::open_one(client, data, &wanted.how).await?;
+    let numbers: BTreeSet<u32> = wanted.devices.iter().copied().collect();
+    let (nodes, status) = known_with(client, &numbers).await?;
+    if leave_former_nodes(client, data, &numbers, &wanted.how, &nodes.nodes).await? {
+        rings = RingBuilders::open_one(client, data, &wanted.how).await?;
+    }
+    for number in &numbers {
+        rings.check_applied(DeviceId(*number))?;
+    }
+    for builder in rings.builders() {
+        // All by the ring as it is, so that equal disks get equal shares.
+        let described = numbers
+            .iter()
+            .map(|number| describe(*number, &wanted, &nodes.nodes, &status, builder));
+        for device in described.collect::<anyhow::Result<Vec<_>>>()? {
+            builder.add_numbered(device)?;
+        }
+    }
+    let done = rings.apply(&get_shares(&numbers)).await?;
+    shown.show(&done, || terminal::line(&done.done))
+}
+
+fn get_shares(numbers: &BTreeSet<u32>) -> String {
+    let listed: Vec<String> = numbers.iter().map(u32::to_string).collect();
+    match listed.as_slice() {
+        [one] => format!("device {one} gets its share"),
+        several => format!("devices {} get their shares", several.join(", ")),
+    }
+}
+
+/// Disks that were drained, and then put into another machine under their numbers: a ring knows a number on one node only, so
+/// it forgets the former one first. False when there were none.
+async fn leave_former_nodes(
+    client: &AdminClient,
+    data: Option<&Path>,
+    numbers: &BTreeSet<u32>,
+    how: &How,
+    nodes: &[KnownNode],
+) -> anyhow::Result<bool> {
+    let is_elsewhere = |device: &Device| {
+        let home = nodes.iter().find(|node| node.devices.contains(&device.id.0));
+        home.is_some_and(|home| home.node != device.node)
+    };
+    let former = |one: &Device| numbers.contains(&one.id.0) && one.weight == 0.0 && is_elsewhere(one);
+    let mut rings = RingBuilders::open_where(client, data, how, former).await?;
+    if rings.is_empty() || how.dry_run() {
+        return Ok(false);
+    }
+    let holds = |number: &&u32| rings.copies_on(|one| one.id.0 == **number && former(one)) > 0;
+    if let Some(number) = numbers.iter().find(holds) {
+        bail!("device {number} still has copies on its former node: see `halo ring status`");
+    }
+    rings.forget(former, "its former node forgets it").await?;
+    rings.settled().await?;
+    Ok(true)
+}
+
+/// The cluster's nodes and status; a node that was started a moment ago may still be opening the devices.
+async fn known_with(client: &AdminClient, devices: &BTreeSet<u32>) -> anyhow::Result<(Nodes, Status)> {
+    let begun = Instant::now();
+    loop {
+        let nodes: Nodes = client.get("/v1/nodes").await?;
+        let status: Status = client.get("/v1/status").await?;
+        let is_ready = |device: &u32| {
+            let named = nodes.nodes.iter().any(|node| node.devices.contains(device));
+            let mut lines = status.devices.iter();
+            named && lines.any(|line| line.device == *device && line.problem.is_none())
+        };
+        if devices.iter().all(is_ready) || begun.elapsed() > START_MAX {
+            return Ok((nodes, status));
+        }
+        tokio::time::sleep(START_LOOK).await;
+    }
+}
+
+pub(super) async fn drain_device(
+    client: &AdminClient,
+    data: Option<&Path>,
+    device: u32,
+    how: &How,
+    shown: &Shown,
+) -> anyhow::Result<()> {
+    let this = |one: &Device| one.id.0 == device;
+    let none = format!("no ring has a device {device} with a weight above 0");
+    let done = drain(client, data, how, this, &format!("device {device}"), &none).await?;
+    shown.show(&done, || terminal::line(&done.done))
+}
+
+/// Takes the weight of some devices in every ring that names them.
+async fn drain(
+    client: &AdminClient,
+    data: Option<&Path>,
+    how: &How,
+    leaves: impl Fn(&Device) -> bool,
+    who: &str,
+    none: &str,
+) -> anyhow::Result<DoneLine> {
+    let leaves = |device: &Device| leaves(device) && device.weight > 0.0;
+    let mut rings = RingBuilders::open_where(client, data, how, leaves).await?;
+    if rings.is_empty() {
+        bail!("{none}");
+    }
+    for builder in rings.builders() {
+        let leaving: Vec<DeviceId> = builder.devices().filter(|one| leaves(one)).map(|one| one.id).collect();
+        for device in leaving {
+            builder.set_weight(device, 0.0)?;
+        }
+    }
+    rings.apply(&format!("{who} is drained")).await
+}
+
+/// A new device as the ring shall have it. Plain function.
+fn describe(
+    number: u32,
+    wanted: &NewDevices,
+    nodes: &[KnownNode],
+    status: &Status,
+    builder: &Builder,
+) -> anyhow::Result<Device> {
+    if builder.devices().any(|device| device.id.0 == number) {
+        bail!("device {number} is in the ring already; its share is changed with `halo ring FILE set_weight`");
+    }
+    let line = status.devices.iter().find(|line| line.device == number);
+    if let Some(problem) = line.and_then(|line| line.problem.as_ref()) {
+        bail!("device {number} does not serve: {problem}");
+    }
+    let home = nodes.iter().find(|node| node.devices.contains(&number));
+    let home = home.with_context(|| {
+        format!("no node has device {number}: write it into [[storage.devices]] of its node, and start that node again")
+    })?;
+    let line = line.with_context(|| format!("node {} does not answer: start it first", home.node))?;
+    let sibling = builder.devices().find(|device| device.node == home.node);
+    let name = format!("device-{number}");
+    let (region, zone) = match sibling {
+        Some(sibling) => (sibling.region, sibling.zone),
+        None => (
+            wanted.region.unwrap_or(1),
+            wanted.zone.unwrap_or(u32::try_from(home.node).unwrap_or(u32::MAX)),
+        ),
+    };
+    if let Some(zone) = wanted.zone.filter(|wanted| *wanted != zone) {
+        bail!(
+            "node {} stands in another zone than {zone} already: leave --zone out",
+            home.node
+        );
+    }
+    Ok(Device {
+        id: DeviceId(number),
+        region,
+        zone,
+        node: home.node,
+        address: sibling.map_or(home.blobs.clone(), |sibling| sibling.address.clone()),
+        name,
+        weight: match wanted.weight {
+            Some(weight) => weight,
+            None => fair_weight(line.capacity_bytes, status, builder),
+        },
+        ..Device::default()
+    })
+}
+
+/// The weight that goes with a capacity, at the ring's own ratio of the two.
+#[allow(clippy::cast_precision_loss, reason = "a weight need not be exact to the byte")]
+fn fair_weight(capacity_bytes: u64, status: &Status, builder: &Builder) -> f64 {
+    let capacity = |device: &Device| {
+        let line = status.devices.iter().find(|line| line.device == device.id.0)?;
+        (line.capacity_bytes > 0).then_some((device.weight, line.capacity_bytes as f64))
+    };
+    let known = builder
+        .devices()
+        .filter(|device| device.weight > 0.0)
+        .filter_map(capacity);
+    let (weights, bytes) = known.fold((0.0, 0.0), |(weights, bytes), (weight, capacity)| {
+        (weights + weight, bytes + capacity)
+    });
+    if bytes == 0.0 {
+        return 100.0;
+    }
+    (weights / bytes * capacity_bytes as f64 * 100.0).round() / 100.0
+}
+
+#[cfg(test)]
+mod tests {
+    use node::health::DeviceLine;
+
+    use super::*;
+
+    fn builder() -> Builder {
+        let mut builder = Builder::new(4, 2, 0).expect("a builder");
+        for node in 1..=2_u64 {
+            let device = Device {
+                region: 1,
+                zone: u32::try_from(node).expect("small") * 10,
+                node,
+                address: format!("10.0.0.{node}:7000"),
+                name: "device-0".into(),
+                weight: 100.0,
+                ..Device::default()
+            };
+            builder.add(device).expect("added");
+        }
+        builder
+    }
+
+    fn wanted(zone: Option<u32>) -> NewDevices {
+        NewDevices {
+            devices: Vec::new(),
+            weight: None,
+            zone,
+            region: None,
+            how: How::default(),
+        }
+    }
+
+    fn line(device: u32, node: u64, capacity_bytes: u64) -> DeviceLine {
+        DeviceLine {
+            device,
+            node,
+            path: String::new(),
+            state: "ok".into(),
+            problem: None,
+            capacity_bytes,
+            used_bytes: 0,
+            live_bytes: 0,
+            blobs: 0,
+            segments: 1,
+            corrupt_records: 0,
+            compared_ms: None,
+        }
+    }
+
+    fn status(devices: Vec<DeviceLine>) -> Status {
+        Status {
+            cluster: String::new(),
+            taken_ms: 0,
+            healthy: true,
+            short_chunks: Some(0),
+            lost_chunks: Some(0),
+            nodes: Vec::new(),
+            devices,
+            shards: Vec::new(),
+            problems: Vec::new(),
+            deleted_streams: Some(0),
+            deleted_bytes: Some(0),
+        }
+    }
+
+    fn known(node: u64, devices: &[u32]) -> KnownNode {
+        KnownNode {
+            node,
+            blobs: format!("10.0.0.{node}:7000"),
+            devices: devices.to_vec(),
+            removed: false,
+        }
+    }
+
+    #[test]
+    fn a_new_disk_gets_its_nodes_zone_and_a_weight_by_its_size() {
+        let nodes = [known(1, &[0, 2]), known(2, &[1]), known(3, &[3])];
+        let status = status(vec![
+            line(0, 1, 1000),
+            line(1, 2, 1000),
+            line(2, 1, 4000),
+            line(3, 3, 500),
+        ]);
+        let described = |number, zone| describe(number, &wanted(zone), &nodes, &status, &builder());
+        let second = described(2, None).expect("known");
+        assert_eq!((second.node, second.zone, second.weight), (1, 10, 400.0));
+        let elsewhere = described(3, None).expect("known");
+        assert_eq!((elsewhere.node, elsewhere.zone, elsewhere.weight), (3, 3, 50.0));
+        let said = |number, zone| described(number, zone).expect_err("refused").to_string();
+        assert!(said(9, None).contains("[[storage.devices]]"));
+        assert!(said(0, None).contains("in the ring already"));
+        assert!(said(2, Some(7)).contains("another zone"));
+    }
+
+    #[test]
+    fn one_disk_is_spoken_of_as_before() {
+        assert_eq!(get_shares(&BTreeSet::from([3])), "device 3 gets its share");
+        assert_eq!(get_shares(&BTreeSet::from([4, 3])), "devices 3, 4 get their shares");
+    }
+}

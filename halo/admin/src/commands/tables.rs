@@ -1,0 +1,257 @@
+//! Answers of the admin API as tables.
+
+use halo_cli::terminal::{self, Colour, coloured};
+use node::health::first_clause;
+
+use crate::api::model::{
+    Buckets, DELETED_COUNTED_MAX, Keys, MemberLine, Place, Projects, ShardHealth, ShardLine, Status, Uploads,
+};
+
+/// Problems shown below the first line; `--json` has them all.
+const PROBLEMS_MAX: usize = 10;
+/// Characters of a problem in one cell of a table.
+const CELL_CHARS_MAX: usize = 100;
+
+pub(super) fn status(status: &Status) {
+    terminal::line(format!("cluster {}: {}", status.cluster, verdict(status)));
+    for problem in status.problems.iter().skip(1).take(PROBLEMS_MAX) {
+        terminal::line(format!("also: {}", problem.sentence));
+    }
+    let mut nodes = terminal::table(&["node", "state", "leads", "syncs", "problem"]);
+    for node in &status.nodes {
+        let state = if node.up {
+            coloured("up", Colour::Green)
+        } else {
+            coloured("away", Colour::Red)
+        };
+        let problem = cell(node.problem.as_deref());
+        nodes.add_row([
+            node.node.to_string(),
+            state,
+            node.leads.to_string(),
+            node.syncs.to_string(),
+            problem,
+        ]);
+    }
+    terminal::line(nodes.to_string());
+    devices(status);
+    let mut shards = terminal::table(&[
+        "shard", "health", "leader", "members", "short", "lost", "streams", "problem",
+    ]);
+    for shard in &status.shards {
+        shards.add_row([
+            if shard.shard == 0 {
+                "0 (system)".to_owned()
+            } else {
+                shard.shard.to_string()
+            },
+            health(shard),
+            shard.leader.map_or("none".to_owned(), |node| node.to_string()),
+            shard.members.iter().map(member).collect::<Vec<_>>().join("  "),
+            number(shard.short_chunks),
+            number(shard.lost_chunks),
+            number(shard.streams),
+            cell(shard.problem.as_deref()),
+        ]);
+    }
+    terminal::line(shards.to_string());
+}
+
+fn verdict(status: &Status) -> String {
+    let short = match status.short_chunks {
+        Some(count) => format!("{count} chunks short of a copy"),
+        None => "how many chunks are short of a copy is not known, because a shard does not answer".to_owned(),
+    };
+    let lost = match status.lost_chunks {
+        Some(0) | None => String::new(),
+        Some(count) => format!(", {count} chunks without any known copy"),
+    };
+    let deleted = deleted(status).unwrap_or_default();
+    let counted = format!("{short}{lost} (counted just now, over all shards){deleted}");
+    if status.healthy {
+        return format!("{}; {counted}", coloured("healthy", Colour::Green));
+    }
+    // A process of an earlier release names no problems.
+    let worst = status.problems.first();
+    let word = match worst.map(|problem| problem.kind.as_str()) {
+        // Nothing is worse, and nobody has to do anything: a cluster that has just started says so.
+        Some("not_compared") => "being checked",
+        _ => "needs an eye",
+    };
+    let worst = worst.map(|problem| format!(": {}", problem.sentence));
+    format!(
+        "{}{}; {counted}",
+        coloured(word, Colour::Yellow),
+        worst.unwrap_or_default()
+    )
+}
+
+/// A problem as a table shows it; `--json` has it whole.
+fn cell(problem: Option<&str>) -> String {
+    let problem = first_clause(problem.unwrap_or_default());
+    match problem.char_indices().nth(CELL_CHARS_MAX) {
+        Some((end, _)) => format!("{}…", &problem[..end]),
+        None => problem.to_owned(),
+    }
+}
+
+/// What deletes have not yet given back.
+fn deleted(status: &Status) -> Option<String> {
+    let count = status.deleted_streams.filter(|count| *count > 0)?;
+    let estimated = |shard: &ShardLine| shard.deleted_streams > Some(DELETED_COUNTED_MAX as u64);
+    let bytes = match status.deleted_bytes {
+        Some(bytes) if status.shards.iter().any(estimated) => format!("about {}", terminal::bytes(bytes)),
+        Some(bytes) => terminal::bytes(bytes),
+        // A process of an earlier release does not add them up.
+        None => "the bytes".to_owned(),
+    };
+    Some(format!(
+        "; {bytes} of {count} deleted bodies wait for `reclaim_delay_s`"
+    ))
+}
+
+fn devices(status: &Status) {
+    let header = [
+        "device", "node", "state", "used", "live", "capacity", "blobs", "segments", "damaged", "compared", "problem",
+    ];
+    let mut devices = terminal::table(&header);
+    for device in &status.devices {
+        let colour = if device.state == "ok" {
+            Colour::Green
+        } else {
+            Colour::Red
+        };
+        devices.add_row([
+            device.device.to_string(),
+            device.node.to_string(),
+            coloured(&device.state, colour),
+            terminal::bytes(device.used_bytes),
+            terminal::bytes(device.live_bytes),
+            terminal::bytes(device.capacity_bytes),
+            device.blobs.to_string(),
+            device.segments.to_string(),
+            device.corrupt_records.to_string(),
+            device.compared_ms.map_or("?".to_owned(), terminal::date),
+            cell(device.problem.as_deref()),
+        ]);
+    }
+    terminal::line(devices.to_string());
+}
+
+fn health(shard: &ShardLine) -> String {
+    match shard.health {
+        ShardHealth::Ok => coloured("ok", Colour::Green),
+        ShardHealth::Degraded => coloured("degraded", Colour::Yellow),
+        ShardHealth::Down => coloured("down", Colour::Red),
+    }
+}
+
+fn member(member: &MemberLine) -> String {
+    let behind = match member.behind {
+        Some(0) | None => String::new(),
+        Some(entries) => format!(" -{entries}"),
+    };
+    format!("{}:{}{behind}", member.node, member.role)
+}
+
+fn number(count: Option<u64>) -> String {
+    count.map_or("?".to_owned(), |count| count.to_string())
+}
+
+pub(super) fn keys(keys: &Keys) {
+    let mut table = terminal::table(&["access key", "project", "made", "description"]);
+    for key in &keys.keys {
+        table.add_row([
+            &key.access_key,
+            &key.project,
+            &terminal::date(key.created_ms),
+            &key.description,
+        ]);
+    }
+    terminal::line(table.to_string());
+}
+
+pub(super) fn projects(projects: &Projects) {
+    let mut table = terminal::table(&["project", "name", "made"]);
+    for project in &projects.projects {
+        table.add_row([&project.id, &project.name, &terminal::date(project.created_ms)]);
+    }
+    terminal::line(table.to_string());
+}
+
+pub(super) fn buckets(buckets: &Buckets) {
+    let mut table = terminal::table(&[
+        "bucket", "project", "shard", "objects", "bytes", "uploads", "made", "state", "policy",
+    ]);
+    for bucket in &buckets.buckets {
+        table.add_row([
+            bucket.name.clone(),
+            bucket.project.clone(),
+            bucket.shard.to_string(),
+            number(bucket.objects),
+            bucket.bytes.map_or("?".to_owned(), terminal::bytes),
+            number(bucket.uploads),
+            terminal::date(bucket.created_ms),
+            bucket.state.clone(),
+            bucket.policy.clone().unwrap_or_else(|| "?".to_owned()),
+        ]);
+    }
+    terminal::line(table.to_string());
+}
+
+pub(super) fn uploads(uploads: &Uploads) {
+    let mut table = terminal::table(&["bucket", "project", "unfinished uploads", "parts", "bytes", "oldest"]);
+    for line in &uploads.buckets {
+        table.add_row([
+            line.bucket.clone(),
+            line.project.clone(),
+            line.uploads.to_string(),
+            line.parts.to_string(),
+            terminal::bytes(line.bytes),
+            terminal::date(line.oldest_ms),
+        ]);
+    }
+    terminal::line(table.to_string());
+}
+
+pub(super) fn place(place: &Place) {
+    let Place {
+        bucket,
+        key,
+        version,
+        size,
+        etag,
+        shard,
+        ..
+    } = place;
+    terminal::line(format!(
+        "{bucket}/{key}, version {version}: {size} bytes, etag {etag}, shard {shard}"
+    ));
+    if place.inline {
+        terminal::line("Its bytes lie in the shard, beside the key: as many copies as the shard has members.");
+        return;
+    }
+    let mut table = terminal::table(&["part", "chunk", "partition", "copies (device:state, * = handoff)"]);
+    for stream in &place.streams {
+        for chunk in &stream.chunks {
+            let copies = chunk.copies.iter().map(|copy| {
+                let mark = if copy.primary { "" } else { "*" };
+                let fragment = copy
+                    .fragment
+                    .map_or(String::new(), |number| format!("fragment {number} on "));
+                let colour = if copy.state == "ok" { Colour::Green } else { Colour::Red };
+                format!("{fragment}{}{mark}:{}", copy.device, coloured(&copy.state, colour))
+            });
+            table.add_row([
+                stream.part.map_or(String::new(), |part| part.to_string()),
+                chunk.chunk.to_string(),
+                chunk.partition.to_string(),
+                copies.collect::<Vec<_>>().join("  "),
+            ]);
+        }
+    }
+    terminal::line(table.to_string());
+    if place.truncated {
+        terminal::note("There are more chunks than are shown.");
+    }
+}

@@ -1,0 +1,15 @@
+//! Operating a cluster: the admin API of a server process with its health and metrics, and the commands that call that API
+//! (`halo admin`, `halo ring apply`).
+//!
+//! Knows: the cluster's members, rings and status. Must not know: how a server process is put together.
+
+#![allow(unreachable_pub, reason = "`pub` marks what other modules use")]
+
+pub mod api;
+pub mod commands;
+pub mod join;
+pub mod monitoring;
+pub mod operator;
+pub mod readiness;
+pub mod ring_live;
+pub mod waiting;

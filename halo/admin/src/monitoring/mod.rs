@@ -1,0 +1,129 @@
+//! What this process tells Prometheus.
+//!
+//! ```text
+//! counted where it happens (`metrics::counter!`) --> a recorder that is kept -----+--> text
+//! read when somebody asks: node, shards, files --> a recorder for this answer ----+
+//! ```
+//! So nothing is told any more that is over: a disk that went out has only its state, and what a shard lacks is told by the
+//! process that leads it now, and by no other.
+//!
+//! `docs/monitoring.md` is the manual.
+
+mod catalog;
+mod certificates;
+mod node_metrics;
+mod process;
+mod recorder;
+
+use std::path::PathBuf;
+
+use clock::threads;
+use halo_config::Config;
+use ids::ShardId;
+use metadata::query::Summary;
+use metrics::gauge;
+use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+use wire::status::NodeStatus;
+
+pub use self::certificates::CertificateEnds;
+
+/// All that is told.
+#[derive(Clone)]
+pub struct Monitoring {
+    counted: PrometheusHandle,
+    certificates: CertificateEnds,
+    ca_file: Option<PathBuf>,
+}
+
+/// What was asked for this answer.
+#[derive(Default)]
+pub struct Asked {
+    /// The node in this process.
+    pub node: Option<NodeStatus>,
+    /// The shards that it leads, as far as they answered.
+    pub led: Vec<(ShardId, Summary)>,
+    /// The time, in milliseconds since the Unix epoch.
+    pub now_ms: u64,
+}
+
+impl Monitoring {
+    /// Begins to count.
+    ///
+    /// # Errors
+    /// When this process counts already.
+    pub fn start(config: &Config, certificates: CertificateEnds) -> anyhow::Result<Self> {
+        Ok(Self {
+            counted: recorder::start()?,
+            certificates,
+            ca_file: config.cluster.tls.as_ref().map(|tls| tls.ca_file.to_path_buf()),
+        })
+    }
+
+    /// Everything in Prometheus' text format.
+    pub async fn text(&self, asked: Asked) -> Option<String> {
+        let monitoring = self.clone();
+        threads::blocking(move || monitoring.render(&asked)).await.ok()
+    }
+
+    /// Reads files.
+    fn render(&self, asked: &Asked) -> String {
+        let read = PrometheusBuilder::new().build_recorder();
+        metrics::with_local_recorder(&read, || {
+            catalog::describe();
+            gauge!("halo_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
+            process::record();
+            certificates::record(&self.certificates, self.ca_file.as_deref(), asked.now_ms);
+            if let Some(status) = &asked.node {
+                node_metrics::record(status);
+            }
+            node_metrics::record_led(&asked.led);
+        });
+        self.counted.render() + &read.handle().render()
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    /// Counts nothing.
+    pub(crate) fn silent() -> Monitoring {
+        Monitoring {
+            counted: PrometheusBuilder::new().build_recorder().handle(),
+            certificates: Arc::new(Vec::new),
+            ca_file: None,
+        }
+    }
+
+    #[test]
+    fn each_metric_comes_with_its_meaning() {
+        let text = silent().render(&Asked::default());
+        let lines: Vec<&str> = text.lines().collect();
+        let kinds: Vec<usize> = (0..lines.len())
+            .filter(|at| lines[*at].starts_with("# TYPE "))
+            .collect();
+        assert!(kinds.len() >= 5, "{text}");
+        for at in kinds {
+            assert!(at > 0 && lines[at - 1].starts_with("# HELP "), "{}", lines[at]);
+        }
+    }
+
+    #[test]
+    fn what_is_over_is_not_told_any_more() {
+        let monitoring = silent();
+        let summary = Summary {
+            short_chunks: 3,
+            ..Summary::default()
+        };
+        let asked = |led| Asked {
+            led,
+            ..Asked::default()
+        };
+        let leads = monitoring.render(&asked(vec![(ShardId(2), summary)]));
+        assert!(leads.contains("halo_shard_short_chunks{shard=\"2\"} 3"), "{leads}");
+        let follows = monitoring.render(&asked(Vec::new()));
+        assert!(!follows.contains("halo_shard_short_chunks"), "{follows}");
+    }
+}

@@ -1,0 +1,413 @@
+//! Configuration of one process: TOML and environment, parsed once, typed; each part is handed only its own section.
+//!
+//! ```toml
+//! version = 1
+//! roles = ["storage", "proxy"]
+//! [cluster]   # the same on every machine
+//! [storage]   # with role "storage": this machine's node id, devices, addresses
+//! [proxy]     # with role "proxy": the S3 edge
+//! [identity]  # with role "identity": the identity service (Keystone v3)
+//! [image]     # with role "image": the image service (Glance v2)
+//! [compute]   # with role "compute": the compute service (Nova v2.1)
+//! [admin]     # every process: health, metrics, administration
+//! [metrics]   # health and metrics once more, for other machines
+//! [log]
+//! ```
+//! A section says what a process is made of: addresses, disks, files. How a component works is set by the component's own
+//! options, defaults included, which its section takes in (`#[serde(flatten)]`).
+//!
+//! Knows: the form of the file, and the files and addresses that it names. Must not know: what a part does with its settings.
+//! `docs/configuration.md` lists every key.
+
+#![allow(unreachable_pub, reason = "`pub` marks what other modules use")]
+
+pub mod certificates;
+pub mod check;
+pub mod container_sync;
+pub mod directories;
+mod file_path;
+pub mod files;
+mod given;
+pub mod listening;
+pub mod load;
+pub mod logging;
+mod memory;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use compute::ComputeOptions;
+use glance::ImageSettings;
+use identity::{IdentityOptions, LdapOptions};
+use node::{CacheSettings, WorkSettings};
+use proxy::s3::S3Options;
+use proxy::swift::{SwiftOptions, SyncOptions};
+use serde::{Deserialize, Serialize};
+
+pub use file_path::FilePath;
+pub use memory::MemoryBudget;
+
+use crate::logging::LogSettings;
+
+/// The version of the file format this release writes. Raise it only with a reader for every earlier number.
+pub const CONFIG_VERSION: u32 = 1;
+
+/// How long requests in progress may take after the end was asked for, unless their service has a setting for it; `halo down`
+/// waits a little longer.
+pub const DRAIN_MAX: Duration = Duration::from_secs(15);
+/// How many key shards a cluster gets at its birth unless told otherwise.
+pub const KEY_SHARDS_DEFAULT: u64 = 8;
+/// The most key shards that may be asked for.
+pub const KEY_SHARDS_MAX: u64 = 256;
+
+/// What a process does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Role {
+    /// Devices and shards of one machine.
+    Storage,
+    /// The S3 edge.
+    Proxy,
+    /// The identity service.
+    Identity,
+    /// The image service.
+    Image,
+    /// The compute service.
+    Compute,
+}
+
+/// Everything one process is told.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Config {
+    /// Format of the file: [`CONFIG_VERSION`].
+    pub version: u32,
+    /// What this process does.
+    pub roles: BTreeSet<Role>,
+    /// Whether other processes of the cluster on this machine serve clients at the same addresses; one of them gets all
+    /// connections, until it ends or hangs.
+    pub shared_ports: Option<bool>,
+    /// Whether each `memory_bytes` that is not set grows with the memory of a large machine.
+    pub memory_follows_machine: Option<bool>,
+    /// The cluster it belongs to.
+    pub cluster: ClusterSection,
+    /// For role `storage`.
+    pub storage: Option<StorageSection>,
+    /// For role `proxy`.
+    pub proxy: Option<ProxySection>,
+    /// For role `identity`; every process reads its settings about tokens.
+    pub identity: Option<IdentitySection>,
+    /// For role `image`.
+    pub image: Option<ImageSection>,
+    /// For role `compute`.
+    pub compute: Option<ComputeSection>,
+    /// Health, metrics and administration.
+    pub admin: AdminSection,
+    /// Health and metrics for other machines; only `admin` serves them without it.
+    pub metrics: Option<MetricsSection>,
+    /// Logging.
+    #[serde(default)]
+    pub log: LogSettings,
+}
+
+/// The same on every machine of a cluster.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ClusterSection {
+    /// 32 hex digits, drawn once; devices and stores carry it.
+    pub id: String,
+    /// File with the secret all processes of the cluster share.
+    pub secret_file: FilePath,
+    /// File with the key under which S3 secret keys are encrypted at rest.
+    pub at_rest_key_file: FilePath,
+    /// How many key shards the cluster has; fixed at its creation.
+    #[serde(default = "usual::<KEY_SHARDS_DEFAULT>")]
+    pub key_shards: u64,
+    /// The ring file the cluster starts with.
+    pub ring_file: FilePath,
+    /// The storage nodes the cluster starts with.
+    pub nodes: Vec<NodeAddress>,
+    /// The storage nodes the cluster was born with. They become members without a token, and the three lowest ids found it;
+    /// without the key the three lowest of `nodes` do both.
+    pub first_nodes: Option<BTreeSet<u64>>,
+    /// Whether storage nodes become members without a token.
+    #[serde(default)]
+    pub open: bool,
+    /// Certificates for the traffic between processes; needed as soon as an address is not loopback (SEC-1).
+    pub tls: Option<PeerTlsSection>,
+}
+
+/// The cluster's own CA, and what this process proves itself with; all PEM.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerTlsSection {
+    /// The cluster's CA.
+    pub ca_file: FilePath,
+    /// This process's certificate chain, for `node-ID.halo.internal` or `proxy.halo.internal`.
+    pub certificate_file: FilePath,
+    /// Its private key.
+    pub key_file: FilePath,
+}
+
+/// Where a storage node is reached.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeAddress {
+    /// Given once, never reused.
+    pub id: u64,
+    /// Raft and metadata calls, `host:port`.
+    pub wire: String,
+    /// Blob bodies, `host:port`.
+    pub blobs: String,
+}
+
+/// One machine's devices and shards.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct StorageSection {
+    /// Which of `cluster.nodes` this process is.
+    pub node: u64,
+    /// Folder of the shards' RocksDB.
+    pub metadata_dir: FilePath,
+    /// The disks.
+    pub devices: Vec<DeviceSection>,
+    /// Where Raft and metadata calls are taken, if not at the node's address in `cluster.nodes`.
+    pub listen_wire: Option<SocketAddr>,
+    /// Where blob bodies are taken, if not at the node's address in `cluster.nodes`.
+    pub listen_blobs: Option<SocketAddr>,
+    /// Memory for blobs from and to other processes, in bytes (MEM-1). Unset: see [`MemoryBudget`].
+    pub memory_bytes: Option<u64>,
+    /// Pace and patience of its background work.
+    #[serde(flatten)]
+    pub work: WorkSettings,
+    /// Memory for what it has read.
+    #[serde(flatten)]
+    pub caches: CacheSettings,
+    /// Deliberate faults, for measurements only.
+    #[serde(default)]
+    pub faults: FaultSection,
+}
+
+/// One disk: a folder on a file system of its own.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeviceSection {
+    /// Its number in the ring.
+    pub id: u32,
+    /// Its folder.
+    pub path: FilePath,
+    /// Whether a disk must be mounted there before anything new is written. Unset: it must be there, and off loopback
+    /// nobody makes it.
+    pub mounted: Option<bool>,
+}
+
+/// Deliberate faults, for measurements only.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultSection {
+    /// Every sync of a device or of the log takes this much longer, in milliseconds.
+    #[serde(default)]
+    pub sync_delay_ms: u64,
+}
+
+/// The edges.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct ProxySection {
+    /// Where S3 is served.
+    pub listen: Vec<SocketAddr>,
+    /// How it is served.
+    #[serde(flatten)]
+    pub s3: S3Options,
+    /// Memory for bodies in flight, in bytes (MEM-1). Unset: see [`MemoryBudget`].
+    pub memory_bytes: Option<u64>,
+    /// HTTPS; plain HTTP without it.
+    pub tls: Option<TlsSection>,
+    /// The Swift edge; not served without it.
+    pub swift: Option<SwiftSection>,
+}
+
+/// The Swift edge. It shares the memory and the certificate of the S3 edge.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct SwiftSection {
+    /// Where Swift is served.
+    pub listen: Vec<SocketAddr>,
+    /// How it is served.
+    #[serde(flatten)]
+    pub options: SwiftOptions,
+    /// Users of the old authentication (`/auth/v1.0`), one line each: `account user key [group ...]`.
+    pub v1_users_file: Option<FilePath>,
+    /// Whether S3 access keys open their project over the old authentication (`project:access-key`).
+    #[serde(default)]
+    pub v1_access_keys: bool,
+    /// Which clusters containers may be synced with.
+    #[serde(default)]
+    pub container_sync: ContainerSyncSection,
+}
+
+/// Which clusters containers may be synced with; without any nothing is sent anywhere and nothing is taken.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct ContainerSyncSection {
+    /// `//realm/cluster` of this cluster, as `/info` tells it.
+    pub current: Option<String>,
+    /// Realms by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub realms: BTreeMap<String, RealmSection>,
+    /// The certificates that those of other clusters are checked against, PEM; the system's without.
+    pub ca_file: Option<FilePath>,
+    /// What else may be synced with, and how.
+    #[serde(flatten)]
+    pub options: SyncOptions,
+}
+
+/// Clusters that share a key.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct RealmSection {
+    /// File with the realm's key.
+    pub key_file: FilePath,
+    /// File with a second key that is accepted as well, while keys are changed.
+    pub key2_file: Option<FilePath>,
+    /// Endpoint of each cluster, `https://host/v1/`.
+    #[serde(default)]
+    pub clusters: BTreeMap<String, String>,
+}
+
+/// The identity service (Keystone v3). Lifetimes and rules must be the same on every process that has it.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct IdentitySection {
+    /// Where it is served.
+    pub listen: Vec<SocketAddr>,
+    /// The URL clients reach it under; from the request's Host header without.
+    pub public_url: Option<String>,
+    /// HTTPS; plain HTTP without it.
+    pub tls: Option<TlsSection>,
+    /// Its rules.
+    #[serde(flatten)]
+    pub options: IdentityOptions,
+    /// Directories that keep the users of some domains.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ldap: Vec<LdapSection>,
+}
+
+/// A directory that keeps the users of one domain.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct LdapSection {
+    /// The domain: its name or its id.
+    pub domain: String,
+    /// `ldaps://host[:port]`, or `ldap://host[:port]` with `start_tls`.
+    pub url: String,
+    /// Below which entry users are.
+    pub user_base: String,
+    /// CA certificates (PEM) that the directory's own is checked against. Unset: the system's.
+    pub ca_file: Option<PathBuf>,
+    /// File with the password of the one who searches.
+    pub bind_password_file: Option<PathBuf>,
+    /// What it looks like, and how it is asked.
+    #[serde(flatten)]
+    pub options: LdapOptions,
+}
+
+impl LdapSection {
+    /// Makes relative paths absolute. Earlier releases saw them from the working folder: a file that lies only there is
+    /// still found, and named in the answer.
+    fn resolve_paths(&mut self, base: &Path) -> Vec<PathBuf> {
+        let mut misplaced = Vec::new();
+        for path in self.ca_file.iter_mut().chain(&mut self.bind_password_file) {
+            let beside = base.join(&*path);
+            if beside.exists() || !path.exists() {
+                *path = beside;
+            } else {
+                misplaced.push(path.clone());
+            }
+        }
+        misplaced
+    }
+}
+
+/// Where an OpenStack service is served.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServiceSection {
+    /// Its addresses.
+    pub listen: Vec<SocketAddr>,
+    /// The URL clients reach it under; from the request's Host header without.
+    pub public_url: Option<String>,
+    /// HTTPS; plain HTTP without it.
+    pub tls: Option<TlsSection>,
+}
+
+/// The image service.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImageSection {
+    /// Where it is served.
+    #[serde(flatten)]
+    pub service: ServiceSection,
+    /// How it works.
+    #[serde(flatten)]
+    pub settings: ImageSettings,
+}
+
+/// The compute service.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ComputeSection {
+    /// Where it is served, to clients and to the agents on the hosts.
+    #[serde(flatten)]
+    pub service: ServiceSection,
+    /// Where the hosts fetch images: the image service's URL, without a version.
+    pub image_url: String,
+    /// How it works.
+    #[serde(flatten)]
+    pub options: ComputeOptions,
+}
+
+/// A certificate and its key, both PEM.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TlsSection {
+    /// The certificate chain.
+    pub certificate_file: FilePath,
+    /// The private key.
+    pub key_file: FilePath,
+}
+
+/// Health, metrics and administration of one process.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct AdminSection {
+    /// A loopback address: the token travels unencrypted.
+    pub listen: SocketAddr,
+    /// File with the bearer token.
+    pub token_file: FilePath,
+}
+
+/// Health and metrics for a Prometheus and for load balancers on other machines.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MetricsSection {
+    /// Its addresses.
+    pub listen: Vec<SocketAddr>,
+}
+
+impl Config {
+    /// Whether the process has a role.
+    #[must_use]
+    pub fn has(&self, role: Role) -> bool {
+        self.roles.contains(&role)
+    }
+
+    /// Whether other processes listen at the same addresses for clients.
+    #[must_use]
+    pub fn shares_ports(&self) -> bool {
+        self.shared_ports.unwrap_or_default()
+    }
+
+    /// The certificate that a role is served with.
+    #[must_use]
+    pub fn certificate(&self, role: Role) -> Option<&TlsSection> {
+        match role {
+            Role::Storage => None,
+            Role::Proxy => self.proxy.as_ref()?.tls.as_ref(),
+            Role::Identity => self.identity.as_ref()?.tls.as_ref(),
+            Role::Image => self.image.as_ref()?.service.tls.as_ref(),
+            Role::Compute => self.compute.as_ref()?.service.tls.as_ref(),
+        }
+    }
+}
+
+/// A default for `#[serde(default = "...")]`.
+fn usual<const VALUE: u64>() -> u64 {
+    VALUE
+}
+
+#[cfg(test)]
+mod tests;

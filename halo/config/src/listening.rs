@@ -1,0 +1,101 @@
+//! Where a process listens, and whether that is this machine.
+
+use std::net::{IpAddr, SocketAddr, TcpListener, ToSocketAddrs};
+
+use anyhow::Context;
+
+use crate::{ClusterSection, Config, Role, StorageSection};
+
+/// Where calls and blobs of a storage node are taken.
+///
+/// # Errors
+/// When the configuration does not name the node, or its address cannot be resolved.
+pub fn of_node(shared: &ClusterSection, section: &StorageSection) -> anyhow::Result<[SocketAddr; 2]> {
+    let own = shared.nodes.iter().find(|other| other.id == section.node);
+    let own = own.context("storage.node is not among cluster.nodes")?;
+    Ok([
+        section.listen_wire.map_or_else(|| resolve(&own.wire), Ok)?,
+        section.listen_blobs.map_or_else(|| resolve(&own.blobs), Ok)?,
+    ])
+}
+
+/// All addresses of a process, each with what it is for. A node whose own address cannot be resolved is left out.
+#[must_use]
+pub fn all(config: &Config) -> Vec<(&'static str, SocketAddr)> {
+    [alone(config), for_clients(config)].concat()
+}
+
+/// Those at which no other process can listen.
+#[must_use]
+pub fn exclusive(config: &Config) -> Vec<(&'static str, SocketAddr)> {
+    if config.shares_ports() {
+        alone(config)
+    } else {
+        all(config)
+    }
+}
+
+fn alone(config: &Config) -> Vec<(&'static str, SocketAddr)> {
+    let mut all = vec![("the admin API", config.admin.listen)];
+    let node = config.storage.as_ref().filter(|_| config.has(Role::Storage));
+    if let Some([calls, blobs]) = node.and_then(|section| of_node(&config.cluster, section).ok()) {
+        all.extend([("calls of other nodes", calls), ("blobs", blobs)]);
+    }
+    let watched = config.metrics.iter().flat_map(|metrics| &metrics.listen);
+    all.extend(watched.map(|address| ("metrics", *address)));
+    all
+}
+
+fn for_clients(config: &Config) -> Vec<(&'static str, SocketAddr)> {
+    let mut all = Vec::new();
+    let mut add = |role, purpose, addresses: Option<&Vec<SocketAddr>>| {
+        let served = addresses.into_iter().flatten().filter(|_| config.has(role));
+        all.extend(served.map(|address| (purpose, *address)));
+    };
+    let proxy = config.proxy.as_ref();
+    add(Role::Proxy, "S3", proxy.map(|proxy| &proxy.listen));
+    let swift = proxy.and_then(|proxy| proxy.swift.as_ref());
+    add(Role::Proxy, "Swift", swift.map(|swift| &swift.listen));
+    add(
+        Role::Identity,
+        "identity",
+        config.identity.as_ref().map(|identity| &identity.listen),
+    );
+    add(
+        Role::Image,
+        "images",
+        config.image.as_ref().map(|image| &image.service.listen),
+    );
+    add(
+        Role::Compute,
+        "machines",
+        config.compute.as_ref().map(|compute| &compute.service.listen),
+    );
+    all
+}
+
+/// Whether this machine has an address. One that cannot be told of counts as here: whoever listens there will see.
+#[must_use]
+pub fn is_here(address: IpAddr) -> bool {
+    let bound = TcpListener::bind((address, 0));
+    !bound.is_err_and(|error| error.kind() == std::io::ErrorKind::AddrNotAvailable)
+}
+
+pub fn resolve(address: &str) -> anyhow::Result<SocketAddr> {
+    let mut found = address
+        .to_socket_addrs()
+        .with_context(|| format!("cannot resolve {address}"))?;
+    found.next().with_context(|| format!("{address} has no address"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_of_another_machine_is_told_from_one_of_this() {
+        assert!(is_here(IpAddr::from([127, 0, 0, 1])) && is_here(IpAddr::from([0, 0, 0, 0])));
+        // Kept for documentation: no machine has it.
+        assert!(!is_here(IpAddr::from([192, 0, 2, 1])));
+    }
+}

@@ -1,0 +1,65 @@
+//! `halo cluster check`: what only the machine itself can see, before each start of its node.
+//!
+//! Knows: what is printed, and as whom it is looked. Must not know: what a node needs (`doctor::before_start`).
+
+use std::path::PathBuf;
+
+use anyhow::{Context, ensure};
+use clap::Args;
+use halo_cli::terminal;
+use halo_config::load::{Loaded, load};
+use halo_config::{Config, Role};
+
+use super::handover::{Account, give};
+use crate::doctor::{Finding, Verdict, before_start};
+
+/// Look whether a node can start on this machine: one sentence for each fault. Exit code 1 when it cannot.
+#[derive(Args, Debug)]
+pub(super) struct CheckArgs {
+    /// Its configuration.
+    #[arg(long, value_name = "FILE")]
+    config: PathBuf,
+    /// Who runs it. Root gives the node's files and its empty disks to this user, and looks at the rest with that user's eyes.
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+}
+
+/// Looks; false when the node cannot start.
+///
+/// # Errors
+/// When the configuration is wrong or the user is not there.
+pub(super) fn run(args: &CheckArgs) -> anyhow::Result<bool> {
+    let account = args.user.as_deref().map(Account::named).transpose()?;
+    if let Some(account) = account.filter(|account| !account.is_own()) {
+        ensure!(rustix::process::geteuid().is_root(), "--user is for root");
+        give(&load(&args.config, std::env::vars())?.config, &args.config, &account);
+        account.take_on().context("--user")?;
+    }
+    let Loaded { config, unknown, .. } = load(&args.config, std::env::vars())?;
+    for key in unknown {
+        terminal::note(format!("halo: the configuration has a key that nobody knows: {key}"));
+    }
+    let findings = before_start::findings(&config, &args.config);
+    for finding in findings.iter().filter(|finding| finding.verdict != Verdict::Good) {
+        terminal::note(format!("halo: {}", sentence(finding)));
+    }
+    let can_start = findings.iter().all(|finding| finding.verdict != Verdict::Bad);
+    if can_start {
+        terminal::line(format!("{} can start on this machine", name(&config)));
+    }
+    Ok(can_start)
+}
+
+fn name(config: &Config) -> String {
+    match config.storage.as_ref().filter(|_| config.has(Role::Storage)) {
+        Some(section) => format!("node {}", section.node),
+        None => "this process".to_owned(),
+    }
+}
+
+fn sentence(finding: &Finding) -> String {
+    match &finding.remedy {
+        Some(remedy) => format!("{}: {remedy}", finding.found),
+        None => finding.found.clone(),
+    }
+}

@@ -1,0 +1,56 @@
+//! `first-admin.json`: what `halo cluster init` tells a new cluster, the same on each of its machines.
+//!
+//! ```text
+//! { "version": 1, "cluster": NAME, "ca_file": seen from the file's folder, or null, "seed": what identity begins with }
+//! ```
+
+use std::path::Path;
+
+use anyhow::Context;
+use halo_cli::versioned;
+use identity::Seed;
+use serde::{Deserialize, Serialize};
+
+/// The version of the file this release reads and writes.
+const VERSION: u32 = 1;
+
+/// The file's content.
+#[derive(Serialize, Deserialize)]
+pub struct FirstAdmin {
+    version: u32,
+    /// What people call the cluster.
+    pub cluster: String,
+    /// The certificate that clients have to be told to trust.
+    pub ca_file: Option<String>,
+    /// What identity begins with.
+    pub seed: Seed,
+}
+
+impl FirstAdmin {
+    /// For a cluster of that name.
+    pub fn new(cluster: &str, ca_file: Option<String>, seed: Seed) -> Self {
+        Self {
+            version: VERSION,
+            cluster: cluster.to_owned(),
+            ca_file,
+            seed,
+        }
+    }
+
+    /// Reads the file.
+    ///
+    /// # Errors
+    /// When it is not there, or was written by another release.
+    pub fn read(path: &Path) -> anyhow::Result<Self> {
+        let named = || {
+            format!(
+                "cannot read {}; the plan's folder has it in machines/, beside this machine's node.toml",
+                path.display()
+            )
+        };
+        let text = std::fs::read(path).with_context(named)?;
+        versioned::read(&text, VERSION)
+            .map_err(anyhow::Error::msg)
+            .with_context(named)
+    }
+}

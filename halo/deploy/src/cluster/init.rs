@@ -1,0 +1,161 @@
+//! `halo cluster init`: waits until a new cluster answers, and tells it its first administrator, S3 key and catalog.
+//!
+//! All of that was drawn by the plan, so it may be done twice, on two machines at once, and again after it was cut short.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, bail};
+use clap::Args;
+use halo_cli::admin_client::{AdminClient, AdminError};
+use halo_cli::listener::NodePort;
+use halo_cli::secret::Secret;
+use halo_cli::terminal;
+use halo_config::load::load;
+use halo_config::{Config, NodeAddress};
+use serde_json::json;
+use tokio::net::TcpStream;
+
+use super::first_admin::FirstAdmin;
+use crate::founding::{Credentials, DOMAIN, aws_lines};
+use crate::up::start::{ask_ready, tell};
+
+/// How long the other machines may take to be started.
+const WAIT_MAX: Duration = Duration::from_secs(600);
+/// The pause between two questions.
+const PAUSE: Duration = Duration::from_secs(1);
+/// How long a node may take to open its port.
+const CONNECT_MAX: Duration = Duration::from_secs(1);
+
+/// Make the administrator, the first S3 key and the catalog of a new cluster. On one of its machines, as root; doing it again
+/// changes nothing.
+#[derive(Args, Debug)]
+#[command(after_help = "Example:\n  ssh root@10.0.0.1 halo cluster init")]
+pub struct InitArgs {
+    /// This machine's configuration, as `halo cluster plan` wrote it; `first-admin.json` lies beside it.
+    #[arg(long, value_name = "FILE", default_value = "/etc/halo/node.toml")]
+    config: PathBuf,
+    /// Print one JSON object.
+    #[arg(long)]
+    json: bool,
+}
+
+/// Runs `halo cluster init`.
+///
+/// # Errors
+/// With a sentence for people; the command may be repeated.
+pub async fn run(args: &InitArgs) -> anyhow::Result<()> {
+    let config = load(&args.config, std::env::vars())?.config;
+    let folder = args.config.parent().unwrap_or(Path::new(""));
+    let first = FirstAdmin::read(&folder.join("first-admin.json"))?;
+    let token = Secret::read(&config.admin.token_file)?;
+    let ends = Instant::now() + WAIT_MAX;
+    wait_ready(&config, ends).await?;
+    let port = NodePort::of(config.admin.listen, &args.config, &config.admin.token_file)?;
+    let client = AdminClient::of_nodes([port], token);
+    begin(&client, &first, ends).await?;
+    show(&first, folder, args.json)
+}
+
+/// Tells identity what it begins with. A busy machine may take longer than an answer may: what is done by then stays.
+async fn begin(client: &AdminClient, first: &FirstAdmin, ends: Instant) -> anyhow::Result<()> {
+    let seed = [("/v1/identity/bootstrap", json!(first.seed))];
+    loop {
+        match tell(client, &seed, ends).await {
+            Err(error @ AdminError::NotReachable { .. }) if Instant::now() < ends => {
+                terminal::note(format!("tries again: {error}"));
+                tokio::time::sleep(PAUSE).await;
+            }
+            told => return Ok(told?),
+        }
+    }
+}
+
+async fn wait_ready(config: &Config, ends: Instant) -> anyhow::Result<()> {
+    let mut said = String::new();
+    loop {
+        let (ready, silent) = tokio::join!(ask_ready(config.admin.listen), silent(config));
+        let Err(lacks) = ready else { return Ok(()) };
+        let waits = match silent.as_str() {
+            "" => format!("waits for the cluster: {lacks}"),
+            silent => format!("waits for {silent}: no answer yet"),
+        };
+        if Instant::now() > ends {
+            bail!("the cluster does not serve after {} s: {waits}", WAIT_MAX.as_secs());
+        }
+        if waits != said {
+            terminal::note(&waits);
+            said = waits;
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// Who has not opened a port yet, in words.
+async fn silent(config: &Config) -> String {
+    if !answers(&config.admin.listen.to_string()).await {
+        return "halo on this machine (`systemctl status halo` says whether it runs)".to_owned();
+    }
+    let nodes = &config.cluster.nodes;
+    let looks = nodes
+        .iter()
+        .map(|node| async move { (node, answers(&node.wire).await) });
+    let looks = futures::future::join_all(looks).await;
+    let silent = looks.into_iter().filter(|(_, answers)| !answers);
+    let silent: Vec<String> = silent
+        .map(|(NodeAddress { id, wire, .. }, _)| format!("node {id} at {wire}"))
+        .collect();
+    silent.join(", ")
+}
+
+/// Whether somebody listens there.
+async fn answers(address: &str) -> bool {
+    let connected = tokio::time::timeout(CONNECT_MAX, TcpStream::connect(address)).await;
+    matches!(connected, Ok(Ok(_)))
+}
+
+/// The lines for clients.
+fn show(first: &FirstAdmin, folder: &Path, as_json: bool) -> anyhow::Result<()> {
+    let FirstAdmin { cluster, seed, .. } = first;
+    let credentials = Credentials {
+        project: seed.project.clone(),
+        access_key: seed.access_key.clone().unwrap_or_default(),
+        secret_key: seed.secret_key.clone().unwrap_or_default(),
+        admin_password: seed.password.clone(),
+    };
+    let url = |kind: &str| {
+        let entry = seed.catalog.iter().find(|entry| entry.kind == kind);
+        entry.map_or("", |entry| entry.url.as_str())
+    };
+    let ca = first.ca_file.as_ref().map(|ca| std::path::absolute(folder.join(ca)));
+    let ca = ca.transpose().context("cannot find the CA's certificate")?;
+    if as_json {
+        let value = json!({
+            "s3": {
+                "endpoint": url("s3"),
+                "region": seed.region,
+                "access_key": credentials.access_key,
+                "secret_key": credentials.secret_key,
+                "ca_file": ca,
+            },
+            "keystone": {
+                "auth_url": url("identity"),
+                "user": seed.admin,
+                "password": seed.password,
+                "project": seed.project,
+                "domain": DOMAIN,
+            },
+        });
+        return Ok(terminal::json(&value)?);
+    }
+    terminal::line(format!(
+        "The cluster {cluster} serves, and {} administers it.\n\n# S3, on this machine\n{}aws s3 mb s3://first\naws s3 ls",
+        seed.admin,
+        aws_lines(url("s3"), &seed.region, &credentials, ca.as_deref())
+    ));
+    terminal::note(
+        "\nThese are the administrator's own, as are `awsrc` and `openrc` in the plan's folder clients/. Every other client gets \
+         a key for its own project, and clients/ca.crt:\n  halo admin project create web\n  halo admin key create --project web",
+    );
+    Ok(())
+}

@@ -1,0 +1,58 @@
+//! `halo cluster`: a cluster on several machines, from one file.
+//!
+//! ```text
+//! hosts.toml -> hosts -> planned -> files -> folder       plan.rs does it, in this order
+//!                           |-> difference -> steps
+//! ```
+//! Knows: what a machine is given, and what is left to do by hand. Must not know: how anybody logs in to a machine.
+
+mod authorities;
+mod ca_change;
+#[cfg(test)]
+mod ca_tests;
+mod certificates;
+#[cfg(test)]
+mod change_tests;
+mod check;
+mod difference;
+mod files;
+mod first_admin;
+mod folder;
+mod handover;
+mod hosts;
+mod hosts_check;
+mod init;
+mod machine_config;
+mod plan;
+mod planned;
+mod steps;
+mod tolerance;
+
+use clap::{Args, Subcommand};
+
+/// Set up a cluster on several machines, and change it.
+#[derive(Args, Debug)]
+pub struct ClusterArgs {
+    #[command(subcommand)]
+    action: ClusterAction,
+}
+
+#[derive(Subcommand, Debug)]
+enum ClusterAction {
+    Check(check::CheckArgs),
+    Plan(plan::PlanArgs),
+    Init(init::InitArgs),
+}
+
+/// Runs `halo cluster`; false when a sentence on standard error says what is wrong.
+///
+/// # Errors
+/// With a sentence for people.
+pub fn run(args: &ClusterArgs) -> anyhow::Result<bool> {
+    match &args.action {
+        // It looks as another user, which holds for its own thread: no runtime is there.
+        ClusterAction::Check(args) => check::run(args),
+        ClusterAction::Plan(args) => plan::run(args).map(|()| true),
+        ClusterAction::Init(args) => halo_cli::small_runtime()?.block_on(init::run(args)).map(|()| true),
+    }
+}

@@ -1,0 +1,386 @@
+//! `halo cluster plan`: reads the file and the folder, shows what changes, writes it, and says what is left to do.
+
+use std::collections::BTreeMap;
+use std::net::ToSocketAddrs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, bail};
+use clap::Args;
+use clock::{Dice, SystemClock, SystemDice, WallClock};
+use halo_cli::terminal::{self, pasted};
+use http_server::Tls;
+use serde::Serialize;
+
+use super::ca_change::{CaChange, CaStage};
+use super::certificates::Certified;
+use super::difference::Difference;
+use super::files::{self, Inputs};
+use super::folder;
+use super::hosts::{Hosts, Https};
+use super::planned::PlannedCluster;
+use super::steps::{Step, steps};
+use super::tolerance;
+
+/// How many host names are looked up at once.
+const LOOKUPS_MAX: usize = 16;
+
+const EXAMPLES: &str = "Examples:
+  halo cluster plan --example > hosts.toml
+  halo cluster plan hosts.toml                  # writes the folder cluster/ beside it, and says what to do with it
+  halo cluster plan hosts.toml --dry-run        # after a change of the file: what it means
+  halo cluster plan hosts.toml --replaced b     # the computer b has died, and a new one takes its name
+  halo cluster plan hosts.toml --new-ca         # the CA's key is lost, or somebody else has it";
+
+/// Write what each machine of a cluster needs, from one file. After a change of the file, or to renew certificates, run it
+/// again.
+#[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
+pub struct PlanArgs {
+    /// The machines of the cluster; --example prints such a file.
+    #[arg(value_name = "HOSTS.TOML", required_unless_present = "example")]
+    hosts: Option<PathBuf>,
+    /// The folder that is written; `cluster` beside the file without this.
+    #[arg(long, value_name = "FOLDER")]
+    out: Option<PathBuf>,
+    /// Only show what would change.
+    #[arg(long)]
+    dry_run: bool,
+    /// Make all certificates anew, not only those in the last third of their life.
+    #[arg(long)]
+    renew: bool,
+    /// This machine is a new computer with empty disks under an old name: it joins as a new node. May be repeated.
+    #[arg(long, value_name = "MACHINE")]
+    replaced: Vec<String>,
+    /// Begin to go over to a new CA: every machine trusts both. All clients need the new `ca.crt` before --retire-old-ca.
+    #[arg(long, conflicts_with_all = ["replaced", "renew"])]
+    new_ca: bool,
+    /// End what --new-ca began: the new CA signs every certificate, and nobody trusts the old one any more.
+    #[arg(long, conflicts_with_all = ["replaced", "renew", "new_ca"])]
+    retire_old_ca: bool,
+    /// End the change of the CA, as the last command that --retire-old-ca prints: no machine uses the old one any more.
+    #[arg(long, conflicts_with_all = ["replaced", "renew", "new_ca", "retire_old_ca"])]
+    old_ca_retired: bool,
+    /// Print a file to begin with.
+    #[arg(long)]
+    example: bool,
+    /// Print one JSON object.
+    #[arg(long)]
+    json: bool,
+}
+
+/// What is told, to people and to programs.
+#[derive(Serialize)]
+struct Report {
+    cluster: String,
+    id: String,
+    folder: String,
+    /// One sentence for each change; none when nothing changes.
+    changes: Vec<String>,
+    /// What may be lost.
+    survives: String,
+    /// When the first certificate ends, and from when on this command renews it.
+    certificates_until_ms: u64,
+    certificates_due_ms: u64,
+    /// What is left to do by hand, in this order.
+    steps: Vec<Step>,
+}
+
+/// Runs `halo cluster plan`.
+///
+/// # Errors
+/// With a sentence for people; nothing was changed then, or the next run does what is left.
+pub fn run(args: &PlanArgs) -> anyhow::Result<()> {
+    let Some(file) = args.hosts.as_ref().filter(|_| !args.example) else {
+        terminal::line(include_str!("example.toml").trim_end());
+        return Ok(());
+    };
+    let bytes = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
+    let hosts = Hosts::read(&bytes).with_context(|| file.display().to_string())?;
+    for doubt in doubts(&hosts, |name| (name, 0).to_socket_addrs().is_ok()) {
+        terminal::note(doubt);
+    }
+    let own = own_certificates(&hosts, file)?;
+    let shown = args.folder(file);
+    let folder = std::path::absolute(&shown)?;
+
+    let found = folder::read(&folder)?;
+    let mut plan = match &found {
+        Some(found) => next(&found.plan, hosts, args)?,
+        None => first(hosts, args, &shown)?,
+    };
+    let (before, kept, spoiled) = match found {
+        Some(found) => (Some(found.plan), found.kept, found.spoiled),
+        None => (None, BTreeMap::new(), Vec::new()),
+    };
+    let inputs = Inputs {
+        folder: &folder,
+        kept,
+        own,
+        renew: args.renew,
+        ca: args.ca(),
+        now_ms: SystemClock.now_ms(),
+        dice: &SystemDice,
+    };
+    let files = files::make(&mut plan, &inputs)?;
+    let mut report = report(before.as_ref(), &plan, args.ca(), &spoiled, &shown);
+    if args.retire_old_ca {
+        report.steps.push(Step {
+            purpose: "have the plan forget the old CA, now that every machine shows certificates by the new one"
+                .to_owned(),
+            commands: vec![format!("{} --old-ca-retired", args.again(file))],
+        });
+    }
+    if !args.json {
+        show_changes(&report, before.is_none(), &shown);
+    }
+    if !args.dry_run {
+        let steps = dated(&report.steps, args.ca(), inputs.now_ms);
+        folder::write(&folder, before.as_ref(), &plan, &files, &steps)?;
+    }
+    if args.json {
+        return Ok(terminal::json(&report)?);
+    }
+    if !args.dry_run && !report.steps.is_empty() {
+        terminal::line(format!("\n{}", lines(&report.steps).trim_end()));
+    }
+    let notes = notes(args, file, &plan, before.is_none(), &report.steps);
+    notes.iter().for_each(terminal::note);
+    Ok(())
+}
+
+impl PlanArgs {
+    /// The folder, as the operator's shell finds it.
+    fn folder(&self, file: &Path) -> PathBuf {
+        self.out.clone().unwrap_or_else(|| file.with_file_name("cluster"))
+    }
+
+    /// The same command without what is for one run.
+    fn again(&self, file: &Path) -> String {
+        let out = self.out.as_ref().map(|out| format!(" --out {}", pasted(out)));
+        format!("halo cluster plan {}{}", pasted(file), out.unwrap_or_default())
+    }
+
+    fn ca(&self) -> CaChange {
+        match (self.new_ca, self.retire_old_ca, self.old_ca_retired) {
+            (true, ..) => CaChange::Begin,
+            (_, true, _) => CaChange::End,
+            (.., true) => CaChange::Ended,
+            _ => CaChange::None,
+        }
+    }
+}
+
+/// The plan of a new cluster.
+fn first(hosts: Hosts, args: &PlanArgs, shown: &Path) -> anyhow::Result<PlannedCluster> {
+    let replaced = (!args.replaced.is_empty()).then_some("--replaced");
+    if let Some(option) = replaced.or(args.ca().option()) {
+        bail!(
+            "{option} is for a cluster that was planned before; {} holds none",
+            shown.display()
+        );
+    }
+    Ok(PlannedCluster::first(format!("{:032x}", SystemDice.u128()), hosts))
+}
+
+/// The plan after this run.
+fn next(before: &PlannedCluster, hosts: Hosts, args: &PlanArgs) -> anyhow::Result<PlannedCluster> {
+    let plan = before.next(hosts, &args.replaced.iter().cloned().collect())?;
+    if let Some(option) = args.ca().option()
+        && plan.hosts != before.hosts
+    {
+        bail!(
+            "the machines change too: plan that first, without {option}, and run the commands that are printed then. Where the \
+             CA's key is lost, write hosts.toml as it was, and change it when the commands of {option} have been run"
+        );
+    }
+    Ok(plan)
+}
+
+/// What is odd, and may be right all the same: another computer may know a name that this one does not.
+fn doubts(hosts: &Hosts, resolves: impl Fn(&str) -> bool + Sync) -> Vec<String> {
+    let machines = hosts.machines.iter().filter(|machine| machine.ip().is_none());
+    let names = machines
+        .map(|machine| machine.address.as_str())
+        .chain(hosts.public_name.as_deref());
+    let names: Vec<&str> = names.collect();
+    let mut unknown = Vec::new();
+    for some in names.chunks(LOOKUPS_MAX) {
+        std::thread::scope(|scope| {
+            let looks: Vec<_> = some.iter().map(|name| (name, scope.spawn(|| resolves(name)))).collect();
+            let lost = looks.into_iter().filter_map(|(name, look)| {
+                let resolves = look.join().unwrap_or(false);
+                (!resolves).then_some(*name)
+            });
+            unknown.extend(lost);
+        });
+    }
+    let doubt = |name| format!("{name} has no address on this computer; the machines and clients have to know it");
+    unknown.into_iter().map(doubt).collect()
+}
+
+/// A certificate chain and its key, PEM.
+type ChainAndKey = (Vec<u8>, Vec<u8>);
+
+/// The operator's own certificates, each with the key that belongs to it.
+fn own_certificates(hosts: &Hosts, file: &Path) -> anyhow::Result<BTreeMap<String, ChainAndKey>> {
+    if hosts.https != Https::Own {
+        return Ok(BTreeMap::new());
+    }
+    let base = file.parent().unwrap_or(Path::new(""));
+    let read = |path: &PathBuf| {
+        let path = base.join(path);
+        std::fs::read(&path).with_context(|| format!("cannot read {}", path.display()))
+    };
+    let mut own = BTreeMap::new();
+    for machine in &hosts.machines {
+        let (chain, key) = hosts.own_certificate(machine)?;
+        let pair = (read(chain)?, read(key)?);
+        Tls::from_pem(&pair.0, &pair.1).with_context(|| format!("{} and {}", chain.display(), key.display()))?;
+        own.insert(machine.name.clone(), pair);
+    }
+    Ok(own)
+}
+
+fn report(
+    before: Option<&PlannedCluster>,
+    plan: &PlannedCluster,
+    ca: CaChange,
+    spoiled: &[String],
+    shown: &Path,
+) -> Report {
+    let difference = Difference {
+        ca,
+        ..Difference::new(before, plan)
+    };
+    let mut changes = difference.sentences();
+    let anew = |path: &String| format!("{path}: was missing or changed by hand, and is written anew");
+    let still = spoiled.iter().filter(|path| plan.files.contains_key(*path));
+    changes.extend(still.map(anew));
+    let members = plan.members.values();
+    let certified = members.flat_map(|member| member.node_certificate.iter().chain(&member.client_certificate));
+    let first = certified.min_by_key(|certified| certified.until_ms);
+    Report {
+        cluster: plan.hosts.name.clone(),
+        id: plan.id.clone(),
+        folder: shown.display().to_string(),
+        changes,
+        survives: tolerance::sentence(&plan.hosts),
+        certificates_until_ms: first.map_or(0, |certified| certified.until_ms),
+        certificates_due_ms: first.map_or(0, Certified::due_ms),
+        steps: steps(&difference, shown),
+    }
+}
+
+fn show_changes(report: &Report, is_new: bool, shown: &Path) {
+    let Report { cluster, changes, .. } = report;
+    if changes.is_empty() && report.steps.is_empty() {
+        terminal::line(format!("{cluster}: nothing has changed"));
+    } else {
+        let what = if is_new { "a new cluster" } else { "what changes" };
+        terminal::line(format!("{cluster}: {what}, in {}", pasted(shown)));
+    }
+    for change in changes {
+        terminal::line(format!("  {change}"));
+    }
+    let day = |ms| terminal::date(ms).split('T').next().unwrap_or_default().to_owned();
+    terminal::line(format!("Once it runs, {}.", report.survives));
+    terminal::line(format!(
+        "Its certificates last until {}; from {} on, this command renews them.",
+        day(report.certificates_until_ms),
+        day(report.certificates_due_ms)
+    ));
+}
+
+/// What people are told below the commands.
+pub(super) fn notes(args: &PlanArgs, file: &Path, plan: &PlannedCluster, is_new: bool, steps: &[Step]) -> Vec<String> {
+    if args.dry_run {
+        return vec!["Nothing was written.".to_owned()];
+    }
+    let shown = args.folder(file);
+    let (folder, all) = (pasted(&shown), pasted(&shown.join(folder::STEPS)));
+    let of_steps = if steps.is_empty() {
+        format!(
+            "Commands of earlier runs are in {all}. A machine that was replaced by the last run, and has died again since, is \
+             replaced again after a run without --replaced."
+        )
+    } else if is_new {
+        format!(
+            "\n{folder} holds the CA's key and every secret of the cluster: keep it, and a copy, as you keep passwords."
+        )
+    } else if args.ca().precedes_earlier() {
+        format!(
+            "\nCommands of earlier runs come after these, if they were not run yet: {all} has all of them. Leave out here the \
+             lines of a machine that joins by those."
+        )
+    } else {
+        format!(
+            "\nCommands of earlier runs come first, if they were not run yet: {all} has all of them. Where the cluster was never \
+             started, remove {folder} and plan it anew instead."
+        )
+    };
+    let is_ca_changed = args.ca() != CaChange::None;
+    let of_copies = is_ca_changed
+        .then(|| format!("\nCopy {folder} anew: older copies have the old CA's key, and would bring the old CA back."));
+    let again = args.again(file);
+    let left = match plan.ca_stage() {
+        CaStage::Both => Some(both_trusted(&plan.hosts, &shown, &again)),
+        CaStage::Leaving if !is_ca_changed => Some(format!(
+            "\nMachines may still use the old CA: {again} --retire-old-ca prints the commands that end it once more."
+        )),
+        CaStage::Leaving | CaStage::Settled => None,
+    };
+    [Some(of_steps), of_copies, left].into_iter().flatten().collect()
+}
+
+/// What is left to do between the two halves of the way to a new CA, and no printed command does.
+fn both_trusted(hosts: &Hosts, shown: &Path, again: &str) -> String {
+    let clients = match hosts.https {
+        Https::Cluster => format!(
+            ", and every client has {}, and every host of machines too, as its ca_file",
+            pasted(&shown.join("clients/ca.crt"))
+        ),
+        Https::Own | Https::Off => String::new(),
+    };
+    format!(
+        "\nThe machines trust a new CA beside the old one. When the commands of all runs have been run{clients}, end the old \
+         one: {again} --retire-old-ca"
+    )
+}
+
+/// One list for a shell, which ends with the first command that fails: the next one may take a disk away whose copies are on no
+/// other yet.
+fn lines(steps: &[Step]) -> String {
+    let step = |Step { purpose, commands }: &Step| format!("# {purpose}\n{}", commands.join(" &&\n"));
+    let steps: Vec<String> = steps.iter().map(step).collect();
+    steps.join(" &&\n") + "\n"
+}
+
+/// The steps as they are kept.
+fn dated(steps: &[Step], ca: CaChange, now_ms: u64) -> String {
+    if steps.is_empty() {
+        return String::new();
+    }
+    let order = if ca.precedes_earlier() {
+        "# Commands above that were not run yet come after these.\n"
+    } else {
+        ""
+    };
+    format!("## {}\n{order}{}\n", terminal::date(now_ms), lines(steps))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_that_does_not_resolve_is_named() {
+        let text = include_str!("example.toml")
+            .replace("10.0.0.1", "a.example.org")
+            .replace("10.0.0.2", "b.example.org")
+            .replace("# public_name", "public_name");
+        let hosts = Hosts::read(text.as_bytes()).expect("good");
+        let said = doubts(&hosts, |name| name == "a.example.org");
+        let named: Vec<_> = said.iter().filter_map(|doubt| doubt.split(' ').next()).collect();
+        assert_eq!(named, ["b.example.org", "s3.example.org"], "{said:?}");
+    }
+}

@@ -1,0 +1,157 @@
+//! `halo doctor`: what this machine lacks, and the command that fixes it.
+//!
+//! On a machine that has a node of its own in /etc/halo it looks at that; elsewhere at what `halo up` would need.
+//!
+//! Knows: limits, disks, clocks, ports and clients of one machine. Must not know: clusters. It changes nothing; the
+//! file it writes to measure a sync is removed, and the bridge it tries ends with its network.
+
+pub mod before_start;
+mod disk;
+mod machine;
+mod machines;
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use halo_cli::terminal::{self, Colour};
+use halo_config::load::load;
+use serde::Serialize;
+
+use crate::reach::{DATA_DEFAULT, check_readable, local_node};
+
+/// Look for what this machine lacks. Exit code 1 when something will not work.
+#[derive(Args, Debug)]
+pub struct DoctorArgs {
+    /// Where the data of a cluster of `halo up` would lie. Without it ./halo-data, or else this machine's node is looked at.
+    #[arg(long, env = "HALO_DATA")]
+    data: Option<PathBuf>,
+    /// The first port it would use.
+    #[arg(long, default_value_t = crate::up::plan::PORT_BASE_DEFAULT)]
+    port_base: u16,
+    /// Print one JSON object.
+    #[arg(long)]
+    json: bool,
+}
+
+/// How a check ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Verdict {
+    /// As it should be.
+    Good,
+    /// It works, with a drawback.
+    Poor,
+    /// It will not work.
+    Bad,
+}
+
+/// One check.
+#[derive(Clone, Debug, Serialize)]
+pub struct Finding {
+    /// What was looked at.
+    pub subject: &'static str,
+    /// How it is.
+    pub verdict: Verdict,
+    /// What was found.
+    pub found: String,
+    /// The command that helps.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remedy: Option<String>,
+}
+
+impl Finding {
+    pub(super) fn good(subject: &'static str, found: impl Into<String>) -> Self {
+        Self {
+            subject,
+            verdict: Verdict::Good,
+            found: found.into(),
+            remedy: None,
+        }
+    }
+
+    pub(super) fn poor(subject: &'static str, found: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self {
+            subject,
+            verdict: Verdict::Poor,
+            found: found.into(),
+            remedy: Some(remedy.into()),
+        }
+    }
+
+    pub(super) fn bad(subject: &'static str, found: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self {
+            subject,
+            verdict: Verdict::Bad,
+            found: found.into(),
+            remedy: Some(remedy.into()),
+        }
+    }
+
+    /// Bad or poor, with a sentence that says itself what helps.
+    fn told(subject: &'static str, verdict: Verdict, found: String) -> Self {
+        Self {
+            subject,
+            verdict,
+            found,
+            remedy: None,
+        }
+    }
+}
+
+/// Runs `halo doctor`; false when something will not work.
+///
+/// # Errors
+/// When the result cannot be printed.
+pub fn run(args: &DoctorArgs) -> anyhow::Result<bool> {
+    let findings = match local_node(args.data.as_deref()) {
+        Some(file) => {
+            check_readable(&file)?;
+            let config = load(&file, std::env::vars())?.config;
+            check_readable(&config.admin.token_file)?;
+            let mut findings = before_start::findings(&config, &file);
+            findings.push(machine::memory("stop other programs"));
+            findings
+        }
+        None => of_a_new_cluster(args)?,
+    };
+    if args.json {
+        terminal::json(&findings)?;
+    } else {
+        print(&findings);
+    }
+    Ok(findings.iter().all(|finding| finding.verdict != Verdict::Bad))
+}
+
+fn of_a_new_cluster(args: &DoctorArgs) -> anyhow::Result<Vec<Finding>> {
+    let data = std::path::absolute(args.data.as_deref().unwrap_or(Path::new(DATA_DEFAULT)))?;
+    let place = disk::existing_ancestor(&data);
+    let mut findings = vec![disk::space(&place), disk::sync_speed(&place)];
+    let raise = "echo \"$USER - nofile 65536\" | sudo tee /etc/security/limits.d/halo.conf, then log in again";
+    findings.push(machine::open_files(raise));
+    findings.push(machine::memory(
+        "stop other programs, or start fewer nodes: halo up --nodes 1",
+    ));
+    findings.push(machine::clock());
+    findings.push(machine::ports(args.port_base, data.join("cluster.json").exists()));
+    findings.extend(machines::all());
+    findings.extend(machine::clients());
+    Ok(findings)
+}
+
+fn print(findings: &[Finding]) {
+    let mut table = terminal::table(&["", "what", "found", "what helps"]);
+    for finding in findings {
+        let mark = match finding.verdict {
+            Verdict::Good => terminal::coloured("good", Colour::Green),
+            Verdict::Poor => terminal::coloured("poor", Colour::Yellow),
+            Verdict::Bad => terminal::coloured("bad", Colour::Red),
+        };
+        table.add_row([
+            mark.as_str(),
+            finding.subject,
+            &finding.found,
+            finding.remedy.as_deref().unwrap_or(""),
+        ]);
+    }
+    terminal::line(table.to_string());
+}

@@ -1,0 +1,54 @@
+//! What is drawn once for a cluster: the secrets of its processes, and what its first administrator begins with.
+
+use clock::Dice;
+use halo_cli::secret::Secret;
+use serde::{Deserialize, Serialize};
+
+/// Bytes of the cluster secret, the at-rest key and the admin token.
+const SECRET_BYTES: usize = 32;
+/// The project of the first access key.
+const PROJECT: &str = "default";
+
+/// The first S3 access key and the administrator's password.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Credentials {
+    /// The project it acts for.
+    pub project: String,
+    /// The access key.
+    pub access_key: String,
+    /// The secret key.
+    pub secret_key: String,
+    /// The password of the user `admin`; empty in a folder from before there were users.
+    #[serde(default)]
+    pub admin_password: String,
+}
+
+impl Credentials {
+    /// Draws an access key and secret of the lengths AWS uses (20 and 40 characters), which some clients check.
+    #[must_use]
+    pub fn draw(dice: &dyn Dice) -> Self {
+        let access = Secret::draw(dice, 8);
+        Self {
+            project: PROJECT.to_owned(),
+            access_key: format!("HALO{}", access.reveal().to_uppercase()),
+            secret_key: Secret::draw(dice, 20).reveal().to_owned(),
+            admin_password: Secret::draw(dice, 12).reveal().to_owned(),
+        }
+    }
+
+    #[cfg(test)]
+    pub fn sample() -> Self {
+        Self {
+            project: PROJECT.into(),
+            access_key: "HALOKEY".into(),
+            secret_key: "s3cret".into(),
+            admin_password: "pass".into(),
+        }
+    }
+}
+
+/// Draws a secret that processes share.
+#[must_use]
+pub fn draw_secret(dice: &dyn Dice) -> Secret {
+    Secret::draw(dice, SECRET_BYTES)
+}

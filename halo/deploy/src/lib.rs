@@ -1,0 +1,11 @@
+//! Setting clusters up: `halo up` and `halo down` on one computer, `halo cluster` on several, and `halo doctor`.
+//!
+//! Knows: the folders, configuration files and processes of a cluster. Must not know: how a server process is put together.
+
+#![allow(unreachable_pub, reason = "`pub` marks what other modules use")]
+
+pub mod cluster;
+pub mod doctor;
+mod founding;
+pub mod reach;
+pub mod up;

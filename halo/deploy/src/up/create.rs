@@ -1,0 +1,423 @@
+//! Creates a cluster's folder: secrets, credentials, ring, one configuration for each process.
+//!
+//! `cluster.json` is written last: a folder without it holds no cluster, and creating one there starts afresh, unless
+//! some node has data already.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use clock::{Dice, WallClock};
+use compute::ComputeOptions;
+use glance::ImageSettings;
+use halo_cli::secret::{SecretError, write_private};
+use halo_cli::versioned;
+use halo_config::logging::LogSettings;
+use halo_config::{
+    AdminSection, CONFIG_VERSION, ClusterSection, ComputeSection, Config, ContainerSyncSection, DeviceSection,
+    FaultSection, FilePath, IdentitySection, ImageSection, KEY_SHARDS_DEFAULT, NodeAddress, ProxySection,
+    ServiceSection, StorageSection, SwiftSection, TlsSection,
+};
+use identity::IdentityOptions;
+use ids::DeviceId;
+use node::{CacheSettings, WorkSettings};
+use proxy::s3::S3Options;
+use proxy::swift::SwiftOptions;
+use ring::Device;
+use serde::Serialize;
+
+use super::folder::Folder;
+use super::openstack_clients;
+use super::plan::{CLUSTER_FILE_VERSION, ClusterFile, PlannedProcess, Shape};
+use crate::founding::{Credentials, draw_secret, first_ring};
+
+/// Hours a partition rests after a move. A cluster on one machine is for trying things out, rebalances among them.
+const MIN_PART_HOURS: u32 = 0;
+
+/// Why a cluster cannot be created or found.
+#[derive(Debug, thiserror::Error)]
+pub enum CreateError {
+    /// The folder cannot be read or written.
+    #[error("cannot {doing} {}", path.display())]
+    Disk {
+        doing: &'static str,
+        path: PathBuf,
+        #[source]
+        source: std::io::Error,
+    },
+    /// A file is not what this release reads.
+    #[error("{} cannot be used: {reason}", path.display())]
+    Malformed { path: PathBuf, reason: String },
+    /// There is data, but nothing that says of which cluster.
+    #[error("{} holds data of a cluster whose cluster.json is missing; give another --data", path.display())]
+    Orphaned { path: PathBuf },
+    /// No ring can be built.
+    #[error("cannot build the ring")]
+    Ring(#[from] ring::RingError),
+    /// No certificate can be generated.
+    #[error("cannot generate a certificate")]
+    Certificate(#[from] rcgen::Error),
+    /// A secret cannot be kept.
+    #[error(transparent)]
+    Secret(#[from] SecretError),
+}
+
+/// Reads what was created in the folder; `None` when nothing was.
+///
+/// # Errors
+/// When the file is there but cannot be used, or is missing beside data.
+pub fn read(folder: &Folder) -> Result<Option<ClusterFile>, CreateError> {
+    let path = folder.cluster_file();
+    let text = match std::fs::read(&path) {
+        Ok(text) => text,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+            // Disks may be mounted there before there is a cluster, and be missing when there was one.
+            let (first, signs) = (folder.process("node-1"), ["metadata/synced", "node.member"]);
+            return if signs.iter().any(|sign| first.join(sign).exists()) {
+                Err(CreateError::Orphaned {
+                    path: folder.path().to_owned(),
+                })
+            } else {
+                Ok(None)
+            };
+        }
+        Err(source) => {
+            return Err(CreateError::Disk {
+                doing: "read",
+                path,
+                source,
+            });
+        }
+    };
+    let malformed = |reason| CreateError::Malformed {
+        path: path.clone(),
+        reason,
+    };
+    versioned::read(&text, CLUSTER_FILE_VERSION)
+        .map(Some)
+        .map_err(malformed)
+}
+
+/// Reads the generated access key.
+///
+/// # Errors
+/// When the file is missing or not ours.
+pub fn read_credentials(folder: &Folder) -> Result<Credentials, CreateError> {
+    let path = folder.credentials_file();
+    let text = std::fs::read(&path).map_err(|source| CreateError::Disk {
+        doing: "read",
+        path: path.clone(),
+        source,
+    })?;
+    serde_json::from_slice(&text).map_err(|error| CreateError::Malformed {
+        path,
+        reason: error.to_string(),
+    })
+}
+
+/// Creates everything `plan` asks for.
+///
+/// # Errors
+/// When the disk refuses; what was written is harmless and is written anew by the next attempt.
+pub fn create(folder: &Folder, plan: &ClusterFile, clock: &dyn WallClock, dice: &dyn Dice) -> Result<(), CreateError> {
+    make_folder(folder.path())?;
+    for inner in ["secrets", "run"] {
+        make_folder(&folder.path().join(inner))?;
+    }
+    for path in [folder.cluster_secret(), folder.at_rest_key(), folder.admin_token()] {
+        write_private(&path, draw_secret(dice).reveal().as_bytes())?;
+    }
+    let credentials = Credentials::draw(dice);
+    write_json(&folder.credentials_file(), &credentials)?;
+    for (path, text) in openstack_clients::files(folder, plan, &credentials) {
+        write_private(&path, text.as_bytes())?;
+    }
+    if plan.tls {
+        make_folder(&folder.path().join("tls"))?;
+        write_certificate(folder)?;
+    }
+    write_ring(folder, plan, clock, dice)?;
+    for process in &plan.processes {
+        make_folder(&folder.process(&process.name))?;
+        write_config(folder, plan, process)?;
+    }
+    write_json(&folder.cluster_file(), plan)
+}
+
+pub(super) fn make_folder(path: &Path) -> Result<(), CreateError> {
+    std::fs::create_dir_all(path).map_err(|source| CreateError::Disk {
+        doing: "create",
+        path: path.to_owned(),
+        source,
+    })
+}
+
+pub(super) fn write_json<T: Serialize>(path: &Path, value: &T) -> Result<(), CreateError> {
+    let text = serde_json::to_vec_pretty(value).expect("plain data has a JSON form");
+    Ok(write_private(path, &text)?)
+}
+
+/// A self-signed certificate for this machine's own names; clients are given it as the authority to trust.
+fn write_certificate(folder: &Folder) -> Result<(), CreateError> {
+    let names = ["localhost".to_owned(), "127.0.0.1".to_owned(), "::1".to_owned()];
+    let made = rcgen::generate_simple_self_signed(names)?;
+    write_private(&folder.certificate(), made.cert.pem().as_bytes())?;
+    Ok(write_private(
+        &folder.certificate_key(),
+        made.signing_key.serialize_pem().as_bytes(),
+    )?)
+}
+
+/// A node's disk as the ring has it, yet without its number. Every node is a zone of its own, so that copies go to different node
+/// processes (DUR-1).
+pub(super) fn ring_device(node: u64, blobs: SocketAddr, index: usize) -> Device {
+    Device {
+        region: 1,
+        zone: u32::try_from(node).unwrap_or(u32::MAX),
+        node,
+        address: blobs.to_string(),
+        name: format!("device-{index}"),
+        weight: 100.0,
+        ..Device::default()
+    }
+}
+
+/// One ring of all devices.
+fn write_ring(folder: &Folder, plan: &ClusterFile, clock: &dyn WallClock, dice: &dyn Dice) -> Result<(), CreateError> {
+    let mut devices = Vec::new();
+    for process in plan.nodes() {
+        let (Some(node), Some(blobs)) = (process.node, process.blobs) else {
+            continue;
+        };
+        for (index, wanted) in process.devices.iter().enumerate() {
+            devices.push(Device {
+                id: DeviceId(*wanted),
+                ..ring_device(node, blobs, index)
+            });
+        }
+    }
+    let copies = usize::try_from(plan.replicas()).expect("at most three");
+    let builder = first_ring(devices, copies, 0, MIN_PART_HOURS, clock.now_ms(), dice.u64())?;
+    write_private(&folder.builder_file(), &builder.to_bytes())?;
+    Ok(write_private(&folder.ring_file(), &builder.ring()?.to_bytes())?)
+}
+
+pub(super) fn write_config(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) -> Result<(), CreateError> {
+    write_settings(folder, process, &config_of(folder, plan, process))
+}
+
+pub(super) fn write_settings(
+    folder: &Folder,
+    process: &PlannedProcess,
+    settings: &impl Serialize,
+) -> Result<(), CreateError> {
+    let text = toml::to_string(settings).expect("a configuration has a TOML form");
+    let header = "# Written by halo up. Every key is explained in docs/configuration.md.\n";
+    Ok(write_private(
+        &folder.process_config(&process.name),
+        format!("{header}{text}").as_bytes(),
+    )?)
+}
+
+/// The configuration of one process; its paths are relative to its file, so that the folder can be moved.
+#[must_use]
+pub fn config_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) -> Config {
+    let near = |path: PathBuf| {
+        let inside = path.strip_prefix(folder.path()).unwrap_or(&path);
+        FilePath::from(PathBuf::from("..").join(inside))
+    };
+    let nodes = plan.nodes().filter_map(|node| {
+        Some(NodeAddress {
+            id: node.node?,
+            wire: node.calls?.to_string(),
+            blobs: node.blobs?.to_string(),
+        })
+    });
+    let storage = process.node.map(|node| StorageSection {
+        node,
+        metadata_dir: PathBuf::from("metadata").into(),
+        devices: (0..)
+            .zip(&process.devices)
+            .map(|(index, id)| DeviceSection {
+                id: *id,
+                path: PathBuf::from(format!("device-{index}")).into(),
+                mounted: None,
+            })
+            .collect(),
+        listen_wire: None,
+        listen_blobs: None,
+        memory_bytes: None,
+        work: WorkSettings::default(),
+        caches: CacheSettings::default(),
+        faults: FaultSection::default(),
+    });
+    let tls = plan.tls.then(|| TlsSection {
+        certificate_file: near(folder.certificate()),
+        key_file: near(folder.certificate_key()),
+    });
+    let identity = process.keystone.map(|address| IdentitySection {
+        listen: vec![address],
+        public_url: None,
+        tls: tls.clone(),
+        options: IdentityOptions::default(),
+        ldap: Vec::new(),
+    });
+    let proxy = process.s3.map(|s3| ProxySection {
+        listen: vec![s3],
+        s3: S3Options {
+            region: plan.region.clone(),
+            ..S3Options::default()
+        },
+        // The default, not a part of it for each peer: only one of them gets connections.
+        memory_bytes: None,
+        tls: tls.clone(),
+        swift: process.swift.map(|address| SwiftSection {
+            listen: vec![address],
+            options: SwiftOptions::default(),
+            v1_users_file: None,
+            v1_access_keys: false,
+            container_sync: ContainerSyncSection::default(),
+        }),
+    });
+    let served = |address: SocketAddr| ServiceSection {
+        listen: vec![address],
+        public_url: None,
+        tls: tls.clone(),
+    };
+    let image = process.image.map(|address| ImageSection {
+        service: served(address),
+        settings: ImageSettings::default(),
+    });
+    let compute = process.compute.map(|address| ComputeSection {
+        service: ServiceSection {
+            listen: [address].into_iter().chain(process.agents).collect(),
+            ..served(address)
+        },
+        image_url: plan.image_endpoints().into_iter().next().unwrap_or_default(),
+        options: ComputeOptions::default(),
+    });
+    Config {
+        version: CONFIG_VERSION,
+        roles: process.roles().into_iter().collect::<BTreeSet<_>>(),
+        shared_ports: (plan.shape == Shape::Peers).then_some(true),
+        memory_follows_machine: Some(true),
+        cluster: ClusterSection {
+            id: plan.id.clone(),
+            secret_file: near(folder.cluster_secret()),
+            at_rest_key_file: near(folder.at_rest_key()),
+            key_shards: KEY_SHARDS_DEFAULT,
+            ring_file: near(folder.ring_file()),
+            nodes: nodes.collect(),
+            first_nodes: plan.first_nodes(),
+            // All its processes are this command's own.
+            open: true,
+            tls: None,
+        },
+        storage,
+        proxy,
+        identity,
+        image,
+        compute,
+        admin: AdminSection {
+            listen: process.admin,
+            token_file: near(folder.admin_token()),
+        },
+        metrics: None,
+        log: LogSettings::default(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use clock::{ManualClock, SeededDice};
+    use halo_cli::secret::Secret;
+
+    use super::*;
+    use crate::up::plan::{FromBase, Wish, plan};
+
+    fn created(shape: Shape, nodes: u64) -> (tempfile::TempDir, Folder, ClusterFile) {
+        let dir = tempfile::tempdir().expect("a temporary folder");
+        let folder = Folder::at(&dir.path().join("data")).expect("absolute");
+        let wish = Wish {
+            nodes,
+            devices_per_node: 2,
+            shape,
+            tls: true,
+            region: "eu-north-1".into(),
+        };
+        let file = plan("0f".repeat(16), &wish, &mut FromBase(9000)).expect("ports");
+        create(&folder, &file, &ManualClock::at(3_600_000), &SeededDice::new(1)).expect("created");
+        (dir, folder, file)
+    }
+
+    #[test]
+    fn every_configuration_passes_its_own_check() {
+        for shape in [Shape::Separate, Shape::AllRoles, Shape::Peers] {
+            let (_dir, folder, file) = created(shape, 3);
+            for process in &file.processes {
+                let path = folder.process_config(&process.name);
+                let loaded = halo_config::load::load(&path, std::iter::empty()).expect("valid");
+                assert_eq!(loaded.unknown, Vec::<String>::new());
+                let secret = Secret::read(&loaded.config.cluster.secret_file).expect("the path leads to the secret");
+                assert_eq!(secret.reveal().len(), 64);
+                assert!(loaded.config.cluster.ring_file.exists() && loaded.config.admin.token_file.exists());
+            }
+        }
+    }
+
+    #[test]
+    fn what_was_created_is_found_again_and_private() {
+        let (_dir, folder, file) = created(Shape::Separate, 1);
+        assert_eq!(read(&folder).expect("readable"), Some(file));
+        let credentials = read_credentials(&folder).expect("readable");
+        assert_eq!((credentials.access_key.len(), credentials.secret_key.len()), (20, 40));
+        for path in [
+            folder.credentials_file(),
+            folder.cluster_secret(),
+            folder.at_rest_key(),
+            folder.admin_token(),
+        ] {
+            let mode = std::fs::metadata(path).expect("exists").permissions().mode();
+            assert_eq!(mode & 0o777, 0o600);
+        }
+    }
+
+    #[test]
+    fn data_without_its_cluster_file_is_not_overwritten() {
+        let (_dir, folder, _) = created(Shape::Separate, 1);
+        let metadata = folder.process("node-1").join("metadata");
+        std::fs::create_dir_all(&metadata).expect("created");
+        std::fs::remove_file(folder.cluster_file()).expect("removed");
+        assert!(matches!(read(&folder), Ok(None)), "an empty disk is mounted there");
+        std::fs::write(metadata.join("synced"), "noted").expect("written");
+        assert!(matches!(read(&folder), Err(CreateError::Orphaned { .. })));
+        std::fs::remove_dir_all(&metadata).expect("removed");
+        std::fs::write(folder.process("node-1").join("node.member"), "noted").expect("written");
+        assert!(
+            matches!(read(&folder), Err(CreateError::Orphaned { .. })),
+            "its disk is missing"
+        );
+    }
+
+    #[test]
+    fn the_ring_spreads_copies_over_node_processes() {
+        let (_dir, folder, file) = created(Shape::Separate, 3);
+        let ring = ring::Ring::from_bytes(&std::fs::read(folder.ring_file()).expect("read")).expect("a ring");
+        assert_eq!(ring.replicas(), 3);
+        let node_of = |device: DeviceId| {
+            file.nodes()
+                .find(|node| node.devices.contains(&device.0))
+                .and_then(|n| n.node)
+        };
+        for partition in ring.partition_ids() {
+            let nodes: BTreeSet<_> = ring
+                .primaries(partition)
+                .iter()
+                .map(|device| node_of(*device))
+                .collect();
+            assert_eq!(nodes.len(), 3, "DUR-1: copies of {partition:?} share a node");
+        }
+    }
+}

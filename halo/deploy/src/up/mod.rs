@@ -1,0 +1,466 @@
+//! `halo up` and `halo down`: a whole cluster on this machine, as real processes.
+//!
+//! Knows: the folder of such a cluster, its processes, their ports and secrets. Must not know: what a process does;
+//! each is this same program, started as `halo server --config DIR/NAME/node.toml`.
+
+pub mod cluster;
+mod cluster_file;
+pub mod create;
+pub mod folder;
+pub mod grow;
+pub mod host;
+pub mod lock;
+pub mod openstack_clients;
+pub mod page;
+mod peers;
+pub mod plan;
+pub mod ports;
+pub mod processes;
+mod root;
+pub mod services;
+mod settings_file;
+pub mod shrink;
+mod signals;
+pub mod start;
+pub mod stop;
+pub mod summary;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::process::Child;
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use clap::Args;
+use clock::{Dice, SystemClock, SystemDice};
+use halo_cli::terminal;
+use proxy::s3::S3Options;
+use serde_json::json;
+
+use self::cluster::Cluster;
+use self::folder::Folder;
+use self::host::HostError;
+use self::lock::FolderLock;
+use self::plan::{DEVICES_MAX, FromBase, NODES_MAX, PORT_BASE_DEFAULT, Shape, Wish};
+use self::ports::{FreePorts, check_free};
+use self::processes::Processes;
+use self::signals::EndSignals;
+use self::start::Launch;
+use self::summary::Summary;
+
+/// How often a staying `halo up` looks after its processes.
+const WATCH: Duration = Duration::from_millis(500);
+const NODES_DEFAULT: u64 = 3;
+
+/// Start a whole cluster on this machine.
+#[derive(Args, Debug)]
+pub struct UpArgs {
+    /// Folder of the cluster; created when absent, found again when not.
+    #[arg(long, env = "HALO_DATA", default_value = "./halo-data")]
+    data: PathBuf,
+    /// Storage-node processes (3 unless the folder says otherwise); 1 keeps a single copy.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=NODES_MAX))]
+    nodes: Option<u64>,
+    /// Data folders of each node process.
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=i64::from(DEVICES_MAX)))]
+    devices: Option<u32>,
+    /// First port (9000 unless the folder says otherwise): S3 there, the others at fixed distances; 0 chooses free ones.
+    /// They are kept in the folder.
+    #[arg(long)]
+    port_base: Option<u16>,
+    /// Every node process serves S3, Swift and identity at addresses of its own.
+    #[arg(long)]
+    all_roles: bool,
+    /// Serve clients by a process of its own, which stores nothing. Without it every node process does everything, and stands in
+    /// for the others at the same addresses. Kept in the folder; `HALO_UP_PROXY=true` chooses it for every new one.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          conflicts_with = "all_roles")]
+    proxy: Option<bool>,
+    /// Serve S3 over HTTPS, with a certificate generated for it.
+    #[arg(long)]
+    tls: bool,
+    /// Run machines on this computer too: an agent starts them through libvirt, as root. Kept in the folder.
+    #[arg(long)]
+    compute: bool,
+    /// The region clients sign for (us-east-1 unless the folder says otherwise).
+    #[arg(long)]
+    region: Option<String>,
+    /// Return when the cluster serves, and leave it running; start again only what has died.
+    #[arg(long)]
+    detach: bool,
+    /// Print one JSON object for scripts instead of the page for people.
+    #[arg(long)]
+    json: bool,
+    /// Measurements only: every sync takes this many milliseconds longer, in processes started now.
+    #[arg(long, value_name = "MS")]
+    sync_delay_ms: Option<u64>,
+}
+
+impl UpArgs {
+    /// How roles are to be spread, if that was said.
+    fn shape(&self) -> Option<Shape> {
+        match (self.all_roles, self.proxy) {
+            (true, _) => Some(Shape::AllRoles),
+            (false, Some(true)) => Some(Shape::Separate),
+            (false, Some(false)) => Some(Shape::Peers),
+            (false, None) => None,
+        }
+    }
+}
+
+/// Stop a cluster started by `halo up`.
+#[derive(Args, Debug)]
+pub struct DownArgs {
+    /// Folder of the cluster.
+    #[arg(long, env = "HALO_DATA", default_value = "./halo-data")]
+    data: PathBuf,
+    /// Print one JSON object for scripts.
+    #[arg(long)]
+    json: bool,
+}
+
+/// Runs `halo up`.
+///
+/// # Errors
+/// With a sentence for people.
+pub async fn up(args: UpArgs) -> anyhow::Result<()> {
+    let folder = Folder::at(&args.data)?;
+    // First of all: nothing else is on the terminal yet, and nobody waits for the folder.
+    let asked = if runs_machines(&folder, &args)? {
+        host::ask_to_start(&folder)
+    } else {
+        Ok(())
+    };
+    let mut signals = EndSignals::listen()?;
+    let Begun {
+        cluster,
+        mut children,
+        hosts,
+    } = tokio::select! {
+        begun = begin(&folder, &args, asked) => begun?,
+        () = signals.any() => bail!(cut_short(&folder)),
+    };
+    report(&cluster, hosts, args.json)?;
+    if !args.detach {
+        stay(&cluster, &mut children, &mut signals).await?;
+    }
+    Ok(())
+}
+
+/// A cluster that serves.
+struct Begun {
+    cluster: Cluster,
+    /// What was started now.
+    children: Vec<(String, Child)>,
+    /// Whether machines run here.
+    hosts: bool,
+}
+
+/// Makes the cluster serve, and then the host of machines, if root was given for that.
+async fn begin(folder: &Folder, args: &UpArgs, asked: Result<(), HostError>) -> anyhow::Result<Begun> {
+    let _lock = FolderLock::take(folder).await?;
+    let cluster = find_or_create(folder, args)?;
+    peers::differences(folder, &cluster.plan)
+        .into_iter()
+        .for_each(terminal::note);
+    let launch = launch(args)?;
+    let progress = Progress::new();
+    let children = start::start_missing(&cluster, &launch).await?;
+    if let Err(error) = start::wait_serving(&cluster, &|text| progress.say(text)).await {
+        drop(progress);
+        if !args.detach {
+            stop::stop_all(folder, &cluster.plan).await?;
+        }
+        return Err(error.into());
+    }
+    let hosted = match asked {
+        Ok(()) if cluster.plan.compute_host => host::start(&cluster, &SystemDice, &|text| progress.say(text)).await,
+        asked => asked,
+    };
+    drop(progress);
+    let hosts = cluster.plan.compute_host && hosted.is_ok();
+    if let Err(error) = hosted {
+        terminal::note(format!("no machines run here: {:#}", anyhow::Error::from(error)));
+        terminal::note("everything else serves");
+    }
+    Ok(Begun {
+        cluster,
+        children,
+        hosts,
+    })
+}
+
+/// How to go on after a start that was ended from outside. The processes that it has started run.
+fn cut_short(folder: &Folder) -> String {
+    if !folder.cluster_file().exists() {
+        return "ended before anything was started".to_owned();
+    }
+    let data = terminal::pasted(folder.path());
+    format!(
+        "ended before the cluster served; to go on: halo up --data {data} --detach; \
+         to stop what has started: halo down --data {data}"
+    )
+}
+
+/// Whether this computer is to run machines, or has done so before.
+fn runs_machines(folder: &Folder, args: &UpArgs) -> anyhow::Result<bool> {
+    Ok(args.compute || create::read(folder)?.is_some_and(|plan| plan.compute_host))
+}
+
+/// Runs `halo down`. Fails when a process had to be killed.
+///
+/// # Errors
+/// With a sentence for people.
+pub async fn down(args: DownArgs) -> anyhow::Result<()> {
+    let cluster = Cluster::find(&args.data)?;
+    let stopped = end(&cluster).await?;
+    if args.json {
+        let value = json!({ "stopped": stopped.cleanly, "killed": stopped.killed, "stuck": stopped.stuck });
+        terminal::json(&value)?;
+    }
+    tell_stopped(&stopped)
+}
+
+fn find_or_create(folder: &Folder, args: &UpArgs) -> anyhow::Result<Cluster> {
+    if let Some(plan) = create::read(folder)? {
+        check_same(&plan, args)?;
+        let plan = match args.nodes {
+            Some(wanted) if wanted != plan.nodes().count() as u64 => grown(folder, plan, wanted)?,
+            _ => plan,
+        };
+        let plan = services::complete(folder, plan, &mut FreePorts::new(&SystemDice))?;
+        let plan = plan.context("no free ports were found for images and machines")?;
+        let plan = with_host(folder, plan, args.compute)?;
+        return Ok(Cluster {
+            folder: folder.clone(),
+            plan,
+        });
+    }
+    let wish = Wish {
+        nodes: args.nodes.unwrap_or(NODES_DEFAULT),
+        devices_per_node: args.devices.unwrap_or(1),
+        shape: args.shape().map_or_else(Shape::usual, Ok)?,
+        tls: args.tls,
+        region: args.region.clone().unwrap_or_else(|| S3Options::default().region),
+    };
+    let id = format!("{:032x}", SystemDice.u128());
+    let plan = match args.port_base {
+        Some(0) => plan::plan(id, &wish, &mut FreePorts::new(&SystemDice)).context("no free ports were found")?,
+        base => {
+            let base = base.unwrap_or(PORT_BASE_DEFAULT);
+            let plan = plan::plan(id, &wish, &mut FromBase(base));
+            let plan = plan.with_context(|| format!("--port-base {base} leaves no room for the ports above it"))?;
+            plan.processes
+                .iter()
+                .try_for_each(|process| check_free(process, false, &BTreeSet::new()))?;
+            plan
+        }
+    };
+    let plan = plan::ClusterFile {
+        compute_host: args.compute,
+        ..plan
+    };
+    create::create(folder, &plan, &SystemClock, &SystemDice)?;
+    Ok(Cluster {
+        folder: folder.clone(),
+        plan,
+    })
+}
+
+/// A cluster with more nodes than before; nothing moves to them until the operator says so.
+fn grown(folder: &Folder, plan: plan::ClusterFile, wanted: u64) -> anyhow::Result<plan::ClusterFile> {
+    let before = plan.nodes().count();
+    let plan = grow::grow(
+        folder,
+        plan,
+        wanted,
+        &mut FreePorts::new(&SystemDice),
+        &SystemClock,
+        &SystemDice,
+    )?;
+    let names: Vec<&str> = plan.nodes().skip(before).map(|process| process.name.as_str()).collect();
+    terminal::note(format!(
+        "{} added; once the cluster serves, give data to it with: halo ring apply {} --data {}",
+        names.join(", "),
+        terminal::pasted(&folder.ring_file()),
+        terminal::pasted(folder.path())
+    ));
+    Ok(plan)
+}
+
+/// Keeps in the folder that this computer runs machines.
+fn with_host(folder: &Folder, mut plan: plan::ClusterFile, wanted: bool) -> anyhow::Result<plan::ClusterFile> {
+    if wanted && !plan.compute_host {
+        plan.compute_host = true;
+        create::write_json(&folder.cluster_file(), &plan)?;
+    }
+    Ok(plan)
+}
+
+/// What a cluster was created with cannot be changed by starting it; asking for it again is fine.
+fn check_same(plan: &plan::ClusterFile, args: &UpArgs) -> anyhow::Result<()> {
+    if args.shape().is_some_and(|wanted| wanted != plan.shape) {
+        let (has, option) = (
+            plan.shape.in_words(),
+            if args.all_roles { "--all-roles" } else { "--proxy" },
+        );
+        bail!("the folder holds a cluster {has}; {option} cannot change it");
+    }
+    if args.tls && !plan.tls {
+        bail!("the folder holds a cluster without HTTPS; --tls cannot change it");
+    }
+    if let Some(region) = args.region.as_ref().filter(|region| **region != plan.region) {
+        bail!(
+            "the folder holds a cluster for region {}; --region {region} cannot change it",
+            plan.region
+        );
+    }
+    let devices = plan.nodes().next().map_or(0, |node| node.devices.len());
+    if args.devices.is_some_and(|wanted| wanted as usize != devices) {
+        bail!("the folder holds a cluster with {devices} data folders a node; --devices cannot change it");
+    }
+    let first = plan
+        .processes
+        .iter()
+        .find_map(|process| process.s3)
+        .map_or(0, |address| address.port());
+    if let Some(wanted) = args.port_base.filter(|wanted| *wanted != 0 && *wanted != first) {
+        bail!("the folder holds a cluster on port {first}; --port-base {wanted} cannot change it");
+    }
+    Ok(())
+}
+
+fn launch(args: &UpArgs) -> anyhow::Result<Launch> {
+    let program = std::env::current_exe().context("cannot find this program's own file")?;
+    let delay = args
+        .sync_delay_ms
+        .map(|ms| ("HALO_STORAGE__FAULTS__SYNC_DELAY_MS".to_owned(), ms.to_string()));
+    Ok(Launch {
+        program,
+        environment: delay.into_iter().collect(),
+    })
+}
+
+fn report(cluster: &Cluster, hosts: bool, as_json: bool) -> anyhow::Result<()> {
+    let credentials = cluster.credentials()?;
+    if as_json {
+        let record = Processes::read(&cluster.folder)?;
+        let token = cluster.admin_token()?;
+        let summary = Summary::of(&cluster.folder, &cluster.plan, &credentials, &token, &record);
+        return Ok(terminal::json(&summary)?);
+    }
+    terminal::line(page::page(&cluster.folder, &cluster.plan, &credentials, hosts));
+    Ok(())
+}
+
+/// Stays until a signal, says when a process dies, then stops everything.
+async fn stay(cluster: &Cluster, children: &mut [(String, Child)], signals: &mut EndSignals) -> anyhow::Result<()> {
+    terminal::note("The lines above are for another terminal; Ctrl-C here stops the cluster.");
+    let mut said = vec![false; children.len()];
+    loop {
+        tokio::select! {
+            () = signals.any() => break,
+            () = tokio::time::sleep(WATCH) => tell_dead(cluster, children, &mut said),
+        }
+    }
+    terminal::note("stopping");
+    let stopped = end(cluster).await?;
+    tell_stopped(&stopped)
+}
+
+/// Machines end first, while the cluster still answers.
+async fn end(cluster: &Cluster) -> anyhow::Result<stop::Stopped> {
+    let hosts = cluster.plan.compute_host;
+    if hosts {
+        host::ask_to_stop(&cluster.folder).context("the machines were not ended")?;
+    }
+    let _lock = FolderLock::take(&cluster.folder).await?;
+    if hosts && !host::stop(cluster).context("the machines were not ended")? {
+        bail!("the machines were not ended, so the cluster goes on; the agent said why above");
+    }
+    Ok(stop::stop_all(&cluster.folder, &cluster.plan).await?)
+}
+
+/// Collects children that ended, and says so once for each.
+fn tell_dead(cluster: &Cluster, children: &mut [(String, Child)], said: &mut [bool]) {
+    for ((name, child), said) in children.iter_mut().zip(said) {
+        if let Ok(Some(status)) = child.try_wait()
+            && !*said
+        {
+            *said = true;
+            let data = terminal::pasted(cluster.folder.path());
+            terminal::note(format!(
+                "{name} ended ({status}); halo up --data {data} --detach starts it again"
+            ));
+        }
+    }
+}
+
+fn tell_stopped(stopped: &stop::Stopped) -> anyhow::Result<()> {
+    if stopped.cleanly.is_empty() && stopped.killed.is_empty() && stopped.stuck.is_empty() {
+        terminal::note("nothing was running");
+    } else if !stopped.cleanly.is_empty() {
+        terminal::note(format!("stopped cleanly: {}", stopped.cleanly.join(", ")));
+    }
+    if !stopped.stuck.is_empty() {
+        bail!("still running after SIGKILL: {}", stopped.stuck.join(", "));
+    }
+    if !stopped.killed.is_empty() {
+        bail!("did not stop in time and were killed: {}", stopped.killed.join(", "));
+    }
+    Ok(())
+}
+
+/// One line that changes on a terminal, separate lines elsewhere.
+struct Progress(indicatif::ProgressBar);
+
+impl Progress {
+    fn new() -> Self {
+        let bar = indicatif::ProgressBar::new_spinner();
+        bar.enable_steady_tick(Duration::from_millis(100));
+        Self(bar)
+    }
+
+    fn say(&self, text: String) {
+        self.0.set_message(text);
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        self.0.finish_and_clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+    use clock::{ManualClock, SeededDice};
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Asked {
+        #[command(flatten)]
+        up: UpArgs,
+    }
+
+    #[test]
+    fn a_refused_start_has_not_grown_the_cluster() {
+        let dir = tempfile::tempdir().expect("a temporary folder");
+        let folder = Folder::at(&dir.path().join("data")).expect("absolute");
+        let wish = Wish {
+            nodes: 3,
+            devices_per_node: 1,
+            shape: Shape::Separate,
+            tls: false,
+            region: "r".into(),
+        };
+        let plan = plan::plan("0f".repeat(16), &wish, &mut FromBase(9000)).expect("ports");
+        create::create(&folder, &plan, &ManualClock::at(3_600_000), &SeededDice::new(1)).expect("created");
+        let asked = Asked::parse_from(["up", "--nodes", "6", "--proxy=false"]);
+        let refused = find_or_create(&folder, &asked.up).expect_err("another shape");
+        assert!(refused.to_string().contains("--proxy cannot change it"), "{refused}");
+        assert_eq!(create::read(&folder).expect("readable"), Some(plan));
+    }
+}
