@@ -4,6 +4,7 @@ use anyhow::Context;
 use toml::Table;
 
 use super::TrackedFile;
+use super::workspace::HACK;
 
 /// Which rooms a room may use. A room that is not listed is refused until it is entered here.
 const MAY_USE: &[(&str, &[&str])] = &[
@@ -173,6 +174,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     ("xtask", &["clock"]),
+    (HACK, &[]),
 ];
 /// Libraries whose name in the code is not the package's.
 const OTHER_NAMES: [(&str, &str); 2] = [("ring-builder", "ring"), ("md-5", "md5")];
@@ -213,7 +215,9 @@ fn direction(name: &str, section: &str, dependency: &str) -> Option<String> {
 }
 
 fn unused(manifest: &str, dependency: &str, code: &str) -> Option<String> {
-    (!mentions(code, &name_in_code(dependency))).then(|| format!("{manifest}: {dependency} is not used"))
+    let is_for_cargo = manifest.contains(HACK) || [HACK, "librocksdb-sys"].contains(&dependency);
+    (!is_for_cargo && !mentions(code, &name_in_code(dependency)))
+        .then(|| format!("{manifest}: {dependency} is not used"))
 }
 
 /// A path that begins with such a name means one thing in one file, and another in the next.

@@ -4,6 +4,7 @@ mod dependencies;
 mod files;
 mod links;
 mod promises;
+mod workspace;
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -37,13 +38,17 @@ fn complaints() -> anyhow::Result<Vec<String>> {
     let tree = tree()?;
     let mut complaints = files::check(&tree);
     complaints.extend(dependencies::check(&tree)?);
+    complaints.extend(workspace::check(&tree)?);
     complaints.extend(promises::check(&tree));
     complaints.extend(links::check(&tree));
     Ok(complaints)
 }
 
 /// Every file that is or would be committed.
-fn tree() -> anyhow::Result<Vec<TrackedFile>> {
+///
+/// # Errors
+/// When git cannot list them.
+pub fn tree() -> anyhow::Result<Vec<TrackedFile>> {
     let mut command = Command::new("git");
     command
         .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
