@@ -28,6 +28,7 @@ SMALL = (
     "released_data",
     "released_answers",
     "released_commands",
+    "old_cpus",
 )
 
 

@@ -13,7 +13,7 @@ import subprocess
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Self
+from typing import Any
 
 from kit.waiting import kill, wait_for
 
@@ -76,7 +76,7 @@ class Cluster:
         if done.returncode != 0:
             raise RuntimeError(f"halo down failed ({done.returncode}):\n{done.stdout}\n{done.stderr}")
 
-    def __enter__(self) -> Self:
+    def __enter__(self) -> Cluster:
         self.up()
         return self
 

@@ -7,7 +7,7 @@ import random
 import subprocess
 import threading
 from pathlib import Path
-from typing import IO, Self
+from typing import IO
 
 from kit import clients
 from kit.cluster import Cluster
@@ -33,7 +33,7 @@ class LastingBackup:
         self.sent = hashlib.sha256()
         self.ended = threading.Event()
 
-    def __enter__(self) -> Self:
+    def __enter__(self) -> LastingBackup:
         self.client.prepare()
         # One request at a time: while all are refused, nothing but repeats would keep the cluster busy.
         command = [*self.client.base, "-o", "s3.connections=1", "backup", "--quiet", "--pack-size", str(PACK_MIB), "--stdin"]

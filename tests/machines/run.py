@@ -27,6 +27,8 @@ SMALL += ("image_changes", "image_import", "image_download")
 CASES = SMALL + ("guest", "image_deleted", "kills_at_each_step", "no_room", "restarts", "running_libvirtd")
 # It must leave nothing of what the cases had made.
 LAST = "halo down"
+# The exit code of packaging/tiny-image/build on another system than Debian for x86-64.
+NOT_POSSIBLE_HERE = 3
 
 
 class World(runner.World):
@@ -72,12 +74,17 @@ def main() -> int:
         return inside(frame, options)
     if not apart.possible():
         return frame.left_out(options, "namespaces and machines need root")
+    if not options.halo.with_name("halo-agent").exists():
+        return frame.left_out(options, "halo-agent is not built, for which libvirt-dev is needed")
     with frame.folder(options) as folder:
         image = folder / "tiny.qcow2"
         if options.image:
             shutil.copyfile(options.image, image)
         else:
-            subprocess.run([DEV.parent / "packaging" / "tiny-image" / "build", image], check=True)
+            made = subprocess.run([DEV.parent / "packaging" / "tiny-image" / "build", image])
+            if made.returncode == NOT_POSSIBLE_HERE:
+                return frame.left_out(options, "the test image is made from the packages of Debian for x86-64")
+            made.check_returncode()
         return enclosure.run([sys.executable, *sys.argv, "--folder", folder])
 
 

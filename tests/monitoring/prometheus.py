@@ -11,7 +11,7 @@ import urllib.parse
 import urllib.request
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, Self
+from typing import Any
 
 import yaml
 from kit.cluster import free_ports
@@ -76,7 +76,7 @@ class Prometheus:
         self.settings.write_text(yaml.safe_dump(settings))
         shutil.copyfile(RULES, folder / settings["rule_files"][0])
 
-    def __enter__(self) -> Self:
+    def __enter__(self) -> Prometheus:
         flags = {"config.file": self.settings, "storage.tsdb.path": self.folder / "series", "web.listen-address": self.url[7:]}
         with (self.folder / "prometheus.log").open("wb") as log:
             command = [program("prometheus"), *(f"--{name}={value}" for name, value in flags.items())]

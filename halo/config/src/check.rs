@@ -101,6 +101,9 @@ impl Faults {
         found.files([&cluster.secret_file], || files::cluster_secret(cluster).map(drop));
         found.files([&cluster.at_rest_key_file], || files::at_rest_key(cluster).map(drop));
         if config.has(Role::Storage) {
+            if let Err(error) = devices::check_cpu() {
+                found.add(Consequence::NotHere, error.to_string());
+            }
             found.files([&cluster.ring_file], || files::read_ring(cluster).map(drop));
         }
         let token = &config.admin.token_file;

@@ -22,6 +22,7 @@
 mod accounts;
 mod block_cache;
 mod core;
+mod cpu;
 mod direct;
 mod disk;
 mod disk_device;
@@ -48,6 +49,7 @@ mod tests;
 
 pub use self::core::Parts;
 pub use block_cache::{block_cache, tables};
+pub use cpu::{UnsupportedCpu, check_cpu};
 pub use disk::{Disk, DiskFile, NO_ROOM, RealDisk, lacks_room};
 pub use disk_device::DiskDevice;
 pub use faulty_disk::{DiskFaults, FaultyDisk};

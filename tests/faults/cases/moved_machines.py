@@ -5,12 +5,12 @@ import re
 import shutil
 import subprocess
 import time
-import tomllib
 import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 import mounts
+from kit import toml
 from kit.cluster import SEPARATE, free_ports
 from kit.waiting import kill, wait_for
 from load import BUCKET
@@ -167,7 +167,7 @@ class Machines:
 
     def readiness(self, name):
         """What `/readyz` says, whatever the code."""
-        listen = tomllib.loads((self.folder(name) / "node.toml").read_text())["admin"]["listen"]
+        listen = toml.loads((self.folder(name) / "node.toml").read_text())["admin"]["listen"]
         try:
             return urllib.request.urlopen(f"http://{listen}/readyz", timeout=20).read().decode()
         except urllib.error.HTTPError as refused:

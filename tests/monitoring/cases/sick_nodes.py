@@ -7,12 +7,12 @@ import os
 import shutil
 import signal
 import subprocess
-import tomllib
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from cases.lost_nodes import SEEN_SECONDS_MAX, listeners
 from kit import apart
+from kit import toml
 from kit.cluster import SEPARATE, Cluster, variables
 from kit.runner import Skipped
 from kit.waiting import wait_for
@@ -71,7 +71,7 @@ def off_clocks(prometheus: Prometheus) -> list[str]:
 
 def end_soon(folder: Path) -> None:
     """Gives a process a certificate for clients that lasts two days."""
-    tls = tomllib.loads((folder / "node.toml").read_text())["proxy"]["tls"]
+    tls = toml.loads((folder / "node.toml").read_text())["proxy"]["tls"]
     files = ("-out", folder / tls["certificate_file"], "-keyout", folder / tls["key_file"])
     apart.command("openssl", "req", "-x509", *NEW_KEY, "-days", "2", "-subj", "/CN=soon", "-addext", "subjectAltName=IP:127.0.0.1", *files)
 
