@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Faults of real processes under a mixed load of unmodified clients, checked by an oracle.
 
-  run.py --halo PATH                 every case, full times
-  run.py --halo PATH --small         the selection and times of every change
+  run.py --halo PATH                 the selection and times of every change
+  run.py --halo PATH --full          every case, full times
   run.py --halo PATH --only kill_leader --only cut_one_way
 """
 
@@ -11,7 +11,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 
-from cases import cuts, disks, filled, growth, kills, machines, membership, moved_machines, refusals, rings, stores, unmounted, versions  # noqa: E402
+from cases import cuts, disks, filled, growth, kills, machines, membership, moved_machines, rebalance, refusals, rings, stores, unmounted, versions  # noqa: E402
 from kit import apart  # noqa: E402
 from kit.runner import Figures, OwnClusters, Runner, resolved  # noqa: E402
 
@@ -43,6 +43,7 @@ CASES = {
     "downgrade_too_late": versions.too_late,
     "downgrade_of_one_away": versions.missed_it,
     "grow": growth.grow,
+    "rebalance": rebalance.rebalance,
     "machines_move": moved_machines.machines_move,
     "refusals": refusals.refusals,
     "ring_refusals": rings.ring_refusals,
@@ -60,7 +61,7 @@ SMALL = ("kill_leader", "store_majority_lost", "cut_leader")
 
 
 def main() -> int:
-    runner = Runner("faults", __doc__, tuple(CASES), SMALL, full=True)
+    runner = Runner("faults", __doc__, tuple(CASES), SMALL)
     runner.flags.add_argument("--previous", type=resolved, help="the previous release's executable, for mixed_version and downgrade_*")
     options = runner.options()
     apart.enter_mounts()

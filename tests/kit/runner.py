@@ -21,9 +21,13 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, TypeVar
 
+from kit import timeout
 from kit.cluster import Cluster
+from kit.results import record
 
-DEFAULT = " (the default)"
+#: How long a case may take, in its small and in its full size.
+CASE_SECONDS_MAX = 300
+FULL_CASE_SECONDS_MAX = 1800
 T = TypeVar("T")
 #: What a case has measured, by its name; None is nothing.
 Figures = dict[str, Any] | None
@@ -38,19 +42,21 @@ class Skipped(Exception):
 class Runner:
     """One `run.py`."""
 
-    def __init__(self, name: str, page: str | None, cases: Sequence[str], small: Sequence[str], full: bool = False) -> None:
-        """`small` are the cases that every change is tested with; `full` says that all run without a flag."""
-        self.name, self.cases, self.small, self.full = name, cases, small, full
+    def __init__(self, name: str, page: str | None, cases: Sequence[str], small: Sequence[str]) -> None:
+        """`small` are the cases that every change is tested with."""
+        self.name, self.cases, self.small = name, cases, small
         self.flags = argparse.ArgumentParser(description=page, formatter_class=argparse.RawDescriptionHelpFormatter)
         self.flags.add_argument("--halo", required=True, type=resolved, help="the halo executable")
         size = self.flags.add_mutually_exclusive_group()
-        size.add_argument("--small", dest="full", action="store_false", help=f"what every change is tested with{'' if full else DEFAULT}")
-        size.add_argument("--full", dest="full", action="store_true", help=f"every case, in full size{DEFAULT if full else ''}")
-        self.flags.set_defaults(full=full)
+        size.add_argument("--small", dest="full", action="store_false", help="what every change is tested with (the default)")
+        size.add_argument("--full", dest="full", action="store_true", help="every case, in full size")
+        self.flags.set_defaults(full=False)
         self.flags.add_argument("--only", action="append", choices=cases, help="only this case; may be repeated")
         self.flags.add_argument("--report", type=Path, help="write the results as Markdown to this file")
         self.flags.add_argument("--json", action="store_true", help="print the results as JSON")
         self.flags.add_argument("--logs", type=resolved, help="folder that keeps the servers' logs of a failed case")
+        self.flags.add_argument("--timeout", type=float, metavar="SECONDS", help="how long a case may take")
+        self.flags.add_argument("--results", type=resolved, help=argparse.SUPPRESS)
         self.flags.add_argument("--work", help="folder for data, removed at the end (default: a temporary one)")
 
     def options(self) -> argparse.Namespace:
@@ -58,12 +64,16 @@ class Runner:
         # The clients installed for the tests lie beside their Python, and come before others of the system.
         os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
         options = self.flags.parse_args()
+        options.timeout = options.timeout or (FULL_CASE_SECONDS_MAX if options.full else CASE_SECONDS_MAX)
+        options.slow = [] if options.only or options.full else [name for name in self.cases if name not in self.small]
         options.only = options.only or (self.cases if options.full else self.small)
         return options
 
     def left_out(self, options: argparse.Namespace, why: str) -> int:
         """Says which cases cannot run here, and why; nothing fails by that."""
         print(f"{self.name}: left out, since {why}: {', '.join(options.only)}")
+        for name in (*options.only, *options.slow):
+            record(options.results, name, "skipped", why)
         return 0
 
     @contextlib.contextmanager
@@ -78,22 +88,31 @@ class Runner:
         for name in options.only:
             print(f"{self.name}: {name} …", file=sys.stderr, flush=True)
             with tempfile.TemporaryDirectory(prefix=f"{name}-", dir=folder, ignore_cleanup_errors=True) as own:
-                results[name] = result = one(case, name, Path(own))
+                results[name] = result = one(case, name, Path(own), options.timeout)
+                end, _, why = outcome(result).partition(": ")
+                record(options.results, name, end.lower(), None if end == "passed" else why)
                 if result["error"]:
                     if options.logs:
                         save_logs(folder, options.logs / name)
                     clear()
             print(f"{self.name}: {name}: {outcome(result)} in {result['seconds']} s", file=sys.stderr, flush=True)
+        for name in options.slow:
+            record(options.results, name, "skipped", "only with --full")
         print(json.dumps(results, indent=2, ensure_ascii=False) if options.json else render(results))
         if options.report:
             options.report.write_text(self.markdown(options, results))
         ends = [outcome(result).split(":")[0] for result in results.values()]
-        print(", ".join(f"{ends.count(end)} {end.lower()}" for end in ("passed", "FAILED", "skipped")), file=sys.stderr)
-        return 1 if "FAILED" in ends else 0
+        # With a file of results, `cargo xtask` prints the only line of counts.
+        if not options.results:
+            print(", ".join(f"{ends.count(end)} {end.lower()}" for end in ("passed", "FAILED", "skipped")), file=sys.stderr)
+        if "FAILED" not in ends:
+            return 0
+        timeout.bound_exit(options.timeout)
+        return 1
 
     def markdown(self, options: argparse.Namespace, results: dict[str, dict[str, Any]]) -> str:
         """The results as Markdown."""
-        size = "" if options.full == self.full else " --full" if options.full else " --small"
+        size = " --full" if options.full else ""
         when = datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%d %H:%M UTC")
         memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") >> 30
         machine = f"{os.cpu_count()} cores, {memory} GiB of memory, {platform.system()} {platform.release()}, {platform.machine()}"
@@ -151,15 +170,16 @@ def resolved(path: str) -> Path:
     return Path(path).resolve()
 
 
-def one(case: Case, name: str, own: Path) -> dict[str, Any]:
+def one(case: Case, name: str, own: Path, seconds: float) -> dict[str, Any]:
     """Runs a case; returns its seconds, its error if it failed, and its figures."""
     begun = time.monotonic()
     figures, error = None, None
     try:
-        figures = case(name, own)
+        with timeout.limit(seconds):
+            figures = case(name, own)
     except Skipped as why:
         figures = {"skipped": str(why)}
-    except Exception as problem:  # a case may fail in any way, and the others still run
+    except (Exception, timeout.TimedOut) as problem:  # a case may fail in any way, and the others still run
         traceback.print_exc()
         # An assertion may have no words.
         error = str(problem) or repr(problem)

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """OpenStack's own clients against a cluster started by `halo up`.
 
-  run.py --halo PATH                    every case
-  run.py --halo PATH --small            those that every change is tested with
+  run.py --halo PATH                    the cases that every change is tested with
+  run.py --halo PATH --full             every case
   run.py --halo PATH --only logins      one of them
 """
 
@@ -21,7 +21,7 @@ SMALL = ("clients", "keys", "holes", "bad_input", "images", "image_processes", "
 
 
 def main() -> int:
-    runner = Runner("openstack", __doc__, (*SMALL, "image_files", "image_kills", "image_stop", "judging", "large_image", "logins", "metadefs"), SMALL, full=True)
+    runner = Runner("openstack", __doc__, (*SMALL, "image_files", "image_kills", "image_stop", "judging", "large_image", "logins", "metadefs"), SMALL)
     options = runner.options()
     # That case installs Debian, so a run with it keeps the machine's network.
     if "image_files" not in options.only:

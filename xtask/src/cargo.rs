@@ -1,4 +1,4 @@
-//! Runs cargo and other programs in the tree; always in the release profile, so that RocksDB is compiled once.
+//! Runs cargo and other programs in the tree.
 
 use std::ffi::OsStr;
 use std::path::PathBuf;
@@ -19,7 +19,7 @@ pub fn root() -> PathBuf {
 pub fn cargo(words: &[&str]) -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.args(words).current_dir(root());
-    // Cargo tells this program its own name and version. A build script that looks at them (ring's does) would run anew,
+    // Cargo tells this program its own name and version. A build script that looks at them would run anew,
     // and all that depends on it would be compiled again whenever a build is begun by hand in between.
     for (name, _) in std::env::vars_os() {
         let told = name.to_string_lossy();
@@ -64,50 +64,51 @@ pub fn has(program: impl AsRef<OsStr>, word: &str) -> bool {
     quiet.is_ok_and(|status| status.success())
 }
 
-/// Builds the executable and says where it lies.
-pub fn build_halo() -> anyhow::Result<PathBuf> {
-    build("halo")
+/// How programs are built.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Profile {
+    /// As the unit tests are: quick to build.
+    Debug,
+    /// As users get them.
+    Release,
 }
 
-/// Builds an executable of the workspace and returns its path. With the features that tests turn on: a package with other
-/// features would be compiled a second time, and all that use it.
+/// Builds `halo`, `ring-builder` and, where libvirt-dev is installed, `halo-agent`; returns the path of `halo`.
 ///
 /// # Errors
 /// When the build fails.
-pub fn build(name: &str) -> anyhow::Result<PathBuf> {
-    let features = "identity/testing,openstack/testing,store/testing,wire/testing";
-    let mut command = cargo(&["build", "--release", "--workspace", "--features", features]);
-    // The others, which no runner starts, take long to link.
-    let together = ["halo", "ring-builder"];
-    let wanted = if together.contains(&name) {
-        &together[..]
-    } else {
-        &[name]
+pub fn build_programs(profile: Profile) -> anyhow::Result<PathBuf> {
+    let libvirt = Command::new("pkg-config").args(["--exists", "libvirt"]).status();
+    let agent = libvirt.is_ok_and(|status| status.success()).then_some("halo-agent");
+    let programs: Vec<_> = ["halo", "ring-builder"].into_iter().chain(agent).collect();
+    Ok(build(profile, &programs)?.join("halo"))
+}
+
+/// Builds programs of the workspace and returns their folder.
+///
+/// # Errors
+/// When the build fails.
+pub fn build(profile: Profile, programs: &[&str]) -> anyhow::Result<PathBuf> {
+    let mut command = cargo(&["build", "--locked", "--workspace"]);
+    let folder = match profile {
+        Profile::Debug => {
+            // The features that the unit tests turn on, or these crates and all that use them would be compiled twice.
+            command.args([
+                "--features",
+                "identity/testing,openstack/testing,store/testing,wire/testing",
+            ]);
+            "debug"
+        }
+        Profile::Release => {
+            command.arg("--release");
+            "release"
+        }
     };
-    wanted.iter().for_each(|program| {
-        command.args(["--bin", program]);
-    });
-    step("build", &mut command)?;
-    let program = target().join("release").join(name);
-    if !program.exists() {
-        bail!("{} was not built", program.display());
-    }
-    Ok(program)
-}
-
-/// Builds the agent, which has a workspace of its own, into the folder where `halo` is: it looks for the agent beside itself.
-///
-/// # Errors
-/// When the build fails.
-pub fn build_agent() -> anyhow::Result<()> {
-    let mut command = cargo(&[
+    step(
         "build",
-        "--release",
-        "--manifest-path",
-        "compute/agent/Cargo.toml",
-        "--target-dir",
-    ]);
-    step("build the agent", command.arg(target()))
+        command.args(programs.iter().flat_map(|program| ["--bin", program])),
+    )?;
+    Ok(target().join(folder))
 }
 
 /// Where cargo puts what it builds.
@@ -120,7 +121,6 @@ pub fn target() -> PathBuf {
 pub fn fix() -> anyhow::Result<()> {
     let clippy = [
         "clippy",
-        "--release",
         "--workspace",
         "--all-targets",
         "--fix",
@@ -128,12 +128,11 @@ pub fn fix() -> anyhow::Result<()> {
         "--allow-staged",
     ];
     step("clippy --fix", &mut cargo(&clippy))?;
-    step("fmt", &mut cargo(&["fmt", "--all"]))?;
-    crate::agent::fix()
+    step("fmt", &mut cargo(&["fmt", "--all"]))
 }
 
 /// `cargo xtask up`.
 pub fn up(options: &[String]) -> anyhow::Result<()> {
-    let halo = build_halo()?;
+    let halo = build_programs(Profile::Debug)?;
     step("up", Command::new(halo).arg("up").args(options))
 }

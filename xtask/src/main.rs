@@ -1,4 +1,4 @@
-//! The project's tasks, one word each: `cargo xtask verify`, `fix`, `up`, `tidy`, `acceptance`, `openstack`, `machines`, `hosts`, `monitoring`, `operations`, `package`, `s3-tests`, `swift`, `sim`, `bench`.
+//! The project's tasks: `cargo xtask --help` lists them.
 //!
 //! Knows: the tree, cargo, and the programs the tests need. Must not know: what Halo does.
 
@@ -7,29 +7,24 @@
     reason = "an executable has no outside; `pub` marks what other modules use"
 )]
 
-mod acceptance;
-mod agent;
 mod bench;
 mod cargo;
-mod cases;
-mod faults;
-mod hosts;
-mod machines;
-mod monitoring;
-mod openstack;
-mod operations;
-mod package;
+mod lint;
 mod released;
+mod report;
 mod s3_tests;
 mod sim;
-mod swift;
+mod suites;
 mod tidy;
+mod unit_tests;
 mod verify;
 
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use {num_traits as _, regex_syntax as _};
+
+use crate::report::Report;
+use crate::suites::SuiteArgs;
 
 /// The project's tasks.
 #[derive(Parser)]
@@ -45,7 +40,7 @@ enum Task {
     Verify(verify::VerifyArgs),
     /// Format the tree and apply what clippy can mend by itself.
     Fix,
-    /// Build, and start a cluster on this machine: `cargo xtask up -- --nodes 1`.
+    /// Build without optimising, and start a cluster on this computer: `cargo xtask up -- --nodes 1`.
     Up {
         /// Options of `halo up`.
         #[arg(last = true)]
@@ -54,25 +49,27 @@ enum Task {
     /// Check the house rules: sizes of files, names, first paragraphs, directions of dependencies.
     Tidy,
     /// Real clients against real processes.
-    Acceptance(acceptance::AcceptanceArgs),
+    Acceptance(SuiteArgs),
     /// Killed, paused and cut processes, spoiled disks and stores, under the load of real clients.
-    Faults(faults::FaultsArgs),
+    Faults(SuiteArgs),
     /// OpenStack's own clients against real processes.
-    Openstack(openstack::OpenstackArgs),
+    Openstack(SuiteArgs),
     /// Images and machines, in a network without a way out. Needs root.
-    Machines(machines::MachinesArgs),
+    Machines(SuiteArgs),
     /// Alert rules and dashboard, by a real Prometheus that watches a cluster.
-    Monitoring(monitoring::MonitoringArgs),
+    Monitoring(SuiteArgs),
     /// A cluster on several machines, by the commands of docs/cluster.md. Needs root.
-    Hosts(hosts::HostsArgs),
+    Hosts(SuiteArgs),
     /// Every command block of docs/operations.md, against a real cluster.
-    Operations,
+    Operations(SuiteArgs),
     /// The Debian packages, installed, upgraded and removed in a copy of this system. Needs root.
-    Package(package::PackageArgs),
+    Package(SuiteArgs),
     /// The public tests ceph/s3-tests against a real cluster.
     S3Tests(s3_tests::S3TestsArgs),
-    /// Swift's real clients against real processes; or Swift's own functional tests.
-    Swift(swift::SwiftArgs),
+    /// Swift's real clients against real processes.
+    Swift(SuiteArgs),
+    /// Swift's own functional tests against a real cluster.
+    SwiftTests(suites::SwiftTestsArgs),
     /// The whole cluster simulated, seed by seed.
     Sim(sim::SimArgs),
     /// The measurements of docs/benchmarks.md.
@@ -80,29 +77,39 @@ enum Task {
 }
 
 fn main() -> ExitCode {
-    let done = match Xtask::parse().task {
-        Task::Verify(args) => verify::run(&args),
-        Task::Fix => cargo::fix(),
-        Task::Up { options } => cargo::up(&options),
-        Task::Tidy => tidy::run(),
-        Task::Acceptance(args) => acceptance::run(&args),
-        Task::Faults(args) => faults::run(&args),
-        Task::Openstack(args) => openstack::run(&args),
-        Task::Machines(args) => machines::run(&args),
-        Task::Monitoring(args) => monitoring::run(&args),
-        Task::Hosts(args) => hosts::run(&args),
-        Task::Operations => operations::run(),
-        Task::Package(args) => package::run(&args),
-        Task::S3Tests(args) => s3_tests::run(&args),
-        Task::Swift(args) => swift::run(&args),
-        Task::Sim(args) => sim::run(&args),
-        Task::Bench(args) => bench::run(&args),
+    let suite = |name, args| suites::build_and_run(name, &args).map(summarize);
+    let done = |result: anyhow::Result<()>| result.map(|()| ExitCode::SUCCESS);
+    let code = match Xtask::parse().task {
+        Task::Verify(args) => verify::run(&args).map(summarize),
+        Task::Fix => done(cargo::fix()),
+        Task::Up { options } => done(cargo::up(&options)),
+        Task::Tidy => done(tidy::run()),
+        Task::Acceptance(args) => suite("acceptance", args),
+        Task::Faults(args) => suite("faults", args),
+        Task::Openstack(args) => suite("openstack", args),
+        Task::Machines(args) => suite("machines", args),
+        Task::Monitoring(args) => suite("monitoring", args),
+        Task::Hosts(args) => suite("hosts", args),
+        Task::Operations(args) => suite("operations", args.or_only("guide")),
+        Task::Package(args) => suite("package", args),
+        Task::Swift(args) => suite("swift", args),
+        Task::S3Tests(args) => done(s3_tests::run(&args)),
+        Task::SwiftTests(args) => done(suites::swift_tests(&args)),
+        Task::Sim(args) => done(sim::run(&args)),
+        Task::Bench(args) => done(bench::run(&args)),
     };
-    match done {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("xtask: {error:#}");
-            ExitCode::FAILURE
-        }
+    code.unwrap_or_else(|error| {
+        eprintln!("xtask: {error:#}");
+        ExitCode::FAILURE
+    })
+}
+
+#[allow(clippy::print_stdout, reason = "these lines are the result")]
+fn summarize(report: Report) -> ExitCode {
+    println!("\n{report}");
+    if report.is_green() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
     }
 }

@@ -1,27 +1,45 @@
-//! The program of release 0.1, for the cluster of mixed versions: built once for this computer, from the repository's own history.
+//! The programs of earlier releases, for the tests of upgrades and downgrades: built once for this computer, from the repository's own history.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, bail};
 
-use crate::cargo::{cargo, root, step};
+use crate::cargo::{cargo, output, root, step};
 
-/// The commit that is release 0.1.
-const RELEASED: &str = "fef20b9e8b0ced6a9372a29042ceaed7db5c31f0";
+/// A release.
+#[derive(Clone, Copy)]
+pub struct Release {
+    /// Its number.
+    pub name: &'static str,
+    commit: &'static str,
+}
+
+/// All releases, the oldest first.
+pub const RELEASES: [Release; 2] = [
+    Release {
+        name: "0.1",
+        commit: "fef20b9e8b0ced6a9372a29042ceaed7db5c31f0",
+    },
+    Release {
+        name: "0.2",
+        commit: "1216955f9a135ce04285057db7ff44f8739293b2",
+    },
+];
 
 /// Builds the program unless it is there, and says where it lies.
 ///
 /// # Errors
 /// When this clone lacks the commit, or the build fails.
-pub fn program() -> anyhow::Result<PathBuf> {
+pub fn program(release: Release) -> anyhow::Result<PathBuf> {
     let home = || Some(Path::new(&std::env::var_os("HOME")?).join(".cache"));
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).or_else(home);
     let cache = cache.context("neither HOME nor XDG_CACHE_HOME says where caches lie")?;
-    build(&root(), RELEASED, &cache.join("halo/released"))
+    build(&root(), release, &cache.join("halo/released"))
 }
 
-fn build(repository: &Path, commit: &str, cache: &Path) -> anyhow::Result<PathBuf> {
+fn build(repository: &Path, release: Release, cache: &Path) -> anyhow::Result<PathBuf> {
+    let Release { name, commit } = release;
     let program = cache.join(format!("halo-{commit}"));
     if program.exists() {
         return Ok(program);
@@ -34,8 +52,8 @@ fn build(repository: &Path, commit: &str, cache: &Path) -> anyhow::Result<PathBu
     let known = git(&["cat-file", "-e", &format!("{commit}^{{commit}}")]).output();
     if !known.context("cannot run git")?.status.success() {
         bail!(
-            "this clone lacks commit {commit}, from which release 0.1 is built: run `git fetch --unshallow`, or name a \
-             program of that release with --previous"
+            "this clone lacks commit {commit}, from which release {name} is built: run `git fetch --unshallow`, or name a \
+             program of that release with `-- --previous`"
         );
     }
     std::fs::create_dir_all(cache)?;
@@ -43,25 +61,37 @@ fn build(repository: &Path, commit: &str, cache: &Path) -> anyhow::Result<PathBu
     let (source, tree) = (work.path().join("source.tar"), work.path().join("tree"));
     std::fs::create_dir(&tree)?;
     let written = format!("--output={}", source.display());
-    step("source of release 0.1", &mut git(&["archive", &written, commit]))?;
+    step(
+        &format!("source of release {name}"),
+        &mut git(&["archive", &written, commit]),
+    )?;
     let mut unpack = Command::new("tar");
     step("unpack it", unpack.arg("-xf").arg(&source).arg("-C").arg(&tree))?;
     let mut compile = cargo(&["build", "--release", "--locked", "--package", "halo", "--bin", "halo"]);
     compile
         .current_dir(&tree)
         .env("CARGO_TARGET_DIR", work.path().join("target"));
-    // The archive of RocksDB that this tree uses may be of another version.
     compile.env_remove("ROCKSDB_LIB_DIR").env_remove("ROCKSDB_STATIC");
-    step("build release 0.1", &mut compile)?;
+    // This tree's archive saves ten minutes, if it is of the same version.
+    if rocksdb_version(&tree).is_some_and(|version| Some(version) == rocksdb_version(&root())) {
+        let archive = output(&mut Command::new(root().join("xtask/rocksdb-archive.sh")))?;
+        compile.env("ROCKSDB_LIB_DIR", archive.trim_end());
+    }
+    step(&format!("build release {name}"), &mut compile)?;
     // In one step: whoever looks meanwhile finds all of it or nothing.
     std::fs::rename(work.path().join("target/release/halo"), &program)?;
     Ok(program)
 }
 
+fn rocksdb_version(tree: &Path) -> Option<String> {
+    let lock = std::fs::read_to_string(tree.join("Cargo.lock")).ok()?;
+    let (_, after) = lock.split_once("name = \"librocksdb-sys\"\n")?;
+    after.lines().next().map(str::to_owned)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cargo::output;
 
     /// Runs git there and returns what it printed.
     fn git(folder: &Path, words: &[&str]) -> String {
@@ -90,20 +120,19 @@ mod tests {
         git(&whole, &["init", "--quiet"]);
         git(&whole, &["add", "."]);
         git(&whole, &["commit", "--quiet", "--message", "first"]);
-        let first = git(&whole, &["rev-parse", "HEAD"]).trim().to_owned();
+        let commit = git(&whole, &["rev-parse", "HEAD"]).leak().trim();
+        let first = Release { name: "0.1", commit };
         git(&whole, &["commit", "--quiet", "--allow-empty", "--message", "second"]);
         let from = format!("file://{}", whole.display());
         git(work.path(), &["clone", "--quiet", "--depth", "1", &from, "shallow"]);
 
-        let lacks = build(&shallow, &first, &cache)
-            .expect_err("it is not there")
-            .to_string();
-        assert!(lacks.contains(&first) && lacks.contains("--unshallow"), "{lacks}");
-        let program = build(&whole, &first, &cache).expect("built");
+        let lacks = build(&shallow, first, &cache).expect_err("it is not there").to_string();
+        assert!(lacks.contains(commit) && lacks.contains("--unshallow"), "{lacks}");
+        let program = build(&whole, first, &cache).expect("built");
         assert_eq!(output(&mut Command::new(&program)).expect("it runs"), "first\n");
         let left = std::fs::read_dir(&cache).expect("listed").count();
         assert_eq!(left, 1, "only the program stays");
         // Found again, also by those who could not build it.
-        assert_eq!(build(&shallow, &first, &cache).expect("found"), program);
+        assert_eq!(build(&shallow, first, &cache).expect("found"), program);
     }
 }

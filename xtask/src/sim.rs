@@ -11,12 +11,19 @@ use clap::Args;
 use clock::{SystemClock, WallClock};
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::cargo::build;
+use crate::cargo::{Profile, build};
+use crate::report::{Outcome, Report};
 
 /// Seeds run when no number is given.
 const FIXED: u64 = 200;
-/// New seeds with every change.
+/// New seeds in `./dev test --full`.
 const FRESH: u64 = 20;
+/// `./dev test` runs the unoptimised build, and this many times fewer seeds.
+const FEWER: u64 = 10;
+/// A seed that runs longer hangs.
+const SEED_SECONDS_MAX: &str = "300";
+/// The exit code of `timeout` then.
+const TIMED_OUT: i32 = 124;
 /// Failures shown in full; more are counted.
 const SHOWN_MAX: usize = 5;
 
@@ -41,6 +48,9 @@ pub struct SimArgs {
     /// Seeds run at the same time; as many as there are processors by default.
     #[arg(long)]
     jobs: Option<usize>,
+    /// Use the unoptimised build, which is quicker to make and slower to run.
+    #[arg(long)]
+    debug: bool,
 }
 
 /// Runs what was asked for.
@@ -48,21 +58,32 @@ pub struct SimArgs {
 /// # Errors
 /// When a seed breaks a promise.
 pub fn run(args: &SimArgs) -> anyhow::Result<()> {
-    let program = build("simulation")?;
+    let program = program(if args.debug { Profile::Debug } else { Profile::Release })?;
     if let Some(seed) = args.seed {
         return one(&program, seed, args);
     }
     many(&program, (args.from..args.from + args.seeds).collect(), args.jobs)
 }
 
-/// What every change is tested with: the fixed seeds, and some that nobody has run before.
-///
-/// # Errors
-/// When a seed breaks a promise.
-pub fn verify() -> anyhow::Result<()> {
-    let program = build("simulation")?;
-    let fresh = SystemClock.now_ms();
-    many(&program, (1..=FIXED).chain(fresh..fresh + FRESH).collect(), None)
+/// The fixed seeds, and some that nobody has run before.
+pub fn verify(full: bool, report: &mut Report) {
+    let (profile, fewer) = if full {
+        (Profile::Release, 1)
+    } else {
+        (Profile::Debug, FEWER)
+    };
+    let (fixed, fresh) = (FIXED / fewer, SystemClock.now_ms());
+    let seeds = (1..=fixed).chain(fresh..fresh + FRESH / fewer).collect();
+    let done = program(profile).and_then(|program| many(&program, seeds, None));
+    report.add("simulation", &format!("seeds 1 to {fixed} and new ones"), done);
+    if !full {
+        let rest = format!("seeds {} to {FIXED}", fixed + 1);
+        report.add("simulation", &rest, Outcome::Skipped("only with --full".to_owned()));
+    }
+}
+
+fn program(profile: Profile) -> anyhow::Result<PathBuf> {
+    Ok(build(profile, &["simulation"])?.join("simulation"))
 }
 
 fn one(program: &Path, seed: u64, args: &SimArgs) -> anyhow::Result<()> {
@@ -91,7 +112,9 @@ fn many(program: &Path, seeds: Vec<u64>, jobs: Option<usize>) -> anyhow::Result<
     let (next, failed, begun) = (AtomicU64::new(0), Mutex::new(Vec::new()), Instant::now());
     let work = || {
         while let Some(seed) = seeds.get(usize::try_from(next.fetch_add(1, Ordering::SeqCst)).unwrap_or(usize::MAX)) {
-            let said = Command::new(program).args(["--seed", &seed.to_string()]).output();
+            let mut command = Command::new("timeout");
+            command.args(["--foreground", SEED_SECONDS_MAX]).arg(program);
+            let said = command.args(["--seed", &seed.to_string()]).output();
             if let Some(failure) = failure(*seed, said) {
                 let mut failed = failed.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
                 failed.push((*seed, failure));
@@ -126,6 +149,9 @@ fn many(program: &Path, seeds: Vec<u64>, jobs: Option<usize>) -> anyhow::Result<
 fn failure(seed: u64, said: std::io::Result<Output>) -> Option<String> {
     match said {
         Ok(output) if output.status.success() => None,
+        Ok(output) if output.status.code() == Some(TIMED_OUT) => {
+            Some(format!("seed {seed} timed out after {SEED_SECONDS_MAX} s"))
+        }
         Ok(output) => {
             let (out, err) = (
                 String::from_utf8_lossy(&output.stdout),

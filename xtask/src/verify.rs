@@ -1,89 +1,81 @@
-//! `cargo xtask verify`: everything that must hold before a change is taken. Quick checks come first.
+//! `cargo xtask verify`, which `./dev test` runs: every check and test, the quick ones first.
 
 use clap::Args;
 
-use crate::acceptance::{self, AcceptanceArgs};
-use crate::agent;
-use crate::cargo::{cargo, has, step};
-use crate::faults::{self, FaultsArgs};
-use crate::hosts::{self, HostsArgs};
-use crate::machines::{self, MachinesArgs};
-use crate::monitoring::{self, MonitoringArgs};
-use crate::openstack::{self, OpenstackArgs};
-use crate::package::{self, PackageArgs};
-use crate::sim;
-use crate::swift::{self, SwiftArgs};
-use crate::tidy;
+use crate::cargo::{build_programs, cargo, has, step};
+use crate::report::{Outcome, Report};
+use crate::suites::{self, SuiteArgs};
+use crate::{lint, sim, tidy, unit_tests};
 
-/// What may be left out.
+/// How much is run.
 #[derive(Args)]
 pub struct VerifyArgs {
-    /// Leave out the acceptance tests with real clients.
+    /// Every end-to-end case in full size, with the optimised programs and earlier releases.
     #[arg(long)]
+    full: bool,
+    /// Leave out the end-to-end suites.
+    #[arg(long, conflicts_with = "full")]
     no_acceptance: bool,
 }
 
-/// Runs all checks; stops at the first that fails.
+/// Runs everything, also after a failure.
 ///
 /// # Errors
-/// Which check failed.
-pub fn run(args: &VerifyArgs) -> anyhow::Result<()> {
-    step("format", &mut cargo(&["fmt", "--all", "--check"]))?;
-    agent::check_format()?;
-    tidy::run()?;
-    let clippy = [
+/// When the files of the tree cannot be listed.
+pub fn run(args: &VerifyArgs) -> anyhow::Result<Report> {
+    let tree = tidy::tree()?;
+    let mut report = Report::default();
+    report.add(
+        "checks",
+        "format",
+        step("format", &mut cargo(&["fmt", "--all", "--check"])),
+    );
+    report.add("checks", "tidy", tidy::run());
+    lint::run(&tree, &mut report);
+    report.add("checks", "cargo deny", deny());
+    let mut clippy = cargo(&[
         "clippy",
-        "--release",
         "--locked",
         "--workspace",
         "--all-targets",
         "--",
         "-D",
         "warnings",
-    ];
-    step("clippy", &mut cargo(&clippy))?;
-    if has("cargo-deny", "--version") {
-        let policy = ["deny", "--offline", "check", "bans", "licenses", "sources"];
-        step("dependencies", &mut cargo(&policy))?;
+    ]);
+    report.add("checks", "clippy", step("clippy", &mut clippy));
+    unit_tests::run(&tree, &mut report);
+    sim::verify(args.full, &mut report);
+    if args.no_acceptance {
+        for suite in suites::ALL {
+            report.add("suites", suite, Outcome::Skipped("--no-acceptance".to_owned()));
+        }
+        return Ok(report);
     }
-    tests()?;
-    agent::verify()?;
-    sim::verify()?;
-    if !args.no_acceptance {
-        acceptance::run(&AcceptanceArgs::small())?;
-        openstack::run(&OpenstackArgs::small())?;
-        machines::run(&MachinesArgs::small())?;
-        package::run(&PackageArgs::default())?;
-        hosts::run(&HostsArgs::default())?;
-        swift::run(&SwiftArgs::small())?;
-        monitoring::run(&MonitoringArgs::default())?;
-        faults::run(&FaultsArgs::small())?;
+    let cases = SuiteArgs::all(args.full);
+    match build_programs(cases.profile()) {
+        Ok(halo) => {
+            for suite in suites::ALL {
+                report.extend(suites::run(suite, &halo, &cases));
+            }
+        }
+        Err(error) => report.add("suites", "build", Err(error)),
     }
-    eprintln!("== all checks passed");
-    Ok(())
+    Ok(report)
 }
 
-/// All tests of all crates; nextest runs each in a process of its own and says which is slow.
-fn tests() -> anyhow::Result<()> {
-    if has("cargo-nextest", "--version") {
-        step(
-            "tests",
-            &mut cargo(&["nextest", "run", "--release", "--locked", "--workspace"]),
-        )?;
-    } else {
-        let all = [
-            "test",
-            "--release",
-            "--locked",
-            "--workspace",
-            "--lib",
-            "--bins",
-            "--tests",
-        ];
-        step("tests", &mut cargo(&all))?;
+/// Licences, sources and banned crates; security advisories need the network.
+fn deny() -> Outcome {
+    if !has("cargo-deny", "--version") {
+        return Outcome::Skipped("cargo-deny is not installed".to_owned());
     }
-    step(
-        "examples in documentation",
-        &mut cargo(&["test", "--release", "--locked", "--workspace", "--doc", "-q"]),
-    )
+    let mut command = cargo(&[
+        "deny",
+        "--locked",
+        "--workspace",
+        "check",
+        "bans",
+        "licenses",
+        "sources",
+    ]);
+    step("cargo deny", &mut command).into()
 }

@@ -5,6 +5,7 @@ import time
 from pathlib import Path
 
 from kit import clients, tree
+from kit.results import skip_part
 
 SMALL = {"files": 1_500, "bytes": 60 << 20}
 FULL = {"files": 20_000, "bytes": 1 << 30}
@@ -21,8 +22,7 @@ def run(world):
         cluster.boto().create_bucket(Bucket="backups")
         for kind in clients.ALL:
             if not clients.is_installed(kind):
-                figures[kind.name] = "skipped: not installed"
-                world.say(f"{kind.name}: {figures[kind.name]}")
+                skip_part(kind.name, "not installed")
                 continue
             with tempfile.TemporaryDirectory(dir=world.folder) as scratch:
                 cache, target = Path(scratch, "cache"), Path(scratch, "target")

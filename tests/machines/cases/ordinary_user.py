@@ -14,6 +14,7 @@ from pathlib import Path
 import host
 from kit import apart
 from kit.cluster import START_SECONDS_MAX, Cluster
+from kit.runner import Skipped
 from kit.waiting import wait_for
 from terminal import Terminal
 
@@ -27,8 +28,7 @@ END_SECONDS_MAX = 10
 
 def run(world) -> dict | None:
     if shutil.which("sudo") is None:
-        world.say("left out: sudo is not installed")
-        return {"left out": "sudo is not installed"}
+        raise Skipped("sudo is not installed")
     world.stop()
     folder, user = world.folder / "ordinary-user", pwd.getpwnam(USER)
     folder.mkdir()

@@ -12,6 +12,7 @@ from image_service import Upload, show
 from kit.cluster import own_environment
 from kit.keystone import Service
 from kit.openstack_client import CLIENT_SECONDS_MAX, by_clouds, shell
+from kit.results import skip_part
 from real_images import memory_test
 
 PIECE = 64 << 10
@@ -29,10 +30,11 @@ def run(cluster):
             refused_early(cluster, service, iso)
             stores = glanceclient(cluster, "glance stores-info")
             assert '"id": "halo"' in stores.stdout, stores
+        else:
+            skip_part("glanceclient", "not installed")
         as_terraform(service, iso)
     for image in service.get("/v2/images")["images"]:
         assert service.status("DELETE", f"/v2/images/{image['id']}") == 204, image
-    return {} if shutil.which("glance") else {"glanceclient": "not installed, left out"}
 
 
 def by_openstack(openstack, iso, folder):

@@ -3,6 +3,7 @@
 import shutil
 
 from kit import clients
+from kit.results import skip_part
 from kit.tree import assert_same, build, digest
 
 TIMEOUT = 1800
@@ -16,7 +17,7 @@ def run(world):
     if shutil.which("duplicity"):
         duplicity(world, source, want)
     else:
-        world.say("duplicity is not installed")
+        skip_part("duplicity", "not installed")
 
 
 def rclone(world, source, want):

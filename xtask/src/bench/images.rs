@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::Context;
 
 use crate::cargo::{output, root};
-use crate::cases::clients;
+use crate::suites::clients;
 
 /// A Markdown table, or nothing where the clients' libraries are not installed.
 ///

@@ -31,7 +31,7 @@ use self::cluster::{Cluster, Shape};
 use self::nginx::Nginx;
 use self::reference::Reference;
 use self::table::Row;
-use crate::cargo::{build_halo, root};
+use crate::cargo::{Profile, build_programs, root};
 
 /// Which measurements, and how long each takes.
 #[derive(Args)]
@@ -177,7 +177,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
         );
         return Ok(());
     }
-    let halo = args.halo.clone().map_or_else(build_halo, Ok)?;
+    let halo = args.halo.clone().map_or_else(|| build_programs(Profile::Release), Ok)?;
     let reference = Reference::measure(&halo, work.path())?;
     if !args.beside.is_empty() || args.before.is_some() {
         let comparison = Comparison {

@@ -7,7 +7,7 @@ use anyhow::Context;
 
 use super::Load;
 use super::cluster::{Cluster, Shape};
-use crate::cargo::{build_halo, cargo, output, step, target};
+use crate::cargo::{Profile, build_programs, cargo, output, step, target};
 
 /// The program that fills a device.
 const PROGRAM: &str = "fill_device";
@@ -35,7 +35,7 @@ struct Cost {
 /// # Errors
 /// When a program cannot be built or fails.
 pub fn measure(work: &Path) -> anyhow::Result<(String, bool)> {
-    let halo = build_halo()?;
+    let halo = build_programs(Profile::Release)?;
     // All of the workspace, as for its executables: a package built alone has other features.
     let build = ["build", "--release", "--workspace", "--example", PROGRAM];
     step("build", &mut cargo(&build))?;

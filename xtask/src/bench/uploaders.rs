@@ -11,7 +11,7 @@ use anyhow::Context;
 use super::samples::Sample;
 use super::site::Site;
 use crate::cargo::{has, output};
-use crate::cases::clients;
+use crate::suites::clients;
 
 /// The size of the file that each of them sends.
 pub const FILE_MIB: u64 = 512;

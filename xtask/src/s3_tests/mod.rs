@@ -15,7 +15,7 @@ use std::process::Command;
 use anyhow::{Context, bail};
 use clap::Args;
 
-use crate::cargo::{build_halo, has, root, step};
+use crate::cargo::{Profile, build_programs, has, root, step};
 use cluster::Cluster;
 use expected::{Expected, Outcome, Verdict};
 
@@ -59,7 +59,7 @@ pub fn run(args: &S3TestsArgs) -> anyhow::Result<()> {
     }
     let halo = match &args.halo {
         Some(halo) => halo.canonicalize().context("the executable")?,
-        None => build_halo()?,
+        None => build_programs(Profile::Release)?,
     };
     let expected = Expected::read(&root().join("tests/conformance/s3-tests-expected.txt"))?;
     let temporary = tempfile::tempdir()?;

@@ -6,7 +6,7 @@ what was acknowledged. Printed at the end: errors (there must be none), the p99 
 the quiet one, bytes moved against the ideal, and what `halo admin verify` counts; of several runs the medians. Exit code 0
 only when no client saw an error and everything acknowledged is whole.
 
-    tests/ring_change/run.py --halo target/release/halo --runs 5
+    tests/ring_change/measure.py --halo target/release/halo --runs 5
 """
 
 import argparse

@@ -1,0 +1,255 @@
+//! The end-to-end suites: each is a `tests/NAME/run.py` that drives real processes. Their shared code is in `tests/kit`.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Context;
+use clap::Args;
+use serde::Deserialize;
+
+use crate::cargo::{Profile, build_programs, root, step};
+use crate::released;
+use crate::report::{Outcome, Report};
+
+/// All suites.
+pub const ALL: [&str; 9] = [
+    "acceptance",
+    "openstack",
+    "swift",
+    "machines",
+    "package",
+    "hosts",
+    "monitoring",
+    "faults",
+    "operations",
+];
+/// The cases of `faults` that run an earlier release begin with these words.
+const WITH_PREVIOUS: [&str; 2] = ["mixed_version", "downgrade_"];
+
+/// Which cases, with which build.
+#[derive(Args, Default)]
+pub struct SuiteArgs {
+    /// The cases and sizes of `./dev test` (the default).
+    #[arg(long, conflicts_with = "full")]
+    small: bool,
+    /// Every case in full size, with the optimised programs.
+    #[arg(long)]
+    full: bool,
+    /// Use the optimised programs.
+    #[arg(long)]
+    release: bool,
+    /// Only this case; may be repeated.
+    #[arg(long, value_name = "CASE")]
+    only: Vec<String>,
+    /// Further options of the suite's run.py, such as `-- --logs DIR`; `-- --help` lists them and the cases.
+    #[arg(last = true)]
+    options: Vec<OsString>,
+}
+
+impl SuiteArgs {
+    /// The cases of `./dev test`, or of `./dev test --full`.
+    pub fn all(full: bool) -> Self {
+        Self {
+            full,
+            ..Self::default()
+        }
+    }
+
+    /// Names a case, unless one is named: for a suite that `./dev test` leaves out altogether.
+    pub fn or_only(mut self, case: &str) -> Self {
+        if self.only.is_empty() {
+            self.only.push(case.to_owned());
+        }
+        self
+    }
+
+    /// The build that the cases run.
+    pub fn profile(&self) -> Profile {
+        if self.full || self.release {
+            Profile::Release
+        } else {
+            Profile::Debug
+        }
+    }
+
+    fn needs_earlier_releases(&self) -> bool {
+        let named = |case: &String| WITH_PREVIOUS.iter().any(|start| case.starts_with(start));
+        let given = self.options.iter().any(|option| option == "--previous");
+        !given && (self.only.iter().any(named) || self.full && self.only.is_empty())
+    }
+}
+
+/// Builds the programs and runs one suite.
+///
+/// # Errors
+/// When the build fails.
+pub fn build_and_run(suite: &str, args: &SuiteArgs) -> anyhow::Result<Report> {
+    Ok(run(suite, &build_programs(args.profile())?, args))
+}
+
+/// Runs one suite against the program `halo` and those in its folder.
+pub fn run(suite: &str, halo: &Path, args: &SuiteArgs) -> Report {
+    let mut report = Report::default();
+    let mut command = Command::new(python());
+    command.arg(root().join("tests").join(suite).join("run.py"));
+    command.arg("--halo").arg(halo);
+    command.arg(if args.full { "--full" } else { "--small" });
+    for case in &args.only {
+        command.args(["--only", case]);
+    }
+    if suite == "faults" && args.needs_earlier_releases() {
+        for release in released::RELEASES {
+            match released::program(release) {
+                Ok(program) => drop(command.arg("--previous").arg(program)),
+                Err(error) => report.add(suite, &format!("build of release {}", release.name), Err(error)),
+            }
+        }
+    }
+    run_runner(suite, command.args(&args.options), &mut report);
+    report
+}
+
+fn run_runner(suite: &str, command: &mut Command, report: &mut Report) {
+    let mut results = Vec::new();
+    let exit = tempfile::NamedTempFile::new()
+        .context("no file for the results")
+        .and_then(|file| {
+            let exit = step(suite, command.arg("--results").arg(file.path()).current_dir(root()));
+            results = read_results(file.path())?;
+            exit
+        });
+    report.add_run(suite, results, exit);
+}
+
+/// `tests/kit/results.py` describes the format.
+fn read_results(path: &Path) -> anyhow::Result<Vec<(String, Outcome)>> {
+    #[derive(Deserialize)]
+    struct Line {
+        case: String,
+        #[serde(flatten)]
+        outcome: Outcome,
+    }
+    let text = std::fs::read_to_string(path)?;
+    let lines = text.lines().map(serde_json::from_str::<Line>);
+    let results = lines.map(|line| line.map(|line| (line.case, line.outcome)));
+    results.collect::<Result<_, _>>().context("the results cannot be read")
+}
+
+/// Runs Swift's own functional tests from a checkout of openstack/swift, and compares with the list of expected failures.
+#[derive(Args)]
+pub struct SwiftTestsArgs {
+    /// The checkout.
+    checkout: PathBuf,
+    /// A Python that has the requirements of those tests, and pytest.
+    #[arg(long)]
+    python: PathBuf,
+}
+
+/// `cargo xtask swift-tests`.
+///
+/// # Errors
+/// When the results differ from the list.
+pub fn swift_tests(args: &SwiftTestsArgs) -> anyhow::Result<()> {
+    let mut command = Command::new("sh");
+    command.arg(root().join("tests/conformance/run_swift_functional.sh"));
+    command
+        .arg(build_programs(Profile::Release)?)
+        .arg(&args.checkout)
+        .arg(&args.python);
+    step("Swift's functional tests", command.current_dir(root()))
+}
+
+/// The Python that has the clients' libraries: the environment that `./dev test` makes, or else the system's.
+fn python() -> PathBuf {
+    clients().map_or_else(|| PathBuf::from("python3"), |folder| folder.join("python3"))
+}
+
+/// The folder of the clients and tools that were installed for the tests.
+pub fn clients() -> Option<PathBuf> {
+    let made = std::env::var_os("HALO_TEST_VENV").map(PathBuf::from);
+    let usual = || Some(Path::new(&std::env::var_os("HOME")?).join(".cache/halo/venv"));
+    made.or_else(usual)
+        .map(|venv| venv.join("bin"))
+        .filter(|bin| bin.join("python3").exists())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RUNNER: &str = "
+import sys, threading
+sys.path.append(sys.argv.pop(1))
+from kit.results import skip_part
+from kit.runner import Runner, Skipped
+
+def case(name, own):
+    if name == 'partly':
+        skip_part('rclone', 'not installed')
+    if name == 'unable':
+        raise Skipped('needs root')
+    if name == 'hangs':
+        threading.Thread(target=threading.Event().wait).start()
+        while True:
+            try:
+                threading.Event().wait()
+            except Exception:
+                pass
+    assert name != 'wordless'
+
+small = ('sound', 'partly', 'unable')
+runner = Runner('frame', '', (*small, 'wordless', 'hangs'), small)
+options = runner.options()
+with runner.folder(options) as folder:
+    sys.exit(runner.run(options, folder, case))
+";
+
+    fn last_lines(options: &[&str]) -> String {
+        let mut command = Command::new(python());
+        command.args(["-c", RUNNER]).arg(root().join("tests"));
+        let mut report = Report::default();
+        run_runner("frame", command.args(["--halo", "none"]).args(options), &mut report);
+        report.to_string()
+    }
+
+    #[test]
+    fn a_case_that_fails_without_words_fails_the_run() {
+        let lines = last_lines(&["--only", "wordless"]);
+        assert_eq!(
+            lines,
+            "FAILED: frame: wordless: AssertionError()\n0 passed, 1 failed, 0 skipped"
+        );
+    }
+
+    #[test]
+    fn all_that_did_not_run_is_named_with_its_reason() {
+        assert_eq!(
+            last_lines(&[]),
+            "skipped (needs root): frame: unable\n\
+             skipped (not installed): frame: partly (rclone)\n\
+             skipped (only with --full): frame: wordless, hangs\n\
+             2 passed, 0 failed, 4 skipped"
+        );
+    }
+
+    #[test]
+    fn a_case_that_hangs_times_out_and_the_next_one_runs() {
+        let lines = last_lines(&["--only", "hangs", "--only", "sound", "--timeout", "1"]);
+        assert_eq!(
+            lines,
+            "FAILED: frame: hangs: timed out after 1 s\n1 passed, 1 failed, 0 skipped"
+        );
+    }
+
+    #[test]
+    fn every_runner_under_tests_is_a_suite() {
+        let folders = std::fs::read_dir(root().join("tests"))
+            .unwrap()
+            .map(|entry| entry.unwrap().path());
+        for folder in folders.filter(|folder| folder.join("run.py").exists()) {
+            let name = folder.file_name().unwrap().to_str().unwrap();
+            assert!(ALL.contains(&name), "./dev test never runs tests/{name}/run.py");
+        }
+    }
+}
