@@ -3,7 +3,7 @@
 use super::reference::Reference;
 use super::table::Row;
 
-/// The rows of docs/benchmarks.md that goals speak of.
+/// The rows of docs/benchmark-results.md that goals speak of.
 pub const SEPARATE: &str = "three nodes, a proxy";
 /// See [`SEPARATE`].
 pub const ALL_ROLES: &str = "three nodes, all roles";

@@ -48,7 +48,7 @@ pub struct BenchArgs {
     /// An executable to measure that was built before, instead of building it now.
     #[arg(long)]
     halo: Option<PathBuf>,
-    /// Write the table to docs/benchmarks.md between its marks, besides printing it.
+    /// Write the table to docs/benchmark-results.md between its marks, besides printing it.
     #[arg(long)]
     write: bool,
     /// Only compare one device with few blobs and with millions.
@@ -63,7 +63,7 @@ pub struct BenchArgs {
     before: Option<PathBuf>,
 }
 
-/// What a run rewrites in docs/benchmarks.md.
+/// What a run rewrites in docs/benchmark-results.md.
 #[derive(Clone, Copy)]
 enum Part {
     Measured,
@@ -228,7 +228,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
 fn show(args: &BenchArgs, part: Part, text: &str) -> anyhow::Result<()> {
     std::io::stdout().write_all(text.as_bytes())?;
     if args.write {
-        keep(&root().join("docs/benchmarks.md"), part, text)?;
+        keep(&root().join("docs/benchmark-results.md"), part, text)?;
     }
     Ok(())
 }
@@ -273,9 +273,9 @@ fn keep(page: &Path, part: Part, text: &str) -> anyhow::Result<()> {
     let old = std::fs::read_to_string(page).unwrap_or_else(|_| format!("# Benchmarks\n\n{begin}{end}"));
     let (head, rest) = old
         .split_once(begin)
-        .context("docs/benchmarks.md has lost its first mark")?;
+        .context("docs/benchmark-results.md has lost its first mark")?;
     let (_, tail) = rest
         .split_once(end)
-        .context("docs/benchmarks.md has lost its last mark")?;
-    std::fs::write(page, format!("{head}{begin}{text}\n{end}{tail}")).context("docs/benchmarks.md")
+        .context("docs/benchmark-results.md has lost its last mark")?;
+    std::fs::write(page, format!("{head}{begin}{text}\n{end}{tail}")).context("docs/benchmark-results.md")
 }

@@ -1,4 +1,4 @@
-//! Where the servers' CPU time goes, by perf: the named costs of docs/benchmarks.md.
+//! Where the servers' CPU time goes, by perf: the named costs of docs/benchmark-results.md.
 //!
 //! A profile is taken in a run of its own, beside the measured one, so that the sampling slows no number down.
 

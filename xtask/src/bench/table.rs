@@ -1,4 +1,4 @@
-//! The rows of docs/benchmarks.md.
+//! The rows of docs/benchmark-results.md.
 
 use serde_json::Value;
 
