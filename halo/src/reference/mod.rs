@@ -99,11 +99,10 @@ mod tests {
     fn the_page_of_commands_is_what_the_programs_say() {
         let here = std::env::var("CARGO_MANIFEST_DIR").expect("cargo tells it");
         let page = fs::read_to_string(here + "/../docs/commands.md").unwrap_or_default();
-        let profile = if cfg!(debug_assertions) { "" } else { "--release " };
         assert!(
             page == page::markdown(described()),
             "docs/commands.md is not what the programs say. Renew it:\n\n    \
-             cargo run {profile}--package halo -- reference --page docs/commands.md\n"
+             cargo run --package halo -- reference --page docs/commands.md\n"
         );
     }
 

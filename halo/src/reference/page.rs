@@ -8,7 +8,7 @@ const HEAD: &str = "\
 # Commands
 
 Every command of `halo` and `ring-builder`, as `--help` tells them. A variable of the environment counts where its argument is not
-given. This page is written by `cargo run --release --package halo -- reference --page docs/commands.md`.
+given. This page is written by `cargo run --package halo -- reference --page docs/commands.md`.
 ";
 
 /// The page.
