@@ -41,7 +41,7 @@ use halo_cli::secret::read_secret;
 use halo_cli::terminal;
 use halo_config::certificates::Certificates;
 use halo_config::load::{Loaded, load};
-use halo_config::{Config, DRAIN_MAX, MemoryBudget, Role, check, files, listening, logging};
+use halo_config::{Config, DRAIN_MAX, MemoryBudget, Role, check, files, logging};
 use http_server::{Server, ServerOptions, Tls};
 use hyper_util::service::TowerToHyperService;
 use ids::ClusterId;

@@ -3,7 +3,11 @@
 //!
 //! Knows: the cluster's members, rings and status. Must not know: how a server process is put together.
 
-#![allow(unreachable_pub, reason = "`pub` marks what other modules use")]
+#![allow(
+    missing_docs,
+    unreachable_pub,
+    reason = "a part of the executable, not a library for others"
+)]
 
 pub mod api;
 pub mod commands;

@@ -3,14 +3,20 @@
 //! Knows: the S3 protocol from outside, and `/proc` of the servers it is told of. Must not know: Halo's inside. It
 //! prints what the load generator itself used, because client and servers often share cores.
 
-pub mod cpu;
-pub mod disks;
-pub mod histogram;
-pub mod prepare;
-pub mod report;
-pub mod run;
-pub mod sizes;
-pub mod workload;
+#![allow(
+    missing_docs,
+    unreachable_pub,
+    reason = "a part of the executable, not a library for others"
+)]
+
+mod cpu;
+mod disks;
+mod histogram;
+mod prepare;
+mod report;
+mod run;
+mod sizes;
+mod workload;
 
 use std::path::PathBuf;
 use std::sync::Arc;

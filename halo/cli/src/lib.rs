@@ -2,6 +2,12 @@
 //!
 //! Knows: terminals, files and HTTP. Must not know: configuration, or any command.
 
+#![allow(
+    missing_docs,
+    unreachable_pub,
+    reason = "a part of the executable, not a library for others"
+)]
+
 pub mod admin_client;
 pub mod admin_documents;
 pub mod http_client;

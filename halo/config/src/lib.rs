@@ -19,7 +19,11 @@
 //! Knows: the form of the file, and the files and addresses that it names. Must not know: what a part does with its settings.
 //! `docs/configuration.md` lists every key.
 
-#![allow(unreachable_pub, reason = "`pub` marks what other modules use")]
+#![allow(
+    missing_docs,
+    unreachable_pub,
+    reason = "a part of the executable, not a library for others"
+)]
 
 pub mod certificates;
 pub mod check;

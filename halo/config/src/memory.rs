@@ -42,7 +42,7 @@ impl MemoryBudget {
         Self::of(config, *MACHINE_BYTES)
     }
 
-    pub(super) fn of(config: &Config, machine_bytes: u64) -> Self {
+    pub fn of(config: &Config, machine_bytes: u64) -> Self {
         let follows = config.memory_follows_machine.unwrap_or_default();
         let default = |bytes| if follows { grown(bytes, machine_bytes) } else { bytes };
         let proxy = config.proxy.as_ref().and_then(|section| section.memory_bytes);

@@ -2,7 +2,11 @@
 //!
 //! Knows: the folders, configuration files and processes of a cluster. Must not know: how a server process is put together.
 
-#![allow(unreachable_pub, reason = "`pub` marks what other modules use")]
+#![allow(
+    missing_docs,
+    unreachable_pub,
+    reason = "a part of the executable, not a library for others"
+)]
 
 pub mod cluster;
 pub mod doctor;

@@ -333,7 +333,7 @@ fn what_is_not_given_has_its_default() {
 fn budget(text: &str, environment: &[(&str, &str)]) -> [u64; 2] {
     let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
     let loaded = read(text, environment.iter().map(owned).collect()).expect("good");
-    let budget = super::MemoryBudget::of(&loaded.config, 48 << 30);
+    let budget = halo_config::MemoryBudget::of(&loaded.config, 48 << 30);
     [budget.proxy_bytes, budget.storage_bytes]
 }
 

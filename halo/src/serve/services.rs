@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use compute::{CatalogUnavailable, Compute, ImageCatalog, ImageFacts, ImageTicket};
 use glance::{Images, ImagesOptions};
+use halo_config::certificates::Certificates;
 use halo_config::{Config, Role};
 use identity::Identity;
 use openstack::Kit;
@@ -13,7 +14,6 @@ use store::Store;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
-use super::certificates::Certificates;
 use super::{ClockAndDice, Edges};
 
 /// What the services are made of.

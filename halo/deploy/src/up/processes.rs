@@ -3,7 +3,7 @@
 //! A process id alone proves nothing, for ids are reused. A record also holds the process's start time (clock ticks
 //! since boot, field 22 of `/proc/PID/stat`) and the boot it belongs to; only all three together name a process.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use halo_cli::process_stat::ProcessStat;
 use halo_cli::secret::{SecretError, write_private};
