@@ -62,7 +62,8 @@ SMALL = ("kill_leader", "store_majority_lost", "cut_leader")
 
 def main() -> int:
     runner = Runner("faults", __doc__, tuple(CASES), SMALL)
-    runner.flags.add_argument("--previous", type=resolved, help="the previous release's executable, for mixed_version and downgrade_*")
+    previous = "an earlier release's executable, for mixed_version and downgrade_*; may be repeated"
+    runner.flags.add_argument("--previous", type=resolved, action="append", default=[], help=previous)
     options = runner.options()
     apart.enter_mounts()
 
