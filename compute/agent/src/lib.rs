@@ -32,6 +32,8 @@ pub mod networks;
 pub mod own_session;
 pub mod pid_lock;
 pub mod reconcile;
+#[cfg(test)]
+mod released;
 mod root_disk;
 #[cfg(test)]
 #[path = "../tests/compute_service/wishes.rs"]

@@ -29,6 +29,8 @@ mod addresses;
 pub mod bounds;
 mod poll;
 mod question;
+#[cfg(test)]
+mod released;
 mod report;
 mod state;
 #[cfg(test)]

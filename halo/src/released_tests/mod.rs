@@ -1,59 +1,72 @@
-//! What release 0.1 had in the tables of its code is still there. Its commands, documents and metrics are compared by
+//! What each release had in the tables of its code is still there. Its commands, documents and metrics are compared by
 //! `tests/acceptance/cases/released_*.py`; `docs/compatibility.md` says what is promised.
 
+#[path = "../../../tests/acceptance/released/lists.rs"]
+mod lists;
 mod settings;
+#[path = "../../../tests/acceptance/released/values.rs"]
+mod values;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// The tables of release 0.1, each below its name in brackets.
-const TABLES: &str = include_str!("../../../tests/acceptance/released/0.1-code.txt");
+/// The tables of a release, each below its name in brackets.
+const TABLES: &str = "../tests/acceptance/released/{}-code.txt";
 
-/// The rows of one table.
-pub(crate) fn rows(name: &str) -> BTreeSet<&'static str> {
-    let heading = format!("\n[{name}]\n");
-    let (_, table) = TABLES.split_once(&heading).expect("a table of this name");
-    table.lines().take_while(|line| !line.is_empty()).collect()
-}
-
-/// Whether all rows of a table are among today's.
-pub(crate) fn holds(name: &str, today: impl IntoIterator<Item = String>) {
-    let today: BTreeSet<String> = today.into_iter().collect();
-    let gone: Vec<_> = rows(name).into_iter().filter(|row| !today.contains(*row)).collect();
-    assert!(
-        gone.is_empty(),
-        "programs written for release 0.1 miss of {name}: {gone:#?}"
-    );
+/// The rows of each table.
+fn tables(text: &str) -> BTreeMap<&str, BTreeSet<&str>> {
+    let tables = text
+        .split("\n[")
+        .skip(1)
+        .map(|table| table.split_once("]\n").expect("a name"));
+    tables.map(|(name, rows)| (name, rows.lines().collect())).collect()
 }
 
 /// An endpoint, whatever the parameters of its path are called.
-pub(crate) fn endpoint(method: &str, path: &str) -> String {
+fn endpoint(method: &str, path: &str) -> String {
     let part = |part: &str| if part.starts_with('{') { "{}" } else { part }.to_owned();
     let path: Vec<String> = path.split('/').map(part).collect();
     format!("{} {}", method.to_uppercase(), path.join("/"))
 }
 
-#[test]
-fn every_operation_of_s3_is_there() {
-    holds("s3", proxy::s3::OPERATIONS.iter().map(|(name, _)| (*name).to_owned()));
+fn endpoints<S>(routes: &[openstack::Route<S>]) -> Vec<String> {
+    routes.iter().map(|route| endpoint(route.method, route.path)).collect()
+}
+
+fn today() -> BTreeMap<&'static str, Vec<String>> {
+    let s3 = proxy::s3::OPERATIONS.iter().map(|(name, _)| (*name).to_owned());
+    let swift = proxy::swift::ROUTES.iter();
+    let swift = swift.map(|route| format!("{:?} {}", route.level, route.method));
+    let admin = halo_admin::api::ROUTES.iter();
+    BTreeMap::from([
+        ("s3", s3.collect()),
+        ("swift", swift.collect()),
+        ("keystone", endpoints(keystone::ROUTES)),
+        ("glance", endpoints(glance::ROUTES)),
+        ("compute", endpoints(compute::ROUTES)),
+        ("admin", admin.map(|route| endpoint(route.method, route.path)).collect()),
+    ])
 }
 
 #[test]
-fn every_endpoint_of_swift_is_there() {
-    let routes = proxy::swift::ROUTES.iter();
-    holds(
-        "swift",
-        routes.map(|route| format!("{:?} {}", route.level, route.method)),
-    );
-}
-
-#[test]
-fn every_endpoint_of_keystone_is_there() {
-    let routes = keystone::ROUTES.iter();
-    holds("keystone", routes.map(|route| endpoint(route.method, route.path)));
-}
-
-#[test]
-fn every_endpoint_of_the_admin_api_is_there() {
-    let routes = halo_admin::api::ROUTES.iter();
-    holds("admin", routes.map(|route| endpoint(route.method, route.path)));
+fn every_operation_and_endpoint_of_a_release_is_there() {
+    let today = today();
+    lists::record(TABLES, |release| {
+        let tables = today
+            .iter()
+            .map(|(name, rows)| format!("\n[{name}]\n{}\n", rows.join("\n")));
+        let head =
+            format!("# S3's operations and the endpoints of release {release}. `{{}}` is any parameter of a path.\n");
+        head + &tables.collect::<String>()
+    });
+    for (release, text) in lists::recorded(TABLES) {
+        // Release 0.1 lists its settings here too.
+        for (name, rows) in tables(&text).into_iter().filter(|(name, _)| *name != "settings") {
+            let is_gone = |row: &&str| !today[name].iter().any(|known| known == row);
+            let gone: Vec<_> = rows.into_iter().filter(is_gone).collect();
+            assert!(
+                gone.is_empty(),
+                "programs written for release {release} miss of {name}: {gone:#?}"
+            );
+        }
+    }
 }

@@ -8,6 +8,8 @@ use std::path::Path;
 use halo_config::load::{Fault, Loaded, parse};
 use toml::{Table, Value};
 
+use super::{lists, values};
+
 /// Tables whose keys are names that an operator gives.
 const GIVEN_NAMES: [&str; 2] = [
     "proxy.swift.container_sync.realms.",
@@ -300,13 +302,43 @@ fn names(table: &Table, prefix: &str) -> BTreeSet<String> {
 fn the_examples_have_every_key_of_release_0_1_and_none_that_could_be_left_out() {
     let keys = |text: &str| names(&toml::from_str(text).expect("a table"), "");
     let (every, fewest) = (keys(EVERY_KEY), keys(FEWEST_KEYS));
-    for row in crate::released_tests::rows("settings") {
+    for row in &super::tables(&lists::read(super::TABLES, "0.1"))["settings"] {
         let (name, need) = row.split_once(' ').expect("a name and whether it is required");
         assert!(every.contains(name), "{name} is not tried");
         let is_section = every.iter().any(|other| other.starts_with(&format!("{name}.")));
         assert!(
             need == "required" || is_section || !fewest.contains(name),
             "{name} could be left out"
+        );
+    }
+}
+
+/// The files of the releases from 0.2 on.
+const RECORDED: &str = "../tests/acceptance/released/{}-settings/node";
+
+fn understood(text: &str, environment: Vec<(String, String)>) -> serde_json::Value {
+    let loaded = read(text, environment).expect("good");
+    assert_eq!(loaded.unknown, Vec::<String>::new());
+    serde_json::to_value(&loaded.config).expect("JSON")
+}
+
+#[test]
+fn every_key_and_default_of_a_release_stays() {
+    let plain = |text: &str| toml::from_str(text).expect("a table");
+    values::assert_settings(RECORDED, plain, |text| understood(text, Vec::new()));
+}
+
+#[test]
+fn every_key_of_a_release_has_its_variable() {
+    for (release, every) in lists::recorded(&format!("{RECORDED}-every.toml")) {
+        let mut given: Table = toml::from_str(&every).expect("a table");
+        given.remove("version");
+        let fewest = lists::read(&format!("{RECORDED}-fewest.toml"), &release);
+        let now = understood(&fewest, variables(&given, "HALO_"));
+        values::assert_keeps(
+            &serde_json::json!(given),
+            &now,
+            &format!("variable of release {release}: "),
         );
     }
 }

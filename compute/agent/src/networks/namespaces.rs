@@ -173,6 +173,15 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_networks_of_a_release_are_read_with_their_leases() {
+        crate::released::each_record("networks/", |folder, id, before| {
+            let loaded = Namespaces::load(&folder.networks()).unwrap();
+            let now = serde_json::json!(loaded.open().get(&id.parse().unwrap()));
+            crate::released::values::assert_keeps(&before, &now, "network");
+        });
+    }
+
+    #[test]
     fn a_damaged_record_costs_no_other_network() {
         let dir = tempfile::tempdir().unwrap();
         let (good, bad) = (Uuid::from_u128(1), Uuid::from_u128(2));

@@ -135,6 +135,10 @@ pub(super) fn describe() {
 }
 
 #[cfg(test)]
+#[path = "../../../../tests/acceptance/released/lists.rs"]
+mod lists;
+
+#[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
     use std::fmt::Write;
@@ -142,8 +146,8 @@ mod tests {
 
     use super::*;
 
-    /// Names, kinds and labels of release 0.1, which its users' dashboards read.
-    const RELEASED: &str = include_str!("released-0.1.txt");
+    /// Names, kinds and labels of a release, which its users' dashboards read.
+    const RELEASED: &str = "src/monitoring/released-{}.txt";
     /// Where metrics are counted, seen from this crate.
     const COUNTING: [&str; 16] = [
         ".",
@@ -189,8 +193,11 @@ mod tests {
             words.collect::<Vec<_>>().join(" ")
         };
         let known: BTreeSet<String> = CATALOG.iter().map(line).collect();
-        let gone: Vec<&str> = RELEASED.lines().filter(|line| !known.contains(*line)).collect();
-        assert!(gone.is_empty(), "dashboards of users read these: {gone:?}");
+        lists::record(RELEASED, |_| CATALOG.iter().map(|metric| line(metric) + "\n").collect());
+        for (release, text) in lists::recorded(RELEASED) {
+            let gone: Vec<&str> = text.lines().filter(|line| !known.contains(*line)).collect();
+            assert!(gone.is_empty(), "dashboards for release {release} read these: {gone:?}");
+        }
     }
 
     /// The names of metrics that stand in the code of a folder.

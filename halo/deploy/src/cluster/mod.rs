@@ -25,6 +25,8 @@ mod init;
 mod machine_config;
 mod plan;
 mod planned;
+#[cfg(test)]
+mod released_tests;
 mod steps;
 mod tolerance;
 

@@ -1,13 +1,13 @@
-//! A long log as release 0.1 applied it: no command's reply and no row's bytes may change for a shard of version 0.
+//! Long logs as the releases applied them: no command's reply and no row's bytes may change at an apply version that one knew.
 //!
 //! During an upgrade nodes of both releases apply the same entries. Where this program's rows differ, replicas stop.
 //!
 //! ```text
-//! outcomes-0.1-keys.txt, outcomes-0.1-system.txt: one line for each batch, the start of the MD5 of
+//! outcomes-RELEASE-keys.txt, outcomes-RELEASE-system.txt: one line for each batch, the start of the MD5 of
 //! the entry's bytes | the replies' bytes | each changed row: family, length and bytes of its name, of its value
 //! ```
-//! These lines were written by the code of that release, which took the same batches from [`author`]. A later release gets
-//! lines of its own in the same way: these files beside its code, and a test there that writes what [`digest`] says.
+//! These lines were written by the code of that release, which took the same batches from [`author`]. From 0.2 on the first
+//! line names the release's apply version, to which its log rises.
 
 use md5::{Digest, Md5};
 
@@ -21,10 +21,13 @@ use super::invariants;
 use author::Author;
 
 mod author;
+#[path = "../../../../../tests/acceptance/released/lists.rs"]
+mod lists;
 
 const KEYS: &str = include_str!("release_log/outcomes-0.1-keys.txt");
 const SYSTEM: &str = include_str!("release_log/outcomes-0.1-system.txt");
 const SEED: u64 = 6;
+const VERSION: &str = "apply version ";
 
 fn digest(batch: &Batch, replies: &[Reply], changes: &[RowChange]) -> String {
     let mut digest = Md5::new();
@@ -57,6 +60,45 @@ fn replay(kind: ShardKind, outcomes: &str) -> (Author, MemoryRows) {
         rows.write(changes);
     }
     (author, rows)
+}
+
+/// The lines of a log that rises to `version`, and all replies in their debug form.
+fn outcomes(kind: ShardKind, version: u32, batches: usize) -> (Vec<String>, String) {
+    let (mut author, mut rows) = (Author::new(kind, SEED), MemoryRows::new());
+    let (mut lines, mut replied) = (vec![format!("{VERSION}{version}")], String::new());
+    for number in 0..batches {
+        let batch = author.batch_of_0_2(&rows, number, version);
+        let (replies, changes) = apply_batch(&rows, &batch, kind).unwrap();
+        lines.push(digest(&batch, &replies, &changes));
+        replied += &format!("{replies:?}");
+        rows.write(changes);
+    }
+    assert_eq!(read::apply_version(&rows).unwrap(), version);
+    (lines, replied)
+}
+
+#[test]
+fn every_command_of_a_later_release_has_its_outcome_at_its_apply_version() {
+    for (kind, name, batches) in [(ShardKind::Keys, "keys", 1600), (ShardKind::System, "system", 600)] {
+        let files = format!("src/apply/tests/release_log/outcomes-{{}}-{name}.txt");
+        lists::record(&files, |_| outcomes(kind, APPLY_VERSION, batches).0.join("\n") + "\n");
+        for (release, text) in lists::recorded(&files).iter().filter(|(release, _)| release != "0.1") {
+            let version = text.lines().next().and_then(|line| line.strip_prefix(VERSION));
+            let (lines, replied) = outcomes(kind, version.unwrap().parse().unwrap(), batches);
+            assert_eq!(text.lines().count(), lines.len());
+            let differs = text.lines().zip(&lines).skip(1).position(|(before, now)| before != now);
+            assert_eq!(
+                differs, None,
+                "release {release} made something else of this batch of the {name} log"
+            );
+            for reply in ["RecordsChanged", "RecordRefused", "QuotaExceeded"] {
+                assert!(
+                    kind == ShardKind::System || replied.contains(reply),
+                    "the log has no {reply}"
+                );
+            }
+        }
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! What release 0.1 asks of devices, and what it answers, as it said it.
+//! What releases 0.1 and 0.2 ask of devices, and what they answer.
 //!
 //! ```text
 //! > a line of a request     < a line of its answer     = the body of what stands before, in hex
@@ -13,6 +13,8 @@ use crate::{Door, Handshakes, accepted};
 const CONVERSATION: &str = include_str!("conversation-0.1.txt");
 /// A node of that release cannot prove a copy.
 const UNABLE: &str = include_str!("unable-0.1.txt");
+/// What release 0.2 added: a copy is stored, and proven by its node.
+const PROVING: &str = include_str!("conversation-0.2.txt");
 
 /// A request or an answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -134,13 +136,25 @@ async fn reciter(exchanges: Vec<(Said, Said)>) -> (BlobClient, tokio::task::Join
 }
 
 #[tokio::test]
-async fn requests_of_release_0_1_get_its_answers() {
-    let Pair { server, .. } = pair().await;
-    let mut socket = raw(&server).await;
-    for (request, answer) in exchanges(CONVERSATION) {
-        request.say(&mut socket).await;
-        Said::hear(&mut socket).await.unwrap().assert_says(&answer);
+async fn requests_of_a_release_get_its_answers() {
+    for conversation in [CONVERSATION, PROVING] {
+        let Pair { server, .. } = pair().await;
+        let mut socket = raw(&server).await;
+        for (request, answer) in exchanges(conversation) {
+            request.say(&mut socket).await;
+            Said::hear(&mut socket).await.unwrap().assert_says(&answer);
+        }
     }
+}
+
+#[tokio::test]
+async fn a_node_of_release_0_2_is_asked_to_prove_in_its_words() {
+    let blob = blob(0, 10);
+    let (old, reciting) = reciter(exchanges(PROVING)).await;
+    old.put(NODE, DEVICE, &blob).await.unwrap();
+    assert_eq!(old.prove(NODE, DEVICE, blob.key).await, Ok(blob.header));
+    drop(old);
+    reciting.await.unwrap();
 }
 
 #[tokio::test]

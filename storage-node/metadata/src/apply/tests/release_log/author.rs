@@ -17,6 +17,7 @@ use crate::query::{Found, ListVersions, Query, VersionFound, answer};
 use crate::rows::MemoryRows;
 
 mod commands;
+mod since_0_2;
 
 const MINUTE_MS: u64 = 60_000;
 const DAY_MS: u64 = 86_400_000;
@@ -31,6 +32,7 @@ pub(super) struct Author {
     now_ms: u64,
     requests: u128,
     ring_version: u64,
+    large_ms: u64,
     sent: VecDeque<Envelope>,
     writes: VecDeque<WriteId>,
 }
@@ -43,6 +45,7 @@ impl Author {
             now_ms: 1_800_000_000_000,
             requests: 0,
             ring_version: 1,
+            large_ms: 0,
             sent: VecDeque::new(),
             writes: VecDeque::new(),
         }

@@ -1,0 +1,53 @@
+//! What the agents and compute processes of each release send: either side may be the older one.
+//!
+//! ```text
+//! messages-RELEASE.txt    line = a message's type and its JSON, or a constant's name and its value; no line ever changes
+//! ```
+//! Each name of each enum is in some line, and each option with and without a value. A later release's file has only
+//! what is new. Bounds are pinned both ways: a reader refuses more, and a writer may send as much.
+
+#[path = "../../../../tests/acceptance/released/lists.rs"]
+mod lists;
+#[path = "../../../../tests/acceptance/released/values.rs"]
+mod values;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::bounds::*;
+use crate::*;
+
+fn rewritten<T: DeserializeOwned + Serialize>(message: &Value) -> Value {
+    let read = serde_json::from_value::<T>(message.clone());
+    json!(read.unwrap_or_else(|error| panic!("{message} is refused: {error}")))
+}
+
+macro_rules! constants {
+    ($($name:ident)+) => { json!({ $(stringify!($name): $name),+ }) };
+}
+
+#[test]
+fn every_message_and_bound_of_a_release_stays() {
+    let constants = constants! {
+        POLL_PATH REPORT_PATH ANSWER_PATH TICKET_HEADER HOST_NAME_BYTES_MAX POLL_WAIT_SECONDS
+        POLL_BYTES_MAX STATE_BYTES_MAX REPORT_BYTES_MAX ANSWER_BYTES_MAX
+        MACHINES_MAX QUESTIONS_MAX PORTS_MAX NETWORKS_MAX NAME_SERVERS_MAX KEYS_MAX METADATA_MAX STEPS_MAX
+        NAME_BYTES_MAX REASON_BYTES_MAX KEY_BYTES_MAX USER_DATA_BYTES_MAX URL_BYTES_MAX CONSOLE_BYTES_MAX
+    };
+    for (release, text) in lists::recorded("src/released/messages-{}.txt") {
+        for line in text.lines() {
+            let (name, before) = line.split_once(' ').expect("a name and JSON");
+            let before: Value = serde_json::from_str(before).expect("JSON");
+            let now = match name {
+                "Poll" => rewritten::<Poll>(&before),
+                "State" => rewritten::<State>(&before),
+                "Report" => rewritten::<Report>(&before),
+                "Verdict" => rewritten::<Verdict>(&before),
+                "Answer" => rewritten::<Answer>(&before),
+                constant => constants[constant].clone(),
+            };
+            values::assert_keeps(&before, &now, &format!("release {release}: {name}"));
+        }
+    }
+}
