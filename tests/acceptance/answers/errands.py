@@ -9,6 +9,7 @@ from answers.bodies import filler
 from answers.desk import Desk
 from answers.errands_openstack import openstack, scripts, swift, visitors
 from answers.errands_s3 import browsers, programs, settings, uploads
+from answers.errands_services import expiry_and_quotas, images, servers
 
 
 def aws(desk: Desk) -> None:
@@ -139,4 +140,7 @@ ALL: tuple[Callable[[Desk], None], ...] = (
     scripts,
     visitors,
     openstack,
+    images,
+    servers,
+    expiry_and_quotas,
 )

@@ -21,9 +21,9 @@ HEAD = """\
 #   = STATUS                           the answer, followed by its headers
 #   /ListBucketResult/Name: photos     a value of the document that it bears, JSON or XML, under its path
 #
-# {{new}} is a value that the cluster made up, {{12:/user/id}} the one that answer 12 gave first. {{s3}}, {{swift}} and {{keystone}} are the
+# {{new}} is a value that the cluster made up, {{12:/user/id}} the one that answer 12 gave first. {{s3}}, {{image}} and so on are the
 # addresses of the services, {{token}} is a token of the administrator. S3 requests are signed when they are sent; where that is not in the
-# usual way, `signature` says how. Dates have zeros.
+# usual way, `signature` says how. Dates have zeros. Servers run on the simulated host of `released/host.py`.
 """
 #: No header, but how an S3 request is signed: `none`, `wrong`, `url SECONDS`, `region NAME`, `key NAME`. Without it: as it should be.
 SIGNATURE = "signature"

@@ -31,8 +31,12 @@ MADE_UP = {
     "/token/user/id",
 }
 #: The same: what a cluster has from its start, and what a POST has made.
-MADE_BEFORE = re.compile(r"/projects/service/id|/credentials/[^/]+/id")
-MADE_BY_POST = re.compile(r"/[a-z_]+/id")
+MADE_BEFORE = re.compile(r"/projects/service/id|/credentials/[^/]+/id|/tasks/#1/id")
+MADE_BY_POST = re.compile(r"(/[a-z_]+|/(registered_)?limits/#1)?/id")
+#: Drawn by chance, or different in every release, and named by no later request: only the type is compared.
+UNPREDICTABLE = re.compile(r"/swift/version|/keypair/id|.*/(addr|OS-EXT-IPS-MAC:mac_addr|adminPass|hostId|OS-EXT-SRV-ATTR:(instance_name|reservation_id))")
+#: The same, where the service has generated the key pair.
+GENERATED = {"/keypair/private_key", "/keypair/public_key", "/keypair/fingerprint"}
 #: What an element of a list is called by: the first of these sets that it has whole.
 LABELS = (("Key", "VersionId"), ("Key",), ("Name",), ("name",), ("PartNumber",), ("service_id", "interface"), ("interface",), ("subdir",))
 MOMENTS = (
@@ -52,8 +56,11 @@ class Names:
 
     def hide_values(self, text: str) -> str:
         """The text with names for all values that are known."""
+        # Glance encodes the hyphens of a marker.
+        plain = text.replace("%2D", "-")
         for name, value in self.values.items():
-            text = text.replace(value, f"{{{name}}}")
+            if value in plain:
+                text = text.replace(value, f"{{{name}}}").replace(value.replace("-", "%2D"), f"{{{name}}}")
         return text
 
     def hide(self, text: str) -> str:
@@ -83,8 +90,11 @@ def answer_lines(number: int, method: str, status: int, headers: Iterable[tuple[
     found = list(headers_seen(method, headers, body)) + list(body_seen(body, names))
     names.learn(number, method, found)
     lines = [f"= {status}"]
+    generated = GENERATED if "/keypair/private_key" in dict(found) else ()
     for place, value in found:
         text = names.hide(value)
+        if place in generated or UNPREDICTABLE.fullmatch(place):
+            text = "{any text}" if re.fullmatch(r'".+"', value) else re.sub(r"^\d+$", "{any number}", value)
         first_seen = text.strip('"[]') == f"{{{number}:{place}}}"
         lines.append(f"{names.hide(place)}: {'{new}' if first_seen else text}".rstrip())
     return lines

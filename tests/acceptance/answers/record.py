@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Has real clients do their errands at a cluster of a release, and writes down what they asked and what it answered.
 
-  record.py --halo PATH-OF-THAT-RELEASE --release 0.1 --out ../released/0.1-answers.txt
+  record.py --halo PATH-OF-THAT-RELEASE --release 0.2 --out ../released/0.2-answers.txt
 """
 
 from __future__ import annotations
@@ -24,14 +24,15 @@ from answers.desk import Desk  # noqa: E402
 from answers.exchanges import SIGNATURE, Recorded, Request, body_text, write  # noqa: E402
 from answers.lines import Names, answer_lines  # noqa: E402
 from answers.recorder import Exchange, Recording, recorder  # noqa: E402
-from answers.replay import Replay  # noqa: E402
+from answers.replay import SERVICES, Replay  # noqa: E402
 from answers.signing import STREAMING  # noqa: E402
 from kit.cluster import Cluster  # noqa: E402
+from released import host  # noqa: E402
 
 #: Made anew when the request is sent, or of no meaning to the answer.
 UNRECORDED = {"accept-encoding", "authorization", "content-length", "host", "user-agent", "x-amz-date"}
 #: How many names lead to an object: bucket and key; version, account, container and object.
-NAMES = {"s3": 2, "swift": 4, "keystone": 9}
+NAMES = {"s3": 2, "swift": 4, "keystone": 9, "image": 9, "compute": 9}
 #: What is shorter was never a token.
 TOKEN_BYTES_MIN = 60
 REGION = "us-east-1"
@@ -43,7 +44,8 @@ def record(halo: Path, folder: Path) -> tuple[list[Exchange], dict[str, str]]:
     """All that the clients asked, and what stands for the values of this cluster."""
     with Cluster(halo, folder / "recorded", nodes=1) as cluster:
         endpoints = {service: cluster.info[service]["endpoints"][0] for service in ("s3", "swift", "keystone")}
-        with recorder(endpoints) as recording:
+        endpoints |= {service: cluster.info[service]["endpoint"] for service in SERVICES}
+        with recorder(endpoints) as recording, host.added(cluster.info):
             (folder / "desk").mkdir()
             desk = Desk(recording, cluster.info, folder / "desk")
             for errand in errands.ALL:
@@ -88,6 +90,8 @@ def made_up(exchanges: Sequence[Exchange]) -> dict[str, int]:
 def kind(exchange: Exchange) -> tuple[object, ...]:
     """Of requests with the same kind one is enough."""
     parts = urlsplit(exchange.target)
+    if exchange.service in SERVICES:
+        return kind_of_a_service(exchange)
     path = re.sub(r"[0-9a-f]{32}", "ID", parts.path)
     if exchange.service != "keystone":
         path = "/".join("NAME" if part else "" for part in path.split("/", NAMES[exchange.service]))
@@ -98,6 +102,17 @@ def kind(exchange: Exchange) -> tuple[object, ...]:
     told = [value for name, value in exchange.answer_headers if name.lower() == "content-type"]
     code = re.findall(rb"<Code>(\w+)", exchange.answer)
     return exchange.service, exchange.method, path, *words, *headers, exchange.status, *told, *code
+
+
+def kind_of_a_service(exchange: Exchange) -> tuple[object, ...]:
+    """Every change is kept, since later responses show it; a read once for each microversion and each state that it shows."""
+    if exchange.method != "GET":
+        return (id(exchange),)
+    target = re.sub(r"[0-9a-f-]{32,36}", "ID", exchange.target)
+    target = re.sub(r"name=\w+|(?<=/v2/images/)[a-z]+$|(?<=/v2.1/servers/)(?!detail)[a-z]+$", "NAME", target)
+    headers = sorted(value for name, value in exchange.headers if name.lower().endswith(("api-version", "range", "accept")))
+    states = sorted(set(re.findall(rb'"status": ?"(\w+)"', exchange.answer)))
+    return exchange.service, target, *headers, exchange.status, *states
 
 
 def places(exchange: Exchange) -> set[str]:
@@ -112,9 +127,12 @@ def places(exchange: Exchange) -> set[str]:
 
 def changes(before: Exchange, exchange: Exchange) -> bool:
     """Whether a request left something else where a later one looks."""
-    if before.service == "keystone" or before.method in ("GET", "HEAD") or before.status >= 300:
+    if before.service in ("keystone", *SERVICES) or before.method in ("GET", "HEAD") or before.status >= 300:
         return False
     path = urlsplit(before.target).path.strip("/")
+    # An import names its source in a bucket.
+    if exchange.service in SERVICES:
+        return f"s3://{path}".encode() in exchange.body
     emptied = exchange.method == "DELETE" and path.startswith(urlsplit(exchange.target).path.strip("/") + "/")
     # A manifest names its segments without the account.
     named = exchange.service == "swift" and path.split("/", 2)[-1].encode() in exchange.body
@@ -175,6 +193,8 @@ def is_document(exchange: Exchange) -> bool:
     """Whether the cluster reads the body, and does not only keep it."""
     if exchange.service == "s3":
         return exchange.body.startswith((b"<", b"{"))
+    if exchange.service in SERVICES:
+        return exchange.body.startswith((b"{", b"["))
     return exchange.service == "keystone" or "multipart-manifest=put" in exchange.target or "bulk-delete" in exchange.target
 
 
@@ -196,7 +216,8 @@ def main() -> None:
     for before, after in zip(requests, answered, strict=True):
         if before.answer[0] != after.answer[0]:
             print(f"[{before.number}] {before.request.text()}\n  was answered {before.answer[0]}, now {after.answer}")
-    options.out.write_text(write(options.release, answered))
+    # s3cmd sends the names of a file's owner and group.
+    options.out.write_text(re.sub(r"/([gu]name):[^/\n]+", r"/\1:user", write(options.release, answered)))
     print(f"{len(answered)} of {len(exchanges)} requests are in {options.out}")
 
 

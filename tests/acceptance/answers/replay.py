@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import http.client
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 from urllib.parse import urlsplit
@@ -13,14 +13,19 @@ from urllib.parse import urlsplit
 from answers.exchanges import SIGNATURE, Recorded, Request, body_bytes
 from answers.lines import Names, answer_lines
 from answers.signing import Key, signed, signed_url
+from kit.waiting import wait_for
+from released import host
 
 ANSWER_SECONDS_MAX = 60
+#: Their work goes on after the response.
+SERVICES = ("image", "compute")
 
 
 class Replay:
     """One cluster (`info` is what `halo up --json` printed), and what it has made up so far."""
 
     def __init__(self, info: Mapping[str, Any]) -> None:
+        self.info = info
         s3, keystone = info["s3"], info["keystone"]
         self.key = Key(s3["access_key"], s3["secret_key"], s3["region"])
         self.addresses = {
@@ -42,9 +47,11 @@ class Replay:
         assert status == 201, (status, body)
         return next(value for name, value in answered if name.lower() == "x-subject-token")
 
-    def answers(self, recorded: Iterable[Recorded]) -> list[Recorded]:
+    def answers(self, recorded: Sequence[Recorded]) -> list[Recorded]:
         """The same requests with the answers of this cluster."""
-        return [Recorded(one.number, one.request, self.answer(one.number, one.request)) for one in recorded]
+        with_servers = any(one.request.service == "compute" for one in recorded)
+        with host.added(self.info) if with_servers else contextlib.nullcontext():
+            return [Recorded(one.number, one.request, self.answer(one.number, one.request)) for one in recorded]
 
     def answer(self, number: int, request: Request) -> list[str]:
         target = self.names.fill(request.target)
@@ -53,7 +60,17 @@ class Replay:
         if request.service == "s3":
             target, headers, body = self.signed(request.method, target, headers, body)
         status, answered, content = self.ask(request.service, request.method, target, headers, body)
+        if request.service in SERVICES and request.method != "GET" and status in (202, 204):
+            wait_for(lambda: not self.busy(request.service), ANSWER_SECONDS_MAX, f"the work of request {number} to end")
         return answer_lines(number, request.method, status, answered, content, self.names)
+
+    def busy(self, service: str) -> bool:
+        """Whether an import or a task of a server is under way: the next response would depend on who is faster."""
+        path = "/v2/images?status=importing" if service == "image" else "/v2.1/servers/detail"
+        listed = json.loads(self.ask(service, "GET", path, {"x-auth-token": self.names.values["token"]}, b"")[2])
+        if service == "image":
+            return bool(listed["images"])
+        return any(server["status"] == "BUILD" or server["OS-EXT-STS:task_state"] for server in listed["servers"])
 
     def signed(self, method: str, target: str, headers: dict[str, str], body: bytes) -> tuple[str, dict[str, str], bytes]:
         """A request to S3 with the signature that is asked for."""

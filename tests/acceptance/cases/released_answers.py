@@ -1,4 +1,4 @@
-"""Requests of real clients get the answers that release 0.1 gave, or the changelog tells the difference."""
+"""Requests of real clients get the answers that each release gave, or the changelog tells the difference."""
 
 from __future__ import annotations
 
@@ -8,16 +8,19 @@ from typing import Any
 from answers.differences import between, complaints, read_known
 from answers.exchanges import read
 from answers.replay import Replay
+from released import listed, releases
 
-RELEASED = Path(__file__).resolve().parents[1] / "released"
 CHANGELOG = Path(__file__).resolve().parents[3] / "CHANGELOG.md"
 
 
-def run(world: Any) -> dict[str, int]:
-    recorded = read((RELEASED / "0.1-answers.txt").read_text())
-    known = read_known((RELEASED / "0.1-differences.txt").read_text())
-    with world.cluster("released-answers", nodes=1) as cluster:
-        found = between(recorded, Replay(cluster.info).answers(recorded))
-    wrong = complaints(found, known, CHANGELOG.read_text())
-    assert not wrong, "\n".join(["answers differ from those of release 0.1:", *wrong])
-    return {"requests": len(recorded), "differences that the changelog tells": len(found)}
+def run(world: Any) -> dict[str, str]:
+    figures, wrong = {}, []
+    for release in releases():
+        recorded = read(listed(release, "answers"))
+        with world.cluster(f"released-answers-{release}", nodes=1) as cluster:
+            found = between(recorded, Replay(cluster.info).answers(recorded))
+        if lines := complaints(found, read_known(listed(release, "differences")), CHANGELOG.read_text()):
+            wrong += [f"answers differ from those of release {release} ({release}-differences.txt):", *lines]
+        figures[release] = f"{len(recorded)} requests, {len(found)} differences that the changelog explains"
+    assert not wrong, "\n".join(wrong)
+    return figures

@@ -1,32 +1,62 @@
-"""Data folders of release 0.1 open whole and go on, now with images and machines; what programs read of a cluster is still there."""
+"""Data folders of every release open whole and go on; what programs read of a cluster is still there."""
 
 from __future__ import annotations
 
+import shutil
+import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
+from kit import apart
 from kit.cluster import Cluster
-from released import contents, documents, folder, kinds, metrics
-
-RELEASED = Path(folder.__file__).parent
+from released import FOLDER, contents, documents, folder, kinds, listed, metrics, plan, releases, services
 
 
-def run(world: Any) -> dict[str, int]:
-    return {archive.name: opened(world, archive) for archive in sorted(RELEASED.glob("*.tar.xz"))}
+def run(world: Any) -> dict[str, object]:
+    found: dict[str, object] = {"0.1.tar.xz": opened(world, "0.1", FOLDER / "0.1.tar.xz")}
+    for release in releases():
+        found[f"{release}-kinds.tar.xz"] = opened(world, release, FOLDER / f"{release}-kinds.tar.xz")
+        if release != "0.1":
+            found[f"{release}-plan.tar.xz"] = plan.check(world.halo, FOLDER / f"{release}-plan.tar.xz", world.folder / f"{release}-plan")
+            found[f"{release}-agent.tar.xz"] = with_agent(world, release)
+    return found
 
 
-def opened(world: Any, archive: Path) -> int:
-    """How many objects and versions, users and links were found."""
+def opened(world: Any, release: str, archive: Path) -> int:
+    """How many objects and versions, users, links and documents were found."""
     data = world.folder / archive.name.removesuffix(".tar.xz")
     kept = folder.unpack(archive, data)
+    folder.without_agent(data)
     with Cluster(world.halo, data, nodes=1) as cluster:
         for service in ("image", "compute"):
-            endpoint = cluster.info[service]["endpoint"]
+            # A release that had these services has entered the ports that it had.
+            endpoint = "http://127.0.0.1:" if "services" in kept else cluster.info[service]["endpoint"]
             assert contents.catalog_url(cluster, service).startswith(endpoint), (service, endpoint)
         if not kept:
             return contents.check(cluster)
-        wrong = documents.lost(documents.read((RELEASED / "0.1-documents.txt").read_text()), documents.documents(cluster))
+        recorded = documents.read(listed(release, "documents"))
+        shown = documents.documents(cluster, recorded)
         found = contents.check(cluster) + kinds.check(cluster, kept)
-        wrong += metrics.lost(metrics.read((RELEASED / "0.1-metrics.txt").read_text()), metrics.shown(cluster))
-        assert not wrong, "\n".join(["programs written for release 0.1 miss:", *wrong])
-        return found
+        if "services" in kept:
+            found += services.check(cluster, kept["services"])
+        wrong = metrics.lost(metrics.read(listed(release, "metrics")), metrics.shown(cluster))
+        disk = kinds.first_fragment(cluster)
+        wrong += documents.lost(recorded, shown | documents.of_down(cluster))
+        assert not wrong, "\n".join([f"programs written for release {release} miss:", *wrong])
+    if kept["s3"].get("varied"):
+        shutil.rmtree(disk)
+        with cluster:
+            kinds.check_parity(cluster)
+    return found
+
+
+def with_agent(world: Any, release: str) -> str:
+    if not world.full:
+        return "not run: only with --full"
+    if not (apart.possible() and world.halo.with_name("halo-agent").exists() and shutil.which("qemu-system-x86_64")):
+        return "not run: VMs need root, halo-agent, libvirt and QEMU"
+    command = [sys.executable, FOLDER / "agent.py", world.halo, release, world.folder / f"{release}-agent"]
+    done = subprocess.run(command, capture_output=True, text=True)
+    assert done.returncode == 0, f"the agent does not go on with the VMs of release {release}:\n{done.stderr}"
+    return "both VMs boot"

@@ -14,8 +14,10 @@ import re
 import subprocess
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
+PROGRAMS = ("halo", "ring-builder", "halo-agent")
 #: Commands of `halo ring` for a running cluster; all others of it come behind a file's name.
 LIVE = ("apply", "status", "pause", "resume", "throttle", "abort")
 #: Names under which options were taken before, and which no help tells.
@@ -28,16 +30,22 @@ Commands = dict[str, set[str]]
 
 
 def commands(halo: Path) -> Commands:
-    """All that a program takes."""
+    """All that `halo` and the programs beside it take."""
+    found: Commands = {}
     with ThreadPoolExecutor(2) as pool:
-        return dict(pool.map(lambda words: (" ".join(("halo", *words)), facts(halo, words)), list(walk(halo, ()))))
+        for name, program in zip(PROGRAMS, (halo, *map(halo.with_name, PROGRAMS[1:]))):
+            if program.exists():
+                paths = list(walk(program, ()))
+                found |= zip((" ".join((name, *words)) for words in paths), pool.map(partial(facts, program), paths))
+    return found
 
 
 def walk(halo: Path, words: Sequence[str]) -> Iterator[tuple[str, ...]]:
     yield tuple(words)
+    takes_file = words == ("ring",) or (not words and halo.name == "ring-builder")
     for name in re.findall(r"^  ([a-z][\w-]*)", section(told(halo, words), "Commands"), re.MULTILINE):
         if name != "help":
-            yield from walk(halo, (*words, *(["FILE"] if words == ("ring",) else []), name))
+            yield from walk(halo, (*words, *(["FILE"] if takes_file else []), name))
     if words == ("ring",):
         yield from (("ring", name) for name in LIVE)
 
@@ -82,7 +90,7 @@ def notes(item: str) -> str:
 
 def inherited(found: Commands, name: str) -> set[str]:
     """What a command shares with the group that it is in."""
-    groups = [group for group in found if group != "halo" and name.startswith(f"{group} ")]
+    groups = [group for group in found if group not in PROGRAMS and name.startswith(f"{group} ")]
     return {fact for group in groups for fact in found[group] if not fact.startswith("usage: ")}
 
 

@@ -16,6 +16,11 @@ def body(name, size):
     return (seed * (size // len(seed) + 1))[:size]
 
 
+def varied(name, size):
+    """As `body`, but with a prime period: no two chunks or fragments are equal."""
+    return (hashlib.shake_128(name.encode()).digest(251) * (size // 251 + 1))[:size]
+
+
 def fill(cluster):
     """Writes a first part of what `check` asks for."""
     s3 = cluster.boto()

@@ -1,4 +1,4 @@
-"""What programs read of a cluster: the documents that commands print with `--json`, and exit codes.
+"""What programs read of a cluster: the documents that commands print with `--json`, exit codes, and the admin API's responses.
 
 Only their shape is kept: a line for each field with the kinds of its values, under the command and its exit code:
 
@@ -11,11 +11,14 @@ from __future__ import annotations
 import json
 import re
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
+from pathlib import Path
 from typing import Any
 
 from kit.cluster import Cluster
 from kit.waiting import wait_for
+from released import plan
+from released.host import admin_api
 
 #: In this order; {TOKEN} and the like are values of the cluster. What needs a second machine or a lost disk is not among them.
 ASKED = """
@@ -67,9 +70,67 @@ bench put --count 20 --concurrency 2 --warm-up 0s
 doctor
 server --config {FOLDER}/absent
 nonsense
+admin bucket uploads
+admin object where fragments cut
+admin node may-stop 1
+admin node may-stop 9
+admin certificate reload
+admin identity rotate-keys
+admin compute unknown
+admin metadata accept
+admin device approve-orphans 0
+admin device drain 99
+ring {FOLDER}/b set_overload 10%
+ring {FOLDER}/b set_replicas 3
+ring {FOLDER}/b set_min_part_hours 1
+ring {FOLDER}/b set_zone d2 4
+ring {FOLDER}/b pretend_min_part_hours_passed
+ring {FOLDER}/b rebalance --dry-run
+ring {FOLDER}/b remove d2
+cluster plan {FOLDER}/hosts.toml
+cluster plan {FOLDER}/hosts.toml --renew --dry-run
+cluster plan {FOLDER}/absent
+GET /healthz
+GET /readyz
+GET /v1/status
+GET /v1/repair
+POST /v1/verify {"bucket": "plain", "limit": 2, "read": true}
+GET /v1/projects
+POST /v1/projects {"name": "posted", "id": "posted"}
+POST /v1/projects {}
+GET /v1/keys
+POST /v1/keys {"project": "posted", "description": "given", "access_key": "POSTEDPOSTED", "secret_key": "postedpostedpostedposted"}
+DELETE /v1/keys/POSTEDPOSTED
+DELETE /v1/keys/absent
+POST /v1/identity/rotate-keys
+GET /v1/buckets
+GET /v1/uploads
+POST /v1/objects/where {"bucket": "plain", "key": "large", "verify": true}
+GET /v1/nodes
+POST /v1/nodes/tokens {"valid_s": 60}
+GET /v1/nodes/1/may-stop
+GET /v1/nodes/1/lost
+POST /v1/nodes/9/remove {}
+POST /v1/devices/0/failed {"failed": false}
+POST /v1/devices/0/approve-orphans
+POST /v1/metadata/backup {"folder": "{FOLDER}/posted"}
+POST /v1/shards/recover {"node": 1}
+POST /v1/certificates/reload
+GET /v1/compute/hosts
+POST /v1/compute/hosts {"name": "posted", "key_sha256": "0000000000000000000000000000000000000000000000000000000000000000"}
+GET /v1/policies
+GET /v1/policies/fragments
+POST /v1/policies {"name": "posted", "data": 2, "parity": 1, "accept_fewer_domains": true}
+GET /v1/ring
+GET /v1/ring/file?policy=fragments
+POST /v1/ring/apply {"ring": "00", "min_part_hours": 0, "dry_run": true}
+POST /v1/ring/throttle {"bytes_per_second": null}
+POST /v1/ring/pause
+POST /v1/ring/resume
+POST /v1/ring/abort
 """.strip().splitlines()
 #: They take no `--data`.
-ALONE = re.compile(r"ring \S*/|.*(nonsense|server)")
+ALONE = re.compile(r"ring \S*/|.*(nonsense|server)|cluster ")
 #: Its answer tells of the computer.
 ANY_CODE = ("doctor",)
 #: After a start, until all copies were compared.
@@ -79,13 +140,20 @@ HEALED_SECONDS_MAX = 60
 Documents = dict[str, dict[str, set[str]]]
 
 
-def documents(cluster: Cluster) -> Documents:
-    """What every command answers."""
+def documents(cluster: Cluster, recorded: Collection[str] | None = None) -> Documents:
+    """What every command answers, or those that a release has `recorded`."""
+    known = {command.rsplit(" = ", 1)[0] for command in recorded or ()}
     found: Documents = {"up = 0": shape(cluster.info)}
     wait_for(lambda: cluster.run("admin", "repair", "status", "--data", cluster.data).returncode == 0, HEALED_SECONDS_MAX, "all copies")
     values = {}
     with tempfile.TemporaryDirectory() as folder:
-        for line in ASKED:
+        Path(folder, "hosts.toml").write_text(plan.HOSTS)
+        for line in (line for line in ASKED if recorded is None or line in known):
+            if line[0].isupper():
+                method, path, *body = line.replace("{FOLDER}", folder).split(" ", 2)
+                status, document = admin_api(cluster.info, method, path, *map(json.loads, body))
+                found[f"{line} = {status}"] = shape(document)
+                continue
             words = line.format(FOLDER=folder, **values).split()
             more = ["--json", *(() if ALONE.match(line) else ("--data", cluster.data))]
             done = cluster.run(*words, *more)
@@ -96,6 +164,11 @@ def documents(cluster: Cluster) -> Documents:
             # The same command may end in another way the second time.
             found.setdefault(line + code, {}).update(shape(document))
     return found
+
+
+def of_down(cluster: Cluster) -> Documents:
+    """Stops the cluster."""
+    return {"down = 0": shape(cluster.ask("down"))}
 
 
 def shape(value: Any) -> dict[str, set[str]]:

@@ -12,6 +12,7 @@ from kit.cluster import free_ports
 
 #: Where the folder lay and which ports it had; and what only its cluster knew.
 WAS, KEPT = "WAS", "KEPT"
+LOGS = re.compile(r"/(halo[\w-]*\.log|LOG(\.old\.\d+)?|libvirt/(log|cache)|libvirtd\.log)$")
 
 
 def pack(data: Path, kept: dict[str, Any], archive: Path) -> None:
@@ -19,12 +20,21 @@ def pack(data: Path, kept: dict[str, Any], archive: Path) -> None:
     ports = sorted(set(re.findall(r"127\.0\.0\.1:(\d+)", (data / "cluster.json").read_text())))
     (data / WAS).write_text(f"{data}\n{' '.join(ports)}\n")
     (data / KEPT).write_text(json.dumps(kept))
-    for log in data.rglob("halo.log"):
-        log.unlink()
-    with tarfile.open(archive, "w:xz") as tar:
-        tar.add(data, ".")
+    store(data, archive)
     (data / WAS).unlink()
     (data / KEPT).unlink()
+
+
+def store(folder: Path, archive: Path) -> None:
+    """Logs and caches are left out: they describe the computer that made them."""
+    with tarfile.open(archive, "x:xz") as tar:
+        tar.add(folder, ".", filter=lambda entry: None if LOGS.search(entry.name) else entry)
+
+
+def without_agent(data: Path) -> None:
+    """Has `halo up` start the cluster alone, which needs neither root nor libvirt."""
+    file = data / "cluster.json"
+    file.write_text(file.read_text().replace('"compute_host": true', '"compute_host": false'))
 
 
 def unpack(archive: Path, data: Path) -> dict[str, Any]:

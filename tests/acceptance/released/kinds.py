@@ -7,17 +7,20 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 from botocore.exceptions import ClientError
 from kit.cluster import Cluster, create_bucket
 from kit.keystone import Keystone
-from released.contents import body, swift_client
+from released.contents import body, swift_client, varied
 
 #: Pieces of large objects, and what they are together.
 PIECES = {f"piece/{number}": body(f"piece {number}", 70_000 + number) for number in range(3)}
 WHOLE = b"".join(PIECES.values())
 FIRST_PART = 5 << 20
+#: A whole chunk and a shorter one.
+CUT = (5 << 20) + 1
 PASSWORD = "a password of release 0.1"
 CORS = {"CORSRules": [{"AllowedMethods": ["GET"], "AllowedOrigins": ["https://example.org"], "MaxAgeSeconds": 60}]}
 #: In the year 2100.
@@ -42,7 +45,7 @@ def fill_s3(cluster: Cluster) -> Kept:
     s3 = cluster.boto()
     cluster.admin("policy", "create", "fragments", "--data-fragments", 2, "--parity", 1, "--accept-fewer-domains")
     create_bucket(s3, "fragments", "fragments")
-    s3.put_object(Bucket="fragments", Key="cut", Body=body("cut", 3 << 20))
+    s3.put_object(Bucket="fragments", Key="cut", Body=varied("cut", CUT))
     s3.create_bucket(Bucket="settings")
     s3.put_bucket_cors(Bucket="settings", CORSConfiguration=CORS)
     s3.put_bucket_tagging(Bucket="settings", Tagging={"TagSet": [{"Key": "colour", "Value": "red"}]})
@@ -53,13 +56,14 @@ def fill_s3(cluster: Cluster) -> Kept:
     s3.copy_object(Bucket="settings", Key="copy", CopySource="fragments/cut")
     upload = s3.create_multipart_upload(Bucket="settings", Key="half", ContentType="text/x-half", Metadata={"half": "yes"})["UploadId"]
     part = s3.upload_part(Bucket="settings", Key="half", UploadId=upload, PartNumber=1, Body=body("half", FIRST_PART))
-    return {"version": first["VersionId"], "upload": upload, "part": part["ETag"]}
+    return {"version": first["VersionId"], "upload": upload, "part": part["ETag"], "varied": True}
 
 
 def check_s3(cluster: Cluster, kept: Mapping[str, str]) -> None:
     s3 = cluster.boto()
-    assert s3.get_object(Bucket="fragments", Key="cut")["Body"].read() == body("cut", 3 << 20)
-    assert s3.get_object(Bucket="settings", Key="copy")["Body"].read() == body("cut", 3 << 20)
+    cut = varied("cut", CUT) if kept.get("varied") else body("cut", 3 << 20)
+    assert s3.get_object(Bucket="fragments", Key="cut")["Body"].read() == cut
+    assert s3.get_object(Bucket="settings", Key="copy")["Body"].read() == cut
     assert s3.get_bucket_cors(Bucket="settings")["CORSRules"] == CORS["CORSRules"]
     assert s3.get_bucket_tagging(Bucket="settings")["TagSet"] == [{"Key": "colour", "Value": "red"}]
     assert s3.get_bucket_versioning(Bucket="settings")["Status"] == "Suspended"
@@ -76,6 +80,17 @@ def check_s3(cluster: Cluster, kept: Mapping[str, str]) -> None:
     half = s3.get_object(Bucket="settings", Key="half")
     assert half["Body"].read() == body("half", FIRST_PART) + b"the second half"
     assert (half["ContentType"], half["Metadata"]) == ("text/x-half", {"half": "yes"}), half
+
+
+def first_fragment(cluster: Cluster) -> Path:
+    """The disk with the first data fragment of the erasure-coded object."""
+    copies = cluster.admin("object", "where", "fragments", "cut")["streams"][0]["chunks"][0]["copies"]
+    return cluster.data / "node-1" / f"device-{next(copy['device'] for copy in copies if copy['fragment'] == 0)}"
+
+
+def check_parity(cluster: Cluster) -> None:
+    """Parity is read only when a data fragment is missing: the caller has removed `first_fragment`."""
+    assert cluster.boto().get_object(Bucket="fragments", Key="cut")["Body"].read() == varied("cut", CUT)
 
 
 def fill_identity(cluster: Cluster) -> Kept:

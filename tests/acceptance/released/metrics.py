@@ -35,6 +35,11 @@ def named(tree: Path) -> set[str]:
     return {name for text in files for name in re.findall(r'"((?:halo|process)_[a-z0-9_]+)"', text)}
 
 
+def documented(tree: Path) -> set[str]:
+    """Those that its manual lists: the code also has names that only tests use."""
+    return set(re.findall(r"`((?:halo|process)_[a-z0-9_]+)`", (tree / "docs/monitoring.md").read_text()))
+
+
 def write(found: Metrics) -> str:
     return "".join(" ".join([name, *sorted(notes)]) + "\n" for name, notes in sorted(found.items()))
 

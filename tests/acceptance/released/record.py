@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Has a release write down what later ones are held to: a data folder, its commands, what they answer, its metrics.
 
-  record.py --halo PATH-OF-THAT-RELEASE --source ITS-TREE --release 0.1
+  record.py --halo PATH-OF-THAT-RELEASE --source ITS-TREE --release 0.2
 
-Writes `RELEASE-kinds.tar.xz`, `RELEASE-commands.txt`, `RELEASE-documents.txt` and `RELEASE-metrics.txt` beside this file.
+Writes `RELEASE-kinds.tar.xz`, `-agent.tar.xz`, `-plan.tar.xz`, `-agent-records.txt`, `-commands.txt`, `-documents.txt` and `-metrics.txt`
+beside this file, and overwrites none. `ring-builder` and `halo-agent` must be beside `halo`. Two VMs run in namespaces, which needs root.
 `0.1.tar.xz` is older and stays: its program was built by `cargo build` alone, so with the RocksDB that the crate compiles.
 """
 
@@ -19,13 +20,15 @@ sys.path += map(str, Path(__file__).resolve().parents[1:3])
 
 from kit.cluster import Cluster  # noqa: E402
 from kit.runner import resolved  # noqa: E402
-from released import commands, contents, documents, folder, kinds, metrics  # noqa: E402
+from released import agent, commands, contents, documents, folder, kinds, metrics, plan, services  # noqa: E402
 
 HERE = Path(__file__).parent
 #: Enough for objects cut into fragments.
 DISKS = ("--devices", "3")
 #: A hundred years, so that a token outlives all that read the folder.
 TOKEN_SECONDS = 100 * 365 * 86_400
+#: The same on every computer, and too little for the largest flavor.
+AGENT = "vcpus = 4\nmemory_mib = 2048\ndisk_gib = 50\n"
 
 
 def main() -> None:
@@ -34,27 +37,48 @@ def main() -> None:
     parser.add_argument("--source", required=True, type=resolved, help="a checkout of the release")
     parser.add_argument("--release", required=True, help="its number")
     options = parser.parse_args()
+    missing = [name for name in commands.PROGRAMS[1:] if not options.halo.with_name(name).exists()]
+    if missing:
+        parser.error(f"{' and '.join(missing)} must be beside {options.halo}")
+    agent.enclose()
+
+    def file(name: str) -> Path:
+        return HERE / f"{options.release}-{name}"
 
     def note(name: str, text: str) -> None:
-        (HERE / f"{options.release}-{name}.txt").write_text(f"# Release {options.release}, as `record.py` found it.\n{text}")
+        with file(f"{name}.txt").open("x") as written:
+            written.write(f"# Release {options.release}, as `record.py` found it.\n{text}")
 
-    with tempfile.TemporaryDirectory(prefix="halo-released-") as work:
+    with tempfile.TemporaryDirectory(prefix="halo-released-", dir="/tmp") as work:
         data = Path(work, "data")
         with Cluster(options.halo, data, nodes=1, extra=DISKS) as cluster:
             contents.fill(cluster)
-        for file in data.glob("*/node.toml"):
-            file.write_text(re.sub(r"(?m)^token_s = .*", f"token_s = {TOKEN_SECONDS}", file.read_text()))
+        for settings in data.glob("*/node.toml"):
+            settings.write_text(re.sub(r"(?m)^token_s = .*", f"token_s = {TOKEN_SECONDS}", settings.read_text()))
+        (data / "agent").mkdir(mode=0o700)
+        (data / "agent/agent.toml").write_text(AGENT)
         # With the second start RocksDB writes the first part into tables; the rest stays in its log.
-        with Cluster(options.halo, data, nodes=1) as cluster:
+        with Cluster(options.halo, data, nodes=1, extra=["--compute"]) as cluster:
             contents.fill_further(cluster)
             kept = kinds.fill(cluster)
-        folder.pack(data, kept, HERE / f"{options.release}-kinds.tar.xz")
-        with Cluster(options.halo, data, nodes=1) as cluster:
-            note("documents", documents.write(documents.documents(cluster)))
+            kept["services"] = services.fill(cluster, kept["identity"])
+            note("agent-records", agent.records())
+        folder.pack(data, kept, file("kinds.tar.xz"))
+        folder.store(agent.DATA, file("agent.tar.xz"))
+        plan.record(options.halo, Path(work, "plan"), file("plan.tar.xz"))
+
+        opened = Path(work, "opened")
+        kept = folder.unpack(file("kinds.tar.xz"), opened)
+        folder.without_agent(opened)
+        with Cluster(options.halo, opened, nodes=1) as cluster:
+            found = documents.documents(cluster)
             contents.check(cluster)
             kinds.check(cluster, kept)
+            services.check(cluster, kept["services"])
             shown = metrics.shown(cluster)
-    note("metrics", metrics.write({name: set() for name in metrics.named(options.source)} | shown))
+            note("documents", documents.write(found | documents.of_down(cluster)))
+    names = metrics.named(options.source) & metrics.documented(options.source)
+    note("metrics", metrics.write({name: set() for name in names} | shown))
     note("commands", commands.write(commands.commands(options.halo)))
 
 
