@@ -33,8 +33,14 @@ def check(halo: Path, archive: Path, folder: Path) -> int:
         tar.extractall(folder, filter="data")
     planned = folder / "cluster"
     before = lasting(planned)
-    for name in before["members"]:
-        run(halo, "server", "--check-config", "--config", planned / "machines" / name / "node.toml")
+    configurations = {file: file.read_bytes() for file in planned.glob("machines/*/node.toml")}
+    # The recorded certificates expire after two years, and `--check-config` refuses them then.
+    run(halo, "cluster", "plan", folder / "hosts.toml", "--renew")
+    for file, recorded in configurations.items():
+        current = file.read_bytes()
+        file.write_bytes(recorded)
+        run(halo, "server", "--check-config", "--config", file)
+        file.write_bytes(current)
     run(halo, "ring", planned / "ring.builder", "validate")
     with (folder / "hosts.toml").open("a") as hosts:
         hosts.write(MACHINE.format("d", 4))
