@@ -5,6 +5,9 @@ use std::fmt;
 
 use serde::Deserialize;
 
+/// Why `./dev test` skips a slow test; `tests/kit/runner.py` uses the same words.
+pub const ONLY_FULL: &str = "only with --full";
+
 /// How a test ended.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase", tag = "outcome", content = "why")]

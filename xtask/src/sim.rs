@@ -12,7 +12,7 @@ use clock::{SystemClock, WallClock};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::cargo::{Profile, build};
-use crate::report::{Outcome, Report};
+use crate::report::{ONLY_FULL, Outcome, Report};
 
 /// Seeds run when no number is given.
 const FIXED: u64 = 200;
@@ -78,7 +78,7 @@ pub fn verify(full: bool, report: &mut Report) {
     report.add("simulation", &format!("seeds 1 to {fixed} and new ones"), done);
     if !full {
         let rest = format!("seeds {} to {FIXED}", fixed + 1);
-        report.add("simulation", &rest, Outcome::Skipped("only with --full".to_owned()));
+        report.add("simulation", &rest, Outcome::Skipped(ONLY_FULL.to_owned()));
     }
 }
 

@@ -1,9 +1,11 @@
 //! `cargo xtask verify`, which `./dev test` runs: every check and test, the quick ones first.
 
+use std::process::Command;
+
 use clap::Args;
 
-use crate::cargo::{build_programs, cargo, has, step};
-use crate::report::{Outcome, Report};
+use crate::cargo::{Profile, build, build_programs, cargo, has, root, step};
+use crate::report::{ONLY_FULL, Outcome, Report};
 use crate::suites::{self, SuiteArgs};
 use crate::{lint, sim, tidy, unit_tests};
 
@@ -45,6 +47,12 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<Report> {
     report.add("checks", "clippy", step("clippy", &mut clippy));
     unit_tests::run(&tree, &mut report);
     sim::verify(args.full, &mut report);
+    let fuzzed = if args.full {
+        fuzz().into()
+    } else {
+        Outcome::Skipped(ONLY_FULL.to_owned())
+    };
+    report.add("fuzz", "long runs", fuzzed);
     if args.no_acceptance {
         for suite in suites::ALL {
             report.add("suites", suite, Outcome::Skipped("--no-acceptance".to_owned()));
@@ -61,6 +69,16 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<Report> {
         Err(error) => report.add("suites", "build", Err(error)),
     }
     Ok(report)
+}
+
+fn fuzz() -> anyhow::Result<()> {
+    let program = build(Profile::Release, &["fuzz"])?.join("fuzz");
+    step(
+        "fuzz",
+        Command::new(program)
+            .args(["--seconds", "3"])
+            .env("CARGO_MANIFEST_DIR", root().join("tests/fuzz")),
+    )
 }
 
 /// Licences, sources and banned crates; security advisories need the network.

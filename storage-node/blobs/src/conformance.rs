@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a broken contract panics; that is the answer")]
 
+use std::array::from_fn;
 use std::ops::RangeInclusive;
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 use ids::{BlobId, BucketId, ClusterId, PolicyId, ShardId, WriteId};
@@ -14,9 +16,14 @@ use crate::BlobStore;
 /// A blob for tests: its content follows from its key, the length and `content`.
 #[must_use]
 pub fn sample_blob(cluster: ClusterId, placement: u64, write: u128, len: usize, content: u8) -> Blob {
-    let payload: Vec<u8> = (0..len)
-        .map(|at| (at as u8).wrapping_mul(31) ^ (at >> 8) as u8 ^ content)
-        .collect();
+    // Copied row by row: a loop over bytes takes most of a test's time in an unoptimised build.
+    static ROWS: LazyLock<[[u8; 256]; 256]> =
+        LazyLock::new(|| from_fn(|row| from_fn(|at| (at as u8).wrapping_mul(31) ^ row as u8)));
+    let mut payload = Vec::with_capacity(len + 256);
+    for row in 0..len.div_ceil(256) {
+        payload.extend_from_slice(&ROWS[usize::from(row as u8 ^ content)]);
+    }
+    payload.truncate(len);
     let header = BlobHeader {
         cluster,
         shard: ShardId(2),

@@ -2,8 +2,8 @@
 
 use fuzz::{Campaign, targets};
 
-/// Inputs per target.
-const INPUTS: u64 = 20_000;
+/// Inputs per target. `./dev test --full` tries many more, with the optimised build.
+const INPUTS: u64 = 2_000;
 /// What decides chance.
 const SEED: u64 = 20_260_101;
 

@@ -73,7 +73,8 @@ impl Content {
     pub(super) fn write(&mut self, offset: usize, bytes: &[u8]) {
         let mut image = self.now().clone();
         let end = offset + bytes.len();
-        image.resize(image.len().max(end), 0);
+        let len = image.len().max(end);
+        resize(&mut image, len);
         image[offset..end].copy_from_slice(bytes);
         self.since.push(image);
         let elsewhere = |page: &usize| page * PAGE >= end || (page + 1) * PAGE <= offset;
@@ -83,7 +84,7 @@ impl Content {
 
     pub(super) fn truncate(&mut self, len: usize) {
         let mut image = self.now().clone();
-        image.resize(len, 0);
+        resize(&mut image, len);
         self.since.push(image);
         self.lost.retain(|page| page * PAGE < len);
         self.holes.retain(|page| (page + 1) * PAGE <= len);
@@ -175,6 +176,12 @@ impl Content {
         }
         result
     }
+}
+
+/// `Vec::resize` writes byte by byte in an unoptimised build.
+fn resize(image: &mut Vec<u8>, len: usize) {
+    image.extend_from_slice(&vec![0; len.saturating_sub(image.len())]);
+    image.truncate(len);
 }
 
 /// `new` up to a random byte among those that differ, `old` behind it.

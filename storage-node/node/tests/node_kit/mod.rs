@@ -230,9 +230,9 @@ impl Cluster {
 
     pub fn blob(&self, stream: &Stream, chunk: u32) -> Blob {
         let length = chunk_len(stream, chunk) as usize;
-        let payload: Vec<u8> = (0..length)
-            .map(|at| (at as u32 ^ chunk.wrapping_mul(31)) as u8)
-            .collect();
+        let row: Vec<u8> = (0..256).map(|at| (at ^ chunk.wrapping_mul(31)) as u8).collect();
+        let mut payload = row.repeat(length.div_ceil(256));
+        payload.truncate(length);
         let header = BlobHeader {
             cluster: CLUSTER,
             shard: self.shard(),
