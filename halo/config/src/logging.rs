@@ -61,6 +61,13 @@ const MOVED: &[(&str, &str)] = &[
     ("storage_node::node", "node"),
     ("storage_node::shard", "node::shard"),
     ("storage_node::wire", "wire"),
+    ("halo::secret", "halo_cli::secret"),
+    ("halo::serve", "halo_config"),
+    ("halo::serve::certificates", "halo_config::certificates"),
+    ("halo::serve::check", "halo_config::check"),
+    ("halo::serve::container_sync", "halo_config::container_sync"),
+    ("halo::serve::parts", "halo_config::files"),
+    ("halo::waiting", "halo_admin::waiting"),
 ];
 
 /// The library under the S3 edge says every refusal once or twice more, as an error. The access log has it already.
@@ -199,6 +206,26 @@ mod tests {
             [false, false, false, true, false]
         );
         assert_eq!(shows("storage_node=debug,wire=info"), [true, true, true, true, false]);
+    }
+
+    #[test]
+    fn filters_of_release_0_2_still_show_the_modules_that_left_the_halo_crate() {
+        let shows = |text: &str| {
+            let lines = tracing_subscriber::fmt().with_env_filter(filter(text).expect("a filter"));
+            tracing::subscriber::with_default(lines.with_writer(std::io::sink).finish(), || {
+                [
+                    tracing::enabled!(target: "halo_config::certificates", Level::WARN),
+                    tracing::enabled!(target: "halo_config::check", Level::WARN),
+                    tracing::enabled!(target: "halo_admin::waiting", Level::WARN),
+                ]
+            })
+        };
+        assert_eq!(shows("error,halo=info"), [true; 3]);
+        assert_eq!(shows("error,halo::serve=info"), [true, true, false]);
+        assert_eq!(
+            shows("info,halo::serve::certificates=off,halo::waiting=off"),
+            [false, true, false]
+        );
     }
 
     #[test]
