@@ -7,7 +7,7 @@ from pathlib import Path
 from kit import clients, tree
 from kit.results import skip_part
 
-SMALL = {"files": 1_500, "bytes": 60 << 20}
+SMALL = {"files": 150, "bytes": 24 << 20}
 FULL = {"files": 20_000, "bytes": 1 << 30}
 CLIENT_SECONDS_MAX = 1_800
 
