@@ -1,12 +1,8 @@
 //! An `agent.toml` written for a release means what it meant, and the records that its agent left are read.
 
-#[path = "../../../tests/acceptance/released/lists.rs"]
-mod lists;
-#[path = "../../../tests/acceptance/released/values.rs"]
-pub(crate) mod values;
-
 use std::fs;
 
+use recordings::{lists, values};
 use serde_json::{Value, json};
 
 use crate::config::Config;

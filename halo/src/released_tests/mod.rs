@@ -1,12 +1,9 @@
 //! What each release had in the tables of its code is still there. Its commands, documents and metrics are compared by
 //! `tests/acceptance/cases/released_*.py`; `docs/compatibility.md` says what is promised.
 
-#[path = "../../../tests/acceptance/released/lists.rs"]
-mod lists;
 mod settings;
-#[path = "../../../tests/acceptance/released/values.rs"]
-mod values;
 
+use recordings::lists;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The tables of a release, each below its name in brackets.

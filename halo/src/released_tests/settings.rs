@@ -6,9 +6,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use halo_config::load::{Fault, Loaded, parse};
+use recordings::{lists, values};
 use toml::{Table, Value};
-
-use super::{lists, values};
 
 /// Tables whose keys are names that an operator gives.
 const GIVEN_NAMES: [&str; 2] = [

@@ -173,8 +173,9 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "store",
         ],
     ),
-    ("xtask", &["clock"]),
+    ("xtask", &["clock", HACK]),
     (HACK, &[]),
+    ("recordings", &[]),
 ];
 /// Libraries whose name in the code is not the package's.
 const OTHER_NAMES: [(&str, &str); 2] = [("ring-builder", "ring"), ("md-5", "md5")];
@@ -208,7 +209,7 @@ pub(super) fn check(tree: &[TrackedFile]) -> anyhow::Result<Vec<String>> {
 
 fn direction(name: &str, section: &str, dependency: &str) -> Option<String> {
     let Some((_, allowed)) = MAY_USE.iter().find(|(room, _)| *room == name) else {
-        return Some(format!("{name}: enter this room in xtask/src/tidy/dependencies.rs"));
+        return Some(format!("{name}: enter this crate in xtask/src/tidy/dependencies.rs"));
     };
     let refused = is_ours(dependency) && !allowed.contains(&dependency) && section == "dependencies";
     refused.then(|| format!("{name} must not use {dependency}: dependencies point one way"))

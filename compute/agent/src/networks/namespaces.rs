@@ -177,7 +177,7 @@ mod tests {
         crate::released::each_record("networks/", |folder, id, before| {
             let loaded = Namespaces::load(&folder.networks()).unwrap();
             let now = serde_json::json!(loaded.open().get(&id.parse().unwrap()));
-            crate::released::values::assert_keeps(&before, &now, "network");
+            recordings::values::assert_keeps(&before, &now, "network");
         });
     }
 

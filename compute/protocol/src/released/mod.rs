@@ -6,11 +6,7 @@
 //! Each name of each enum is in some line, and each option with and without a value. A later release's file has only
 //! what is new. Bounds are pinned both ways: a reader refuses more, and a writer may send as much.
 
-#[path = "../../../../tests/acceptance/released/lists.rs"]
-mod lists;
-#[path = "../../../../tests/acceptance/released/values.rs"]
-mod values;
-
+use recordings::{lists, values};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

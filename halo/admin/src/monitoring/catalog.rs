@@ -135,24 +135,25 @@ pub(super) fn describe() {
 }
 
 #[cfg(test)]
-#[path = "../../../../tests/acceptance/released/lists.rs"]
-mod lists;
-
-#[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
     use std::fmt::Write;
     use std::path::{Path, PathBuf};
+
+    use recordings::lists;
 
     use super::*;
 
     /// Names, kinds and labels of a release, which its users' dashboards read.
     const RELEASED: &str = "src/monitoring/released-{}.txt";
     /// Where metrics are counted, seen from this crate.
-    const COUNTING: [&str; 16] = [
+    const COUNTING: [&str; 19] = [
         ".",
         "..",
+        "../bench",
+        "../cli",
         "../config",
+        "../deploy",
         "../../lib/http-server",
         "../../lib/openstack",
         "../../proxy",

@@ -1,9 +1,6 @@
 //! A `hosts.toml` written for a release means what it meant.
 
-#[path = "../../../../tests/acceptance/released/lists.rs"]
-mod lists;
-#[path = "../../../../tests/acceptance/released/values.rs"]
-mod values;
+use recordings::values;
 
 use super::hosts::Hosts;
 

@@ -12,10 +12,8 @@
 //! Each variant of each enum is in some line, each option once without a value, each truth value both ways. When a release
 //! is made, its lines get a file with its name.
 
-#[path = "../../../../tests/acceptance/released/lists.rs"]
-mod lists;
-
 use metadata::codec;
+use recordings::lists;
 use wire::released::{Message, assert_unchanged, missing};
 use wire::status::NodeDetails;
 

@@ -10,6 +10,7 @@
 //! line names the release's apply version, to which its log rises.
 
 use md5::{Digest, Md5};
+use recordings::lists;
 
 use crate::apply::{ShardKind, apply_batch};
 use crate::command::{Batch, Command};
@@ -21,8 +22,6 @@ use super::invariants;
 use author::Author;
 
 mod author;
-#[path = "../../../../../tests/acceptance/released/lists.rs"]
-mod lists;
 
 const KEYS: &str = include_str!("release_log/outcomes-0.1-keys.txt");
 const SYSTEM: &str = include_str!("release_log/outcomes-0.1-system.txt");

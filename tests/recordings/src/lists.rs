@@ -1,8 +1,6 @@
-//! The files that releases have recorded, for the tests of the crates that include this module; see docs/compatibility.md.
+//! The files that releases have recorded.
 //!
-//! A pattern is a path from the crate's folder, with `{}` for the release's number.
-
-#![allow(dead_code, reason = "each crate uses a part")]
+//! A pattern is a path from the folder of the crate under test, with `{}` for the release's number.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -14,13 +12,13 @@ fn path(pattern: &str, release: &str) -> PathBuf {
 }
 
 /// One release's file.
-pub(crate) fn read(pattern: &str, release: &str) -> String {
+pub fn read(pattern: &str, release: &str) -> String {
     let path = path(pattern, release);
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
 /// Each release that has this file, and its text.
-pub(crate) fn recorded(pattern: &str) -> Vec<(String, String)> {
+pub fn recorded(pattern: &str) -> Vec<(String, String)> {
     let (start, _) = pattern.split_once("{}").expect("a place for the release");
     let (folder, prefix) = start.rsplit_once('/').expect("a folder");
     let number = |name: &str| {
@@ -42,7 +40,7 @@ pub(crate) fn recorded(pattern: &str) -> Vec<(String, String)> {
 }
 
 /// Writes the file of the release that `RECORD_RELEASE` names. One that exists is never changed.
-pub(crate) fn record(pattern: &str, text: impl FnOnce(&str) -> String) {
+pub fn record(pattern: &str, text: impl FnOnce(&str) -> String) {
     let Ok(release) = std::env::var("RECORD_RELEASE") else {
         return;
     };

@@ -1,13 +1,11 @@
-//! Compares JSON and configuration files with those of a release. Whoever includes this module has `lists` beside it.
-
-#![allow(dead_code, reason = "each crate uses a part")]
+//! Compares JSON and configuration files with those of a release.
 
 use serde_json::Value;
 
 use super::lists;
 
 /// Panics unless every value of `before` is in `now`, which may have more keys.
-pub(crate) fn assert_keeps(before: &Value, now: &Value, name: &str) {
+pub fn assert_keeps(before: &Value, now: &Value, name: &str) {
     match (before, now) {
         (Value::Object(before), Value::Object(now)) => {
             for (key, value) in before {
@@ -37,7 +35,7 @@ pub(crate) fn assert_keeps(before: &Value, now: &Value, name: &str) {
 /// START-defaults.json   what the release made of those; null is a key that is not set
 /// ```
 /// `plain` parses TOML as it is, `understood` gives what the program makes of it.
-pub(crate) fn assert_settings(start: &str, plain: fn(&str) -> Value, understood: impl Fn(&str) -> Value) {
+pub fn assert_settings(start: &str, plain: fn(&str) -> Value, understood: impl Fn(&str) -> Value) {
     let [every, fewest, defaults] = ["every.toml", "fewest.toml", "defaults.json"].map(|end| format!("{start}-{end}"));
     lists::record(&defaults, |release| {
         let every = lists::read(&every, release);
