@@ -57,6 +57,11 @@ compile() {
     work="$home.partial"
     rm -rf "$work" "$home"
     need_space
+    # clang takes the C++ library of the newest GCC, which may have been installed without it.
+    if ! echo '#include <cstdint>' | clang++ -xc++ -fsyntax-only - 2>/dev/null; then
+        gcc=$(clang++ -v 2>&1 | sed -n 's|^Selected GCC installation: .*/||p')
+        die "clang++ finds no C++ headers; install them with: sudo apt-get install libstdc++-$gcc-dev"
+    fi
     trap 'rm -rf "$work"' EXIT
     trap 'exit 130' HUP INT TERM
     mkdir "$work" || return 1
@@ -69,7 +74,7 @@ compile() {
     cp "$rocksdb/build_version.cc" "$work/" || return 1
     export flags checksum_flags rocksdb lz4 work units
     # shellcheck disable=SC2016 # the inner shell reads these variables
-    printf '%s\n' "$work"/*.cc | xargs -d '\n' -n 1 -P "$(nproc)" sh -c '
+    printf '%s\n' "$work"/*.cc | xargs -d '\n' -n 1 -P "${CARGO_BUILD_JOBS:-$(nproc)}" sh -c '
         [ "$1" != "$work/checksum.cc" ] || flags="$flags $checksum_flags"
         clang++ $flags -I"$rocksdb/rocksdb/include" -I"$rocksdb/rocksdb" -I"$rocksdb" -I"$lz4/liblz4/lib" -c "$1" -o "$1.o" || exit 255
         case "$1" in "$work"/unit*) echo "   RocksDB: $(ls "$work" | grep -c "^unit.*\.cc\.o$") of $units parts" ;; esac' sh >&2 || return 1
@@ -79,13 +84,13 @@ compile() {
     touch -d 2000-01-01 "$work/librocksdb.a" && sync "$work/librocksdb.a" && mv -T "$work" "$home"
 }
 
-if [ ! -f "$home/librocksdb.a" ]; then
+if [ ! -s "$home/librocksdb.a" ]; then
     mkdir -p "$cache" && touch "$home.lock" || die "cannot write to $cache; free some space, or set XDG_CACHE_HOME to another folder"
     exec 9>"$home.lock"
     flock --nonblock 9 || { echo "== waiting for another build that compiles RocksDB" >&2; flock 9; }
-    if [ ! -f "$home/librocksdb.a" ] && ! compile; then
+    if [ ! -s "$home/librocksdb.a" ] && ! compile; then
         need_space
-        die "it could not be compiled; fix the error above and try again, or set ROCKSDB_COMPILE=1 so that cargo compiles it"
+        die "it could not be compiled; if the compiler was killed for lack of memory, set CARGO_BUILD_JOBS=1; else fix the error above, or set ROCKSDB_COMPILE=1 so that cargo compiles it"
     fi
 fi
 echo "$home"

@@ -120,7 +120,11 @@ fn said(output: &Output) -> String {
 }
 
 fn is_root() -> bool {
-    rustix::process::geteuid().is_root()
+    let is_root = rustix::process::geteuid().is_root();
+    if !is_root {
+        eprintln!("skipped: needs root");
+    }
+    is_root
 }
 
 #[test]

@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, Self
+from typing import Any
 
 from clustered import ClusterOfMachines
 from machines import Machine
@@ -34,7 +34,7 @@ class Load:
         self.written: dict[str, str] = {}
         next(iter(self.clients.values())).create_bucket(Bucket=BUCKET)
 
-    def __enter__(self) -> Self:
+    def __enter__(self) -> Load:
         self.threads = [threading.Thread(target=self.write, args=(number,), daemon=True) for number in range(WRITERS)]
         for thread in self.threads:
             thread.start()

@@ -241,4 +241,10 @@ ALL = (Rclone, Restic, Aws, S3cmd, S5cmd, JavaScript, Duplicity)
 
 def is_installed(kind: type[Client]) -> bool:
     """Whether a client's program is there, and what it loads."""
-    return shutil.which(kind.name) is not None and (kind is not JavaScript or (NODE_MODULES / "@aws-sdk").is_dir())
+    return shutil.which(kind.name) is not None and (kind is not JavaScript or has_javascript_sdk())
+
+
+def has_javascript_sdk() -> bool:
+    """The SDK needs Node 18; Ubuntu 22.04 has 12."""
+    version = subprocess.run([JavaScript.name, "--version"], capture_output=True, text=True).stdout
+    return (NODE_MODULES / "@aws-sdk").is_dir() and int(version.lstrip("v").split(".")[0]) >= 18

@@ -12,6 +12,7 @@ from kit import apart
 from kit.apart import command
 
 BUILD = Path(__file__).resolve().parents[2] / "packaging" / "build"
+SECONDS_MAX = 900
 #: Nobody keeps these: to compress them well would take most of the time.
 QUICK = ("--fast", "--compress-type", "gz", "--compress-system")
 
@@ -20,14 +21,14 @@ def missing(made: Path | None = None) -> str | None:
     """Why no package can be installed here, be it `made` already. What makes them is fetched where it is missing, while there is a network."""
     if not apart.entered() and not apart.possible():
         return "a copy of the system needs root"
-    if not apart.entered() and made is None and subprocess.run([BUILD, "--tools"], stdout=sys.stderr).returncode != 0:
-        return "cargo-deb cannot be installed"
+    if not apart.entered() and made is None:
+        subprocess.run([BUILD, "--tools"], check=True, stdout=sys.stderr, timeout=SECONDS_MAX)
     return None
 
 
 def make(halo: Path, to: Path) -> dict[str, Path]:
     """Makes the packages of `halo` and the programs beside it, in a folder of their own; returns them by name."""
-    subprocess.run([BUILD, halo.parent, to, *QUICK], check=True, stdout=sys.stderr)
+    subprocess.run([BUILD, halo.parent, to, *QUICK], check=True, stdout=sys.stderr, timeout=SECONDS_MAX)
     return {package.name.split("_")[0]: package for package in to.iterdir()}
 
 

@@ -42,7 +42,7 @@ def blocks(page: str) -> list[Block]:
         elif kind == "text":
             found[-1].shown += [line for line in body.splitlines() if line.strip()]
         else:
-            raise SystemExit(f"a fence of kind `{kind}`: commands are `sh`, what they print is `text`")
+            raise ValueError(f"a fence of kind `{kind}`: commands are `sh`, what they print is `text`")
     return found
 
 
@@ -75,6 +75,9 @@ def run(block: Block, folder: Path, environment: Mapping[str, str], shell: Seque
         except subprocess.TimeoutExpired:
             os.killpg(process.pid, signal.SIGKILL)
             return f"not done after {BLOCK_SECONDS_MAX} s", output.read_text()
+        except BaseException:
+            os.killpg(process.pid, signal.SIGKILL)
+            raise
     printed = output.read_text()
     if code != 0:
         return f"exit code {code}", printed

@@ -1,4 +1,4 @@
-"""The file from which `cargo xtask` sums up a run. It has one line of JSON for each case, appended when the case ends:
+"""The file from which `cargo xtask` sums up a run. It has lines of JSON, and the last line of a case counts:
 
     {"case": "races", "outcome": "passed"}
     {"case": "clocks", "outcome": "skipped", "why": "faketime is not installed"}

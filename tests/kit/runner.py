@@ -13,6 +13,7 @@ import json
 import os
 import platform
 import shutil
+import signal
 import sys
 import tempfile
 import time
@@ -63,6 +64,9 @@ class Runner:
         """What the command line says; `only` are the cases to run."""
         # The clients installed for the tests lie beside their Python, and come before others of the system.
         os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+        # As for Ctrl-C, the cases stop their clusters.
+        for number in (signal.SIGTERM, signal.SIGHUP):
+            signal.signal(number, signal.default_int_handler)
         options = self.flags.parse_args()
         options.timeout = options.timeout or (FULL_CASE_SECONDS_MAX if options.full else CASE_SECONDS_MAX)
         options.slow = [] if options.only or options.full else [name for name in self.cases if name not in self.small]
@@ -84,6 +88,10 @@ class Runner:
 
     def run(self, options: argparse.Namespace, folder: Path, case: Case, clear: Callable[[], None] = lambda: None) -> int:
         """Runs the cases and says how they ended; returns the exit code. `folder` is everybody's; `clear` is called after a failure."""
+        for name in options.slow:
+            record(options.results, name, "skipped", "only with --full")
+        for name in options.only:
+            record(options.results, name, "failed", "the runner exited before this case ended")
         results = {}
         for name in options.only:
             print(f"{self.name}: {name} …", file=sys.stderr, flush=True)
@@ -96,8 +104,6 @@ class Runner:
                         save_logs(folder, options.logs / name)
                     clear()
             print(f"{self.name}: {name}: {outcome(result)} in {result['seconds']} s", file=sys.stderr, flush=True)
-        for name in options.slow:
-            record(options.results, name, "skipped", "only with --full")
         print(json.dumps(results, indent=2, ensure_ascii=False) if options.json else render(results))
         if options.report:
             options.report.write_text(self.markdown(options, results))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Self
 
 from kit import system
 
@@ -18,7 +17,7 @@ UNITS = "/usr/lib/systemd/system"
 class System(system.System):
     """One copy; gone at the end of its `with`."""
 
-    def __enter__(self) -> Self:
+    def __enter__(self) -> System:
         # Packages ask for nothing where systemd does not run.
         self.must("mkdir", "-p", "/run/systemd/system", "/run/lock")
         self.stand_in(SYSTEMCTL, "/usr/bin")

@@ -30,6 +30,35 @@ pub fn cargo(words: &[&str]) -> Command {
     command
 }
 
+/// The same command, ended after so many seconds with the exit code [`TIMED_OUT`].
+pub fn within(seconds: u32, command: &Command) -> Command {
+    let mut limited = Command::new("timeout");
+    limited
+        .args(["--foreground", &seconds.to_string()])
+        .arg(command.get_program())
+        .args(command.get_args());
+    limited.current_dir(root());
+    for (name, value) in command.get_envs() {
+        match value {
+            Some(value) => limited.env(name, value),
+            None => limited.env_remove(name),
+        };
+    }
+    limited
+}
+
+/// The exit code of a command that [`within`] has ended.
+pub const TIMED_OUT: i32 = 124;
+
+/// Fails unless a subcommand of cargo is installed.
+pub fn need_subcommand(name: &str) -> anyhow::Result<()> {
+    let found = cargo(&[name, "--version"])
+        .output()
+        .is_ok_and(|done| done.status.success());
+    anyhow::ensure!(found, "cargo-{name} is missing; ./dev test installs it");
+    Ok(())
+}
+
 /// Runs a step, says how long it took, and fails when it does.
 pub fn step(name: &str, command: &mut Command) -> anyhow::Result<()> {
     eprintln!("== {name}");
@@ -93,10 +122,7 @@ pub fn build(profile: Profile, programs: &[&str]) -> anyhow::Result<PathBuf> {
     let folder = match profile {
         Profile::Debug => {
             // The features that the unit tests turn on, or these crates and all that use them would be compiled twice.
-            command.args([
-                "--features",
-                "identity/testing,openstack/testing,store/testing,wire/testing",
-            ]);
+            command.arg("--all-features");
             "debug"
         }
         Profile::Release => {

@@ -77,7 +77,8 @@ enum Task {
 }
 
 fn main() -> ExitCode {
-    let suite = |name, args| suites::build_and_run(name, &args).map(summarize);
+    let suite =
+        |name, args| suites::build_and_run(name, &args).map(|report| report.map_or(ExitCode::SUCCESS, summarize));
     let done = |result: anyhow::Result<()>| result.map(|()| ExitCode::SUCCESS);
     let code = match Xtask::parse().task {
         Task::Verify(args) => verify::run(&args).map(summarize),

@@ -1,11 +1,15 @@
 //! The programs of earlier releases, for the tests of upgrades and downgrades: built once for this computer, from the repository's own history.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, bail};
 
 use crate::cargo::{cargo, output, root, step};
+
+/// The folder of a build that is under way.
+const PARTIAL: &str = "partial";
 
 /// A release.
 #[derive(Clone, Copy)]
@@ -57,7 +61,17 @@ fn build(repository: &Path, release: Release, cache: &Path) -> anyhow::Result<Pa
         );
     }
     std::fs::create_dir_all(cache)?;
-    let work = tempfile::tempdir_in(cache)?;
+    let lock = File::open(cache)?;
+    lock.lock()?;
+    if program.exists() {
+        return Ok(program);
+    }
+    // Under a fixed name, so that the next build removes the remains of one that was interrupted.
+    std::fs::remove_dir_all(cache.join(PARTIAL)).ok();
+    let work = tempfile::Builder::new()
+        .prefix(PARTIAL)
+        .rand_bytes(0)
+        .tempdir_in(cache)?;
     let (source, tree) = (work.path().join("source.tar"), work.path().join("tree"));
     std::fs::create_dir(&tree)?;
     let written = format!("--output={}", source.display());
@@ -73,13 +87,16 @@ fn build(repository: &Path, release: Release, cache: &Path) -> anyhow::Result<Pa
         .env("CARGO_TARGET_DIR", work.path().join("target"));
     compile.env_remove("ROCKSDB_LIB_DIR").env_remove("ROCKSDB_STATIC");
     // This tree's archive saves ten minutes, if it is of the same version.
-    if rocksdb_version(&tree).is_some_and(|version| Some(version) == rocksdb_version(&root())) {
+    let is_same = rocksdb_version(&tree).is_some_and(|version| Some(version) == rocksdb_version(&root()));
+    if is_same && std::env::var_os("ROCKSDB_COMPILE").is_none() {
         let archive = output(&mut Command::new(root().join("xtask/rocksdb-archive.sh")))?;
         compile.env("ROCKSDB_LIB_DIR", archive.trim_end());
     }
     step(&format!("build release {name}"), &mut compile)?;
     // In one step: whoever looks meanwhile finds all of it or nothing.
-    std::fs::rename(work.path().join("target/release/halo"), &program)?;
+    let built = work.path().join("target/release/halo");
+    File::open(&built)?.sync_all()?;
+    std::fs::rename(built, &program)?;
     Ok(program)
 }
 
@@ -128,6 +145,7 @@ mod tests {
 
         let lacks = build(&shallow, first, &cache).expect_err("it is not there").to_string();
         assert!(lacks.contains(commit) && lacks.contains("--unshallow"), "{lacks}");
+        std::fs::create_dir_all(cache.join(PARTIAL).join("tree")).expect("made");
         let program = build(&whole, first, &cache).expect("built");
         assert_eq!(output(&mut Command::new(&program)).expect("it runs"), "first\n");
         let left = std::fs::read_dir(&cache).expect("listed").count();

@@ -11,7 +11,7 @@ use clap::Args;
 use clock::{SystemClock, WallClock};
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::cargo::{Profile, build};
+use crate::cargo::{Profile, TIMED_OUT, build, within};
 use crate::report::{ONLY_FULL, Outcome, Report};
 
 /// Seeds run when no number is given.
@@ -21,9 +21,7 @@ const FRESH: u64 = 20;
 /// `./dev test` runs the unoptimised build, and this many times fewer seeds.
 const FEWER: u64 = 10;
 /// A seed that runs longer hangs.
-const SEED_SECONDS_MAX: &str = "300";
-/// The exit code of `timeout` then.
-const TIMED_OUT: i32 = 124;
+const SEED_SECONDS_MAX: u32 = 300;
 /// Failures shown in full; more are counted.
 const SHOWN_MAX: usize = 5;
 
@@ -112,9 +110,11 @@ fn many(program: &Path, seeds: Vec<u64>, jobs: Option<usize>) -> anyhow::Result<
     let (next, failed, begun) = (AtomicU64::new(0), Mutex::new(Vec::new()), Instant::now());
     let work = || {
         while let Some(seed) = seeds.get(usize::try_from(next.fetch_add(1, Ordering::SeqCst)).unwrap_or(usize::MAX)) {
-            let mut command = Command::new("timeout");
-            command.args(["--foreground", SEED_SECONDS_MAX]).arg(program);
-            let said = command.args(["--seed", &seed.to_string()]).output();
+            let said = within(
+                SEED_SECONDS_MAX,
+                Command::new(program).args(["--seed", &seed.to_string()]),
+            )
+            .output();
             if let Some(failure) = failure(*seed, said) {
                 let mut failed = failed.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
                 failed.push((*seed, failure));

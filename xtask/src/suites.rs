@@ -30,9 +30,6 @@ const WITH_PREVIOUS: [&str; 2] = ["mixed_version", "downgrade_"];
 /// Which cases, with which build.
 #[derive(Args, Default)]
 pub struct SuiteArgs {
-    /// The cases and sizes of `./dev test` (the default).
-    #[arg(long, conflicts_with = "full")]
-    small: bool,
     /// Every case in full size, with the optimised programs.
     #[arg(long)]
     full: bool,
@@ -80,19 +77,28 @@ impl SuiteArgs {
     }
 }
 
-/// Builds the programs and runs one suite.
+/// Builds the programs and runs one suite. There is no report when only its help was asked for.
 ///
 /// # Errors
 /// When the build fails.
-pub fn build_and_run(suite: &str, args: &SuiteArgs) -> anyhow::Result<Report> {
-    Ok(run(suite, &build_programs(args.profile())?, args))
+pub fn build_and_run(suite: &str, args: &SuiteArgs) -> anyhow::Result<Option<Report>> {
+    if args.options.iter().any(|option| option == "-h" || option == "--help") {
+        runner(suite).arg("--help").status()?;
+        return Ok(None);
+    }
+    Ok(Some(run(suite, &build_programs(args.profile())?, args)))
+}
+
+fn runner(suite: &str) -> Command {
+    let mut command = Command::new(python());
+    command.arg(root().join("tests").join(suite).join("run.py"));
+    command
 }
 
 /// Runs one suite against the program `halo` and those in its folder.
 pub fn run(suite: &str, halo: &Path, args: &SuiteArgs) -> Report {
     let mut report = Report::default();
-    let mut command = Command::new(python());
-    command.arg(root().join("tests").join(suite).join("run.py"));
+    let mut command = runner(suite);
     command.arg("--halo").arg(halo);
     command.arg(if args.full { "--full" } else { "--small" });
     for case in &args.only {
@@ -131,9 +137,13 @@ fn read_results(path: &Path) -> anyhow::Result<Vec<(String, Outcome)>> {
         outcome: Outcome,
     }
     let text = std::fs::read_to_string(path)?;
-    let lines = text.lines().map(serde_json::from_str::<Line>);
-    let results = lines.map(|line| line.map(|line| (line.case, line.outcome)));
-    results.collect::<Result<_, _>>().context("the results cannot be read")
+    let mut results: Vec<(String, Outcome)> = Vec::new();
+    for line in text.lines() {
+        let Line { case, outcome } = serde_json::from_str(line).context("the results cannot be read")?;
+        results.retain(|(earlier, _)| *earlier != case);
+        results.push((case, outcome));
+    }
+    Ok(results)
 }
 
 /// Runs Swift's own functional tests from a checkout of openstack/swift, and compares with the list of expected failures.
@@ -196,10 +206,12 @@ def case(name, own):
                 threading.Event().wait()
             except Exception:
                 pass
+    if name == 'exits':
+        sys.exit(3)
     assert name != 'wordless'
 
 small = ('sound', 'partly', 'unable')
-runner = Runner('frame', '', (*small, 'wordless', 'hangs'), small)
+runner = Runner('frame', '', (*small, 'wordless', 'hangs', 'exits'), small)
 options = runner.options()
 with runner.folder(options) as folder:
     sys.exit(runner.run(options, folder, case))
@@ -228,8 +240,8 @@ with runner.folder(options) as folder:
             last_lines(&[]),
             "skipped (needs root): frame: unable\n\
              skipped (not installed): frame: partly (rclone)\n\
-             skipped (only with --full): frame: wordless, hangs\n\
-             2 passed, 0 failed, 4 skipped"
+             skipped (only with --full): frame: wordless, hangs, exits\n\
+             2 passed, 0 failed, 5 skipped"
         );
     }
 
@@ -239,6 +251,15 @@ with runner.folder(options) as folder:
         assert_eq!(
             lines,
             "FAILED: frame: hangs: timed out after 1 s\n1 passed, 1 failed, 0 skipped"
+        );
+    }
+
+    #[test]
+    fn cases_that_a_dead_runner_did_not_finish_fail() {
+        let lines = last_lines(&["--only", "wordless", "--only", "exits", "--only", "sound"]);
+        assert!(
+            lines.ends_with("sound: the runner exited before this case ended\n0 passed, 3 failed, 0 skipped"),
+            "{lines}"
         );
     }
 

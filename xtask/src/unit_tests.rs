@@ -1,12 +1,13 @@
 //! The Rust tests of all crates, run by nextest, which gives each test a process and a timeout (`.config/nextest.toml`).
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use serde::Deserialize;
 
-use crate::cargo::{cargo, has, step};
+use crate::cargo::{cargo, need_subcommand, step, within};
 use crate::report::{Outcome, Report};
 use crate::tidy::TrackedFile;
 
+const EXAMPLES_SECONDS_MAX: u32 = 600;
 const GROUP: &str = "unit tests";
 /// A test that cannot run on this computer prints a line that begins with this, and returns.
 const SKIPPED: &str = "skipped: ";
@@ -23,7 +24,10 @@ pub fn run(tree: &[TrackedFile], report: &mut Report) {
     {
         report.add(GROUP, name, Outcome::Skipped(why.to_owned()));
     }
-    let mut examples = cargo(&["test", "--locked", "--workspace", "--doc", "--quiet"]);
+    let mut examples = within(
+        EXAMPLES_SECONDS_MAX,
+        &cargo(&["test", "--locked", "--workspace", "--doc", "--quiet"]),
+    );
     report.add(
         GROUP,
         "examples in documentation",
@@ -32,9 +36,7 @@ pub fn run(tree: &[TrackedFile], report: &mut Report) {
 }
 
 fn nextest(results: &mut Vec<(String, Outcome)>) -> anyhow::Result<()> {
-    if !has("cargo-nextest", "--version") {
-        bail!("cargo-nextest is missing; ./dev test installs it");
-    }
+    need_subcommand("nextest")?;
     let folder = tempfile::tempdir()?;
     let (settings, junit) = (folder.path().join("nextest.toml"), folder.path().join("junit.xml"));
     std::fs::write(
@@ -53,6 +55,9 @@ fn nextest(results: &mut Vec<(String, Outcome)>) -> anyhow::Result<()> {
     command
         .arg("--tool-config-file")
         .arg(format!("xtask:{}", settings.display()));
+    // Most tests of clusters wait more than they compute.
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    command.args(["--test-threads", &(2 * cores).to_string()]);
     let exit = step(GROUP, &mut command);
     // There is no such file when the build failed.
     if let Ok(xml) = std::fs::read_to_string(&junit) {

@@ -4,10 +4,12 @@ use std::process::Command;
 
 use clap::Args;
 
-use crate::cargo::{Profile, build, build_programs, cargo, has, root, step};
+use crate::cargo::{Profile, build, build_programs, cargo, need_subcommand, root, step, within};
 use crate::report::{ONLY_FULL, Outcome, Report};
 use crate::suites::{self, SuiteArgs};
 use crate::{lint, sim, tidy, unit_tests};
+
+const FUZZ_SECONDS_MAX: u32 = 600;
 
 /// How much is run.
 #[derive(Args)]
@@ -35,6 +37,8 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<Report> {
     report.add("checks", "tidy", tidy::run());
     lint::run(&tree, &mut report);
     report.add("checks", "cargo deny", deny());
+    let advisories = "it needs the network: run `cargo deny check advisories`".to_owned();
+    report.add("checks", "security advisories", Outcome::Skipped(advisories));
     let mut clippy = cargo(&[
         "clippy",
         "--locked",
@@ -73,19 +77,16 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<Report> {
 
 fn fuzz() -> anyhow::Result<()> {
     let program = build(Profile::Release, &["fuzz"])?.join("fuzz");
-    step(
-        "fuzz",
-        Command::new(program)
-            .args(["--seconds", "3"])
-            .env("CARGO_MANIFEST_DIR", root().join("tests/fuzz")),
-    )
+    let mut command = Command::new(program);
+    command
+        .args(["--seconds", "3"])
+        .env("CARGO_MANIFEST_DIR", root().join("tests/fuzz"));
+    step("fuzz", &mut within(FUZZ_SECONDS_MAX, &command))
 }
 
-/// Licences, sources and banned crates; security advisories need the network.
-fn deny() -> Outcome {
-    if !has("cargo-deny", "--version") {
-        return Outcome::Skipped("cargo-deny is not installed".to_owned());
-    }
+/// Licences, sources and banned crates.
+fn deny() -> anyhow::Result<()> {
+    need_subcommand("deny")?;
     let mut command = cargo(&[
         "deny",
         "--locked",
@@ -95,5 +96,5 @@ fn deny() -> Outcome {
         "licenses",
         "sources",
     ]);
-    step("cargo deny", &mut command).into()
+    step("cargo deny", &mut command)
 }

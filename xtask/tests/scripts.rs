@@ -25,7 +25,7 @@ impl Computer {
                 .expect("a folder"),
         );
         let xtask = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
-        for script in ["dev", "xtask/rocksdb-archive.sh"] {
+        for script in ["dev", "Cargo.toml", "xtask/rocksdb-archive.sh"] {
             computer.write(
                 script,
                 &fs::read_to_string(xtask.join("..").join(script)).expect("the script"),
@@ -41,7 +41,7 @@ impl Computer {
         let packages = r#"printf '"manifest_path":"%s/Cargo.toml"' "$HOME/librocksdb-sys-1.0" "$HOME/lz4-sys-1.0""#;
         computer.stub(
             "cargo",
-            &format!("[ $1 = metadata ] || {{ echo \"cargo $*\"; exit ${{CARGO_EXIT:-0}}; }}\n{packages}"),
+            &format!("[ $1 != --version ] || {{ echo cargo ${{RUST:-1.999.0}}; exit; }}\n[ $1 = metadata ] || {{ echo \"cargo $*\"; exit ${{CARGO_EXIT:-0}}; }}\n{packages}"),
         );
         computer.compiler("");
         computer.stub("dpkg-query", "exit 1");
@@ -82,7 +82,7 @@ impl Computer {
 
     /// A compiler that writes its arguments into the object, and then runs `then`.
     fn compiler(&self, then: &str) {
-        let script = "[ $1 != --version ] || exit 0\nfor object; do :; done\necho \"$*\" >\"$object\"";
+        let script = "case $1 in --version | -xc++) exit 0 ;; esac\nfor object; do :; done\necho \"$*\" >\"$object\"";
         self.stub("clang++", &format!("{script}\n{then}"));
     }
 
@@ -171,11 +171,29 @@ fn a_missing_tool_and_a_full_disk_get_a_sentence_with_the_remedy() {
     assert_eq!(computer.archives(), "");
     let build = computer.run("ROCKSDB_COMPILE=1 CARGO_EXIT=101 ./dev up");
     assert_ended(&build, 101, "is full; free some space there, or set CARGO_TARGET_DIR");
+    computer.stub("df", "printf 'head\\ndisk 9 9 999999999\\n'");
+    computer.stub(
+        "clang++",
+        "echo 'Selected GCC installation: /usr/lib/gcc/12' >&2; [ $1 != -xc++ ]",
+    );
+    assert_ended(&computer.run("./dev up"), 1, "sudo apt-get install libstdc++-12-dev");
     fs::remove_file(computer.path("bin/clang++")).unwrap();
     assert_ended(
         &computer.run("./dev up"),
         1,
         "clang++ is missing; install it with: sudo apt-get install clang",
+    );
+    assert_ended(
+        &computer.run("RUST=1.85.1 ./dev up"),
+        1,
+        "this is 1.85; run: rustup update",
+    );
+    computer.stub("id", "echo 1000");
+    fs::remove_file(computer.path("bin/sudo")).unwrap();
+    assert_ended(
+        &computer.run("./dev up"),
+        1,
+        "ask an administrator to run: apt-get install clang",
     );
     fs::remove_file(computer.path("bin/cargo")).unwrap();
     assert_ended(&computer.run("./dev up"), 1, "https://rustup.rs");
@@ -206,6 +224,15 @@ fn arm64_is_not_asked_for_packages_of_x86_64() {
     let calls = computer.run("cat calls").1;
     assert!(calls.contains("restic") && !calls.contains("syslinux"), "{calls}");
     assert_ended(&computer.run("./dev image"), 1, "x86-64 only; use a cloud image");
+}
+
+#[test]
+fn help_and_a_wrong_option_install_nothing() {
+    let computer = Computer::new();
+    assert_ended(&computer.run("./dev test --help"), 0, "./dev test [--full]");
+    assert_ended(&computer.run("./dev up --help"), 0, "halo up --help");
+    assert_ended(&computer.run("./dev test --ful"), 2, "takes --full");
+    assert!(!computer.path("calls").exists());
 }
 
 #[test]

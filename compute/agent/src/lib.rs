@@ -15,6 +15,8 @@
 //! - Nothing is removed but for a row that says `deleted` (`reconcile`).
 //! - After a kill of the agent or of libvirtd at any moment it compares and goes on (`reconcile`, `data_folder`).
 
+#![forbid(unsafe_code)]
+
 pub mod agent;
 pub mod capacity;
 pub mod compute_client;

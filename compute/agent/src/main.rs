@@ -2,6 +2,8 @@
 //!
 //! Knows: arguments, signals, which parts there are. Must not know: what any of them does.
 
+#![forbid(unsafe_code)]
+
 use std::ffi::OsStr;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Code that several commands of `halo` use: terminal output, secret files, and clients of S3 and the admin API.
+//! Code that the commands and the server of `halo` share: terminal output, secret files, and clients of S3 and the admin API.
 //!
 //! Knows: terminals, files and HTTP. Must not know: configuration, or any command.
 

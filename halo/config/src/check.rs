@@ -10,7 +10,7 @@
 //! `--check-config` only warns of what is not here, because people also check on other machines than the one a configuration
 //! is for, or as somebody who may not read its secrets.
 //!
-//! Knows: what a start reads. Must not know: what the machine is like beside that (`doctor::before_start`).
+//! Knows: what a start reads. Must not know: what the machine is like beside that (`halo_deploy::doctor::before_start`).
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -16,7 +16,8 @@
 //! A section says what a process is made of: addresses, disks, files. How a component works is set by the component's own
 //! options, defaults included, which its section takes in (`#[serde(flatten)]`).
 //!
-//! Knows: the form of the file, and the files and addresses that it names. Must not know: what a part does with its settings.
+//! Knows: the form of the file, the files and addresses that it names, reloading certificates, and starting the log.
+//! Must not know: what any other part does with its settings.
 //! `docs/configuration.md` lists every key.
 
 #![allow(

@@ -1,4 +1,5 @@
-//! Settings of the configuration turned into those of the libraries, each part from its own section.
+//! Settings of the configuration turned into those of the libraries, each part from its own section. The files that it names
+//! are read by `halo_config::files`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -3,10 +3,10 @@
 import re
 import shutil
 import time
-import tomllib
 import urllib.request
 from pathlib import Path
 
+from kit import toml
 from kit.cluster import COMMAND_SECONDS_MAX
 from kit.waiting import wait_for
 
@@ -79,7 +79,7 @@ def caught_up(cluster, shard, node):
 def shard_metric(cluster, node, shard, name):
     """A number of the node's own replica, as Prometheus would see it."""
     process = next(p for p in cluster.info["processes"] if p["node"] == node and "storage" in p["role"])
-    settings = tomllib.loads(Path(process["data"], "node.toml").read_text())
+    settings = toml.loads(Path(process["data"], "node.toml").read_text())
     with urllib.request.urlopen(f"http://{settings['admin']['listen']}/metrics", timeout=10) as answer:
         text = answer.read().decode()
     return float(re.search(rf'^halo_shard_{name}{{shard="{shard}"}} (\S+)$', text, re.M).group(1))

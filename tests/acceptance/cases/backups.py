@@ -22,7 +22,7 @@ def run(world):
         cluster.boto().create_bucket(Bucket="backups")
         for kind in clients.ALL:
             if not clients.is_installed(kind):
-                skip_part(kind.name, "not installed")
+                skip_part(kind.name, "not installed, or too old")
                 continue
             with tempfile.TemporaryDirectory(dir=world.folder) as scratch:
                 cache, target = Path(scratch, "cache"), Path(scratch, "target")

@@ -10,6 +10,7 @@ from typing import Any
 
 from kit import apart
 from kit.cluster import Cluster
+from kit.results import skip_part
 from released import FOLDER, contents, documents, folder, kinds, listed, metrics, plan, releases, services
 
 
@@ -19,7 +20,7 @@ def run(world: Any) -> dict[str, object]:
         found[f"{release}-kinds.tar.xz"] = opened(world, release, FOLDER / f"{release}-kinds.tar.xz")
         if release != "0.1":
             found[f"{release}-plan.tar.xz"] = plan.check(world.halo, FOLDER / f"{release}-plan.tar.xz", world.folder / f"{release}-plan")
-            found[f"{release}-agent.tar.xz"] = with_agent(world, release)
+            with_agent(world, release)
     return found
 
 
@@ -51,12 +52,11 @@ def opened(world: Any, release: str, archive: Path) -> int:
     return found
 
 
-def with_agent(world: Any, release: str) -> str:
+def with_agent(world: Any, release: str) -> None:
     if not world.full:
-        return "not run: only with --full"
+        return skip_part(f"VMs of {release}", "only with --full")
     if not (apart.possible() and world.halo.with_name("halo-agent").exists() and shutil.which("qemu-system-x86_64")):
-        return "not run: VMs need root, halo-agent, libvirt and QEMU"
+        return skip_part(f"VMs of {release}", "VMs need root, halo-agent, libvirt and QEMU")
     command = [sys.executable, FOLDER / "agent.py", world.halo, release, world.folder / f"{release}-agent"]
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == 0, f"the agent does not go on with the VMs of release {release}:\n{done.stderr}"
-    return "both VMs boot"

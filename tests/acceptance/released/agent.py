@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import socket
 import sys
-import tarfile
 from pathlib import Path
 
 sys.path += map(str, Path(__file__).resolve().parents[1:3])
@@ -49,8 +48,7 @@ def records() -> str:
 def check(halo: Path, release: str, data: Path) -> None:
     """Both servers go on with their disks and console logs, and leave nothing when they are deleted."""
     servers = folder.unpack(FOLDER / f"{release}-kinds.tar.xz", data)["services"]["servers"]
-    with tarfile.open(FOLDER / f"{release}-agent.tar.xz") as tar:
-        tar.extractall(DATA, filter="fully_trusted")
+    folder.extract(FOLDER / f"{release}-agent.tar.xz", DATA, "--same-owner")
     disks = {disk: disk.stat().st_ino for disk in DATA.glob("*/machines/*/disk.qcow2")}
     assert len(disks) == 2, disks
     with Cluster(halo, data, nodes=1) as cluster:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import subprocess
 import tarfile
 from pathlib import Path
 from typing import Any
@@ -37,10 +38,15 @@ def without_agent(data: Path) -> None:
     file.write_text(file.read_text().replace('"compute_host": true', '"compute_host": false'))
 
 
+def extract(archive: Path, to: Path, owners: str = "--no-same-owner") -> None:
+    """By `tar`: the filters of `tarfile` are missing in the Python of Debian 12, and required in later ones."""
+    to.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["tar", "--extract", owners, "--file", archive, "--directory", to], check=True)
+
+
 def unpack(archive: Path, data: Path) -> dict[str, Any]:
     """Puts the folder of a release at `data`, on ports that are free now: those it had may be taken. Returns what was kept."""
-    with tarfile.open(archive) as tar:
-        tar.extractall(data, filter="data")
+    extract(archive, data)
     folder, ports, *_ = (data / WAS).read_text().split("\n")
     (data / WAS).unlink()
     free = dict(zip(ports.split(), free_ports(len(ports.split()))))

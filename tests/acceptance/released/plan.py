@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import json
 import subprocess
-import tarfile
 from pathlib import Path
 from typing import Any
 
-from released.folder import store
+from released.folder import extract, store
 
 #: Planning contacts no address.
 MACHINE = '[[machine]]\nname = "{0}"\naddress = "192.0.2.{1}"\ndisks = ["/srv/halo/disk1", "/srv/halo/disk2"]\n'
@@ -29,8 +28,7 @@ def record(halo: Path, folder: Path, archive: Path) -> None:
 
 def check(halo: Path, archive: Path, folder: Path) -> int:
     """Adds a computer to the plan; returns how many it had."""
-    with tarfile.open(archive) as tar:
-        tar.extractall(folder, filter="data")
+    extract(archive, folder)
     planned = folder / "cluster"
     before = lasting(planned)
     configurations = {file: file.read_bytes() for file in planned.glob("machines/*/node.toml")}

@@ -8,7 +8,7 @@
 //! A target tells what became of its input in a few words ("AuthorizationHeaderMalformed", "PutObject: Refused(..)");
 //! an input with an outcome nobody saw before joins the corpus. That is less than a compiler's coverage tells, but it
 //! needs no nightly compiler and no second build of everything, so every target runs a little with the ordinary tests
-//! (`tests/short_runs.rs`, fixed seed), and for as long as one likes by `cargo run --release -p fuzz -- TARGET`.
+//! (`tests/short_runs.rs`, fixed seed), and for as long as one likes by `cargo run --release --bin fuzz -- TARGET`.
 //!
 //! What must hold of every input: no panic, an answer within [`SLOW`], and what the target itself asserts; most of them
 //! that what was read is what is written again.

@@ -1,8 +1,8 @@
-//! `cargo run --release -p fuzz -- TARGET --seconds 60`: one target, or all, for as long as one likes.
+//! `cargo run --release --bin fuzz -- TARGET --seconds 60`: one target, or all, for as long as one likes.
 //!
 //! Knows: the command line. Must not know: the parsers.
 //!
-//! A finding is written to `fuzz/findings/`; what it teaches goes into `tests/fuzz/regressions/TARGET/`, which every run and
+//! A finding is written to `tests/fuzz/findings/`; what it teaches goes into `tests/fuzz/regressions/TARGET/`, which every run and
 //! every test tries first.
 
 use std::path::PathBuf;

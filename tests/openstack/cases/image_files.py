@@ -37,5 +37,8 @@ def virtual_size(image):
 
 
 def digest(file, algorithm):
+    hashed = hashlib.new(algorithm)
     with file.open("rb") as stream:
-        return hashlib.file_digest(stream, algorithm).hexdigest()
+        while block := stream.read(1 << 20):
+            hashed.update(block)
+    return hashed.hexdigest()

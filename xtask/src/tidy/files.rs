@@ -9,6 +9,15 @@ const EMPTY_NAMES: [&str; 8] = [
     "utils", "util", "helpers", "helper", "manager", "common", "misc", "stuff",
 ];
 
+/// Missing in the Python 3.10 of Ubuntu 22.04. ruff checks syntax only.
+const NEWER_PYTHON: [&str; 5] = [
+    "import tomllib",
+    "-> Self",
+    "file_digest",
+    "datetime.UTC",
+    "filter=\"data\"",
+];
+
 pub(super) fn check(tree: &[TrackedFile]) -> Vec<String> {
     tree.iter().flat_map(complaints).collect()
 }
@@ -26,6 +35,12 @@ fn complaints(file: &TrackedFile) -> Vec<String> {
             "{path}: {} lines, split it (limit {LINES_MAX})",
             text.lines().count()
         ));
+    }
+    for words in NEWER_PYTHON
+        .iter()
+        .filter(|words| path.ends_with(".py") && text.contains(*words))
+    {
+        found.push(format!("{path}: `{words}` fails with Python 3.10"));
     }
     let page = path.ends_with("/src/lib.rs") || path.ends_with("/src/main.rs");
     if page && !text.starts_with("//!") {
@@ -65,6 +80,7 @@ mod tests {
         assert_eq!(of("store/src/utils.rs", "").len(), 1);
         assert_eq!(of("store/src/common/disk.rs", "").len(), 1);
         assert_eq!(of("store/src/long.rs", &"\n".repeat(801)).len(), 1);
+        assert_eq!(of("tests/new.py", "import tomllib").len(), 1);
         assert!(of("docs/long.md", &"\n".repeat(801)).is_empty());
     }
 }

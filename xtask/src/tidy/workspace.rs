@@ -13,6 +13,8 @@ pub(super) const HACK: &str = "workspace-hack";
 const OPTIMISED: [&str; 3] = ["md5-lanes", "sha512", "ring-builder"];
 /// It needs libvirt-dev, which the tests of other crates must not need.
 const NOT_IN_HACK: &str = "virt";
+/// No default member, for the same reason.
+const AGENT: &str = "compute/agent";
 
 pub(super) fn check(tree: &[TrackedFile]) -> anyhow::Result<Vec<String>> {
     let parse = |file: &TrackedFile| toml::from_str::<Table>(&file.text).with_context(|| file.path.clone());
@@ -37,7 +39,7 @@ fn complaints(top: &Table, members: &[Table]) -> Vec<String> {
                 "Cargo.toml: add `{name}.opt-level = 0` to [profile.dev.package]"
             ));
         }
-        if name != HACK && at(member, &["dev-dependencies", HACK]).is_none() {
+        if ![HACK, "xtask"].contains(&name) && at(member, &["dev-dependencies", HACK]).is_none() {
             found.push(format!("{name}: add {HACK} to its dev-dependencies"));
         }
         let sections = ["dependencies", "dev-dependencies", "build-dependencies"];
@@ -48,6 +50,17 @@ fn complaints(top: &Table, members: &[Table]) -> Vec<String> {
                     "{name}: version and features of {dependency} belong in [workspace.dependencies]"
                 ));
             }
+        }
+    }
+    let listed = |list| {
+        at(top, &["workspace", list])
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten()
+    };
+    for member in listed("members").filter(|member| member.as_str() != Some(AGENT)) {
+        if !listed("default-members").any(|default| default == member) {
+            found.push(format!("Cargo.toml: add {member} to default-members"));
         }
     }
     for (dependency, _) in shared() {
@@ -87,6 +100,11 @@ mod tests {
     #[test]
     fn each_rule_is_noticed() {
         assert_eq!(of(TOP, STORE, THE_HACK), "");
+        let members = format!("{TOP}[workspace]\nmembers = ['store', 'compute/agent']");
+        assert_eq!(
+            of(&members, STORE, THE_HACK),
+            "Cargo.toml: add \"store\" to default-members"
+        );
         let optimised = TOP.replace("store.opt-level = 0\n", "");
         assert!(of(&optimised, STORE, THE_HACK).contains("add `store.opt-level = 0`"));
         assert_eq!(

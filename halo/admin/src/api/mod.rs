@@ -1,6 +1,7 @@
 //! The admin API of one process: health, metrics, status, keys, buckets, devices.
 //!
 //! Every endpoint stands in one table, [`routes`]; what they take and answer in [`model`] and in the modules of their subjects.
+//! The documents that `halo up` uses too are in `halo_cli::admin_documents`.
 //!
 //! The token is the cluster's own (`Authorization: Bearer`), or one of an administrator's (`X-Auth-Token`): identity's
 //! policy table decides. It listens on loopback only, because tokens travel unencrypted (SEC-1); that is also why health and

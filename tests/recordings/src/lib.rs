@@ -1,0 +1,6 @@
+//! Reads and writes the files in which releases are recorded, for the tests of other crates; see docs/compatibility.md.
+//!
+//! Must not know: any other crate of ours.
+
+pub mod lists;
+pub mod values;
