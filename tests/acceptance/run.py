@@ -2,6 +2,7 @@
 """Acceptance: real clients against real processes.
 
   run.py --halo PATH            small sizes, for every change
+  run.py --halo PATH --all      every case, in small sizes
   run.py --halo PATH --full     the sizes of docs/acceptance.md
   run.py --halo PATH --only races --only backups
 """
@@ -33,7 +34,7 @@ SMALL = (
 
 
 def main() -> int:
-    runner = Runner("acceptance", __doc__, (*SMALL, "many_keys", "slow_senders"), SMALL)
+    runner = Runner("acceptance", __doc__, (*SMALL, "released_vms", "many_keys", "slow_senders"), SMALL)
     options = runner.options()
     with runner.folder(options) as folder:
         return runner.run(options, folder, lambda name, own: module(name)(OwnClusters(options, own)))

@@ -28,7 +28,7 @@ from kit.results import record
 
 #: How long a case may take, in its small and in its full size.
 CASE_SECONDS_MAX = 300
-FULL_CASE_SECONDS_MAX = 1800
+FULL_CASE_SECONDS_MAX = 3600
 T = TypeVar("T")
 #: What a case has measured, by its name; None is nothing.
 Figures = dict[str, Any] | None
@@ -50,6 +50,7 @@ class Runner:
         self.flags.add_argument("--halo", required=True, type=resolved, help="the halo executable")
         size = self.flags.add_mutually_exclusive_group()
         size.add_argument("--small", dest="full", action="store_false", help="what every change is tested with (the default)")
+        size.add_argument("--all", action="store_true", help="every case, in its small size")
         size.add_argument("--full", dest="full", action="store_true", help="every case, in full size")
         self.flags.set_defaults(full=False)
         self.flags.add_argument("--only", action="append", choices=cases, help="only this case; may be repeated")
@@ -69,8 +70,9 @@ class Runner:
             signal.signal(number, signal.default_int_handler)
         options = self.flags.parse_args()
         options.timeout = options.timeout or (FULL_CASE_SECONDS_MAX if options.full else CASE_SECONDS_MAX)
-        options.slow = [] if options.only or options.full else [name for name in self.cases if name not in self.small]
-        options.only = options.only or (self.cases if options.full else self.small)
+        every = options.full or options.all
+        options.slow = [] if options.only or every else [name for name in self.cases if name not in self.small]
+        options.only = options.only or (self.cases if every else self.small)
         return options
 
     def left_out(self, options: argparse.Namespace, why: str) -> int:

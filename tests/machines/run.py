@@ -81,7 +81,7 @@ def main() -> int:
         if options.image:
             shutil.copyfile(options.image, image)
         else:
-            made = subprocess.run([DEV.parent / "packaging" / "tiny-image" / "build", image], timeout=runner.FULL_CASE_SECONDS_MAX)
+            made = subprocess.run([DEV.parent / "packaging" / "tiny-image" / "build", image], timeout=runner.CASE_SECONDS_MAX)
             if made.returncode == NOT_POSSIBLE_HERE:
                 return frame.left_out(options, "the test image is made from the packages of Debian for x86-64")
             made.check_returncode()

@@ -24,6 +24,8 @@ pub const ALL: [&str; 9] = [
     "faults",
     "operations",
 ];
+/// Its full sizes take hours and up to 64 GiB of disk, so `./dev test --full` runs all its cases in their small sizes.
+pub const HOURS_IN_FULL_SIZE: &str = "acceptance";
 /// The cases of `faults` that run an earlier release begin with these words.
 const WITH_PREVIOUS: [&str; 2] = ["mixed_version", "downgrade_"];
 
@@ -33,6 +35,9 @@ pub struct SuiteArgs {
     /// Every case in full size, with the optimised programs.
     #[arg(long)]
     full: bool,
+    /// Every case in its small size, with the optimised programs.
+    #[arg(long, conflicts_with = "full")]
+    all: bool,
     /// Use the optimised programs.
     #[arg(long)]
     release: bool,
@@ -46,9 +51,10 @@ pub struct SuiteArgs {
 
 impl SuiteArgs {
     /// The cases of `./dev test`, or of `./dev test --full`.
-    pub fn all(full: bool) -> Self {
+    pub fn of_dev_test(suite: &str, full: bool) -> Self {
         Self {
-            full,
+            full: full && suite != HOURS_IN_FULL_SIZE,
+            all: full && suite == HOURS_IN_FULL_SIZE,
             ..Self::default()
         }
     }
@@ -63,7 +69,7 @@ impl SuiteArgs {
 
     /// The build that the cases run.
     pub fn profile(&self) -> Profile {
-        if self.full || self.release {
+        if self.full || self.all || self.release {
             Profile::Release
         } else {
             Profile::Debug
@@ -73,7 +79,7 @@ impl SuiteArgs {
     fn needs_earlier_releases(&self) -> bool {
         let named = |case: &String| WITH_PREVIOUS.iter().any(|start| case.starts_with(start));
         let given = self.options.iter().any(|option| option == "--previous");
-        !given && (self.only.iter().any(named) || self.full && self.only.is_empty())
+        !given && (self.only.iter().any(named) || (self.full || self.all) && self.only.is_empty())
     }
 }
 
@@ -100,7 +106,9 @@ pub fn run(suite: &str, halo: &Path, args: &SuiteArgs) -> Report {
     let mut report = Report::default();
     let mut command = runner(suite);
     command.arg("--halo").arg(halo);
-    command.arg(if args.full { "--full" } else { "--small" });
+    command
+        .args(args.full.then_some("--full"))
+        .args(args.all.then_some("--all"));
     for case in &args.only {
         command.args(["--only", case]);
     }
@@ -211,7 +219,7 @@ def case(name, own):
     assert name != 'wordless'
 
 small = ('sound', 'partly', 'unable')
-runner = Runner('frame', '', (*small, 'wordless', 'hangs', 'exits'), small)
+runner = Runner('frame', '', (*small, 'wordless', 'exits', 'hangs'), small)
 options = runner.options()
 with runner.folder(options) as folder:
     sys.exit(runner.run(options, folder, case))
@@ -240,8 +248,17 @@ with runner.folder(options) as folder:
             last_lines(&[]),
             "skipped (needs root): frame: unable\n\
              skipped (not installed): frame: partly (rclone)\n\
-             skipped (only with --full): frame: wordless, hangs, exits\n\
+             skipped (only with --full): frame: wordless, exits, hangs\n\
              2 passed, 0 failed, 5 skipped"
+        );
+    }
+
+    #[test]
+    fn all_selects_the_slow_cases_too() {
+        let lines = last_lines(&["--all"]);
+        assert!(
+            lines.contains("FAILED: frame: wordless") && !lines.contains("--full"),
+            "{lines}"
         );
     }
 

@@ -6,7 +6,7 @@ use clap::Args;
 
 use crate::cargo::{Profile, build, build_programs, cargo, need_subcommand, root, step, within};
 use crate::report::{ONLY_FULL, Outcome, Report};
-use crate::suites::{self, SuiteArgs};
+use crate::suites::{self, HOURS_IN_FULL_SIZE, SuiteArgs};
 use crate::{lint, sim, tidy, unit_tests};
 
 const FUZZ_SECONDS_MAX: u32 = 600;
@@ -14,7 +14,7 @@ const FUZZ_SECONDS_MAX: u32 = 600;
 /// How much is run.
 #[derive(Args)]
 pub struct VerifyArgs {
-    /// Every end-to-end case in full size, with the optimised programs and earlier releases.
+    /// Every end-to-end case, with the optimised programs and earlier releases.
     #[arg(long)]
     full: bool,
     /// Leave out the end-to-end suites.
@@ -63,11 +63,13 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<Report> {
         }
         return Ok(report);
     }
-    let cases = SuiteArgs::all(args.full);
-    match build_programs(cases.profile()) {
+    let cases = |suite| SuiteArgs::of_dev_test(suite, args.full);
+    let large = format!("they take hours: run `cargo xtask {HOURS_IN_FULL_SIZE} --full`");
+    report.add(HOURS_IN_FULL_SIZE, "the largest data sets", Outcome::Skipped(large));
+    match build_programs(cases(HOURS_IN_FULL_SIZE).profile()) {
         Ok(halo) => {
             for suite in suites::ALL {
-                report.extend(suites::run(suite, &halo, &cases));
+                report.extend(suites::run(suite, &halo, &cases(suite)));
             }
         }
         Err(error) => report.add("suites", "build", Err(error)),

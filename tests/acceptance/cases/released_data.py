@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 import shutil
-import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
-from kit import apart
 from kit.cluster import Cluster
-from kit.results import skip_part
 from released import FOLDER, contents, documents, folder, kinds, listed, metrics, plan, releases, services
 
 
@@ -20,7 +16,6 @@ def run(world: Any) -> dict[str, object]:
         found[f"{release}-kinds.tar.xz"] = opened(world, release, FOLDER / f"{release}-kinds.tar.xz")
         if release != "0.1":
             found[f"{release}-plan.tar.xz"] = plan.check(world.halo, FOLDER / f"{release}-plan.tar.xz", world.folder / f"{release}-plan")
-            with_agent(world, release)
     return found
 
 
@@ -50,13 +45,3 @@ def opened(world: Any, release: str, archive: Path) -> int:
         with cluster:
             kinds.check_parity(cluster)
     return found
-
-
-def with_agent(world: Any, release: str) -> None:
-    if not world.full:
-        return skip_part(f"VMs of {release}", "only with --full")
-    if not (apart.possible() and world.halo.with_name("halo-agent").exists() and shutil.which("qemu-system-x86_64")):
-        return skip_part(f"VMs of {release}", "VMs need root, halo-agent, libvirt and QEMU")
-    command = [sys.executable, FOLDER / "agent.py", world.halo, release, world.folder / f"{release}-agent"]
-    done = subprocess.run(command, capture_output=True, text=True)
-    assert done.returncode == 0, f"the agent does not go on with the VMs of release {release}:\n{done.stderr}"
