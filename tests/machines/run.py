@@ -21,10 +21,10 @@ import host  # noqa: E402
 from computing import DEV, ComputingCluster  # noqa: E402
 from kit import apart, runner  # noqa: E402
 
-# Together they boot eight machines at most.
-SMALL = ("traces", "ordinary_user", "no_libvirt", "main_job", "beside_a_backup", "three_at_once", "kills", "bad_input")
-SMALL += ("image_changes", "image_import", "image_download")
-CASES = SMALL + ("guest", "image_deleted", "kills_at_each_step", "no_room", "restarts", "running_libvirtd")
+SMALL = ("traces", "ordinary_user", "no_libvirt", "main_job", "kills", "bad_input")
+CASES = ("traces", "ordinary_user", "no_libvirt", "main_job", "beside_a_backup", "three_at_once", "kills", "bad_input")
+CASES += ("image_changes", "image_import", "image_download")
+CASES += ("guest", "image_deleted", "kills_at_each_step", "no_room", "restarts", "running_libvirtd")
 # It must leave nothing of what the cases had made.
 LAST = "halo down"
 # The exit code of packaging/tiny-image/build on another system than Debian for x86-64.

@@ -12,17 +12,10 @@ use crate::cargo::{Profile, build_programs, root, step};
 use crate::released;
 use crate::report::{Outcome, Report};
 
-/// All suites.
-pub const ALL: [&str; 9] = [
-    "acceptance",
-    "openstack",
-    "swift",
-    "machines",
-    "package",
-    "hosts",
-    "monitoring",
-    "faults",
-    "operations",
+/// All suites, in two lanes that take about equally long. Cases mostly wait, so `./dev test` runs the lanes side by side.
+pub const LANES: [&[&str]; 2] = [
+    &["acceptance", "swift", "faults", "operations"],
+    &["machines", "openstack", "package", "hosts", "monitoring"],
 ];
 /// Its full sizes take hours and up to 64 GiB of disk, so `./dev test --full` runs all its cases in their small sizes.
 pub const HOURS_IN_FULL_SIZE: &str = "acceptance";
@@ -68,7 +61,7 @@ impl SuiteArgs {
     }
 
     /// The build that the cases run.
-    pub fn profile(&self) -> Profile {
+    fn profile(&self) -> Profile {
         if self.full || self.all || self.release {
             Profile::Release
         } else {
@@ -287,7 +280,10 @@ with runner.folder(options) as folder:
             .map(|entry| entry.unwrap().path());
         for folder in folders.filter(|folder| folder.join("run.py").exists()) {
             let name = folder.file_name().unwrap().to_str().unwrap();
-            assert!(ALL.contains(&name), "./dev test never runs tests/{name}/run.py");
+            assert!(
+                LANES.concat().contains(&name),
+                "./dev test never runs tests/{name}/run.py"
+            );
         }
     }
 }

@@ -1,12 +1,13 @@
 //! `cargo xtask verify`, which `./dev test` runs: every check and test, the quick ones first.
 
+use std::path::Path;
 use std::process::Command;
 
 use clap::Args;
 
 use crate::cargo::{Profile, build, build_programs, cargo, need_subcommand, root, step, within};
 use crate::report::{ONLY_FULL, Outcome, Report};
-use crate::suites::{self, HOURS_IN_FULL_SIZE, SuiteArgs};
+use crate::suites::{self, HOURS_IN_FULL_SIZE, LANES, SuiteArgs};
 use crate::{lint, sim, tidy, unit_tests};
 
 const FUZZ_SECONDS_MAX: u32 = 600;
@@ -58,23 +59,38 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<Report> {
     };
     report.add("fuzz", "long runs", fuzzed);
     if args.no_acceptance {
-        for suite in suites::ALL {
+        for suite in LANES.concat() {
             report.add("suites", suite, Outcome::Skipped("--no-acceptance".to_owned()));
         }
         return Ok(report);
     }
-    let cases = |suite| SuiteArgs::of_dev_test(suite, args.full);
     let large = format!("they take hours: run `cargo xtask {HOURS_IN_FULL_SIZE} --full`");
     report.add(HOURS_IN_FULL_SIZE, "the largest data sets", Outcome::Skipped(large));
-    match build_programs(cases(HOURS_IN_FULL_SIZE).profile()) {
-        Ok(halo) => {
-            for suite in suites::ALL {
-                report.extend(suites::run(suite, &halo, &cases(suite)));
-            }
-        }
+    match build_programs(if args.full { Profile::Release } else { Profile::Debug }) {
+        Ok(halo) => report.extend(end_to_end(&halo, args.full)),
         Err(error) => report.add("suites", "build", Err(error)),
     }
     Ok(report)
+}
+
+fn end_to_end(halo: &Path, full: bool) -> Report {
+    let run_lane = |lane: &[&str]| {
+        let mut report = Report::default();
+        for suite in lane {
+            report.extend(suites::run(suite, halo, &SuiteArgs::of_dev_test(suite, full)));
+        }
+        report
+    };
+    // Some full cases compare rates, and need the computer for themselves.
+    if full {
+        return run_lane(&LANES.concat());
+    }
+    std::thread::scope(|scope| {
+        let second = scope.spawn(|| run_lane(LANES[1]));
+        let mut report = run_lane(LANES[0]);
+        report.extend(second.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        report
+    })
 }
 
 fn fuzz() -> anyhow::Result<()> {
