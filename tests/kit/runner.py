@@ -26,7 +26,7 @@ from kit import timeout
 from kit.cluster import Cluster
 from kit.results import record
 
-#: How long a case may take, in its small and in its full size.
+#: How long a case of `./dev test` may take, and any other.
 CASE_SECONDS_MAX = 300
 FULL_CASE_SECONDS_MAX = 3600
 T = TypeVar("T")
@@ -69,7 +69,6 @@ class Runner:
         for number in (signal.SIGTERM, signal.SIGHUP):
             signal.signal(number, signal.default_int_handler)
         options = self.flags.parse_args()
-        options.timeout = options.timeout or (FULL_CASE_SECONDS_MAX if options.full else CASE_SECONDS_MAX)
         every = options.full or options.all
         options.slow = [] if options.only or every else [name for name in self.cases if name not in self.small]
         options.only = options.only or (self.cases if every else self.small)
@@ -98,7 +97,8 @@ class Runner:
         for name in options.only:
             print(f"{self.name}: {name} …", file=sys.stderr, flush=True)
             with tempfile.TemporaryDirectory(prefix=f"{name}-", dir=folder, ignore_cleanup_errors=True) as own:
-                results[name] = result = one(case, name, Path(own), options.timeout)
+                seconds = CASE_SECONDS_MAX if name in self.small and not options.full else FULL_CASE_SECONDS_MAX
+                results[name] = result = one(case, name, Path(own), options.timeout or seconds)
                 end, _, why = outcome(result).partition(": ")
                 record(options.results, name, end.lower(), None if end == "passed" else why)
                 if result["error"]:

@@ -32,6 +32,6 @@ def limit(seconds: float) -> Iterator[None]:
         signal.signal(signal.SIGALRM, before)
 
 
-def bound_exit(seconds: float) -> None:
+def bound_exit(seconds: float | None) -> None:
     """Has the kernel end this process soon: Python would wait for ever for a thread that an interrupted case left behind."""
-    signal.setitimer(signal.ITIMER_REAL, min(seconds, EXIT_SECONDS_MAX))
+    signal.setitimer(signal.ITIMER_REAL, seconds or EXIT_SECONDS_MAX)

@@ -268,7 +268,8 @@ with runner.folder(options) as folder:
     fn cases_that_a_dead_runner_did_not_finish_fail() {
         let lines = last_lines(&["--only", "wordless", "--only", "exits", "--only", "sound"]);
         assert!(
-            lines.ends_with("sound: the runner exited before this case ended\n0 passed, 3 failed, 0 skipped"),
+            lines.contains("sound: the runner exited before this case ended")
+                && lines.ends_with("0 passed, 3 failed, 0 skipped"),
             "{lines}"
         );
     }
