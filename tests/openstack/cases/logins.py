@@ -2,7 +2,6 @@
 
 import concurrent.futures
 import statistics
-import threading
 import time
 
 from kit.cluster import ONCE
@@ -20,18 +19,16 @@ def run(cluster):
     boto.create_bucket(Bucket="logins")
     boto.put_object(Bucket="logins", Key="object", Body=b"x" * 100_000)
     calm = gets(boto, lambda count: count < GETS)
-    outcomes, done = [], threading.Event()
 
     def storm():
         with concurrent.futures.ThreadPoolExecutor(CLIENTS) as pool:
-            outcomes.extend(pool.map(lambda _: login(info), range(LOGINS)))
-        done.set()
+            return list(pool.map(lambda _: login(info), range(LOGINS)))
 
-    thread = threading.Thread(target=storm)
     begun = time.monotonic()
-    thread.start()
-    stormy = gets(boto, lambda count: not done.is_set() or count < 20)
-    thread.join()
+    with concurrent.futures.ThreadPoolExecutor(1) as thread:
+        logins = thread.submit(storm)
+        stormy = gets(boto, lambda count: not logins.done() or count < 20)
+    outcomes = logins.result()
     seconds = time.monotonic() - begun
     assert set(outcomes) <= {201, 503}, set(outcomes)
     assert outcomes.count(201) > 0
