@@ -223,6 +223,8 @@ mod tests {
         for room in COUNTING {
             names_in(&here().join(room).join("src"), &mut counted);
         }
+        // A crate's name, which the log filters mention.
+        counted.remove("halo_config");
         let listed = CATALOG.iter().map(|metric| metric.name.to_owned());
         let listed: BTreeSet<String> = listed.filter(|name| name.starts_with("halo_")).collect();
         assert_eq!(counted, listed, "left: in the code; right: in this catalog");
