@@ -1,9 +1,6 @@
 //! What a `Host` header names before a domain of ours: over S3 a bucket (virtual-hosted style), over Swift an account or a
 //! container.
 
-use s3s::S3Result;
-use s3s::host::{S3Host, VirtualHost};
-
 /// The domains whose subdomains are names.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Domains(Vec<String>);
@@ -44,16 +41,6 @@ fn without_port(host: &str) -> &str {
     match host.rsplit_once(':') {
         Some((name, port)) if port.bytes().all(|b| b.is_ascii_digit()) && !name.ends_with(':') => name,
         _ => host,
-    }
-}
-
-impl S3Host for Domains {
-    fn parse_host_header<'a>(&'a self, host: &'a str) -> S3Result<VirtualHost<'a>> {
-        let parsed = VirtualHost::new(host);
-        Ok(match self.name(host) {
-            Some(bucket) => parsed.with_bucket(bucket.to_ascii_lowercase()),
-            None => parsed,
-        })
     }
 }
 

@@ -11,6 +11,7 @@
 
 mod bucket_deletion;
 mod form_head;
+mod header_bytes;
 mod host;
 mod object_text;
 mod reached;

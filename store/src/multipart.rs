@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use futures::StreamExt;
 use ids::MultipartId;
 use metadata::PARTS_MAX;
 use metadata::command::{Command, CompletedPart, Condition};
@@ -304,6 +305,39 @@ impl Store {
             Done::Completed(object) => Ok(CompleteOutcome { object: *object }),
             _ => Err(unexpected("CompleteUpload")),
         }
+    }
+
+    /// Compares parts of an open upload with checksums that are not stored, by reading the parts. `checksums` is sorted by part.
+    ///
+    /// # Errors
+    /// [`StoreError::InvalidPart`] for a part that is missing or has another checksum; those of reading.
+    pub async fn verify_parts(
+        &self,
+        cx: &RequestContext,
+        bucket: &Bucket,
+        upload: MultipartId,
+        checksums: &[(u16, ChecksumAlgorithm, Vec<u8>)],
+    ) -> Result<(), StoreError> {
+        for of_part in checksums.chunk_by(|a, b| a.0 == b.0) {
+            let number = of_part[0].0;
+            let (rows, _) = self.parts_page(cx, bucket, upload, number.saturating_sub(1), 1).await?;
+            let row = rows.into_iter().find(|row| row.number == number);
+            let row = row.ok_or(StoreError::InvalidPart(number))?;
+            let algorithms: Vec<ChecksumAlgorithm> = of_part.iter().map(|(_, algorithm, _)| *algorithm).collect();
+            let mut sums = digest::BodyChecksums::new(&algorithms);
+            let mut body = self.read_stream(cx, bucket, row.stream);
+            while let Some(bytes) = body.next().await {
+                sums.update(&bytes?.into());
+            }
+            let computed = sums.finish();
+            if !of_part
+                .iter()
+                .all(|(_, algorithm, value)| computed.contains(&(*algorithm, value.clone())))
+            {
+                return Err(StoreError::InvalidPart(number));
+            }
+        }
+        Ok(())
     }
 
     /// Holds the named parts together against the project's quota.

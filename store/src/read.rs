@@ -89,24 +89,37 @@ impl ObjectReader {
                 })
             }
         };
-        let reading = Reading {
-            store: self.store,
-            cx: self.cx,
-            bucket: self.bucket,
-            source,
-            current: None,
-            next: None,
-            fetching: VecDeque::new(),
-        };
-        Box::pin(futures::stream::unfold(Some(reading), |reading| async {
-            let mut reading = reading?;
-            match reading.advance().await {
-                Ok(Some(bytes)) => Some((Ok(bytes), Some(reading))),
-                Ok(None) => None,
-                Err(error) => Some((Err(error), None)),
-            }
-        }))
+        body_stream(self.store, self.cx, self.bucket, source)
     }
+}
+
+impl Store {
+    /// All bytes of one part.
+    pub(crate) fn read_stream(&self, cx: &RequestContext, bucket: &Bucket, stream: Stream) -> BodyStream {
+        let range = 0..stream.size;
+        let segment = (!range.is_empty()).then_some(Segment { stream, range });
+        body_stream(self.clone(), cx.clone(), bucket.clone(), Source::One(segment))
+    }
+}
+
+fn body_stream(store: Store, cx: RequestContext, bucket: Bucket, source: Source) -> BodyStream {
+    let reading = Reading {
+        store,
+        cx,
+        bucket,
+        source,
+        current: None,
+        next: None,
+        fetching: VecDeque::new(),
+    };
+    Box::pin(futures::stream::unfold(Some(reading), |reading| async {
+        let mut reading = reading?;
+        match reading.advance().await {
+            Ok(Some(bytes)) => Some((Ok(bytes), Some(reading))),
+            Ok(None) => None,
+            Err(error) => Some((Err(error), None)),
+        }
+    }))
 }
 
 fn inline(bytes: Option<Bytes>, range: &Range<u64>, size: u64) -> BodyStream {

@@ -23,6 +23,8 @@ SMALL = (
     "large_objects",
     "races",
     "manners",
+    "versions_with_mc",
+    "xml_responses",
     "crowds",
     "policies",
     "erasure_coding",

@@ -182,6 +182,30 @@ class S5cmd(Client):
         return target
 
 
+class Mc(Client):
+    """MinIO's client. Midnight Commander has the same name, so only the one that `./dev test` installed counts."""
+
+    name = "mc"
+    program = Path(sys.prefix, "bin", "mc")
+    base = [str(program), "--quiet"]
+
+    def __init__(self, cluster: Cluster, bucket: str, cache: Path, timeout: float) -> None:
+        super().__init__(cluster, bucket, cache, timeout)
+        scheme, host = cluster.s3["endpoint"].split("://")
+        self.env["MC_HOST_halo"] = f"{scheme}://{self.env['AWS_ACCESS_KEY_ID']}:{self.env['AWS_SECRET_ACCESS_KEY']}@{host}"
+        self.remote = f"halo/{bucket}/mc"
+
+    def backup(self, source: Path) -> None:
+        self.run("mirror", str(source), self.remote)
+
+    def listing(self) -> str:
+        return self.run("ls", "--recursive", self.remote)
+
+    def restore(self, source: Path | str, target: Path) -> Path:
+        self.run("mirror", self.remote, str(target))
+        return target
+
+
 class JavaScript(Client):
     """AWS's SDK for JavaScript, by a program of its own."""
 
@@ -236,11 +260,13 @@ class Duplicity(Client):
         return place
 
 
-ALL = (Rclone, Restic, Aws, S3cmd, S5cmd, JavaScript, Duplicity)
+ALL = (Rclone, Restic, Aws, S3cmd, S5cmd, Mc, JavaScript, Duplicity)
 
 
 def is_installed(kind: type[Client]) -> bool:
     """Whether a client's program is there, and what it loads."""
+    if kind is Mc:
+        return Mc.program.exists()
     return shutil.which(kind.name) is not None and (kind is not JavaScript or has_javascript_sdk())
 
 

@@ -8,7 +8,12 @@ use s3s::{Body, S3Error};
 
 use super::errors::message;
 use super::request::Ticket;
-use super::xml;
+use super::xml_response;
+
+/// Further elements of an error document. They travel as the error's source, then as an extension of the response.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("details of an error")]
+pub(crate) struct Details(pub(crate) Vec<(&'static str, String)>);
 
 /// Completes an answer.
 pub(crate) fn complete(
@@ -20,7 +25,12 @@ pub(crate) fn complete(
     let status = response.status();
     if status.is_client_error() || status.is_server_error() {
         if let Some(bytes) = response.body().bytes() {
-            *response.body_mut() = Body::from(completed(&bytes, resource, ticket));
+            let details = response.extensions_mut().remove::<Details>();
+            *response.body_mut() = Body::from(completed(&bytes, resource, details.as_ref(), ticket));
+        }
+        if status == StatusCode::METHOD_NOT_ALLOWED {
+            let allow = response.headers_mut().entry(header::ALLOW);
+            allow.or_insert(HeaderValue::from_static("GET, HEAD, PUT, POST, DELETE, OPTIONS"));
         }
         response
             .headers_mut()
@@ -30,7 +40,12 @@ pub(crate) fn complete(
         .headers()
         .get(header::CONTENT_TYPE)
         .is_some_and(|kind| kind == "application/xml");
-    if is_document && let Some(document) = response.body().bytes().and_then(|bytes| xml::completed(&bytes)) {
+    if is_document
+        && let Some(document) = response
+            .body()
+            .bytes()
+            .and_then(|bytes| xml_response::completed(&bytes))
+    {
         response.headers_mut().remove(header::CONTENT_LENGTH);
         *response.body_mut() = Body::from(document);
     }
@@ -56,13 +71,21 @@ pub(crate) fn complete(
     response
 }
 
-/// An error's answer before s3s was asked.
+/// The response for an error that does not come from s3s.
 pub(crate) fn refused(error: S3Error) -> Response<Body> {
-    error.to_http_response().unwrap_or_else(|_| {
+    let details = error
+        .source()
+        .and_then(|source| source.downcast_ref::<Details>())
+        .cloned();
+    let mut response = error.to_http_response().unwrap_or_else(|_| {
         let mut response = Response::new(Body::empty());
         *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
         response
-    })
+    });
+    if let Some(details) = details {
+        response.extensions_mut().insert(details);
+    }
+    response
 }
 
 /// An error's whole document.
@@ -70,14 +93,14 @@ pub(crate) fn error_document(error: &S3Error, resource: &str, ticket: &Ticket) -
     let code = error.code().as_str();
     let text = error.message().unwrap_or_else(|| message(code));
     let _ = ticket.error.set(code.to_owned());
-    render(code, text, resource, ticket)
+    render(code, text, resource, None, ticket)
 }
 
 /// How s3s ends its word about an operation that nobody has built.
 const UNBUILT: &str = " is not implemented yet";
 
 /// s3s's error document with what it lacks: a message, the resource, the request's id.
-pub(crate) fn completed(document: &[u8], resource: &str, ticket: &Ticket) -> Bytes {
+pub(crate) fn completed(document: &[u8], resource: &str, details: Option<&Details>, ticket: &Ticket) -> Bytes {
     let text = std::str::from_utf8(document).unwrap_or_default();
     let element = |name: &str| {
         let (_, rest) = text.split_once(&format!("<{name}>"))?;
@@ -92,10 +115,10 @@ pub(crate) fn completed(document: &[u8], resource: &str, ticket: &Ticket) -> Byt
         None => message(&code).to_owned(),
     };
     let _ = ticket.error.set(code.clone());
-    render(&code, &told, resource, ticket)
+    render(&code, &told, resource, details, ticket)
 }
 
-fn render(code: &str, text: &str, resource: &str, ticket: &Ticket) -> Bytes {
+fn render(code: &str, text: &str, resource: &str, details: Option<&Details>, ticket: &Ticket) -> Bytes {
     let mut document = String::with_capacity(256 + text.len() + resource.len());
     document.push_str("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<Error>");
     // What is wrong with the request itself is told without a resource, as in AWS.
@@ -111,18 +134,11 @@ fn render(code: &str, text: &str, resource: &str, ticket: &Ticket) -> Bytes {
             document.push_str(&format!("<{name}>{}</{name}>", quick_xml::escape::escape(value)));
         }
     }
-    if let Some(region) = expected_region(code, text) {
-        document.push_str(&format!("<Region>{}</Region>", quick_xml::escape::escape(region)));
+    for (name, value) in details.iter().flat_map(|details| &details.0) {
+        document.push_str(&format!("<{name}>{}</{name}>", quick_xml::escape::escape(value)));
     }
     document.push_str("</Error>");
     Bytes::from(document)
-}
-
-/// The region that a client is told to sign for; some clients read it and try again.
-fn expected_region<'a>(code: &str, text: &'a str) -> Option<&'a str> {
-    let (_, rest) = text.split_once("; expecting '")?;
-    let region = rest.strip_suffix('\'')?;
-    (code == "AuthorizationHeaderMalformed").then_some(region)
 }
 
 fn unescaped(text: &str) -> String {

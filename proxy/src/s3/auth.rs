@@ -1,65 +1,57 @@
-//! The first s3s service: it verifies the signature and hands every request on to [`Interpreter`].
+//! Verifies a request's signature with the secret of its access key (SEC-1). `guard` has checked the signature's form.
 
 use std::sync::Arc;
 
-use http::{Extensions, HeaderMap, Method, Uri};
-use identity::KeySource;
-use s3s::auth::{S3Auth, SecretKey};
-use s3s::route::S3Route;
-use s3s::service::{S3Service, S3ServiceBuilder};
-use s3s::{Body, S3, S3Request, S3Response, S3Result};
+use http::request::Parts;
+use identity::{AccessKey, KeySource};
+use s3s::{S3Error, S3Result};
 
-use super::errors::error;
-use super::interpret::Interpreter;
-use crate::host::Domains;
+use super::answer::Details;
+use super::errors::{error, error_with};
+use super::query::Query;
+use super::signed::Signed;
+use super::sigv4::{Canonical, ChunkSigner, Scope};
 
-/// Builds the verifying service.
-pub(crate) fn service(keys: Arc<dyn KeySource>, domains: Domains, interpreter: Arc<Interpreter>) -> S3Service {
-    let mut builder = S3ServiceBuilder::new(NoOperations);
-    builder.set_auth(Secrets(keys));
-    builder.set_host(domains);
-    builder.set_route(Everything(interpreter));
-    builder.build()
+/// The key with this id.
+pub(crate) async fn find_key(keys: &dyn KeySource, access_key: &str) -> S3Result<Arc<AccessKey>> {
+    let found = keys.lookup(access_key).await.map_err(|cause| {
+        tracing::debug!(%cause, "an access key could not be looked up");
+        error("ServiceUnavailable")
+    })?;
+    found.ok_or_else(|| error("InvalidAccessKeyId"))
 }
 
-/// The verifying service has no operations of its own: the route takes every request.
-struct NoOperations;
-
-impl S3 for NoOperations {}
-
-struct Secrets(Arc<dyn KeySource>);
-
-#[async_trait::async_trait]
-impl S3Auth for Secrets {
-    async fn get_secret_key(&self, access_key: &str) -> S3Result<SecretKey> {
-        match self.0.lookup(access_key).await {
-            Ok(Some(key)) => Ok(SecretKey::from(key.secret.as_str())),
-            Ok(None) => Err(error("InvalidAccessKeyId")),
-            Err(cause) => {
-                tracing::debug!(%cause, "an access key could not be looked up");
-                Err(error("ServiceUnavailable"))
-            }
-        }
+/// Verifies a version 4 signature that was made at `date` over one of `payloads`. The signatures of chunks continue from it.
+pub(crate) fn verify_v4(
+    request: &Parts,
+    query: &Query,
+    signed: &Signed,
+    date: &str,
+    payloads: &[&str],
+    secret: &str,
+) -> S3Result<ChunkSigner> {
+    let scope = Scope::new(secret, date, &signed.region, &signed.service);
+    let canonical = Canonical::new(request, query, &signed.headers);
+    let expected = payloads.first().copied().unwrap_or_default();
+    if let Some(name) = canonical.missing_header() {
+        let text = format!("The signed header {name} is not in the request. A proxy on the way may have removed it.");
+        let refused = error_with("SignatureDoesNotMatch", text);
+        return Err(explained(refused, signed, &scope, &canonical, expected));
     }
+    let mut forms = payloads.iter().flat_map(|payload| canonical.forms(payload));
+    if forms.any(|form| scope.verifies(&scope.string_to_sign(&form), &signed.signature)) {
+        return Ok(ChunkSigner::new(scope, signed.signature.clone()));
+    }
+    let refused = error("SignatureDoesNotMatch");
+    Err(explained(refused, signed, &scope, &canonical, expected))
 }
 
-struct Everything(Arc<Interpreter>);
-
-#[async_trait::async_trait]
-impl S3Route for Everything {
-    fn is_match(&self, _: &Method, _: &Uri, _: &HeaderMap, _: &mut Extensions) -> bool {
-        true
-    }
-
-    async fn check_access(&self, request: &mut S3Request<Body>) -> S3Result<()> {
-        if request.credentials.is_some() {
-            Ok(())
-        } else {
-            Err(error("AccessDenied"))
-        }
-    }
-
-    async fn call(&self, request: S3Request<Body>) -> S3Result<S3Response<Body>> {
-        self.0.call(request).await
-    }
+/// Adds what AWS adds, so that a user can compare it with the client's debug output.
+fn explained(mut refused: S3Error, signed: &Signed, scope: &Scope, canonical: &Canonical, payload: &str) -> S3Error {
+    refused.set_source(Box::new(Details(vec![
+        ("AWSAccessKeyId", signed.access_key.clone()),
+        ("StringToSign", scope.string_to_sign(&canonical.standard(payload))),
+        ("CanonicalRequest", canonical.masked(payload)),
+    ])));
+    refused
 }

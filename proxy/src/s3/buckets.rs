@@ -9,9 +9,9 @@ use store::{BucketInfo, Created};
 
 use super::errors::{error, error_with, from_store, invalid_argument};
 use super::names::{owner, timestamp};
-use super::policies;
 use super::request::Caller;
 use super::service::Edge;
+use super::{policies, tagging};
 use crate::bucket_deletion::delete_bucket;
 
 /// The region whose name is no location constraint, and in which making one's own bucket again succeeds.
@@ -115,6 +115,14 @@ pub(crate) async fn create(
     if reserved(&name) {
         return Err(error("InvalidBucketName"));
     }
+    let tags = caller.bucket_configuration.as_ref().and_then(|root| root.child("Tags"));
+    let tags = tags.map(tagging::from_element).transpose()?.unwrap_or_default();
+    if !tags.is_empty() && !caller.is_signer {
+        return Err(error_with(
+            "AccessDenied",
+            "This signature does not cover the tags in the body: set them with PutBucketTagging",
+        ));
+    }
     let (bucket, created) = edge
         .store
         .create_bucket_under(&caller.cx, &name, true, policy.unwrap_or_default())
@@ -124,6 +132,9 @@ pub(crate) async fn create(
         let its = edge.store.policies().name_of(bucket.info.policy);
         let text = format!("You own this bucket already, and it keeps its storage policy {its}");
         return Err(error_with("BucketAlreadyOwnedByYou", text));
+    }
+    if !tags.is_empty() {
+        tagging::set_first(edge, &caller, &bucket, &tags).await?;
     }
     if created == Created::AlreadyOwned && &*edge.region != DEFAULT_REGION {
         return Err(error("BucketAlreadyOwnedByYou"));

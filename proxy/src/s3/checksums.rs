@@ -5,10 +5,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use crc_fast::CrcAlgorithm;
 use http::{HeaderMap, HeaderName};
-use s3s::{S3Error, S3Result, TrailingHeaders, dto};
+use s3s::{S3Error, S3Result, dto};
 use sha2::Digest;
 use store::{Checksum, ChecksumAlgorithm, ChecksumKind, Digests, FinishPart, Rejected, StoreError};
 
+use super::chunked::Trailers;
 use super::errors::{error, error_with, from_store, invalid_request};
 
 /// An algorithm: its header, its name in S3, its digest's length in bytes.
@@ -56,7 +57,7 @@ pub(crate) struct Promise {
     pub(crate) header: Option<(ChecksumAlgorithm, Vec<u8>)>,
     /// A checksum that comes in the trailer.
     pub(crate) trailer: Option<ChecksumAlgorithm>,
-    /// The payload's SHA-256 of the signature, when s3s could not check it.
+    /// The SHA-256 in `x-amz-content-sha256`.
     pub(crate) payload: Option<[u8; 32]>,
 }
 
@@ -133,7 +134,7 @@ impl Promise {
     }
 
     /// The last word on a PUT: compares, and keeps the checksum by `keep`.
-    pub(crate) fn finish(self, trailers: Option<TrailingHeaders>, keep: Option<ChecksumAlgorithm>) -> FinishPart {
+    pub(crate) fn finish(self, trailers: Option<Trailers>, keep: Option<ChecksumAlgorithm>) -> FinishPart {
         Box::new(move |digests| {
             self.check(digests, trailers.as_ref())?;
             Ok(keep.and_then(|algorithm| {
@@ -148,7 +149,7 @@ impl Promise {
     }
 
     /// Compares the promise with what was computed.
-    fn check(&self, digests: &Digests, trailers: Option<&TrailingHeaders>) -> Result<(), Rejected> {
+    fn check(&self, digests: &Digests, trailers: Option<&Trailers>) -> Result<(), Rejected> {
         if let Some(payload) = &self.payload
             && digests.checksum(ChecksumAlgorithm::Sha256) != Some(payload)
         {
@@ -171,7 +172,7 @@ impl Promise {
     }
 
     /// Checks a small body that is in memory.
-    pub(crate) fn check_bytes(&self, bytes: &[u8], trailers: Option<&TrailingHeaders>) -> Result<(), Rejected> {
+    pub(crate) fn check_bytes(&self, bytes: &[u8], trailers: Option<&Trailers>) -> Result<(), Rejected> {
         let computed = self
             .digests()
             .into_iter()
@@ -185,12 +186,9 @@ impl Promise {
     }
 }
 
-fn from_trailer(trailers: Option<&TrailingHeaders>, algorithm: ChecksumAlgorithm) -> Result<Vec<u8>, Rejected> {
+fn from_trailer(trailers: Option<&Trailers>, algorithm: ChecksumAlgorithm) -> Result<Vec<u8>, Rejected> {
     let (_, header, _, length) = row(algorithm);
-    let value = trailers
-        .and_then(|trailers| trailers.read(|headers| headers.get(*header).cloned()))
-        .flatten();
-    let value = value.and_then(|value| BASE64.decode(value.as_bytes()).ok());
+    let value = trailers.and_then(|trailers| BASE64.decode(trailers.get(header)?).ok());
     value
         .filter(|value| value.len() == *length)
         .ok_or(Rejected("MalformedTrailerError"))

@@ -1,18 +1,10 @@
-use std::collections::VecDeque;
-
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::{Frames, Framing, SIGNED_CHUNK_BYTES_MAX};
+use super::{ChunkSigner, Decoder, Framing, Scope, decode};
 
 fn run(framing: Framing, pieces: &[&[u8]]) -> Result<Vec<u8>, &'static str> {
-    let mut frames = Frames::new(framing);
-    let mut out = VecDeque::new();
-    for piece in pieces {
-        frames.take(Bytes::copy_from_slice(piece), &mut out)?;
-    }
-    frames.end()?;
-    Ok(out.into_iter().flatten().collect())
+    decode(framing, pieces.iter().copied())
 }
 
 const UNSIGNED: Framing = Framing {
@@ -22,33 +14,32 @@ const UNSIGNED: Framing = Framing {
 };
 
 #[test]
-fn mem_1_unsigned_chunks_are_cut_where_they_arrive() {
-    let seen = run(
-        UNSIGNED,
-        &[b"5\r\nhe", b"llo\r\n0\r\nx-amz-checksum-crc32:AAAA", b"AA==\r\n\r\n"],
-    )
-    .expect("whole");
-    assert_eq!(
-        seen,
-        b"2\r\nhe\r\n3\r\nllo\r\n0\r\nx-amz-checksum-crc32:AAAAAA==\r\n\r\n"
-    );
+fn mem_1_bytes_pass_on_before_their_chunk_ends() {
+    for signed in [false, true] {
+        let framing = Framing {
+            signed,
+            decoded: u64::MAX,
+            ..UNSIGNED
+        };
+        let mut decoder = Decoder::new(framing, ChunkSigner::new(Scope::new("", "", "", ""), String::new()));
+        let mut input = Bytes::from_static(b"100000000;chunk-signature=ab\r\nhe");
+        assert_eq!(decoder.next(&mut input), Ok(Some(Bytes::from_static(b"he"))));
+    }
 }
 
 #[test]
-fn signed_chunks_pass_unchanged_and_are_bounded() {
+fn sec_1_a_signed_body_needs_the_signature_of_each_chunk() {
     let framing = Framing {
         signed: true,
-        trailer: false,
-        decoded: 5,
+        ..UNSIGNED
     };
-    let body = b"5;chunk-signature=ab\r\nhello\r\n0;chunk-signature=cd\r\n\r\n";
-    assert_eq!(run(framing, &[&body[..9], &body[9..]]).expect("whole"), body);
-    let framing = Framing {
-        decoded: u64::MAX,
-        ..framing
-    };
-    let line = format!("{:x};chunk-signature=ab\r\n", SIGNED_CHUNK_BYTES_MAX + 1);
-    assert_eq!(run(framing, &[line.as_bytes()]), Err("InvalidChunkSizeError"));
+    for body in [
+        &b"5\r\nhello\r\n0\r\n\r\n"[..],
+        b"5;chunk-signature=ab\r\nhello",
+        b"0\r\n\r\n",
+    ] {
+        assert_eq!(run(framing, &[body]), Err("SignatureDoesNotMatch"));
+    }
 }
 
 #[test]
@@ -63,6 +54,8 @@ fn truncated_endless_and_overlong_bodies_are_refused() {
         (b"\r\n", "InvalidChunkSizeError"),
         (b"-1\r\n", "InvalidChunkSizeError"),
         (b"ffffffffffffffffff\r\n", "InvalidChunkSizeError"),
+        (b"5\r\nhello\r\n0\r\nx-a:b\r\nX-A:c\r\n\r\n", "MalformedTrailerError"),
+        (b"5\r\nhello\r\n0\r\nx-a\r\n\r\n", "MalformedTrailerError"),
         (&[b'0'; 600], "InvalidChunkSizeError"),
     ];
     for (body, code) in cases {
@@ -98,20 +91,7 @@ proptest! {
         body.extend(b"0\r\n\r\n");
         let framing = Framing { signed: false, trailer: true, decoded: data.len() as u64 };
         let pieces: Vec<&[u8]> = body.chunks(cut).collect();
-        let seen = run(framing, &pieces).expect("whole");
-        // What comes out is a chunked body of the same bytes.
-        let again = run(framing, &[&seen]).expect("whole");
-        prop_assert!(again.windows(data.len().min(cut)).count() > 0);
-        let mut rest = &seen[..];
-        let mut decoded: Vec<u8> = Vec::new();
-        loop {
-            let end = rest.windows(2).position(|w| w == b"\r\n").expect("a line");
-            let size = usize::from_str_radix(std::str::from_utf8(&rest[..end]).expect("hex"), 16).expect("hex");
-            if size == 0 { break; }
-            decoded.extend(&rest[end + 2..end + 2 + size]);
-            rest = &rest[end + 2 + size + 2..];
-        }
-        prop_assert_eq!(decoded, data);
+        prop_assert_eq!(run(framing, &pieces), Ok(data));
     }
 
     #[test]

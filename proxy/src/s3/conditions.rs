@@ -5,7 +5,7 @@ use http::HeaderMap;
 use s3s::S3Result;
 use store::{Condition, ETag};
 
-use super::errors::{invalid_request, not_implemented};
+use super::errors::{invalid_argument, invalid_request, not_implemented};
 use super::names::{etag_text, parse_etag, parse_http_date};
 
 /// A list of entity tags, or `*`.
@@ -75,7 +75,7 @@ impl Conditions {
     pub(crate) fn take(headers: &mut HeaderMap, prefix: &str) -> Self {
         let mut text = |name: &str| {
             let value = headers.remove(format!("{prefix}{name}"))?;
-            Some(value.to_str().ok()?.to_owned())
+            Some(String::from_utf8_lossy(value.as_bytes()).into_owned())
         };
         Self {
             matches: text("if-match").map(|value| Tags::parse(&value)),
@@ -116,6 +116,7 @@ impl Conditions {
         if self.modified_since.is_some() || self.unmodified_since.is_some() {
             return Err(not_implemented("If-Modified-Since or If-Unmodified-Since on a write"));
         }
+        self.refuse_empty()?;
         match (&self.matches, &self.none_match) {
             (Some(_), Some(_)) => Err(not_implemented("If-Match and If-None-Match together")),
             (Some(Tags::Any), None) => Ok(Condition::Present),
@@ -123,6 +124,16 @@ impl Conditions {
             (None, Some(Tags::Any)) => Ok(Condition::Absent),
             (None, Some(tags)) => Ok(Condition::ETagNotIn(tags.ours())),
             (None, None) => Ok(Condition::Always),
+        }
+    }
+
+    /// An empty `If-None-Match` would always hold, although its sender meant to guard a write.
+    pub(crate) fn refuse_empty(&self) -> S3Result<()> {
+        match &self.none_match {
+            Some(Tags::These(tags)) if tags.is_empty() => Err(invalid_argument(
+                "The If-None-Match condition is empty: give an entity tag or *, or omit the header.",
+            )),
+            _ => Ok(()),
         }
     }
 

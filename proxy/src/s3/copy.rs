@@ -19,7 +19,7 @@ use super::copy_source::SourceName;
 use super::errors::{error, from_store, invalid_argument, invalid_request, message};
 use super::multipart::{part_number, upload_id};
 use super::names::{etag, md5_etag, timestamp, version_selector, version_text};
-use super::objects::{DEFAULT_CHECKSUM, attributes, prepare, user_metadata};
+use super::objects::{DEFAULT_CHECKSUM, attributes, prepare};
 use super::range::parse_copy;
 use super::request::Caller;
 use super::service::Edge;
@@ -43,6 +43,7 @@ struct Source {
 impl Source {
     async fn find(edge: &Edge, caller: &Caller) -> S3Result<Self> {
         let mut name = caller.copy_source.clone().ok_or_else(|| error("InternalError"))?;
+        caller.copy_conditions.refuse_empty()?;
         let selector = version_selector(name.version.as_deref())?;
         let bucket = edge.source_bucket(caller, &name.bucket).await?;
         let (store, cx) = (&edge.store, &caller.cx);
@@ -160,12 +161,12 @@ pub(crate) async fn object(
     let source = Source::find(edge, &caller).await?;
     let changes = CopyChanges {
         metadata: if metadata {
-            Some((replaced, user_metadata(input.metadata)?))
+            Some((replaced, caller.stored.user()?))
         } else {
             None
         },
         tags: if tags {
-            Some(tagging::from_header(input.tagging.as_deref())?)
+            Some(tagging::from_header(caller.tagging.as_deref())?)
         } else {
             None
         },

@@ -9,27 +9,27 @@ use bytes::Bytes;
 use clock::{Dice, WallClock};
 use futures::StreamExt;
 use futures::future::BoxFuture;
-use http::{HeaderMap, Method, Request, Response, Uri};
+use http::request::Parts;
+use http::{HeaderMap, Method, Request, Response};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyDataStream, BodyExt, StreamBody};
 use http_server::{Admission, Known, LogLine, Logged, Permit, Stalling};
 use identity::KeySource;
-use s3s::config::{S3Config, StaticConfigProvider};
-use s3s::service::{S3Service, S3ServiceBuilder};
+use s3s::service::S3ServiceBuilder;
 use s3s::{Body, S3Error, S3Result, StdError};
 use store::{RequestId, Store};
 
 use super::answer;
-use super::chunked::{Chunked, Framing};
+use super::chunked::Chunked;
 use super::cors;
 use super::errors::{error, error_with};
 use super::form_post::{FormTarget, Forms};
-use super::guard::{self, Accepted, Mechanism, Payload};
-use super::interpret::{self, Interpreter};
+use super::guard::{self, Mechanism};
+use super::interpret::{self, Interpreter, Verified};
 use super::keepalive::Timing;
 use super::location::Address;
 use super::query::Query;
-use super::request::{Ticket, Unmeasured};
+use super::request::Ticket;
 use super::service::Edge;
 use super::unsigned::Unsigned;
 use super::{S3Options, auth};
@@ -50,13 +50,13 @@ pub type EdgeBody = Logged<Body>;
 pub struct S3Edge(Arc<Inner>);
 
 struct Inner {
-    verify: S3Service,
+    keys: Arc<dyn KeySource>,
+    interpreter: Arc<Interpreter>,
     forms: Forms,
     unsigned: Unsigned,
     domains: Domains,
     clock: Arc<dyn WallClock>,
     dice: Arc<dyn Dice>,
-    region: String,
     sigv2: bool,
     body_idle: Duration,
 }
@@ -72,15 +72,11 @@ impl S3Edge {
         options: S3Options,
     ) -> Self {
         let domains = Domains::new(&options.domains);
-        let mut operations = S3ServiceBuilder::new(Edge::new(store.clone(), &options));
-        let mut config = S3Config::default();
-        config.xml_max_body_size = options.document_bytes_max;
-        operations.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
+        let operations = S3ServiceBuilder::new(Edge::new(store.clone(), &options));
         let admission = Admission::new(options.admission.clone());
         let interpreter = Arc::new(Interpreter {
             operations: operations.build(),
             store: store.clone(),
-            keys: keys.clone(),
             domains: domains.clone(),
             admission: admission.clone(),
             document_bytes_max: options.document_bytes_max,
@@ -96,13 +92,13 @@ impl S3Edge {
             sigv2: options.sigv2,
         };
         Self(Arc::new(Inner {
-            verify: auth::service(keys, domains.clone(), interpreter),
+            keys,
+            interpreter,
             forms,
             unsigned: Unsigned::new(store, admission, options.deadline),
             domains,
             clock,
             dice,
-            region: options.region,
             sigv2: options.sigv2,
             body_idle: options.body_idle,
         }))
@@ -175,60 +171,87 @@ impl Inner {
         if let Some(target) = self.form_target(&parts, &query)? {
             return self.form(parts, target, body, ticket).await;
         }
-        let now = self.clock.now_ms();
-        let accepted = Accepted {
-            region: &self.region,
-            sigv2: self.sigv2,
-        };
-        let mechanism = guard::check(&parts.method, &query, &mut parts.headers, now, accepted)?;
-        if mechanism == Mechanism::V2 {
-            interpret::hoist(&query, &mut parts.headers)?;
-            if bucket_in_host(&self.domains, &parts.headers).is_none() {
-                parts.uri = as_version_2_signs(parts.uri);
-            }
-        }
+        let mechanism = guard::check(
+            &parts.method,
+            &query,
+            &mut parts.headers,
+            self.clock.now_ms(),
+            self.sigv2,
+        )?;
         let body = Stalling::new(body, self.body_idle);
-        let body = match mechanism {
+        let verified = self.verify(parts, query, mechanism, body, ticket).await?;
+        self.interpreter.call(verified, ticket.clone()).await
+    }
+
+    async fn verify(
+        &self,
+        mut parts: Parts,
+        query: Query,
+        mechanism: Mechanism,
+        body: Stalling<Incoming>,
+        ticket: &Arc<Ticket>,
+    ) -> S3Result<Verified> {
+        let payload = parts.headers.get("x-amz-content-sha256");
+        let payload = payload.and_then(|value| value.to_str().ok());
+        let (is_signer, mut framed) = (matches!(mechanism, Mechanism::Header { .. }), None);
+        let signs_length = matches!(&mechanism, Mechanism::Header { signed, .. } | Mechanism::Presigned(signed)
+            if signed.headers.iter().any(|name| name == "content-length"));
+        let key = match mechanism {
             Mechanism::Anonymous => return Err(self.refuse_unsigned(&parts, ticket).await),
-            Mechanism::Header(Payload::Chunked {
-                signed,
-                trailer,
-                decoded,
-            }) => {
-                let framing = Framing {
-                    signed,
-                    trailer,
-                    decoded,
-                };
-                parts.extensions.insert(framing);
-                let stream = Chunked::new(BodyDataStream::new(body), framing, ticket.clone());
-                Body::http_body_unsync(StreamBody::new(stream.map(|piece| piece.map(http_body::Frame::data))))
+            Mechanism::Header { signed, date, chunked } => {
+                let key = auth::find_key(&*self.keys, &signed.access_key).await?;
+                let signer = auth::verify_v4(&parts, &query, &signed, &date, payload.as_slice(), &key.secret)?;
+                framed = chunked.map(|framing| (framing, signer));
+                key
             }
-            Mechanism::Header(Payload::Plain) | Mechanism::Presigned | Mechanism::V2 => {
-                let measured = http_body::Body::size_hint(&body).exact().is_some();
-                let body = Body::http_body_unsync(body);
-                if measured {
-                    body
-                } else {
-                    parts.extensions.insert(Unmeasured::new(body));
-                    Body::empty()
+            Mechanism::Presigned(signed) => {
+                let key = auth::find_key(&*self.keys, &signed.access_key).await?;
+                // Some SDKs sign the hash that they send, if they send one.
+                let hash = payload.or_else(|| query.get("X-Amz-Content-Sha256"));
+                let payloads: Vec<&str> = std::iter::once("UNSIGNED-PAYLOAD").chain(hash).collect();
+                let date = query.get("X-Amz-Date").unwrap_or_default();
+                auth::verify_v4(&parts, &query, &signed, date, &payloads, &key.secret)?;
+                key
+            }
+            Mechanism::V2(signed) => {
+                let key = auth::find_key(&*self.keys, &signed.access_key).await?;
+                interpret::hoist(&query, &mut parts.headers)?;
+                let bucket = bucket_in_host(&self.domains, &parts.headers);
+                if !signed.verifies(&parts, &query, bucket.as_deref(), &key.secret) {
+                    return Err(error("SignatureDoesNotMatch"));
                 }
+                key
             }
         };
-        parts.extensions.insert(mechanism);
-        parts.extensions.insert(ticket.clone());
-        self.verify
-            .call(Request::from_parts(parts, body))
-            .await
-            .map_err(|cause| {
-                let cause: StdError = cause.into();
-                tracing::error!(%cause, "s3s could not answer");
-                error("InternalError")
-            })
+        if signs_length {
+            // If a proxy removed the header, the signature has shown that it was 0.
+            parts.headers.entry(http::header::CONTENT_LENGTH).or_insert(0.into());
+        }
+        let (body, trailers, has_length) = if let Some((framing, signer)) = framed {
+            parts
+                .headers
+                .insert(http::header::CONTENT_LENGTH, framing.decoded.into());
+            let stream = Chunked::new(BodyDataStream::new(body), framing, signer, ticket.clone());
+            let trailers = stream.trailers();
+            let frames = stream.map(|piece| piece.map(http_body::Frame::data));
+            (Body::http_body_unsync(StreamBody::new(frames)), Some(trailers), true)
+        } else {
+            let has_length = http_body::Body::size_hint(&body).exact().is_some();
+            (Body::http_body_unsync(body), None, has_length)
+        };
+        Ok(Verified {
+            key,
+            is_signer,
+            parts,
+            query,
+            body,
+            has_length,
+            trailers,
+        })
     }
 
     /// Where a browser's form goes; `None` for a request that is none.
-    fn form_target(&self, parts: &http::request::Parts, query: &Query) -> S3Result<Option<FormTarget>> {
+    fn form_target(&self, parts: &Parts, query: &Query) -> S3Result<Option<FormTarget>> {
         let text = |name| {
             parts
                 .headers
@@ -239,7 +262,8 @@ impl Inner {
         let is_form = kind
             .get(..FORM.len())
             .is_some_and(|start| start.eq_ignore_ascii_case(FORM));
-        if !is_form || parts.method != Method::POST {
+        // CreateMultipartUpload only stores the type.
+        if !is_form || parts.method != Method::POST || query.has("uploads") || query.has("uploadId") {
             return Ok(None);
         }
         let path = parts.uri.path();
@@ -262,7 +286,7 @@ impl Inner {
 
     async fn form(
         &self,
-        parts: http::request::Parts,
+        parts: Parts,
         target: FormTarget,
         body: Incoming,
         ticket: &Arc<Ticket>,
@@ -289,7 +313,7 @@ impl Inner {
         }
     }
 
-    async fn refuse_unsigned(&self, parts: &http::request::Parts, ticket: &Ticket) -> S3Error {
+    async fn refuse_unsigned(&self, parts: &Parts, ticket: &Ticket) -> S3Error {
         let bucket = bucket_in(&self.domains, &parts.headers, parts.uri.path());
         self.unsigned.refuse(parts, bucket, ticket).await
     }
@@ -309,20 +333,6 @@ fn bucket_in(domains: &Domains, headers: &HeaderMap, path: &str) -> Option<Strin
     (!name.is_empty()).then(|| name.to_owned())
 }
 
-/// The path that is in a signature of version 2: clients end a bucket's path with a slash there, also when they send it
-/// without one (boto, botocore and the SDKs of that time).
-fn as_version_2_signs(uri: Uri) -> Uri {
-    let path = uri.path();
-    if path.len() < 2 || path[1..].contains('/') {
-        return uri;
-    }
-    let target = match uri.query() {
-        Some(query) => format!("{path}/?{query}"),
-        None => format!("{path}/"),
-    };
-    target.parse().unwrap_or(uri)
-}
-
 fn bucket_name<B>(domains: &Domains, request: &Request<B>) -> Option<String> {
     bucket_in(domains, request.headers(), request.uri().path())
 }
@@ -339,23 +349,5 @@ where
     fn call(&self, request: Request<B>) -> Self::Future {
         let edge = self.clone();
         Box::pin(async move { Ok(edge.serve(request).await) })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_buckets_path_gets_a_slash() {
-        for (sent, signed) in [
-            ("/", "/"),
-            ("/b", "/b/"),
-            ("/b?acl", "/b/?acl"),
-            ("/b/", "/b/"),
-            ("/b/k", "/b/k"),
-        ] {
-            assert_eq!(as_version_2_signs(Uri::from_static(sent)), signed, "{sent}");
-        }
     }
 }

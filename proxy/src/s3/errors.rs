@@ -250,9 +250,6 @@ mod tests {
                 assert!(message(code) != UNTOLD || code == "NotModified", "{code}");
             }
         }
-        for (_, code) in super::super::upload::BODY_FAULTS {
-            assert_ne!(message(code), UNTOLD, "{code}");
-        }
         assert!(seen > 50, "{seen}");
     }
 }

@@ -10,11 +10,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use hmac::{Hmac, KeyInit, Mac};
+use hmac::Mac;
 use s3s::{S3Error, S3Result};
 use serde_json::{Map, Value};
-use sha1::Sha1;
-use sha2::Sha256;
 use time::OffsetDateTime;
 use time::format_description::well_known::Iso8601;
 
@@ -22,6 +20,7 @@ use super::errors::{error, error_with, invalid_argument};
 use super::form::Fields;
 use super::guard::V2_IS_OFF;
 use super::signed::parse_amz_date;
+use super::{sigv2, sigv4};
 
 /// Fields that no condition need name: they say who signed, or are the policy, or are declared meaningless.
 const FREE: [&str; 6] = [
@@ -117,25 +116,14 @@ impl FormSigner {
     /// Whether the policy was signed with this secret. Compares in constant time.
     pub(crate) fn verifies(&self, policy: &str, secret: &str) -> bool {
         match self {
-            Self::V2 { signature, .. } => {
-                let mut mac = Hmac::<Sha1>::new_from_slice(secret.as_bytes()).expect("any length will do");
-                mac.update(policy.as_bytes());
-                mac.verify_slice(signature).is_ok()
-            }
+            Self::V2 { signature, .. } => sigv2::verifies(secret, policy.as_bytes(), signature),
             Self::V4 { scope, signature, .. } => {
-                let first = format!("AWS4{secret}").into_bytes();
-                let parts = scope.iter().map(String::as_str).chain(["aws4_request"]);
-                let key = parts.fold(first, |key, part| mac_256(&key, part).finalize().into_bytes().to_vec());
-                mac_256(&key, policy).verify_slice(signature).is_ok()
+                let [day, region, service] = scope;
+                let key = sigv4::signing_key(secret, day, region, service);
+                key.chain_update(policy).verify_slice(signature).is_ok()
             }
         }
     }
-}
-
-fn mac_256(key: &[u8], text: &str) -> Hmac<Sha256> {
-    let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("any length will do");
-    mac.update(text.as_bytes());
-    mac
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,30 +11,30 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures::Stream;
-use http::{Extensions, HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
 use http_body::Frame;
 use http_body_util::StreamBody;
-use identity::KeySource;
+use identity::{AccessKey, KeySource};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quick_xml::escape::escape;
-use s3s::auth::Credentials;
-use s3s::dto::Tagging;
-use s3s::xml::{Deserialize, Deserializer};
-use s3s::{Body, S3Request, S3Result, StdError};
+use s3s::{Body, S3Result, StdError};
 
 use super::errors::{error, error_with, invalid_argument};
 use super::form::{self, Fields, FormError, FormFile};
 use super::form_policy::{FormPolicy, FormSigner, missing};
-use super::interpret::Interpreter;
+use super::interpret::{Interpreter, Verified};
 use super::location::Address;
-use super::request::{Ticket, Unmeasured};
+use super::query::Query;
+use super::request::Ticket;
 use super::upload::body_error;
+use super::{auth, tagging, xml_request, xml_schema};
 
 /// Fields that are headers of the PUT under their own names.
-const HEADERS: [&str; 5] = [
+const HEADERS: [&str; 6] = [
     "cache-control",
     "content-disposition",
     "content-encoding",
+    "content-language",
     "content-type",
     "expires",
 ];
@@ -60,7 +60,7 @@ pub(crate) struct Forms {
 struct Allowed<S> {
     fields: Fields,
     key: String,
-    credentials: Credentials,
+    signer: Arc<AccessKey>,
     file: Measured<S>,
 }
 
@@ -84,30 +84,25 @@ impl Forms {
         let Allowed {
             fields,
             key,
-            credentials,
+            signer,
             file,
         } = allowed;
-        let mut extensions = Extensions::new();
-        extensions.insert(ticket.clone());
         let frames = futures::StreamExt::map(file, |piece| piece.map(Frame::data));
-        extensions.insert(Unmeasured::new(Body::http_body_unsync(StreamBody::new(frames))));
+        let (mut parts, ()) = http::Request::new(()).into_parts();
+        parts.method = Method::PUT;
         let path = target.address.path(&target.bucket, &key);
-        let request = S3Request {
-            input: Body::empty(),
-            method: Method::PUT,
-            uri: path.parse().map_err(|_| error("InvalidURI"))?,
-            headers: headers(&fields, &target.address.host)?,
-            extensions,
-            credentials: Some(credentials),
-            region: None,
-            service: None,
-            trailing_headers: None,
+        parts.uri = path.parse().map_err(|_| error("InvalidURI"))?;
+        parts.headers = headers(&fields, &target.address.host)?;
+        let request = Verified {
+            key: signer,
+            is_signer: false,
+            parts,
+            query: Query::default(),
+            body: Body::http_body_unsync(StreamBody::new(frames)),
+            has_length: false,
+            trailers: None,
         };
-        let done = self.interpreter.call(request).await?;
-        let mut response = Response::new(done.output);
-        *response.status_mut() = done.status.unwrap_or(StatusCode::OK);
-        *response.headers_mut() = done.headers;
-        *response.extensions_mut() = done.extensions;
+        let mut response = self.interpreter.call(request, ticket.clone()).await?;
         if response.status().is_success() {
             answer(&mut response, &fields, &target, &key);
         }
@@ -142,11 +137,7 @@ impl Forms {
             return Ok(None);
         };
         let policy = fields.get("policy").ok_or_else(|| missing("policy"))?;
-        let found = self.keys.lookup(signer.access_key()).await.map_err(|cause| {
-            tracing::debug!(%cause, "an access key could not be looked up");
-            error("ServiceUnavailable")
-        })?;
-        let found = found.ok_or_else(|| error("InvalidAccessKeyId"))?;
+        let found = auth::find_key(&*self.keys, signer.access_key()).await?;
         if !signer.verifies(policy, &found.secret) {
             return Err(error("SignatureDoesNotMatch"));
         }
@@ -163,10 +154,7 @@ impl Forms {
         };
         Ok(Some(Allowed {
             key,
-            credentials: Credentials {
-                access_key: signer.access_key().to_owned(),
-                secret_key: found.secret.as_str().into(),
-            },
+            signer: found,
             fields,
             file,
         }))
@@ -199,12 +187,15 @@ fn headers(fields: &Fields, host: &str) -> S3Result<HeaderMap> {
 
 /// The tags of the field `tagging`, a document, as the header has them.
 fn tags(document: &str) -> S3Result<String> {
-    let mut reader = Deserializer::new(document.as_bytes());
-    let tagging = Tagging::deserialize(&mut reader).and_then(|tagging| reader.expect_eof().map(|()| tagging));
-    let tagging = tagging.map_err(|_| error("MalformedXML"))?;
-    let encoded = |text: Option<String>| utf8_percent_encode(&text.unwrap_or_default(), NON_ALPHANUMERIC).to_string();
-    let pairs = tagging.tag_set.into_iter();
-    let pairs = pairs.map(|tag| format!("{}={}", encoded(tag.key), encoded(tag.value)));
+    if document.is_empty() {
+        return Ok(String::new());
+    }
+    let root = xml_request::read(document.as_bytes(), xml_schema::TAGGING)?;
+    let tags = tagging::from_element(root.child("TagSet").ok_or_else(|| error("MalformedXML"))?)?;
+    let encoded = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
+    let pairs = tags
+        .iter()
+        .map(|(key, value)| format!("{}={}", encoded(key), encoded(value)));
     Ok(pairs.collect::<Vec<_>>().join("&"))
 }
 

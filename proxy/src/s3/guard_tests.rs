@@ -1,7 +1,7 @@
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use proptest::prelude::*;
 
-use super::{Accepted, Mechanism, Payload, check};
+use super::{Framing, Mechanism, check};
 use crate::s3::query::Query;
 
 /// Sun, 25 Jan 2026 00:00:00 GMT.
@@ -38,59 +38,27 @@ fn run(query: &str, pairs: &[Pair], sigv2: bool) -> Result<(Mechanism, HeaderMap
         );
     }
     let query = Query::parse(Some(query)).expect("it is UTF-8");
-    check(
-        &Method::PUT,
-        &query,
-        &mut headers,
-        NOW_MS,
-        Accepted {
-            region: "us-east-1",
-            sigv2,
-        },
-    )
-    .map(|mechanism| (mechanism, headers))
-    .map_err(|refused| {
-        format!(
-            "{} {}",
-            refused.status_code().map_or(0, |s| s.as_u16()),
-            refused.code().as_str()
-        )
-    })
+    check(&Method::PUT, &query, &mut headers, NOW_MS, sigv2)
+        .map(|mechanism| (mechanism, headers))
+        .map_err(|refused| {
+            format!(
+                "{} {}",
+                refused.status_code().map_or(0, |s| s.as_u16()),
+                refused.code().as_str()
+            )
+        })
 }
 
 fn code(query: &str, pairs: &[Pair]) -> String {
     run(query, pairs, false).expect_err("it is refused")
 }
 
-/// A value that the verifying library cannot read is not among what it verifies, whatever the signature lists.
 #[test]
-fn sec_1_a_listed_header_that_is_no_text_counts_as_unsigned() {
-    for (value, passes) in [(&b"\xc3\xbc"[..], true), (b"/bkt/\xff", false)] {
-        let mut headers = HeaderMap::new();
-        for (name, value) in signed(&[], "host;x-amz-content-sha256;x-amz-copy-source;x-amz-date") {
-            headers.insert(HeaderName::from_static(name), value.parse().expect("a header value"));
-        }
-        let value = HeaderValue::from_bytes(value).expect("a header value");
-        headers.insert("x-amz-copy-source", value);
-        let accepted = Accepted {
-            region: "us-east-1",
-            sigv2: false,
-        };
-        let checked = check(&Method::PUT, &Query::default(), &mut headers, NOW_MS, accepted);
-        assert_eq!(checked.is_ok(), passes);
-    }
-}
-
-#[test]
-fn a_signed_request_passes_and_is_written_as_s3s_reads_it() {
-    let (mechanism, headers) = run("", &signed(&[], BASE), false).expect("all is signed");
-    assert_eq!(mechanism, Mechanism::Header(Payload::Plain));
-    assert_eq!(
-        headers["authorization"],
-        format!(
-            "AWS4-HMAC-SHA256 Credential=KEY/20260125/us-east-1/s3/aws4_request, SignedHeaders={BASE}, Signature={SIGNATURE}"
-        )
-    );
+fn a_signed_request_passes_and_its_repeated_headers_are_joined() {
+    let twice = [("x-amz-meta-a", "b".into()), ("x-amz-meta-a", "c".into())];
+    let (mechanism, headers) = run("", &signed(&twice, &format!("{BASE};x-amz-meta-a")), false).expect("all is signed");
+    assert!(matches!(mechanism, Mechanism::Header { chunked: None, .. }));
+    assert!(headers.get_all("x-amz-meta-a").iter().eq(["b,c"]));
     assert_eq!(
         run("", &[("host", "h".into())], false).expect("no signature").0,
         Mechanism::Anonymous
@@ -120,18 +88,10 @@ fn sec_1_an_unsigned_amz_header_is_refused() {
 }
 
 #[test]
-fn sec_1_host_is_signed_and_what_is_listed_is_there() {
+fn sec_1_host_is_signed() {
     assert_eq!(
         code("", &signed(&[], "x-amz-content-sha256;x-amz-date")),
         "403 AccessDenied"
-    );
-    assert_eq!(
-        code("", &signed(&[], &format!("{BASE};x-amz-acl"))),
-        "403 SignatureDoesNotMatch"
-    );
-    assert_eq!(
-        code("", &signed(&[], &format!("{BASE};range"))),
-        "403 SignatureDoesNotMatch"
     );
 }
 
@@ -147,7 +107,7 @@ fn one_mechanism_only_and_version_2_only_when_on() {
         ("authorization", "AWS KEY:c2ln".into()),
     ];
     assert_eq!(code("", &v2), "400 InvalidRequest");
-    assert_eq!(run("", &v2, true).expect("it is on").0, Mechanism::V2);
+    assert!(matches!(run("", &v2, true), Ok((Mechanism::V2(_), _))));
     assert_eq!(
         code("", &[("host", "h".into()), ("authorization", "Bearer x".into())]),
         "400 InvalidArgument"
@@ -158,11 +118,7 @@ fn one_mechanism_only_and_version_2_only_when_on() {
 #[test]
 fn who_is_refused_for_version_2_is_told_what_to_set() {
     let link = Query::parse(Some("AWSAccessKeyId=KEY&Expires=1800000000&Signature=c2ln")).expect("it is UTF-8");
-    let accepted = Accepted {
-        region: "us-east-1",
-        sigv2: false,
-    };
-    let refused = check(&Method::GET, &link, &mut HeaderMap::new(), NOW_MS, accepted).expect_err("it is off");
+    let refused = check(&Method::GET, &link, &mut HeaderMap::new(), NOW_MS, false).expect_err("it is off");
     let told = refused.message().expect("a text");
     assert!(
         told.contains("aws configure set default.s3.signature_version s3v4"),
@@ -194,8 +150,8 @@ fn dates_that_are_wrong_have_aws_codes() {
     );
     let mut by_date = with("date", "Sun, 25 Jan 2026 00:00:00 GMT");
     by_date[2].1 = authorization("host;x-amz-content-sha256;date");
-    let (_, headers) = run("", &by_date, false).expect("the Date header serves as well");
-    assert_eq!(headers["x-amz-date"], "20260125T000000Z");
+    let (mechanism, _) = run("", &by_date, false).expect("the Date header serves as well");
+    assert!(matches!(mechanism, Mechanism::Header { date, .. } if date == "20260125T000000Z"));
 }
 
 #[test]
@@ -242,20 +198,17 @@ fn payload_hashes_are_read() {
         code("", &with(chunked, &[("x-amz-decoded-content-length", "-5".into())])),
         "400 InvalidArgument"
     );
-    assert_eq!(
-        run(
-            "",
-            &with(chunked, &[("x-amz-decoded-content-length", "5".into())]),
-            false
-        )
-        .expect("well formed")
-        .0,
-        Mechanism::Header(Payload::Chunked {
-            signed: true,
-            trailer: false,
-            decoded: 5
-        })
+    let checked = run(
+        "",
+        &with(chunked, &[("x-amz-decoded-content-length", "5".into())]),
+        false,
     );
+    let framing = Framing {
+        signed: true,
+        trailer: false,
+        decoded: 5,
+    };
+    assert!(matches!(checked, Ok((Mechanism::Header { chunked, .. }, _)) if chunked == Some(framing)));
     let trailer = "STREAMING-UNSIGNED-PAYLOAD-TRAILER";
     assert_eq!(
         code("", &with(trailer, &[("x-amz-decoded-content-length", "5".into())])),
@@ -273,10 +226,8 @@ fn presigned(date: &str, expires: &str, headers: &str) -> String {
 fn presigned_requests_have_bounds() {
     let host = [("host", "h".to_owned())];
     let now = "20260125T000000Z";
-    assert_eq!(
-        run(&presigned(now, "60", "host"), &host, false).expect("well formed").0,
-        Mechanism::Presigned
-    );
+    let checked = run(&presigned(now, "60", "host"), &host, false);
+    assert!(matches!(checked, Ok((Mechanism::Presigned(_), _))));
     assert_eq!(code(&presigned(now, "0", "host"), &host), "403 AccessDenied");
     assert_eq!(
         code(&presigned(now, "-7", "host"), &host),
@@ -310,19 +261,7 @@ fn presigned_requests_have_bounds() {
     let mut headers: HeaderMap = [(http::header::HOST, HeaderValue::from_static("h"))]
         .into_iter()
         .collect();
-    assert!(
-        check(
-            &Method::GET,
-            &query,
-            &mut headers,
-            NOW_MS + 2_000,
-            Accepted {
-                region: "us-east-1",
-                sigv2: false
-            }
-        )
-        .is_err()
-    );
+    assert!(check(&Method::GET, &query, &mut headers, NOW_MS + 2_000, false).is_err());
 }
 
 #[test]

@@ -4,22 +4,25 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use http::request::Parts;
 use http::uri::PathAndQuery;
-use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, Uri, header};
 use http_server::{Admission, ByteRange, Permit};
-use identity::{AccessKey, KeySource};
+use identity::AccessKey;
+use percent_encoding::percent_decode_str;
 use s3s::service::S3Service;
-use s3s::{Body, S3Request, S3Response, S3Result};
+use s3s::{Body, S3Error, S3Result};
 use store::{RequestContext, Store, StoreError};
 
-use super::chunked::Framing;
+use super::chunked::Trailers;
 use super::conditions::Conditions;
-use super::errors::{error, error_with, invalid_argument, message};
-use super::guard::{Mechanism, is_v4_parameter};
+use super::errors::{error, invalid_argument};
+use super::guard::is_v4_parameter;
 use super::location::Address;
 use super::query::Query;
-use super::request::{Caller, Ticket, Unmeasured};
-use super::{copy_source, keepalive, parts, refuse, small_body};
+use super::request::{Caller, Ticket};
+use super::stored_headers::StoredHeaders;
+use super::{copy_source, empty_options, keepalive, parts, refuse, small_body, xml_request, xml_response, xml_schema};
 use crate::host::Domains;
 use crate::weight;
 
@@ -50,10 +53,8 @@ const SPENT: [&str; 8] = [
 
 /// Everything that is needed to interpret a request.
 pub(crate) struct Interpreter {
-    /// The second s3s service.
     pub(crate) operations: S3Service,
     pub(crate) store: Store,
-    pub(crate) keys: Arc<dyn KeySource>,
     pub(crate) domains: Domains,
     pub(crate) admission: Admission,
     pub(crate) document_bytes_max: usize,
@@ -61,76 +62,97 @@ pub(crate) struct Interpreter {
     pub(crate) keepalive: keepalive::Timing,
 }
 
+/// A request whose signature, or whose form's policy, has been verified.
+pub(crate) struct Verified {
+    pub(crate) key: Arc<AccessKey>,
+    /// See [`Caller::is_signer`].
+    pub(crate) is_signer: bool,
+    pub(crate) parts: Parts,
+    pub(crate) query: Query,
+    /// Without framing.
+    pub(crate) body: Body,
+    /// False for a body that has no declared length.
+    pub(crate) has_length: bool,
+    pub(crate) trailers: Option<Trailers>,
+}
+
 /// Where a request points.
 struct Target {
     path: String,
+    bucket: String,
     has_key: bool,
 }
 
 impl Interpreter {
     /// Interprets a verified request and answers it.
-    pub(crate) async fn call(&self, mut request: S3Request<Body>) -> S3Result<S3Response<Body>> {
-        let ticket = request
-            .extensions
-            .get::<Arc<Ticket>>()
-            .cloned()
-            .ok_or_else(|| error("InternalError"))?;
-        let framing = request.extensions.get::<Framing>().copied();
-        let unmeasured = request.extensions.get::<Unmeasured>().and_then(Unmeasured::take);
-        let credentials = request.credentials.take().ok_or_else(|| error("AccessDenied"))?;
-        let key = self.keys.lookup(&credentials.access_key).await.map_err(|cause| {
-            tracing::debug!(%cause, "an access key could not be looked up");
-            error("ServiceUnavailable")
-        })?;
-        let key = key.ok_or_else(|| error("InvalidAccessKeyId"))?;
+    pub(crate) async fn call(&self, request: Verified, ticket: Arc<Ticket>) -> S3Result<Response<Body>> {
+        let Verified {
+            key,
+            is_signer,
+            parts:
+                Parts {
+                    method,
+                    uri,
+                    mut headers,
+                    extensions,
+                    ..
+                },
+            mut query,
+            mut body,
+            has_length,
+            trailers,
+        } = request;
         let _ = ticket.project.set(key.project.clone());
         let _ = ticket.memory.set(self.store.document_memory(&key.project));
-        let mut query = Query::parse(request.uri.query()).ok_or_else(|| error("InvalidURI"))?;
-        query.keep(refuse::is_read);
-        hoist(&query, &mut request.headers)?;
-        let address = Address::of(&request.extensions, &request.headers, &self.domains);
-        let target = self.target(&request.uri, &address.host);
-        refuse::check(&request.method, target.has_key, &query, &request.headers)?;
-        let permit = self.admit(&key.project, &request.headers)?;
+        query.keep(|name, _| refuse::is_read(name));
+        query.lowercase("fetch-owner");
+        hoist(&query, &mut headers)?;
+        empty_options::remove(&mut headers, &mut query);
+        let address = Address::of(&extensions, &headers, &self.domains);
+        let target = self.target(&uri, &address.host)?;
+        refuse::check(&method, target.has_key, &query, &headers)?;
+        let permit = self.admit(&key.project, &headers)?;
 
         let cx = RequestContext::new(ticket.id, key.project.clone(), self.deadline);
-        let mut headers = std::mem::take(&mut request.headers);
-        let trailers = request.trailing_headers.take();
         let mut caller = Caller {
-            trailers: trailers.clone(),
-            is_signer: matches!(request.extensions.get(), Some(Mechanism::Header(_))),
-            ..read(ticket.clone(), cx, key, &query, &mut headers, address)?
+            trailers,
+            is_signer,
+            ..read(ticket.clone(), cx.clone(), key, &query, &mut headers, address)?
         };
-        if let Some(body) = unmeasured {
-            caller.payload = payload_digest(&headers);
-            headers.remove(header::CONTENT_LENGTH);
-            request.input = body;
-        } else {
-            lengths(&request.method, &target, &query, &mut headers, framing, &caller)?;
-        }
         for spent in SPENT {
             headers.remove(spent);
         }
-        let in_bucket = !refuse::creates_bucket(&request.method, target.has_key, &query);
-        let cx = caller.cx.clone();
-        let mut encoding = None;
-        let body = if small_body::is_document(&request.method, target.has_key, &query) {
-            let max = self.document_bytes_max;
+        if !has_length {
+            headers.remove(header::CONTENT_LENGTH);
+        }
+        let in_bucket = !refuse::creates_bucket(&method, target.has_key, &query);
+        if small_body::is_document(&method, target.has_key, &query) {
             let document = small_body::Document {
-                method: &request.method,
+                method: &method,
                 has_key: target.has_key,
                 query: &query,
             };
-            let bytes = document.read(&headers, request.input, &caller, max).await?;
-            encoding = text::read(&bytes).err();
+            let mut bytes = document.read(&headers, body, &caller, self.document_bytes_max).await?;
+            if let Some(schema) = xml_schema::of(&method, target.has_key, &query).filter(|_| !bytes.is_empty()) {
+                let root = match xml_request::read(&bytes, schema) {
+                    Ok(root) => root,
+                    Err(malformed) if in_bucket => return Err(self.unless_no_bucket(&cx, &target, malformed).await),
+                    Err(malformed) => return Err(malformed),
+                };
+                let xml = root.to_xml();
+                let growth = xml.len().saturating_sub(bytes.len());
+                ticket.hold(growth).map_err(|_| error("SlowDown"))?;
+                bytes = xml.into();
+                caller.bucket_configuration = (!in_bucket).then_some(root);
+            }
             headers.insert(header::CONTENT_LENGTH, HeaderValue::from(bytes.len()));
-            Body::from(bytes)
-        } else {
-            request.input
-        };
-        let slow = is_slow(&request.method, &query, &caller);
-        let bare_etag = request.method == Method::GET && query.has("attributes");
-        let inner = build(request.method, &target, &query, headers, body, caller)?;
+            body = Body::from(bytes);
+        } else if method == Method::PUT && has_length && caller.copy_source.is_none() {
+            check_length(&headers)?;
+        }
+        let slow = is_slow(&method, &query, &caller);
+        let bare_etag = method == Method::GET && query.has("attributes");
+        let inner = build(method, &target, &query, headers, body, caller)?;
         let operations = self.operations.clone();
         let answer = async move {
             operations.call(inner).await.map_err(|cause| {
@@ -144,40 +166,43 @@ impl Interpreter {
         } else {
             answer.await?
         };
-        if is_malformed(&response) {
-            if in_bucket && self.lacks_bucket(&cx, &target).await {
-                return Err(error("NoSuchBucket"));
-            }
-            if let Some(encoding) = encoding {
-                let text = format!("{}: {encoding}.", message("MalformedXML"));
-                return Err(error_with("MalformedXML", text));
-            }
+        if in_bucket && is_malformed(&response) {
+            return Err(self.unless_no_bucket(&cx, &target, error("MalformedXML")).await);
         }
-        let response = if bare_etag {
+        let mut response = if bare_etag {
             parts::with_bare_etag(response)
         } else {
-            response
+            xml_response::with_entries(response)
         };
-        Ok(handed_on(response, permit))
+        if let Some(status) = response.extensions_mut().remove::<StatusCode>() {
+            *response.status_mut() = status;
+        }
+        // The permit lasts until the body has been sent.
+        response.extensions_mut().insert(Arc::new(permit));
+        Ok(response)
     }
 
-    fn target(&self, uri: &Uri, host: &str) -> Target {
-        let path = match self.domains.name(host) {
-            Some(bucket) => format!("/{}{}", bucket.to_ascii_lowercase(), uri.path()),
+    fn target(&self, uri: &Uri, host: &str) -> S3Result<Target> {
+        let path = match self.domains.name(host).map(str::to_ascii_lowercase) {
+            Some(bucket) if s3s::path::check_bucket_name(&bucket) => format!("/{bucket}{}", uri.path()),
+            Some(_) => return Err(error("InvalidBucketName")),
             None => uri.path().to_owned(),
         };
-        let has_key = path
-            .trim_start_matches('/')
-            .split_once('/')
-            .is_some_and(|(_, key)| !key.is_empty());
-        Target { path, has_key }
+        // s3s decodes before it splits, so `/bucket%2Fkey` names an object.
+        let decoded = percent_decode_str(&path).decode_utf8();
+        let decoded = decoded.map_err(|_| error("InvalidURI"))?;
+        let names = decoded.strip_prefix('/').unwrap_or(&decoded);
+        let (bucket, key) = names.split_once('/').unwrap_or((names, ""));
+        let (bucket, has_key) = (bucket.to_owned(), !key.is_empty());
+        Ok(Target { path, bucket, has_key })
     }
 
-    /// Whether the bucket that a request is about is not there. That is told before what is wrong with a document.
-    async fn lacks_bucket(&self, cx: &RequestContext, target: &Target) -> bool {
-        let bucket = target.path.trim_start_matches('/').split('/').next();
-        let found = self.store.bucket(cx, bucket.unwrap_or_default()).await;
-        matches!(found, Err(StoreError::NoSuchBucket))
+    /// AWS reports a missing bucket before an error in the document.
+    async fn unless_no_bucket(&self, cx: &RequestContext, target: &Target, malformed: S3Error) -> S3Error {
+        match self.store.bucket(cx, &target.bucket).await {
+            Err(StoreError::NoSuchBucket) => error("NoSuchBucket"),
+            _ => malformed,
+        }
     }
 
     /// Admission by count and bytes, fair per project (MEM-1).
@@ -188,7 +213,7 @@ impl Interpreter {
 }
 
 /// Whether s3s could not read the request's document.
-fn is_malformed(response: &http::Response<Body>) -> bool {
+fn is_malformed(response: &Response<Body>) -> bool {
     let code = b"<Code>MalformedXML</Code>";
     let told = || {
         response
@@ -229,6 +254,11 @@ fn read(
     headers: &mut HeaderMap,
     address: Address,
 ) -> S3Result<Caller> {
+    let stored = StoredHeaders::take(headers);
+    let mut options = headers.iter().filter(|(name, _)| name.as_str().starts_with("x-amz-"));
+    if let Some((name, _)) = options.find(|(_, value)| std::str::from_utf8(value.as_bytes()).is_err()) {
+        return Err(invalid_argument(format!("The value of {name} is not UTF-8.")));
+    }
     let mut taken = |name: &str| {
         let value = headers.remove(name)?;
         Some(String::from_utf8_lossy(value.as_bytes()).into_owned())
@@ -237,7 +267,7 @@ fn read(
     let expected_source_owner = taken("x-amz-source-expected-bucket-owner");
     let range = taken("range").and_then(|text| ByteRange::parse(&text));
     let if_range = taken("if-range");
-    let expires = taken("expires");
+    let tagging = taken("x-amz-tagging");
     let copy_source = taken("x-amz-copy-source")
         .map(|text| copy_source::parse(&text))
         .transpose()?;
@@ -247,7 +277,6 @@ fn read(
     }
     let conditions = Conditions::take(headers, "");
     let copy_conditions = Conditions::take(headers, "x-amz-copy-source-");
-    plain_encoding(headers);
     Ok(Caller {
         ticket,
         cx,
@@ -261,10 +290,12 @@ fn read(
         conditions,
         copy_source,
         copy_conditions,
-        expires,
+        stored,
+        tagging,
+        bucket_configuration: None,
         overrides: overrides(query)?,
         trailers: None,
-        payload: None,
+        payload: payload_digest(headers),
         address,
     })
 }
@@ -281,50 +312,11 @@ fn overrides(query: &Query) -> S3Result<HeaderMap> {
     Ok(headers)
 }
 
-/// `aws-chunked` is how the body travelled, not what it is.
-fn plain_encoding(headers: &mut HeaderMap) {
-    let values = headers.get_all(header::CONTENT_ENCODING).iter();
-    let values: Vec<String> = values
-        .filter_map(|value| value.to_str().ok().map(str::to_owned))
-        .collect();
-    if !values
-        .iter()
-        .any(|value| value.to_ascii_lowercase().contains("aws-chunked"))
-    {
-        return;
-    }
-    let kept: Vec<&str> = values
-        .iter()
-        .flat_map(|value| value.split(','))
-        .map(str::trim)
-        .filter(|coding| !coding.is_empty() && !coding.eq_ignore_ascii_case("aws-chunked"))
-        .collect();
-    headers.remove(header::CONTENT_ENCODING);
-    if let Ok(value) = HeaderValue::from_str(&kept.join(", "))
-        && !kept.is_empty()
-    {
-        headers.insert(header::CONTENT_ENCODING, value);
-    }
-}
-
-/// Sets the body's true length, and demands one where AWS does.
-fn lengths(
-    method: &Method,
-    target: &Target,
-    query: &Query,
-    headers: &mut HeaderMap,
-    framing: Option<Framing>,
-    caller: &Caller,
-) -> S3Result<()> {
-    if let Some(framing) = framing {
-        headers.insert(header::CONTENT_LENGTH, HeaderValue::from(framing.decoded));
-    }
-    let data = *method == Method::PUT && target.has_key && !small_body::is_document(method, target.has_key, query);
-    if !data || caller.copy_source.is_some() {
-        return Ok(());
-    }
-    let length = text(headers, "content-length").ok_or_else(|| error("MissingContentLength"))?;
-    let length: u64 = length.parse().map_err(|_| error("MissingContentLength"))?;
+/// The body of an object or a part needs a length, as on AWS.
+fn check_length(headers: &HeaderMap) -> S3Result<()> {
+    let length = headers.get(header::CONTENT_LENGTH);
+    let length = length.and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
+    let length = length.ok_or_else(|| error("MissingContentLength"))?;
     if length > BODY_BYTES_MAX {
         Err(error("EntityTooLarge"))
     } else {
@@ -347,7 +339,7 @@ fn is_slow(method: &Method, query: &Query, caller: &Caller) -> bool {
     }
 }
 
-/// The request as the second s3s service sees it: path style, without anything that was spent.
+/// The request as s3s sees it: path style, without anything that was spent.
 fn build(
     method: Method,
     target: &Target,
@@ -371,22 +363,4 @@ fn build(
     *request.headers_mut() = headers;
     request.extensions_mut().insert(Arc::new(caller));
     Ok(request)
-}
-
-/// The answer on its way through the first service, with the status its operation chose and the permit that ends with
-/// its body.
-fn handed_on(response: http::Response<Body>, permit: Permit) -> S3Response<Body> {
-    let (mut parts, body) = response.into_parts();
-    let mut answer = S3Response::with_headers(body, parts.headers);
-    answer.status = Some(parts.extensions.remove::<StatusCode>().unwrap_or(parts.status));
-    answer.extensions = parts.extensions;
-    answer.extensions.insert(Arc::new(permit));
-    answer
-}
-
-fn text(headers: &HeaderMap, name: &str) -> Option<String> {
-    headers
-        .get(name)
-        .and_then(|value| value.to_str().ok())
-        .map(str::to_owned)
 }

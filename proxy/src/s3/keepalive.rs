@@ -22,7 +22,7 @@ use tokio::time::{Interval, MissedTickBehavior};
 
 use super::errors::error;
 use super::request::Ticket;
-use super::{answer, xml};
+use super::{answer, xml_response};
 
 /// The first line of every document.
 const DECLARATION: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>";
@@ -107,11 +107,11 @@ fn document(done: S3Result<Response<Body>>, ticket: &Ticket) -> Bytes {
         return answer::error_document(&error("InternalError"), "", ticket);
     };
     let bytes = if failed {
-        answer::completed(&bytes, "", ticket)
+        answer::completed(&bytes, "", None, ticket)
     } else {
         bytes
     };
-    let bytes = xml::completed(&bytes).unwrap_or(bytes);
+    let bytes = xml_response::completed(&bytes).unwrap_or(bytes);
     match bytes.strip_prefix(DECLARATION.as_bytes()) {
         Some(rest) => bytes.slice_ref(rest.trim_ascii_start()),
         None => bytes,

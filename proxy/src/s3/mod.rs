@@ -2,19 +2,15 @@
 //!
 //! ```text
 //! request -> edge      request id, access log; without a signature to `unsigned`: CORS, and that a bucket is absent
-//!         -> guard     the signature's shape: everything that must be signed is (SEC-1); dates, mechanisms
-//!         -> chunked   frames of aws-chunked bodies: bounded, complete, of the promised length
-//!         -> s3s       the signature itself (first s3s service: it only verifies, see `auth`)
-//!         -> interpret admission; what we do not implement is refused (CON-3); headers that s3s reads more strictly
-//!                      than AWS are taken out and read here; small bodies are read and verified
-//!         -> s3s       path and query to operation, XML in and out (second s3s service)
+//!         -> guard     the signature's form: everything that must be signed is (SEC-1); dates, mechanisms
+//!         -> auth      the signature itself (`sigv4`, `sigv2`); `chunked` decodes and verifies aws-chunked bodies
+//!         -> interpret admission; what is not implemented is refused (CON-3); headers and XML that s3s would misread or
+//!                      refuse are read here (`stored_headers`, `empty_options`, `xml_request`)
+//!         -> s3s       path and query to operation, typed input and output
 //!         -> service   one method per operation: identity's policy table first, then the module of its subject -> store
 //! form                 a browser's form instead: its policy is verified, and it goes on as a PUT at `interpret`
-//! answer <- answer     error documents completed (request id, resource), HEAD and 304 without bodies
+//! answer <- answer     error documents completed, XML in AWS's order (`xml_response`), HEAD and 304 without bodies
 //! ```
-//! Two s3s services because s3s looks at a request only once, from signature to operation, and leaves no place between
-//! the two where a verified request could be corrected: a signed header cannot be changed before the first and must
-//! not be seen by the second.
 
 mod abandoned;
 mod answer;
@@ -28,6 +24,7 @@ mod copy_source;
 mod cors;
 pub(crate) mod deletes;
 mod edge;
+mod empty_options;
 mod errors;
 mod form;
 mod form_policy;
@@ -50,13 +47,18 @@ mod refuse;
 mod request;
 mod service;
 mod signed;
+mod sigv2;
+mod sigv4;
 mod small_body;
+mod stored_headers;
 mod tagging;
 mod unconfigured;
 mod unsigned;
 mod upload;
 mod versions;
-mod xml;
+mod xml_request;
+mod xml_response;
+mod xml_schema;
 
 use std::time::Duration;
 
@@ -78,6 +80,7 @@ pub mod fuzzing {
     pub use super::guard::fuzz as guard;
     pub use super::range::fuzz as range;
     pub use super::tagging::fuzz as tagging_header;
+    pub use super::xml_request::fuzz as xml;
 }
 
 /// Settings of an [`S3Edge`]. Operators set those without `skip`, under these names.

@@ -3,12 +3,14 @@
 use http::HeaderMap;
 use s3s::dto;
 use s3s::{S3Request, S3Response, S3Result};
-use store::{Bucket, Checksum, ChecksumKind, CompletedPart, MultipartId, NewUpload, PutPart, UploadRow};
+use store::{
+    Bucket, Checksum, ChecksumAlgorithm, ChecksumKind, CompletedPart, MultipartId, NewUpload, PutPart, UploadRow,
+};
 
 use super::checksums::{self, Promise, algorithm_dto, kind_dto, name, parse_kind, parse_value, show_checksum};
 use super::errors::{error, error_with, from_store, invalid_argument, invalid_request};
 use super::names::{etag, md5_etag, parse_etag, version_text};
-use super::objects::{DEFAULT_CHECKSUM, attributes, declared, prepare, user_metadata};
+use super::objects::{DEFAULT_CHECKSUM, attributes, declared, prepare};
 use super::request::Caller;
 use super::service::Edge;
 use super::{tagging, upload};
@@ -44,8 +46,8 @@ pub(crate) async fn create(
     let asked = checksums::upload_kind(algorithm, kind)?;
     let new = NewUpload {
         attributes,
-        user: user_metadata(input.metadata)?,
-        tags: tagging::from_header(input.tagging.as_deref())?,
+        user: caller.stored.user()?,
+        tags: tagging::from_header(caller.tagging.as_deref())?,
         // Complete may name the whole object's checksum without any word of it here.
         checksum: asked.or(Some((DEFAULT_CHECKSUM, ChecksumKind::FullObject))),
     };
@@ -96,8 +98,15 @@ pub(crate) async fn upload_part(
     Ok(S3Response::new(output))
 }
 
-/// Reads the parts that Complete names.
-fn named_parts(parts: Option<Vec<dto::CompletedPart>>, row: &UploadRow) -> S3Result<Vec<CompletedPart>> {
+/// A part's checksum in another algorithm than the upload's.
+type OtherChecksum = (u16, ChecksumAlgorithm, Vec<u8>);
+
+/// Reads the parts that Complete names, and adds to `others` the checksums that the upload has not stored.
+fn named_parts(
+    parts: Option<Vec<dto::CompletedPart>>,
+    row: &UploadRow,
+    others: &mut Vec<OtherChecksum>,
+) -> S3Result<Vec<CompletedPart>> {
     let parts = parts
         .filter(|parts| !parts.is_empty())
         .ok_or_else(|| error("MalformedXML"))?;
@@ -106,26 +115,30 @@ fn named_parts(parts: Option<Vec<dto::CompletedPart>>, row: &UploadRow) -> S3Res
     }
     let mut named: Vec<CompletedPart> = Vec::with_capacity(parts.len());
     for part in parts {
-        let part = named_part(part, row)?;
+        let earlier_others = others.len();
+        let part = named_part(part, row, others)?;
         // A part that was sent twice may be named twice; the later one counts.
         if named.last().is_some_and(|earlier| earlier.number == part.number) {
             named.pop();
+            let replaced = others[..earlier_others].iter().rev();
+            let replaced = replaced.take_while(|other| other.0 == part.number).count();
+            others.drain(earlier_others - replaced..earlier_others);
         }
         named.push(part);
     }
     Ok(named)
 }
 
-fn named_part(part: dto::CompletedPart, row: &UploadRow) -> S3Result<CompletedPart> {
+fn named_part(part: dto::CompletedPart, row: &UploadRow, others: &mut Vec<OtherChecksum>) -> S3Result<CompletedPart> {
     let number = part_number(part.part_number.ok_or_else(|| error("MalformedXML"))?)?;
     let tag = part.e_tag.as_ref().ok_or_else(|| error("MalformedXML"))?;
     let tag = parse_etag(tag.value().trim_matches('"')).filter(|tag| tag.parts == 0);
     let given = [
-        (store::ChecksumAlgorithm::Crc32, part.checksum_crc32),
-        (store::ChecksumAlgorithm::Crc32c, part.checksum_crc32c),
-        (store::ChecksumAlgorithm::Crc64Nvme, part.checksum_crc64nvme),
-        (store::ChecksumAlgorithm::Sha1, part.checksum_sha1),
-        (store::ChecksumAlgorithm::Sha256, part.checksum_sha256),
+        (ChecksumAlgorithm::Crc32, part.checksum_crc32),
+        (ChecksumAlgorithm::Crc32c, part.checksum_crc32c),
+        (ChecksumAlgorithm::Crc64Nvme, part.checksum_crc64nvme),
+        (ChecksumAlgorithm::Sha1, part.checksum_sha1),
+        (ChecksumAlgorithm::Sha256, part.checksum_sha256),
     ];
     let mut checksum = None;
     for (algorithm, text) in given
@@ -135,7 +148,9 @@ fn named_part(part: dto::CompletedPart, row: &UploadRow) -> S3Result<CompletedPa
         let value = parse_value(algorithm, &text)?;
         match row.checksum {
             Some((expected, _)) if expected == algorithm => checksum = Some(value),
-            _ => return Err(error("InvalidPart")),
+            // The default, which an upload gets when it names no algorithm.
+            None | Some((DEFAULT_CHECKSUM, _)) => others.push((number, algorithm, value)),
+            Some(_) => return Err(error("InvalidPart")),
         }
     }
     Ok(CompletedPart {
@@ -227,7 +242,12 @@ pub(crate) async fn complete(
         .upload(&caller.cx, &bucket, &key, id)
         .await
         .map_err(from_store)?;
-    let parts = named_parts(input.multipart_upload.and_then(|upload| upload.parts), &row)?;
+    let mut others = Vec::new();
+    let parts = named_parts(
+        input.multipart_upload.and_then(|upload| upload.parts),
+        &row,
+        &mut others,
+    )?;
     if !parts.is_sorted_by(|a, b| a.number < b.number) {
         return Err(error("InvalidPartOrder"));
     }
@@ -243,6 +263,8 @@ pub(crate) async fn complete(
     }
     // Who asks again whether it was completed replaces nothing.
     if matches!(row.state, store::UploadState::Open) {
+        let verified = edge.store.verify_parts(&caller.cx, &bucket, id, &others).await;
+        verified.map_err(from_store)?;
         let writing = Writing {
             bucket: &bucket,
             object: &input.key,

@@ -1,12 +1,12 @@
 //! PutObject, and what PutObject, Copy and CreateMultipartUpload read alike from a request's headers.
 
 use http::HeaderMap;
-use s3s::dto::{self, Metadata};
+use s3s::dto;
 use s3s::{S3Error, S3Request, S3Response, S3Result};
 use store::{Attributes, ChecksumAlgorithm, Finished, PutObject};
 
 use super::checksums::{self, Promise, kind_dto, show_checksum};
-use super::errors::{error, error_with, from_store, invalid_argument};
+use super::errors::{error_with, from_store, invalid_argument};
 use super::names::{etag, version_text};
 use super::request::Caller;
 use super::service::Edge;
@@ -15,33 +15,12 @@ use crate::swift::archive::{self, Fault};
 use crate::swift::expiry;
 use crate::swift::writing::Writing;
 
-/// The most user metadata, names and values together, in bytes (AWS).
-const METADATA_BYTES_MAX: usize = 2048;
-/// Standard headers that are kept with an object; `expires` is kept too, as it came.
-const KEPT: [&str; 6] = [
-    "content-type",
-    "cache-control",
-    "content-disposition",
-    "content-encoding",
-    "content-language",
-    "x-robots-tag",
-];
 /// What is computed and kept when the client promised no checksum (AWS does the same).
 pub(crate) const DEFAULT_CHECKSUM: ChecksumAlgorithm = ChecksumAlgorithm::Crc64Nvme;
 
 /// The standard headers to keep, and when the object ends (`X-Delete-At`, `X-Delete-After`, as over Swift).
 pub(crate) fn attributes(headers: &HeaderMap, caller: &Caller) -> S3Result<Attributes> {
-    let kept = KEPT.iter().filter_map(|name| {
-        let value = headers.get(*name).filter(|value| !value.is_empty())?;
-        Some((
-            (*name).to_owned(),
-            String::from_utf8_lossy(value.as_bytes()).into_owned(),
-        ))
-    });
-    let mut attributes: Attributes = kept.collect();
-    if let Some(expires) = &caller.expires {
-        attributes.push(("expires".to_owned(), expires.clone()));
-    }
+    let mut attributes = caller.stored.standard.clone();
     if let Some(at) = expiry::asked(headers, caller.cx.request.made_ms()).map_err(invalid_argument)? {
         attributes.push((expiry::DELETE_AT.to_owned(), at.to_string()));
     }
@@ -62,17 +41,6 @@ pub(crate) fn from_archive(fault: Fault) -> S3Error {
         Fault::NoArchive => error_with("PreconditionFailed", Fault::NO_ARCHIVE),
         Fault::Store(cause) => from_store(cause),
     }
-}
-
-/// The user metadata to keep, in the order of its names.
-pub(crate) fn user_metadata(metadata: Option<Metadata>) -> S3Result<Attributes> {
-    let mut user: Attributes = metadata.unwrap_or_default().into_iter().collect();
-    let bytes: usize = user.iter().map(|(name, value)| name.len() + value.len()).sum();
-    if bytes > METADATA_BYTES_MAX {
-        return Err(error("MetadataTooLarge"));
-    }
-    user.sort_unstable();
-    Ok(user)
 }
 
 /// A declared length.
@@ -99,8 +67,8 @@ pub(crate) async fn put(
     let put = PutObject {
         condition: caller.conditions.for_write()?,
         attributes,
-        user: user_metadata(input.metadata)?,
-        tags: tagging::from_header(input.tagging.as_deref())?,
+        user: caller.stored.user()?,
+        tags: tagging::from_header(caller.tagging.as_deref())?,
         length: declared(input.content_length),
         digests,
         finish: Box::new(move |digests| check(digests).map(Finished::from)),

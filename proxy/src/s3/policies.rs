@@ -6,7 +6,6 @@ use s3s::{S3Error, S3Request, S3Result};
 use store::{PolicyId, PolicyList};
 
 use super::errors::{error_with, not_implemented};
-use super::guard;
 use super::request::Caller;
 use super::service::Edge;
 
@@ -56,7 +55,8 @@ fn in_location(policies: &PolicyList, our_region: &str, location: &str) -> S3Res
         Some((region, name)) => (region, Some(name)),
         None => (location, None),
     };
-    if !guard::is_region(&region.to_ascii_lowercase()) {
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    if region != our_region && (!region.bytes().all(plain) || region.starts_with('-')) {
         return Err(invalid_location("The specified location-constraint is not valid"));
     }
     let unknown = "No storage policy of this cluster has the name behind the colon of the location-constraint";

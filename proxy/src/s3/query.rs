@@ -28,9 +28,17 @@ impl Query {
         raw.map(parameter).collect::<Option<_>>().map(Self)
     }
 
-    /// Leaves only the parameters whose names are `wanted`.
-    pub(crate) fn keep(&mut self, wanted: impl Fn(&str) -> bool) {
-        self.0.retain(|parameter| wanted(&parameter.name));
+    /// Leaves only the parameters whose name and value are `wanted`.
+    pub(crate) fn keep(&mut self, wanted: impl Fn(&str, &str) -> bool) {
+        self.0.retain(|parameter| wanted(&parameter.name, &parameter.value));
+    }
+
+    /// Writes a parameter's value in lower case.
+    pub(crate) fn lowercase(&mut self, name: &str) {
+        for parameter in self.0.iter_mut().filter(|parameter| parameter.name == name) {
+            parameter.raw.make_ascii_lowercase();
+            parameter.value.make_ascii_lowercase();
+        }
     }
 
     /// Whether the parameter is there.

@@ -6,7 +6,7 @@ use futures::StreamExt;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use http_body::{Frame, SizeHint};
 use http_server::{content_range, if_range};
-use s3s::dto::{self, ChecksumMode, Metadata, StreamingBlob};
+use s3s::dto::{self, ChecksumMode, StreamingBlob};
 use s3s::{Body, S3Error, S3Request, S3Response, S3Result};
 use store::{BodyStream, Bucket, Checksum, ObjectHead, ObjectReader, ObjectRow};
 
@@ -17,6 +17,7 @@ use super::multipart::part_number;
 use super::names::{etag_text, http_date, version_selector, version_text};
 use super::request::Caller;
 use super::service::Edge;
+use super::stored_headers;
 use crate::swift::expiry;
 use crate::swift::over_s3::{self, Fault, Whole};
 
@@ -145,6 +146,14 @@ fn decide(caller: &Caller, head: &ObjectHead) -> S3Result<()> {
         Verdict::NotModified => {
             let mut not_modified = error("NotModified");
             let mut headers = state_headers(&head.object);
+            let mut stored = HeaderMap::new();
+            stored_headers::write(&head.object, &mut stored);
+            // RFC 9110, 15.4.5: a cache renews its copy with them.
+            for name in [header::CACHE_CONTROL, header::EXPIRES] {
+                if let Some(value) = caller.overrides.get(&name).or_else(|| stored.get(&name)) {
+                    headers.insert(name, value.clone());
+                }
+            }
             if head.versioned {
                 put(
                     &mut headers,
@@ -182,11 +191,7 @@ fn headers(caller: &Caller, head: &ObjectHead, span: &Span) -> HeaderMap {
     let mut headers = state_headers(object);
     headers.insert(header::ACCEPT_RANGES, HeaderValue::from_static("bytes"));
     headers.insert(header::CONTENT_TYPE, DEFAULT_TYPE);
-    for (name, value) in &object.attributes {
-        if let (Ok(name), Ok(value)) = (name.parse::<HeaderName>(), HeaderValue::from_bytes(value.as_bytes())) {
-            headers.insert(name, value);
-        }
-    }
+    stored_headers::write(object, &mut headers);
     if let Some(at) = expiry::end_of(&object.attributes) {
         let date = http_date(at.saturating_mul(1000));
         put(
@@ -218,10 +223,6 @@ fn headers(caller: &Caller, head: &ObjectHead, span: &Span) -> HeaderMap {
     headers
 }
 
-fn metadata(object: &ObjectRow) -> Option<Metadata> {
-    (!object.user.is_empty()).then(|| object.user.iter().cloned().collect())
-}
-
 fn status(span: &Span) -> http::StatusCode {
     if span.partial {
         http::StatusCode::PARTIAL_CONTENT
@@ -235,7 +236,6 @@ struct Found {
     whole: Whole,
     span: Span,
     headers: HeaderMap,
-    metadata: Option<Metadata>,
     checksum: Option<Checksum>,
     /// The parts that a composite checksum of the object counts.
     parts: u16,
@@ -254,7 +254,6 @@ async fn find(edge: &Edge, caller: &Caller, asked: &Asked<'_>) -> S3Result<Found
     };
     Ok(Found {
         headers: headers(caller, head, &span),
-        metadata: metadata(&head.object),
         checksum,
         parts: head.parts.filter(|_| asked.part.is_none()).unwrap_or(0),
         span,
@@ -305,7 +304,6 @@ pub(crate) async fn get(
     let found = find(edge, &caller, &asked).await?;
     let mut output = dto::GetObjectOutput {
         checksum_type: found.checksum.as_ref().map(|checksum| kind_dto(checksum.kind)),
-        metadata: found.metadata,
         ..Default::default()
     };
     show_checksum!(output, &found.checksum, found.parts);
@@ -338,7 +336,6 @@ pub(crate) async fn head(
     let found = find(edge, &caller, &asked).await?;
     let mut output = dto::HeadObjectOutput {
         checksum_type: found.checksum.as_ref().map(|checksum| kind_dto(checksum.kind)),
-        metadata: found.metadata,
         ..Default::default()
     };
     show_checksum!(output, &found.checksum, found.parts);

@@ -1,18 +1,21 @@
 //! What travels beside a request: a ticket from its first byte on, a caller once its signature is verified.
 
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use http_server::{ByteRange, Summary};
 use identity::AccessKey;
 use identity::policy::Action;
-use s3s::{Body, S3Request, S3Result, TrailingHeaders};
+use s3s::{S3Request, S3Result};
 use store::{RequestContext, RequestId, Share, StoreError};
 
+use super::chunked::Trailers;
 use super::conditions::Conditions;
 use super::copy_source::SourceName;
 use super::errors::error;
 use super::location::Address;
+use super::stored_headers::StoredHeaders;
+use super::xml_request::Element;
 
 /// One request, for its id, its log line and its metrics.
 #[derive(Debug)]
@@ -56,23 +59,6 @@ impl Ticket {
     }
 }
 
-/// A body of unknown length (`Transfer-Encoding: chunked`). s3s verifies signatures only of bodies whose length it knows,
-/// so it is led past the verifying service, and its digest is checked here.
-#[derive(Clone)]
-pub(crate) struct Unmeasured(Arc<Mutex<Option<Body>>>);
-
-impl Unmeasured {
-    /// Keeps a body.
-    pub(crate) fn new(body: Body) -> Self {
-        Self(Arc::new(Mutex::new(Some(body))))
-    }
-
-    /// Gives the body back, once.
-    pub(crate) fn take(&self) -> Option<Body> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
-    }
-}
-
 /// A request whose signature was verified: who asks, and the headers that are read here instead of by s3s.
 pub(crate) struct Caller {
     /// The request.
@@ -99,13 +85,17 @@ pub(crate) struct Caller {
     pub(crate) copy_source: Option<SourceName>,
     /// `x-amz-copy-source-if-*`.
     pub(crate) copy_conditions: Conditions,
-    /// `Expires`, as it came.
-    pub(crate) expires: Option<String>,
+    /// Standard headers and user metadata to store.
+    pub(crate) stored: StoredHeaders,
+    /// `x-amz-tagging`.
+    pub(crate) tagging: Option<String>,
+    /// The document of a CreateBucket, whose tags s3s does not know.
+    pub(crate) bucket_configuration: Option<Element>,
     /// `response-*`, as headers.
     pub(crate) overrides: http::HeaderMap,
     /// Trailers of an aws-chunked body, once it was read.
-    pub(crate) trailers: Option<TrailingHeaders>,
-    /// The payload's SHA-256, when s3s could not check it (a body of unknown length).
+    pub(crate) trailers: Option<Trailers>,
+    /// The SHA-256 of the body, if `x-amz-content-sha256` has one.
     pub(crate) payload: Option<[u8; 32]>,
     /// How the client addresses this edge, for `Location`.
     pub(crate) address: Address,

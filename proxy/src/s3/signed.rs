@@ -19,7 +19,7 @@ pub(crate) struct Signed {
     pub(crate) region: String,
     /// The service of the scope.
     pub(crate) service: String,
-    /// The headers that are signed, lower case.
+    /// The headers that are signed, in lower case and sorted.
     pub(crate) headers: Vec<String>,
     /// 64 hex digits.
     pub(crate) signature: String,
@@ -56,19 +56,6 @@ impl Signed {
         Self::of(credential, headers, signature, malformed)
     }
 
-    /// The header as s3s reads it.
-    pub(crate) fn to_header(&self) -> String {
-        format!(
-            "{ALGORITHM} Credential={}/{}/{}/{}/aws4_request, SignedHeaders={}, Signature={}",
-            self.access_key,
-            self.day,
-            self.region,
-            self.service,
-            self.headers.join(";"),
-            self.signature,
-        )
-    }
-
     fn of(credential: &str, headers: &str, signature: &str, malformed: impl Fn(&str) -> S3Error) -> S3Result<Self> {
         let mut parts = credential.rsplitn(5, '/');
         let (end, service, region, day, key) = (parts.next(), parts.next(), parts.next(), parts.next(), parts.next());
@@ -91,12 +78,15 @@ impl Signed {
         if signature.len() != 64 || !hex(signature) {
             return Err(super::errors::error("SignatureDoesNotMatch"));
         }
+        let mut headers: Vec<String> = headers.split(';').map(str::to_ascii_lowercase).collect();
+        headers.sort_unstable();
+        headers.dedup();
         Ok(Self {
             access_key: key.to_owned(),
             day: day.to_owned(),
             region: region.to_owned(),
             service: service.to_owned(),
-            headers: headers.split(';').map(str::to_ascii_lowercase).collect(),
+            headers,
             signature: signature.to_owned(),
         })
     }

@@ -3,12 +3,13 @@
 use bytes::Bytes;
 use s3s::dto::{self, Tag, Tagging};
 use s3s::{S3Request, S3Response, S3Result};
-use store::Attributes;
+use store::{Attributes, Bucket};
 
 use super::errors::{error, error_with, from_store, invalid_argument};
 use super::names::{version_selector, version_text};
 use super::request::Caller;
 use super::service::Edge;
+use super::xml_request::Element;
 
 /// Tags of one object (AWS).
 const OBJECT_TAGS_MAX: usize = 10;
@@ -95,6 +96,36 @@ fn from_document(tagging: Tagging, max: usize) -> S3Result<Attributes> {
         ))
     };
     checked(tagging.tag_set.into_iter().map(pair).collect::<S3Result<_>>()?, max)
+}
+
+/// Reads and checks a list of `Tag` elements, of which a bucket could have all.
+pub(crate) fn from_element(list: &Element) -> S3Result<Attributes> {
+    let pair = |tag: &Element| {
+        let text = |name| tag.child(name).map(|child| child.text.clone());
+        let key = text("Key").ok_or_else(|| error("MalformedXML"))?;
+        Ok((key, text("Value").unwrap_or_default()))
+    };
+    checked(
+        list.children.iter().map(pair).collect::<S3Result<_>>()?,
+        BUCKET_TAGS_MAX,
+    )
+}
+
+/// Stores the tags of a CreateBucket. A repeated request adds them if the first one did not get that far, and never replaces any.
+pub(crate) async fn set_first(edge: &Edge, caller: &Caller, bucket: &Bucket, tags: &Attributes) -> S3Result<()> {
+    let document = Bytes::from(serde_json::to_vec(tags).map_err(|_| error("InternalError"))?);
+    let (config, _) = edge.store.bucket_state(&caller.cx, bucket).await.map_err(from_store)?;
+    match config.documents.get(DOCUMENT) {
+        Some(stored) if *stored == document => Ok(()),
+        Some(_) => Err(error_with(
+            "BucketAlreadyOwnedByYou",
+            "You own this bucket already, and it keeps its tags. Change them with PutBucketTagging.",
+        )),
+        None => {
+            let set = edge.store.set_document(&caller.cx, bucket, DOCUMENT, Some(document));
+            set.await.map_err(from_store)
+        }
+    }
 }
 
 fn to_set(tags: Attributes) -> Vec<Tag> {

@@ -15,8 +15,8 @@ use store::BodyError;
 use super::errors::message;
 use super::request::Ticket;
 
-/// A body for the store. The last piece is handed on only after the stream has ended well: s3s finds a wrong signature
-/// of the payload or of the last chunk after the last byte, and a reader that counts bytes would not wait for that.
+/// A body for the store. The last piece is handed on only after the stream has ended well: the signature of
+/// the last chunk comes after the last byte, and a reader that counts bytes would not wait for that.
 pub(crate) fn body(stream: Option<StreamingBlob>, ticket: Arc<Ticket>) -> store::Body {
     match stream {
         Some(stream) => Box::pin(Held {
@@ -63,29 +63,14 @@ impl Stream for Held {
     }
 }
 
-/// The names that s3s gives to broken bodies, and S3's codes for them.
-pub(crate) const BODY_FAULTS: [(&str, &str); 6] = [
-    ("SignatureMismatch", "SignatureDoesNotMatch"),
-    ("Sha256Mismatch", "XAmzContentSHA256Mismatch"),
-    ("LengthMismatch", "IncompleteBody"),
-    ("TrailersTooLarge", "MalformedTrailerError"),
-    ("TooManyTrailerHeaders", "MalformedTrailerError"),
-    ("ChunkMetaTooLarge", "InvalidChunkSizeError"),
-];
-
-/// Why a body broke off, in S3's words. Layers of ours leave their code on the ticket; s3s's error types are private, so
-/// their names are looked for in their text.
+/// Why a body ended early. The layer that saw the cause has left its code on the ticket.
 pub(crate) fn body_error(error: &StdError, ticket: &Ticket) -> BodyError {
-    let code = ticket.body_fault.get().copied().unwrap_or_else(|| {
-        if stalled(error) {
-            return "RequestTimeout";
-        }
-        let text = error.to_string();
-        BODY_FAULTS
-            .iter()
-            .find(|(name, _)| text.contains(name))
-            .map_or("IncompleteBody", |(_, code)| code)
-    });
+    let unknown = if stalled(error) {
+        "RequestTimeout"
+    } else {
+        "IncompleteBody"
+    };
+    let code = ticket.body_fault.get().copied().unwrap_or(unknown);
     BodyError {
         code,
         message: message(code).to_owned(),

@@ -1,6 +1,7 @@
 //! Versioning: the bucket's state, and the listing of all versions and delete markers.
 
 use s3s::dto::{self, BucketVersioningStatus};
+use s3s::xml::Serializer;
 use s3s::{S3Request, S3Response, S3Result};
 use store::{Bucket, Key, ListVersions, Page, Seq, VersionFound, VersionSelector, Versioning};
 
@@ -10,6 +11,7 @@ use super::list::{delimiter_bytes, last_of, page_size, prefixes, shown_owner, ur
 use super::names::{etag, length, listed, parse_seq, timestamp, version_text};
 use super::request::Caller;
 use super::service::Edge;
+use super::xml_response::Entries;
 use crate::swift::over_s3;
 
 /// GetBucketVersioning.
@@ -96,16 +98,14 @@ fn place(found: &VersionFound) -> Seq {
     }
 }
 
-/// Versions and delete markers, apart, as S3 shows them.
-fn split(
-    page: Page<(Key, VersionFound)>,
-    url: bool,
-    caller: &Caller,
-) -> (Vec<dto::ObjectVersion>, Vec<dto::DeleteMarkerEntry>) {
-    let (mut versions, mut markers) = (Vec::new(), Vec::new());
+/// Versions and delete markers in the page's order: by key, newest first. s3s would write all markers before all versions, and
+/// clients that undo a deletion would then remove the wrong version.
+fn entries(page: Page<(Key, VersionFound)>, url: bool, caller: &Caller) -> S3Result<Entries> {
+    let mut xml = Vec::new();
+    let mut serializer = Serializer::new(&mut xml);
     for (key, found) in page.entries {
-        match found {
-            VersionFound::Object { object, latest } => versions.push({
+        let written = match found {
+            VersionFound::Object { object, latest } => serializer.content("Version", &{
                 let (size, tag) = over_s3::told(&object);
                 dto::ObjectVersion {
                     checksum_algorithm: object
@@ -126,16 +126,20 @@ fn split(
                     version_id: Some(version_text(object.seq, object.null)),
                 }
             }),
-            VersionFound::Marker { marker, latest } => markers.push(dto::DeleteMarkerEntry {
-                is_latest: Some(latest),
-                key: Some(listed(&key, url)),
-                last_modified: Some(timestamp(marker.modified_ms)),
-                owner: Some(shown_owner(&marker.owner, caller)),
-                version_id: Some(version_text(marker.seq, marker.null)),
-            }),
-        }
+            VersionFound::Marker { marker, latest } => serializer.content(
+                "DeleteMarker",
+                &dto::DeleteMarkerEntry {
+                    is_latest: Some(latest),
+                    key: Some(listed(&key, url)),
+                    last_modified: Some(timestamp(marker.modified_ms)),
+                    owner: Some(shown_owner(&marker.owner, caller)),
+                    version_id: Some(version_text(marker.seq, marker.null)),
+                },
+            ),
+        };
+        written.map_err(|_| error("InternalError"))?;
     }
-    (versions, markers)
+    String::from_utf8(xml).map(Entries).map_err(|_| error("InternalError"))
 }
 
 /// ListObjectVersions.
@@ -190,10 +194,10 @@ pub(crate) async fn list(
         .map(|(_, found)| place(found));
     let encoded = |text: Option<String>| Some(listed(text.unwrap_or_default().as_bytes(), url));
     let (truncated, common_prefixes) = (page.more, prefixes(&page.prefixes, url));
-    let (versions, markers) = split(page, url, &caller);
-    Ok(S3Response::new(dto::ListObjectVersionsOutput {
+    let entries = entries(page, url, &caller)?;
+    let mut response = S3Response::new(dto::ListObjectVersionsOutput {
         common_prefixes,
-        delete_markers: Some(markers),
+        delete_markers: None,
         delimiter: input.delimiter.map(|delimiter| listed(delimiter.as_bytes(), url)),
         encoding_type: input.encoding_type,
         is_truncated: Some(truncated),
@@ -205,6 +209,8 @@ pub(crate) async fn list(
         prefix: encoded(input.prefix),
         request_charged: None,
         version_id_marker: Some(input.version_id_marker.unwrap_or_default()),
-        versions: Some(versions),
-    }))
+        versions: None,
+    });
+    response.extensions.insert(entries);
+    Ok(response)
 }

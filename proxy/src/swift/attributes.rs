@@ -12,6 +12,7 @@ use super::limits::{self, Subject};
 use super::path::container_and_object;
 use super::reply::{Refused, bad_request, put};
 use super::timestamp::{http_date, seconds};
+use crate::header_bytes::to_bytes;
 use crate::object_text::{self, NULL, parse_seq};
 pub(crate) use crate::object_text::{etag_text, version_text};
 
@@ -162,10 +163,10 @@ pub(crate) fn describe(row: &ObjectRow, versioned: bool, headers: &mut HeaderMap
     put(headers, "accept-ranges", "bytes");
     put(headers, "content-type", "application/octet-stream");
     for (name, value) in &row.attributes {
-        put(headers, name, value);
+        put(headers, name, to_bytes(value));
     }
     for (name, value) in &row.user {
-        put(headers, &format!("x-object-meta-{name}"), value);
+        put(headers, &format!("x-object-meta-{name}"), to_bytes(value));
     }
     if attribute(row, SLO).is_some() {
         put(headers, "x-static-large-object", "True");

@@ -126,6 +126,14 @@ pub(crate) async fn ask(address: SocketAddr, bytes: &[u8]) -> Reply {
     Reply::parse(&answer)
 }
 
+/// Stands for the byte 0xDC, which is `Ü` in Latin-1 and no UTF-8.
+pub(crate) const LATIN_1: char = char::REPLACEMENT_CHARACTER;
+
+/// The bytes of a text that may contain [`LATIN_1`].
+pub(crate) fn on_the_wire(text: &str) -> Vec<u8> {
+    text.split(LATIN_1).map(str::as_bytes).collect::<Vec<_>>().join(&0xDC)
+}
+
 /// One request, signed by the key `main` unless said otherwise.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
@@ -137,6 +145,9 @@ pub(crate) struct Call {
     pub(crate) body: Vec<u8>,
     pub(crate) signature: Signature,
     pub(crate) host: Option<String>,
+    pub(crate) region: &'static str,
+    /// Signed headers that a proxy removes.
+    pub(crate) removed: Vec<&'static str>,
 }
 
 impl Call {
@@ -150,6 +161,8 @@ impl Call {
             body: Vec::new(),
             signature: Signature::default(),
             host: None,
+            region: "us-east-1",
+            removed: Vec::new(),
         }
     }
 
@@ -215,6 +228,15 @@ impl Call {
         })
     }
 
+    /// A document with the digest that DeleteObjects requires.
+    pub(crate) fn document(self, body: impl AsRef<[u8]>) -> Self {
+        use base64::Engine;
+        use md5::Digest;
+
+        let md5 = base64::engine::general_purpose::STANDARD.encode(md5::Md5::digest(&body));
+        self.header("content-md5", &md5).body(body)
+    }
+
     pub(crate) fn host(mut self, host: &str) -> Self {
         self.host = Some(host.to_owned());
         self
@@ -240,11 +262,11 @@ impl Call {
             &length
         };
         for (name, value) in made.headers.iter().chain(&self.unsigned).chain(length).chain(&close) {
-            if value != "<absent>" {
+            if value != "<absent>" && !self.removed.contains(&name.as_str()) {
                 head.push_str(&format!("{name}: {value}\r\n"));
             }
         }
-        [head.as_bytes(), b"\r\n", &made.body].concat()
+        [&on_the_wire(&head)[..], b"\r\n", &made.body].concat()
     }
 
     pub(crate) async fn send(self, edge: &Edge) -> Reply {
@@ -260,6 +282,8 @@ pub(crate) struct Reply {
     pub(crate) status: u16,
     pub(crate) headers: Vec<(String, String)>,
     pub(crate) body: Vec<u8>,
+    /// The status line and the headers as they came.
+    pub(crate) head: Vec<u8>,
     asked: String,
 }
 
@@ -287,6 +311,7 @@ impl Reply {
             status,
             headers,
             body,
+            head: bytes[..end + 2].to_vec(),
             asked: String::new(),
         }
     }

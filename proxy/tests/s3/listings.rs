@@ -72,7 +72,7 @@ async fn both_versions_list_keys_and_prefixes() {
                 .element("MaxKeys"),
             "1000"
         );
-        for wrong in ["-1", "blah", ""] {
+        for wrong in ["-1", "blah"] {
             list()
                 .query("max-keys", wrong)
                 .send(&edge)

@@ -437,3 +437,26 @@ async fn a_finished_upload_says_where_it_is() {
         assert_eq!(call(whole).send(&edge).await.ok().element("Location"), location);
     }
 }
+
+#[tokio::test]
+async fn complete_verifies_a_checksum_that_the_upload_was_not_begun_with() {
+    const CRC32: &str = "NhCmhg==";
+    let edge = Edge::with_bucket().await;
+    let begun = Call::post("/bkt/k").query("uploads", "").send(&edge).await.ok();
+    let of_upload = |call: Call| call.query("uploadId", &begun.element("UploadId"));
+    let part = of_upload(Call::put("/bkt/k")).query("partNumber", "1").body("hello");
+    let part = part.header("x-amz-checksum-crc32", CRC32).send(&edge).await.ok();
+    let complete = |checksums: &[&str]| {
+        let etag = part.header("etag");
+        let named = |crc| {
+            format!("<Part><PartNumber>1</PartNumber><ETag>{etag}</ETag><ChecksumCRC32>{crc}</ChecksumCRC32></Part>")
+        };
+        let parts: Vec<String> = checksums.iter().map(named).collect();
+        let document = format!("<CompleteMultipartUpload>{}</CompleteMultipartUpload>", parts.concat());
+        of_upload(Call::post("/bkt/k")).body(document)
+    };
+    complete(&["AAAAAA=="]).send(&edge).await.is("400 InvalidPart");
+    complete(&["AAAAAA==", CRC32]).send(&edge).await.ok();
+    complete(&[CRC32]).send(&edge).await.ok();
+    assert_eq!(Call::get("/bkt/k").send(&edge).await.text(), "hello");
+}

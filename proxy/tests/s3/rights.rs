@@ -68,7 +68,7 @@ const HEADERS: &str = "bytes cache-control close connection content-disposition 
     x-amz-request-id x-amz-request-payer x-amz-request-route x-amz-sdk-checksum-algorithm \
     x-amz-server-side-encryption x-amz-signature x-amz-signedheaders x-amz-tagging-count x-amz-trailer \
     x-amz-version-id x-amz-website-redirect-location x-amz-write-offset-bytes x-forwarded-proto x-id x-ignore-a \
-    x-robots-tag";
+    x-robots-tag accept chunked identity accept-encoding user-agent x-amz-optional-object-attributes x-amz-trailer-signature";
 /// Headers that only s3s reads, in the version that [`S3S`] names.
 const OF_S3S: &str = "x-amz-bucket-object-lock-token x-amz-confirm-remove-self-bucket-access x-amz-max-parts \
     x-amz-mp-object-size x-amz-part-number-marker x-amz-request-token x-amz-skip-destination-validation \
@@ -91,6 +91,18 @@ fn words(version: &str, upload: &str) -> Vec<Word> {
     words.extend(parameters().flat_map(Word::parameters));
     words.extend(Word::headers(HEADERS));
     words.extend(Word::headers(OF_S3S));
+    // Some options are tolerated when they are empty.
+    let mut names: Vec<String> = words
+        .iter()
+        .flat_map(|word| word.headers.iter().map(|(name, _)| name.clone()))
+        .collect();
+    names.sort();
+    names.dedup();
+    words.extend(names.into_iter().map(|name| Word {
+        text: format!("{name} without a value"),
+        parameters: Vec::new(),
+        headers: vec![(name, String::new())],
+    }));
     // They may travel as parameters, too.
     let headers = words
         .iter()

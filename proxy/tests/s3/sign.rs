@@ -4,7 +4,7 @@ use clock::{SystemClock, WallClock};
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
 
-use crate::kit::Call;
+use crate::kit::{Call, on_the_wire};
 
 /// What a request says of its payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,10 +101,8 @@ fn sha256(bytes: &[u8]) -> String {
     hex::encode(Sha256::digest(bytes))
 }
 
-const SCOPE: &str = "us-east-1/s3/aws4_request";
-
-fn sign(secret: &str, day: &str, text: &str) -> String {
-    let key = ["us-east-1", "s3", "aws4_request"]
+fn sign(secret: &str, day: &str, region: &str, text: &str) -> String {
+    let key = [region, "s3", "aws4_request"]
         .iter()
         .fold(hmac(format!("AWS4{secret}").as_bytes(), day), |key, part| {
             hmac(&key, part)
@@ -114,7 +112,7 @@ fn sign(secret: &str, day: &str, text: &str) -> String {
 
 /// The signature of a form's policy.
 pub(crate) fn sign_policy(secret: &str, day: &str, policy: &str) -> String {
-    sign(secret, day, policy)
+    sign(secret, day, "us-east-1", policy)
 }
 
 fn canonical(call: &Call, query: &[(String, String)], headers: &[(String, String)], payload: &str) -> String {
@@ -144,11 +142,11 @@ fn names(headers: &[(String, String)]) -> String {
         .join(";")
 }
 
-fn to_sign(stamp: &str, canonical: &str) -> String {
+fn to_sign(stamp: &str, region: &str, canonical: &str) -> String {
     format!(
-        "AWS4-HMAC-SHA256\n{stamp}\n{}/{SCOPE}\n{}",
+        "AWS4-HMAC-SHA256\n{stamp}\n{}/{region}/s3/aws4_request\n{}",
         &stamp[..8],
-        sha256(canonical.as_bytes())
+        sha256(&on_the_wire(canonical))
     )
 }
 
@@ -190,6 +188,7 @@ fn in_the_header(
     payload: Payload,
     stamp: &str,
 ) -> Made {
+    let region = call.region;
     let hash = match payload {
         Payload::Hashed => sha256(&call.body),
         Payload::Unsigned => "UNSIGNED-PAYLOAD".to_owned(),
@@ -214,13 +213,13 @@ fn in_the_header(
         .find(|(name, _)| name == "x-amz-content-sha256")
         .map(|(_, hash)| hash.clone());
     let canonical = canonical(call, &call.query, &headers, &hash.expect("it was pushed"));
-    let signature = sign(secret, &stamp[..8], &to_sign(stamp, &canonical));
-    let body = framed(&call.body, payload, secret, stamp, &signature);
+    let signature = sign(secret, &stamp[..8], region, &to_sign(stamp, region, &canonical));
+    let body = framed(call, payload, secret, stamp, &signature);
     let names = names(&headers);
     headers.push((
         "authorization".to_owned(),
         format!(
-            "AWS4-HMAC-SHA256 Credential={key}/{}/{SCOPE}, SignedHeaders={names}, Signature={signature}",
+            "AWS4-HMAC-SHA256 Credential={key}/{}/{region}/s3/aws4_request, SignedHeaders={names}, Signature={signature}",
             &stamp[..8]
         ),
     ));
@@ -232,9 +231,10 @@ fn in_the_header(
 }
 
 /// The body with the frames of `aws-chunked`.
-fn framed(body: &[u8], payload: Payload, secret: &str, stamp: &str, seed: &str) -> Vec<u8> {
+fn framed(call: &Call, payload: Payload, secret: &str, stamp: &str, seed: &str) -> Vec<u8> {
+    let (body, region) = (&call.body, call.region);
     let (size, signed, trailer) = match payload {
-        Payload::Hashed | Payload::Unsigned => return body.to_vec(),
+        Payload::Hashed | Payload::Unsigned => return body.clone(),
         Payload::Chunked(size) => (size, true, None),
         Payload::ChunkedTrailer(size, name, value) => (size, true, Some((name, value))),
         Payload::UnsignedTrailer(size, name, value) => (size, false, Some((name, value))),
@@ -243,13 +243,13 @@ fn framed(body: &[u8], payload: Payload, secret: &str, stamp: &str, seed: &str) 
     let mut out = Vec::new();
     for chunk in body.chunks(size).chain([&[][..]]) {
         let text = format!(
-            "AWS4-HMAC-SHA256-PAYLOAD\n{stamp}\n{}/{SCOPE}\n{previous}\n{}\n{}",
+            "AWS4-HMAC-SHA256-PAYLOAD\n{stamp}\n{}/{region}/s3/aws4_request\n{previous}\n{}\n{}",
             &stamp[..8],
             sha256(b""),
             sha256(chunk)
         );
         if signed {
-            previous = sign(secret, &stamp[..8], &text);
+            previous = sign(secret, &stamp[..8], region, &text);
             out.extend(format!("{:x};chunk-signature={previous}\r\n", chunk.len()).bytes());
         } else {
             out.extend(format!("{:x}\r\n", chunk.len()).bytes());
@@ -263,11 +263,17 @@ fn framed(body: &[u8], payload: Payload, secret: &str, stamp: &str, seed: &str) 
         out.extend(format!("{name}:{value}\r\n").bytes());
         if signed {
             let text = format!(
-                "AWS4-HMAC-SHA256-TRAILER\n{stamp}\n{}/{SCOPE}\n{previous}\n{}",
+                "AWS4-HMAC-SHA256-TRAILER\n{stamp}\n{}/{region}/s3/aws4_request\n{previous}\n{}",
                 &stamp[..8],
                 sha256(format!("{name}:{value}\n").as_bytes())
             );
-            out.extend(format!("x-amz-trailer-signature:{}\r\n", sign(secret, &stamp[..8], &text)).bytes());
+            out.extend(
+                format!(
+                    "x-amz-trailer-signature:{}\r\n",
+                    sign(secret, &stamp[..8], region, &text)
+                )
+                .bytes(),
+            );
         }
     }
     out.extend(b"\r\n");
@@ -276,10 +282,13 @@ fn framed(body: &[u8], payload: Payload, secret: &str, stamp: &str, seed: &str) 
 
 fn presigned(call: &Call, mut headers: Vec<(String, String)>, expires: i64, stamp: &str) -> Made {
     headers.sort();
-    let mut query = call.query.clone();
+    let (mut query, region) = (call.query.clone(), call.region);
     for (name, value) in [
         ("X-Amz-Algorithm", "AWS4-HMAC-SHA256".to_owned()),
-        ("X-Amz-Credential", format!("main/{}/{SCOPE}", &stamp[..8])),
+        (
+            "X-Amz-Credential",
+            format!("main/{}/{region}/s3/aws4_request", &stamp[..8]),
+        ),
         ("X-Amz-Date", stamp.to_owned()),
         ("X-Amz-Expires", expires.to_string()),
         ("X-Amz-SignedHeaders", names(&headers)),
@@ -289,7 +298,7 @@ fn presigned(call: &Call, mut headers: Vec<(String, String)>, expires: i64, stam
     let canonical = canonical(call, &query, &headers, "UNSIGNED-PAYLOAD");
     query.push((
         "X-Amz-Signature".to_owned(),
-        sign("main-secret", &stamp[..8], &to_sign(stamp, &canonical)),
+        sign("main-secret", &stamp[..8], region, &to_sign(stamp, region, &canonical)),
     ));
     Made {
         query,

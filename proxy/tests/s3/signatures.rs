@@ -272,12 +272,6 @@ async fn malformed_signatures_have_aws_codes() {
         .send(&edge)
         .await
         .is("400 AuthorizationHeaderMalformed");
-    let region = format!(
-        "AWS4-HMAC-SHA256 Credential=main/20260101/US/s3/aws4_request, SignedHeaders=host, Signature={}",
-        "0".repeat(64)
-    );
-    let told = with(&region).send(&edge).await.is("400 AuthorizationHeaderMalformed");
-    assert_eq!(told.element("Region"), "us-east-1", "s3cmd reads it and signs again");
     with("AWS main:c2ln").send(&edge).await.is("400 InvalidRequest");
     with("Bearer x").send(&edge).await.is("400 InvalidArgument");
     let iam = "AWS4-HMAC-SHA256 Credential=main/20260101//iam/aws4_request, SignedHeaders=host, Signature=";

@@ -77,6 +77,26 @@ fn edge() -> Vec<Target> {
             ],
         },
         Target {
+            name: "xml",
+            run: fuzzing::xml,
+            seeds: || {
+                texts(&[
+                    "<Delete><Object><Key>a<![CDATA[&b]]>&#13;&lt;</Key></Object><Quiet>True</Quiet></Delete>",
+                    "<?xml version=\"1.0\"?><s:Delete xmlns:s=\"x\"><s:Object><s:Key>k</s:Key></s:Object></s:Delete>",
+                ])
+            },
+            words: &[
+                b"<![CDATA[",
+                b"]]>",
+                b"<!--",
+                b"-->",
+                b"&#x1F600;",
+                b"\r",
+                b"<Object/>",
+                b"<Key/>",
+            ],
+        },
+        Target {
             name: "copy-source",
             run: fuzzing::copy_source,
             seeds: || {

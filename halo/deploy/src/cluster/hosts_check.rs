@@ -173,7 +173,7 @@ fn check_ports(hosts: &Hosts) -> Result<(), String> {
 }
 
 /// Names become folders, and stand in lines for a shell.
-fn check_name(what: &str, name: &str) -> Result<(), String> {
+pub(crate) fn check_name(what: &str, name: &str) -> Result<(), String> {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     let begins_well = name.as_bytes().first().is_some_and(u8::is_ascii_alphanumeric);
     if begins_well && name.len() <= NAME_BYTES_MAX && name.bytes().all(plain) {

@@ -20,7 +20,7 @@ mod first_admin;
 mod folder;
 mod handover;
 mod hosts;
-mod hosts_check;
+pub(crate) mod hosts_check;
 mod init;
 mod machine_config;
 mod plan;

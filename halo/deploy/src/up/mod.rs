@@ -236,6 +236,9 @@ fn find_or_create(folder: &Folder, args: &UpArgs) -> anyhow::Result<Cluster> {
             plan,
         });
     }
+    if let Some(region) = &args.region {
+        crate::cluster::hosts_check::check_name("--region", region).map_err(anyhow::Error::msg)?;
+    }
     let wish = Wish {
         nodes: args.nodes.unwrap_or(NODES_DEFAULT),
         devices_per_node: args.devices.unwrap_or(1),

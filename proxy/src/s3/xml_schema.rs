@@ -1,0 +1,147 @@
+//! The elements that each request document may have. An operation that takes XML needs an entry here: s3s alone drops CDATA
+//! sections and unknown elements.
+
+use http::Method;
+
+use super::query::Query;
+use super::refuse;
+
+/// What an element contains.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Content {
+    /// Text in which whitespace counts.
+    Text,
+    /// Text without the whitespace around it.
+    Token,
+    /// As `Token`; an empty element counts as absent.
+    OptionalToken,
+    /// `true`, `1`, `false` or `0` in any case; an empty element counts as absent.
+    Boolean,
+    /// An empty element counts as absent.
+    Integer,
+    /// Text that repeats what the server reported earlier and asks for nothing.
+    Echo,
+    /// These children. Only a name that ends with `*` may be repeated.
+    Group(&'static [(&'static str, Content)]),
+}
+
+use Content::{Boolean, Echo, Group, Integer, OptionalToken, Text, Token};
+
+/// A document.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Schema {
+    pub(crate) root: &'static str,
+    /// Whether the root may have any name.
+    pub(crate) any_root: bool,
+    pub(crate) content: Content,
+}
+
+const fn schema(root: &'static str, children: &'static [(&'static str, Content)]) -> Schema {
+    Schema {
+        root,
+        any_root: false,
+        content: Group(children),
+    }
+}
+
+const TAGS: Content = Group(&[("Tag*", Group(&[("Key", Text), ("Value", Text)]))]);
+
+pub(crate) const TAGGING: Schema = schema("Tagging", &[("TagSet", TAGS)]);
+
+const CREATE_BUCKET: Schema = schema(
+    "CreateBucketConfiguration",
+    &[
+        ("LocationConstraint", Token),
+        ("Tags", TAGS),
+        ("Location", Group(&[("Name", Token), ("Type", Token)])),
+        ("Bucket", Group(&[("DataRedundancy", Token), ("Type", Token)])),
+    ],
+);
+
+const OBJECT: Content = Group(&[
+    ("Key", Text),
+    ("VersionId", Text),
+    ("ETag", Token),
+    ("LastModifiedTime", Token),
+    ("Size", Token),
+]);
+
+pub(crate) const DELETE: Schema = schema("Delete", &[("Object*", OBJECT), ("Quiet", Boolean)]);
+
+const PART: Content = Group(&[
+    ("PartNumber", Integer),
+    ("ETag", Token),
+    ("ChecksumCRC32", Token),
+    ("ChecksumCRC32C", Token),
+    ("ChecksumCRC64NVME", Token),
+    ("ChecksumSHA1", Token),
+    ("ChecksumSHA256", Token),
+    ("LastModified", Echo),
+    ("Size", Echo),
+]);
+
+/// AWS and MinIO ignore the name of this root, so clients use several.
+const COMPLETE: Schema = Schema {
+    any_root: true,
+    ..schema("CompleteMultipartUpload", &[("Part*", PART)])
+};
+
+const VERSIONING: Schema = schema(
+    "VersioningConfiguration",
+    &[("Status", Token), ("MfaDelete", OptionalToken)],
+);
+
+const CORS_RULE: Content = Group(&[
+    ("ID", Text),
+    ("AllowedOrigin*", Token),
+    ("AllowedMethod*", Token),
+    ("AllowedHeader*", Token),
+    ("ExposeHeader*", Token),
+    ("MaxAgeSeconds", Integer),
+]);
+
+const CORS: Schema = schema("CORSConfiguration", &[("CORSRule*", CORS_RULE)]);
+
+const PUBLIC_ACCESS_BLOCK: Schema = schema(
+    "PublicAccessBlockConfiguration",
+    &[
+        ("BlockPublicAcls", Boolean),
+        ("IgnorePublicAcls", Boolean),
+        ("BlockPublicPolicy", Boolean),
+        ("RestrictPublicBuckets", Boolean),
+    ],
+);
+
+const GRANTEE: Content = Group(&[
+    ("ID", Token),
+    ("DisplayName", Text),
+    ("EmailAddress", Token),
+    ("URI", Token),
+]);
+
+const GRANT: Content = Group(&[("Grantee", GRANTEE), ("Permission", Token)]);
+
+const ACL: Schema = schema(
+    "AccessControlPolicy",
+    &[
+        ("Owner", Group(&[("ID", Token), ("DisplayName", Text)])),
+        ("AccessControlList", Group(&[("Grant*", GRANT)])),
+    ],
+);
+
+/// The schema of a request's document; `None` for operations that take none or are not implemented.
+pub(crate) fn of(method: &Method, has_key: bool, query: &Query) -> Option<Schema> {
+    if refuse::creates_bucket(method, has_key, query) {
+        return Some(CREATE_BUCKET);
+    }
+    query.pairs().find_map(|(name, _)| match name {
+        "acl" => Some(ACL),
+        "cors" => Some(CORS),
+        "delete" => Some(DELETE),
+        "publicAccessBlock" => Some(PUBLIC_ACCESS_BLOCK),
+        "tagging" => Some(TAGGING),
+        "uploadId" => Some(COMPLETE),
+        "versioning" => Some(VERSIONING),
+        _ => None,
+    })
+}
