@@ -28,6 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
+use audit::AuditLog;
 use axum::Router;
 use clap::Args;
 use client::WrongDisks;
@@ -41,8 +42,8 @@ use halo_cli::secret::read_secret;
 use halo_cli::terminal;
 use halo_config::certificates::Certificates;
 use halo_config::load::{Loaded, load};
-use halo_config::{Config, DRAIN_MAX, MemoryBudget, Role, check, files, logging};
-use http_server::{Server, ServerOptions, Tls};
+use halo_config::{Config, MemoryBudget, Role, check, files, logging};
+use http_server::{HeaderCase, Server, ServerOptions, Tls};
 use hyper_util::service::TowerToHyperService;
 use ids::ClusterId;
 use node::StorageNode;
@@ -111,7 +112,13 @@ pub fn run(args: &ServerArgs) -> anyhow::Result<()> {
     }
     raise_open_files();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    let served = check::before_start(&config).and_then(|()| runtime.block_on(serve(config, args)));
+    // It outlives the runtime: requests that are cut at the end are recorded as they are dropped.
+    let audit = audit::Writer::start(
+        config.audit_file(&args.config),
+        config.audit_options(),
+        Arc::new(SystemClock),
+    )?;
+    let served = check::before_start(&config).and_then(|()| runtime.block_on(serve(config, args, audit.log())));
     // Threads that wait for a disk that never answers must not keep the process.
     runtime.shutdown_timeout(Duration::from_secs(2));
     if let Err(error) = &served {
@@ -142,7 +149,7 @@ struct ClockAndDice {
     dice: Arc<dyn Dice>,
 }
 
-async fn serve(config: Config, args: &ServerArgs) -> anyhow::Result<()> {
+async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Result<()> {
     let clock_and_dice = ClockAndDice {
         clock: Arc::new(SystemClock),
         dice: Arc::new(SystemDice),
@@ -192,7 +199,9 @@ async fn serve(config: Config, args: &ServerArgs) -> anyhow::Result<()> {
         identity: &identity,
         certificates: &certificates,
         clock_and_dice: &clock_and_dice,
+        audit: &audit,
     };
+    audit.started();
     let edges = Edges::start(&foundation, &at_rest).await?;
     let keystone = foundation.serve_identity().await?;
     let images = foundation.serve_images().await?;
@@ -215,6 +224,7 @@ async fn serve(config: Config, args: &ServerArgs) -> anyhow::Result<()> {
         readiness,
         monitoring,
         reload_certificates: Arc::new(move || certificates.reload()),
+        audit,
         clock,
         dice,
     });
@@ -239,7 +249,7 @@ async fn serve(config: Config, args: &ServerArgs) -> anyhow::Result<()> {
         () = signals.any() => None,
         wrong = refusal(storage.as_ref(), disks.as_ref()) => Some(wrong),
     };
-    let longest = images.drain.max(DRAIN_MAX);
+    let longest = config.longest_stop_wait();
     tracing::info!("ending: requests in progress may take {} s", longest.as_secs());
     beside.shutdown().await;
     tokio::join!(edges.end(), keystone.end(), images.end(), machines.end(), watched.end());
@@ -319,10 +329,7 @@ async fn start_storage(
 /// The listeners that serve S3 and Swift; none without that role.
 struct Edges {
     certificate: Option<Tls>,
-    /// How long requests in progress may take at the end.
-    drain: Duration,
-    /// Whether other processes listen at the same addresses.
-    shared: bool,
+    options: ServerOptions,
     ending: CancellationToken,
     servers: JoinSet<()>,
     /// What OpenStack's services change, for clients that may be gone.
@@ -333,11 +340,31 @@ impl Edges {
     fn none() -> Self {
         Self {
             certificate: None,
-            drain: DRAIN_MAX,
-            shared: false,
+            options: ServerOptions::default(),
             ending: CancellationToken::new(),
             servers: JoinSet::new(),
             running: TaskTracker::new(),
+        }
+    }
+
+    /// With the settings of a role's client ports, and no listener yet.
+    fn of(foundation: &services::Foundation<'_>, role: Role) -> Self {
+        let config = foundation.config;
+        let options = ServerOptions {
+            drain: config.stop_wait(role),
+            shared: config.shares_ports(),
+            proxies: config
+                .http
+                .as_ref()
+                .map(|http| http.proxies.clone())
+                .unwrap_or_default(),
+            audit: foundation.audit.clone(),
+            ..ServerOptions::default()
+        };
+        Self {
+            certificate: foundation.certificates.of(role),
+            options,
+            ..Self::none()
         }
     }
 
@@ -346,19 +373,17 @@ impl Edges {
             config,
             store,
             identity,
-            certificates,
             clock_and_dice,
+            ..
         } = *foundation;
-        let mut edges = Self::none();
         let Some(section) = config.proxy.as_ref().filter(|_| config.has(Role::Proxy)) else {
-            return Ok(edges);
+            return Ok(Self::none());
         };
-        edges.certificate = certificates.of(Role::Proxy);
-        edges.shared = config.shares_ports();
+        let mut edges = Self::of(foundation, Role::Proxy);
         let budget = MemoryBudget::here(config);
         let edge = parts::edge(section, budget, store.clone(), identity.directory(), clock_and_dice);
         for address in &section.listen {
-            let server = edges.bind(*address).await?;
+            let server = edges.bind(*address, HeaderCase::Aws).await?;
             edges
                 .servers
                 .spawn(server.run(edge.clone(), edges.ending.clone().cancelled_owned()));
@@ -371,7 +396,7 @@ impl Edges {
         if let Some(swift) = &section.swift {
             let edge = parts::swift_edge(swift, budget, store.clone(), identity, at_rest, clock_and_dice)?;
             for address in &swift.listen {
-                let server = edges.bind_swift(*address).await?;
+                let server = edges.bind(*address, HeaderCase::Swift).await?;
                 edges
                     .servers
                     .spawn(server.run(edge.clone(), edges.ending.clone().cancelled_owned()));
@@ -398,54 +423,29 @@ impl Edges {
     async fn watched(config: &Config, parts: &Arc<AdminParts>) -> anyhow::Result<Self> {
         let mut edges = Self::none();
         if let Some(section) = &config.metrics {
-            let options = ServerOptions {
-                connections_max: WATCHERS_MAX,
-                ..ServerOptions::default()
-            };
+            edges.options.connections_max = WATCHERS_MAX;
+            edges.options.drain = config.stop_wait(Role::Proxy);
             let router = api::health_router(parts.clone());
-            edges.serve_with(&section.listen, router, &options).await?;
+            edges.serve(&section.listen, router).await?;
         }
         Ok(edges)
     }
 
     /// Serves an OpenStack API.
     async fn serve(&mut self, listen: &[SocketAddr], router: Router) -> anyhow::Result<()> {
-        self.serve_with(listen, router, &ServerOptions::default()).await
-    }
-
-    async fn serve_with(
-        &mut self,
-        listen: &[SocketAddr],
-        router: Router,
-        options: &ServerOptions,
-    ) -> anyhow::Result<()> {
         let service = TowerToHyperService::new(router);
         for address in listen {
-            let server = self.bind_with(*address, options.clone()).await?;
+            let server = self.bind(*address, HeaderCase::OpenStack).await?;
             let ending = self.ending.clone().cancelled_owned();
             self.servers.spawn(server.run(service.clone(), ending));
         }
         Ok(())
     }
 
-    async fn bind(&self, address: SocketAddr) -> anyhow::Result<Server> {
-        self.bind_with(address, ServerOptions::default()).await
-    }
-
-    /// Swift's clients show header names as they come.
-    async fn bind_swift(&self, address: SocketAddr) -> anyhow::Result<Server> {
+    async fn bind(&self, address: SocketAddr, header_case: HeaderCase) -> anyhow::Result<Server> {
         let options = ServerOptions {
-            title_case: true,
-            ..ServerOptions::default()
-        };
-        self.bind_with(address, options).await
-    }
-
-    async fn bind_with(&self, address: SocketAddr, options: ServerOptions) -> anyhow::Result<Server> {
-        let options = ServerOptions {
-            drain: self.drain,
-            shared: self.shared,
-            ..options
+            header_case,
+            ..self.options.clone()
         };
         Ok(Server::bind_with(address, self.certificate.clone(), options).await?)
     }
@@ -456,7 +456,7 @@ impl Edges {
         self.ending.cancel();
         while self.servers.join_next().await.is_some() {}
         self.running.close();
-        let left = self.drain.saturating_sub(began.elapsed());
+        let left = self.options.drain.saturating_sub(began.elapsed());
         if tokio::time::timeout(left, self.running.wait()).await.is_err() {
             tracing::warn!(left = self.running.len(), "changes were cut at the end");
         }
@@ -471,7 +471,7 @@ mod tests {
     async fn work_that_waits_for_an_answer_does_not_keep_the_process() {
         let mut edges = Edges::none();
         edges.keep_on(std::future::pending());
-        let ended = tokio::time::timeout(DRAIN_MAX, edges.end()).await;
+        let ended = tokio::time::timeout(halo_config::DRAIN_MAX, edges.end()).await;
         assert!(ended.is_ok(), "it was waited for");
     }
 
@@ -479,7 +479,7 @@ mod tests {
     async fn requests_in_progress_have_the_time_that_a_setting_gives_them() {
         for (seconds, is_whole) in [(40, true), (20, false)] {
             let mut edges = Edges::none();
-            edges.drain = Duration::from_secs(seconds);
+            edges.options.drain = Duration::from_secs(seconds);
             let upload = edges.running.spawn(tokio::time::sleep(Duration::from_secs(30)));
             edges.end().await;
             assert_eq!(upload.is_finished(), is_whole, "{seconds} s");

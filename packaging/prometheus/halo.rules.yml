@@ -120,3 +120,11 @@ groups:
         annotations:
           summary: The certificate "{{ $labels.certificate }}" at {{ $labels.instance }} has ended
           description: Put a new one in its place, since others refuse this one. See docs/operations.md#a-certificate-ends
+
+      - alert: HaloAuditLogFails
+        expr: increase(halo_audit_write_errors_total[10m]) > 0 or sum without (reason) (increase(halo_audit_dropped_lines_total{reason="queue_full"}[10m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: The audit log at {{ $labels.instance }} cannot be written, or loses lines
+          description: Free space on its disk or fix its folder's permissions; the process's log has the error. See docs/audit.md#when-the-log-cannot-be-written

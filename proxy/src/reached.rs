@@ -1,11 +1,14 @@
 //! How a client reached an edge, for the URLs that answers tell.
 
 use http::{Extensions, HeaderMap};
-use http_server::ConnectionInfo;
+use http_server::{ConnectionInfo, Forwarded};
 
-/// The scheme of the client's URL. A balancer that ends TLS in front of us says so in `X-Forwarded-Proto`; who invents one is
-/// told nothing but his own word.
+/// The scheme of the client's URL. A balancer that ends TLS in front of us says so in `X-Forwarded-Proto`. That counts from
+/// anybody, as in release 0.2: a client that forges it changes only the links in its own response.
 pub(crate) fn scheme(extensions: &Extensions, headers: &HeaderMap) -> &'static str {
+    if let Some(scheme) = extensions.get::<Forwarded>().and_then(|said| said.scheme) {
+        return scheme;
+    }
     let tls = extensions.get::<ConnectionInfo>().is_some_and(|info| info.tls);
     let before = headers.get("x-forwarded-proto").and_then(|value| value.to_str().ok());
     let first = before.and_then(|list| list.split(',').next()).unwrap_or_default();
@@ -14,6 +17,14 @@ pub(crate) fn scheme(extensions: &Extensions, headers: &HeaderMap) -> &'static s
     } else {
         "http"
     }
+}
+
+/// The scheme, host and port of the client's URL.
+pub(crate) fn origin(extensions: &Extensions, headers: &HeaderMap) -> String {
+    let forwarded = extensions.get::<Forwarded>().and_then(|said| said.host.as_deref());
+    let host = forwarded.or_else(|| headers.get(http::header::HOST)?.to_str().ok());
+    let host = host.unwrap_or("localhost");
+    format!("{}://{host}", scheme(extensions, headers))
 }
 
 #[cfg(test)]

@@ -25,6 +25,7 @@ SMALL = (
     "manners",
     "versions_with_mc",
     "xml_responses",
+    "audit_log",
     "crowds",
     "policies",
     "erasure_coding",
@@ -36,7 +37,7 @@ SMALL = (
 
 
 def main() -> int:
-    runner = Runner("acceptance", __doc__, (*SMALL, "released_vms", "many_keys", "slow_senders"), SMALL)
+    runner = Runner("acceptance", __doc__, (*SMALL, "released_vms", "many_keys", "slow_senders", "reverse_proxies", "proxy_signatures"), SMALL)
     options = runner.options()
     with runner.folder(options) as folder:
         return runner.run(options, folder, lambda name, own: module(name)(OwnClusters(options, own)))

@@ -20,7 +20,7 @@ ROOT = {"PATH": PATH, "HOME": "/root", "USER": "root", "LANG": "C.UTF-8", "DEBIA
 #: pages, and the list of packages that apt could not download from here.
 WITHOUT_HALO = """
 dpkg --force-all --purge halo halo-compute
-rm -rf /etc/halo /etc/halo-agent /var/lib/halo /usr/sbin/policy-rc.d /var/lib/man-db/auto-update /var/lib/apt/lists/*
+rm -rf /etc/halo /etc/halo-agent /var/lib/halo /var/log/halo /usr/sbin/policy-rc.d /var/lib/man-db/auto-update /var/lib/apt/lists/*
 deluser --quiet halo
 """
 

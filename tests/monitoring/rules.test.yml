@@ -28,6 +28,9 @@ tests:
       - { series: 'halo_device_capacity_bytes{job="halo", instance="b", device="3"}', values: "100x60" }
       - { series: 'halo_certificate_remaining_seconds{job="halo", instance="a", certificate="cluster"}', values: "3600-60x120" }
       - { series: 'halo_certificate_remaining_seconds{job="halo", instance="b", certificate="cluster"}', values: "864000-60x120" }
+      - { series: 'halo_audit_write_errors_total{job="halo", instance="a"}', values: "0+1x60" }
+      - { series: 'halo_audit_dropped_lines_total{job="halo", instance="a", reason="queue_full"}', values: "0+1x60" }
+      - { series: 'halo_audit_dropped_lines_total{job="halo", instance="b", reason="queue_full"}', values: "0+1x60" }
     promql_expr_test:
       - eval_time: 1h
         expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -44,6 +47,7 @@ tests:
           - { labels: '{alertname="HaloDiskFull"}', value: 1 }
           - { labels: '{alertname="HaloCertificateEnds"}', value: 1 }
           - { labels: '{alertname="HaloCertificateEnded"}', value: 1 }
+          - { labels: '{alertname="HaloAuditLogFails"}', value: 2 }
 
   # One clock is wrong. Its node finds that of the others, who agree; only the wrong one is named.
   - interval: 1m
@@ -80,6 +84,8 @@ tests:
       - { series: 'halo_device_capacity_bytes{job="halo", instance="a", device="0"}', values: "100x60" }
       - { series: 'halo_clock_offset_seconds{job="halo", instance="a", peer="2"}', values: "1x60" }
       - { series: 'halo_certificate_remaining_seconds{job="halo", instance="a", certificate="cluster"}', values: "9000000-60x60" }
+      - { series: 'halo_audit_write_errors_total{job="halo", instance="a"}', values: "3x60" }
+      - { series: 'halo_audit_dropped_lines_total{job="halo", instance="a", reason="anonymous"}', values: "0+1x60" }
     promql_expr_test:
       - eval_time: 1h
         expr: ALERTS

@@ -17,7 +17,7 @@ from kit.cluster import Cluster  # noqa: E402
 from kit.runner import Runner, Skipped, module  # noqa: E402
 from real_images import MEMORY_TEST, fetched  # noqa: E402
 
-SMALL = ("clients", "keys", "holes", "bad_input", "images", "image_processes", "zeros")
+SMALL = ("clients", "keys", "holes", "bad_input", "images", "image_processes", "zeros", "header_case")
 
 
 def main() -> int:

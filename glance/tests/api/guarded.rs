@@ -36,6 +36,8 @@ const WORDS: &[&str] = &[
     "range: bytes=0-1 + if-range: \"another\"",
     "x-image-ticket: {image}",
     "x-openstack-image-size: 1",
+    "forwarded: for=127.0.0.1;proto=https;host=other",
+    "x-forwarded-for: 127.0.0.1 + x-forwarded-proto: https + x-forwarded-host: other",
 ];
 /// Other parameters, and texts beside them.
 const PARAMETERS: &str = "CARGO_PKG_VERSION all asc changes-since close cut-off desc domain_id false first http https \

@@ -11,6 +11,8 @@
 //! [compute]   # with role "compute": the compute service (Nova v2.1)
 //! [admin]     # every process: health, metrics, administration
 //! [metrics]   # health and metrics once more, for other machines
+//! [http]      # every client port: trusted proxies, the wait at a stop
+//! [audit]     # the audit log
 //! [log]
 //! ```
 //! A section says what a process is made of: addresses, disks, files. How a component works is set by the component's own
@@ -26,6 +28,7 @@
     reason = "a part of the executable, not a library for others"
 )]
 
+mod audit_section;
 pub mod certificates;
 pub mod check;
 pub mod container_sync;
@@ -45,12 +48,14 @@ use std::time::Duration;
 
 use compute::ComputeOptions;
 use glance::ImageSettings;
+use http_server::ProxyOptions;
 use identity::{IdentityOptions, LdapOptions};
 use node::{CacheSettings, WorkSettings};
 use proxy::s3::S3Options;
 use proxy::swift::{SwiftOptions, SyncOptions};
 use serde::{Deserialize, Serialize};
 
+pub use audit_section::AuditSection;
 pub use file_path::FilePath;
 pub use memory::MemoryBudget;
 
@@ -59,8 +64,8 @@ use crate::logging::LogSettings;
 /// The version of the file format this release writes. Raise it only with a reader for every earlier number.
 pub const CONFIG_VERSION: u32 = 1;
 
-/// How long requests in progress may take after the end was asked for, unless their service has a setting for it; `halo down`
-/// waits a little longer.
+/// How long requests in progress may take after the end was asked for, unless a setting says otherwise; `halo down` waits a
+/// little longer.
 pub const DRAIN_MAX: Duration = Duration::from_secs(15);
 /// How many key shards a cluster gets at its birth unless told otherwise.
 pub const KEY_SHARDS_DEFAULT: u64 = 8;
@@ -111,6 +116,10 @@ pub struct Config {
     pub admin: AdminSection,
     /// Health and metrics for other machines; only `admin` serves them without it.
     pub metrics: Option<MetricsSection>,
+    /// What all client ports share.
+    pub http: Option<HttpSection>,
+    /// The audit log; it is on without this section too.
+    pub audit: Option<AuditSection>,
     /// Logging.
     #[serde(default)]
     pub log: LogSettings,
@@ -383,7 +392,32 @@ pub struct MetricsSection {
     pub listen: Vec<SocketAddr>,
 }
 
+/// What all client ports share.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HttpSection {
+    /// How long a planned stop waits for requests in progress, in seconds. Unset: [`DRAIN_MAX`].
+    pub stop_wait_s: Option<u64>,
+    /// The reverse proxies in front of them.
+    #[serde(flatten)]
+    pub proxies: ProxyOptions,
+}
+
 impl Config {
+    /// How long a planned stop waits for the requests of a role. Images have a setting of their own; the longer one counts.
+    #[must_use]
+    pub fn stop_wait(&self, role: Role) -> Duration {
+        let shared = self.http.as_ref().and_then(|http| http.stop_wait_s);
+        let image = self.image.as_ref().filter(|_| role == Role::Image);
+        let own = image.map(|image| image.settings.stop_wait_s);
+        shared.max(own).map_or(DRAIN_MAX, Duration::from_secs)
+    }
+
+    /// How long a planned stop waits for any request.
+    #[must_use]
+    pub fn longest_stop_wait(&self) -> Duration {
+        self.stop_wait(Role::Proxy).max(self.stop_wait(Role::Image))
+    }
+
     /// Whether the process has a role.
     #[must_use]
     pub fn has(&self, role: Role) -> bool {

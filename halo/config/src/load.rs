@@ -226,6 +226,9 @@ fn check(config: &Config) -> Result<(), String> {
     if config.metrics.as_ref().is_some_and(|metrics| metrics.listen.is_empty()) {
         return Err("metrics.listen names no address".to_owned());
     }
+    if config.audit_options().max_bytes < audit::BYTES_MIN {
+        return Err(format!("audit.max_bytes must be at least {}", audit::BYTES_MIN));
+    }
     Ok(())
 }
 

@@ -180,3 +180,31 @@ fn what_is_written_reads_back_the_same() {
     assert_eq!(second.unknown, Vec::<String>::new());
     assert_eq!(toml::to_string(&second.config).expect("writable"), text);
 }
+
+#[test]
+fn the_wait_at_a_stop_is_the_longer_of_those_that_are_set() {
+    let waits = |sections: &str| {
+        let config = read(&format!("{GOOD}{sections}"), &[]).expect("good").config;
+        [Role::Proxy, Role::Image].map(|role| config.stop_wait(role).as_secs())
+    };
+    let image = "[image]\nlisten = []\nstop_wait_s = 5\n";
+    assert_eq!(waits(""), [15, 15]);
+    assert_eq!(waits(image), [15, 5]);
+    assert_eq!(waits(&format!("{image}[http]\nstop_wait_s = 1\n")), [1, 5]);
+    assert_eq!(waits(&format!("{image}[http]\nstop_wait_s = 90\n")), [90, 90]);
+}
+
+#[test]
+fn proxies_and_the_audit_log_are_configured_and_wrong_values_refused() {
+    let sections = "[http]\ntrusted_proxies = ['10.0.0.9', 'fd00::/64']\nforwarding_headers = 'forwarded'\n\
+                    [audit]\nfile = '/logs/a'\nlevel = 'all'\nmax_bytes = 2000000\n";
+    let loaded = read(&format!("{GOOD}{sections}"), &[]).expect("good");
+    assert_eq!(loaded.unknown, Vec::<String>::new());
+    assert_eq!(loaded.config.audit_file(Path::new("node.toml")), Path::new("/logs/a"));
+    for (good, wrong) in [("10.0.0.9", "proxy.example.org"), ("'all'", "'most'"), ("2000000", "5")] {
+        assert!(
+            read(&format!("{GOOD}{}", sections.replace(good, wrong)), &[]).is_err(),
+            "{wrong}"
+        );
+    }
+}

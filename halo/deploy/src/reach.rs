@@ -62,15 +62,34 @@ impl Reach {
         }
         match local_node(self.data.as_deref()) {
             Some(file) => of_node(&file),
-            None => {
-                if self.data.is_none() {
-                    let caller = rustix::process::geteuid().as_raw();
-                    check_meant(Path::new(DATA_DEFAULT), Path::new(NODE_FILE), caller)?;
-                }
-                let cluster = Cluster::find(self.data.as_deref().unwrap_or(Path::new(DATA_DEFAULT)))?;
-                cluster.admin_client().context("cannot read the admin token")
-            }
+            None => self.cluster()?.admin_client().context("cannot read the admin token"),
         }
+    }
+
+    /// The configuration files of its processes on this computer.
+    ///
+    /// # Errors
+    /// When there is no cluster here, or it was named by an endpoint.
+    pub fn configurations(&self) -> anyhow::Result<Vec<PathBuf>> {
+        ensure!(
+            self.endpoint.is_none(),
+            "this command reads files and cannot use --endpoint: run it on the node, or give --data"
+        );
+        if let Some(file) = local_node(self.data.as_deref()) {
+            check_readable(&file)?;
+            return Ok(vec![file]);
+        }
+        let Cluster { folder, plan } = self.cluster()?;
+        let processes = plan.processes.iter();
+        Ok(processes.map(|process| folder.process_config(&process.name)).collect())
+    }
+
+    fn cluster(&self) -> anyhow::Result<Cluster> {
+        if self.data.is_none() {
+            let caller = rustix::process::geteuid().as_raw();
+            check_meant(Path::new(DATA_DEFAULT), Path::new(NODE_FILE), caller)?;
+        }
+        Ok(Cluster::find(self.data.as_deref().unwrap_or(Path::new(DATA_DEFAULT)))?)
     }
 }
 

@@ -1,9 +1,9 @@
 //! OpenStack's services over the cluster's own records and objects: identity, images, machines, and what one asks of another.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
+use audit::AuditLog;
 use compute::{CatalogUnavailable, Compute, ImageCatalog, ImageFacts, ImageTicket};
 use glance::{Images, ImagesOptions};
 use halo_config::certificates::Certificates;
@@ -23,6 +23,7 @@ pub(super) struct Foundation<'a> {
     pub(super) identity: &'a Arc<Identity>,
     pub(super) certificates: &'a Certificates,
     pub(super) clock_and_dice: &'a ClockAndDice,
+    pub(super) audit: &'a AuditLog,
 }
 
 impl Foundation<'_> {
@@ -44,9 +45,7 @@ impl Foundation<'_> {
     }
 
     fn listeners(&self, role: Role, public_url: Option<&String>) -> (Edges, Kit) {
-        let mut edges = Edges::none();
-        edges.certificate = self.certificates.of(role);
-        edges.shared = self.config.shares_ports();
+        let edges = Edges::of(self, role);
         let kit = Kit {
             tokens: self.identity.clone(),
             dice: self.clock_and_dice.dice.clone(),
@@ -83,7 +82,6 @@ impl Foundation<'_> {
         };
         let service = &section.service;
         let (mut edges, kit) = self.listeners(Role::Image, service.public_url.as_ref());
-        edges.drain = Duration::from_secs(section.settings.stop_wait_s);
         let images = self.images(edges.running.clone())?;
         edges
             .serve(&service.listen, glance::router(images.clone(), kit))

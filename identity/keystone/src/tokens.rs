@@ -26,6 +26,7 @@ const EXPIRED_SHOWN_MS: u64 = 48 * 3_600_000;
 
 pub(crate) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
     let issued = call.service.log_in(&call.body, call.peer).await?;
+    call.logged_in(&issued.context);
     issued_answer(&call, &issued).await
 }
 

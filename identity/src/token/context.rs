@@ -3,6 +3,7 @@
 //! A [`TokenContext`] is computed anew from the records at every validation (bounded caching aside), never read out of
 //! the token alone: a role taken away, a disabled user or project shows at the next request.
 
+use audit::Actor;
 use serde::{Deserialize, Serialize};
 
 use crate::row::DEFAULT_DOMAIN;
@@ -203,6 +204,22 @@ impl TokenContext {
             application_credential: None,
             trust: None,
             admin_project: false,
+        }
+    }
+
+    /// Who asks, as the audit log names them.
+    #[must_use]
+    pub fn actor(&self) -> Actor {
+        Actor {
+            user: Some(self.user.id.clone()),
+            user_name: Some(self.user.name.clone()),
+            project: self.project().map(|project| project.id.clone()),
+            application_credential: self
+                .application_credential
+                .as_ref()
+                .map(|credential| credential.id.clone()),
+            trustee: self.trust.as_ref().map(|trust| trust.trustee.clone()),
+            ..Actor::default()
         }
     }
 

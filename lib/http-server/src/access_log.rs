@@ -1,7 +1,7 @@
 //! One line and one set of numbers per request, when its answer's last byte is gone. No key, token or signature is in
 //! them.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -13,6 +13,7 @@ use http_body::{Body, Frame, SizeHint};
 use tokio::time::Instant;
 
 use crate::admission::Permit;
+use crate::forwarded::Forwarded;
 use crate::server::ConnectionInfo;
 
 /// Requests by operation and status.
@@ -48,6 +49,8 @@ pub struct Summary {
 pub struct LogLine {
     began: Instant,
     peer: Option<SocketAddr>,
+    /// Behind a trusted proxy.
+    client: Option<IpAddr>,
     method: Method,
     status: StatusCode,
     first_byte: Duration,
@@ -61,6 +64,7 @@ impl LogLine {
         Self {
             began: Instant::now(),
             peer: request.extensions().get::<ConnectionInfo>().map(|info| info.peer),
+            client: request.extensions().get::<Forwarded>().and_then(|said| said.client),
             method: request.method().clone(),
             status: StatusCode::OK,
             first_byte: Duration::ZERO,
@@ -93,6 +97,7 @@ impl LogLine {
             target: "access",
             request = %id,
             peer = self.peer.map(tracing::field::display),
+            client = self.client.map(tracing::field::display),
             method = %self.method,
             operation,
             project = project.as_deref().unwrap_or("-"),

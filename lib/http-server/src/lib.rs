@@ -1,6 +1,7 @@
 //! HTTP under every edge and service: what it takes to face clients, whatever they speak.
 //!
-//! Knows: the listener, TLS, how much is worked on at once, clients that stall or send on, ranges of bytes, `/healthcheck`, the access log.
+//! Knows: the listener, TLS, how much is worked on at once, clients that stall or send on, ranges of bytes, `/healthcheck`, the access log,
+//! reverse proxies.
 //! Must not know: any protocol above HTTP/1.1, who asks, what is stored.
 //!
 //! ```text
@@ -9,8 +10,11 @@
 
 mod access_log;
 mod admission;
+mod audit_trail;
 mod customer;
 mod expect;
+mod forwarded;
+mod header_case;
 mod health;
 pub mod if_range;
 mod linger;
@@ -26,7 +30,10 @@ mod tls;
 
 pub use access_log::{LogLine, Logged, Summary};
 pub use admission::{Admission, AdmissionOptions, Permit};
+pub use audit_trail::audit_trail;
 pub use customer::customer;
+pub use forwarded::{Forwarded, ForwardingHeaders, Network, ProxyOptions, client_address, is_host};
+pub use header_case::HeaderCase;
 pub use linger::RequestBody;
 pub use places::Known;
 pub use range::{ByteRange, content_range};

@@ -8,9 +8,10 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use audit::AuditLog;
 use bytes::Bytes;
 use clock::SystemClock;
-use http::{Request, Response};
+use http::{Extensions, Request, Response};
 use http_body_util::Either;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -23,6 +24,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::expect::Expectation;
+use crate::forwarded::ProxyOptions;
+use crate::header_case::HeaderCase;
 use crate::health;
 use crate::linger::{Lingering, RequestBody, Unread};
 use crate::patient::Patient;
@@ -50,8 +53,12 @@ pub struct ServerOptions {
     pub buffer_bytes: usize,
     /// How long requests in progress may go on after the end was asked for.
     pub drain: Duration,
-    /// Header names of answers as `Title-Case`, for protocols whose clients show them.
-    pub title_case: bool,
+    /// How the header names of responses are spelled.
+    pub header_case: HeaderCase,
+    /// Whose forwarding headers count.
+    pub proxies: ProxyOptions,
+    /// Where the service records changes; it finds the log by [`audit_trail`](crate::audit_trail()).
+    pub audit: AuditLog,
     /// Whether other processes of the same user listen there too; one of them gets the connections, until it ends or hangs.
     pub shared: bool,
 }
@@ -66,7 +73,9 @@ impl Default for ServerOptions {
             headers_max: 512,
             buffer_bytes: 128 << 10,
             drain: Duration::from_secs(30),
-            title_case: false,
+            header_case: HeaderCase::default(),
+            proxies: ProxyOptions::default(),
+            audit: AuditLog::default(),
             shared: false,
         }
     }
@@ -148,6 +157,7 @@ impl Server {
         B::Error: Into<AnyError>,
     {
         let options = Arc::new(self.options);
+        let spelling = Arc::new(options.header_case.extensions().await);
         let places = Places::new(options.connections_max);
         let (tracker, ending) = (TaskTracker::new(), CancellationToken::new());
         let mut shutdown = pin!(shutdown);
@@ -171,6 +181,7 @@ impl Server {
                 peer,
                 tls: self.tls.clone(),
                 options: Arc::clone(&options),
+                spelling: Arc::clone(&spelling),
                 ending: ending.clone(),
             };
             let place = places.take(peer.ip());
@@ -190,6 +201,7 @@ struct Connection {
     peer: SocketAddr,
     tls: Option<Tls>,
     options: Arc<ServerOptions>,
+    spelling: Arc<Extensions>,
     ending: CancellationToken,
 }
 
@@ -242,9 +254,10 @@ impl Connection {
         let unread = Unread::default();
         let io = Lingering::new(Patient::new(io, self.options.write_timeout), unread.clone());
         let guest = Arc::clone(&place);
+        let (options, spelling) = (Arc::clone(&self.options), Arc::clone(&self.spelling));
         let service = service_fn(move |mut request: Request<Incoming>| {
             let busy = guest.busy();
-            request.extensions_mut().insert(info);
+            annotate(&mut request, info, &options);
             let expectation = Expectation::of(&request);
             let unread = unread.clone();
             let request = request.map(|body| RequestBody::new(body, unread.clone()));
@@ -252,6 +265,7 @@ impl Connection {
                 true => Err(health::answer()),
                 false => Ok(service.call(request)),
             };
+            let spelling = Arc::clone(&spelling);
             async move {
                 let mut response = match answer {
                     Ok(answer) => answer.await?.map(Either::Right),
@@ -259,6 +273,7 @@ impl Connection {
                 };
                 expectation.settle(&mut response, unread.is_body_read());
                 busy.answered(&response);
+                *response.extensions_mut() = Extensions::clone(&spelling);
                 Ok::<_, S::Error>(response.map(|body| Answering::new(body, busy)))
             }
         });
@@ -267,7 +282,7 @@ impl Connection {
             .header_read_timeout(self.options.head_timeout)
             .max_headers(self.options.headers_max)
             .max_buf_size(self.options.buffer_bytes)
-            .title_case_headers(self.options.title_case)
+            .title_case_headers(self.options.header_case.is_title_case())
             .serve_connection(TokioIo::new(io), service);
         let mut connection = pin!(connection);
         let ended = tokio::select! {
@@ -291,6 +306,18 @@ impl Connection {
     }
 }
 
+/// Tells the service where a request comes from, and where to record what it changes.
+fn annotate<B>(request: &mut Request<B>, info: ConnectionInfo, options: &ServerOptions) {
+    request.extensions_mut().insert(info);
+    if options.proxies.trusts(info.peer.ip()) {
+        let forwarded = options.proxies.read(request.headers());
+        request.extensions_mut().insert(forwarded);
+    }
+    if !request.method().is_safe() {
+        request.extensions_mut().insert(options.audit.clone());
+    }
+}
+
 /// How long a connection may take to end whose place is wanted.
 const LEAVING_MAX: Duration = Duration::from_secs(1);
 /// MEM-1: what the kernel keeps for a client beyond the bytes that are on their way. Left alone it keeps up to 4 MiB for each
@@ -298,7 +325,7 @@ const LEAVING_MAX: Duration = Duration::from_secs(1);
 const UNSENT_BYTES_MAX: u32 = 128 * 1024;
 
 /// Told to a client beyond the limit of connections.
-const TOO_MANY: &[u8] = b"HTTP/1.1 503 Slow Down\r\ncontent-length: 0\r\nretry-after: 1\r\nconnection: close\r\n\r\n";
+const TOO_MANY: &[u8] = b"HTTP/1.1 503 Slow Down\r\nContent-Length: 0\r\nRetry-After: 1\r\nConnection: close\r\n\r\n";
 
 #[cfg(test)]
 #[path = "server_tests.rs"]

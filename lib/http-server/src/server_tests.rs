@@ -187,7 +187,7 @@ async fn a_refusal_before_the_last_byte_says_that_the_connection_ends() {
             assert_ne!(stream.read_buf(&mut answer).await.expect("an answer"), 0, "its end");
         }
         let answer = String::from_utf8_lossy(&answer);
-        assert_eq!(answer.contains("connection: close"), is_last, "{answer}");
+        assert_eq!(answer.contains("Connection: close"), is_last, "{answer}");
     }
 }
 
@@ -302,4 +302,77 @@ async fn every_service_says_that_it_is_there() {
     )
     .await;
     assert!(bucket.starts_with("HTTP/1.1 404"), "{bucket}");
+}
+
+/// The raw response of a service that sets these headers and tells the client's address.
+async fn raw_response(options: ServerOptions, names: &'static [&'static str]) -> String {
+    let service = service_fn(move |request: Request<RequestBody>| {
+        let client = crate::client_address(request.extensions()).expect("a connection");
+        let mut response = Response::new(Full::<Bytes>::from(client.to_string()));
+        for name in names {
+            response.headers_mut().append(*name, http::HeaderValue::from(1));
+        }
+        std::future::ready(Ok::<_, Infallible>(response))
+    });
+    let (address, _stop) = start_with(service, None, options).await;
+    let mut stream = TcpStream::connect(address).await.expect("it listens");
+    let head = "GET / HTTP/1.1\r\nHOST: h\r\nETAG: 1\r\nX-Forwarded-For: 192.0.2.7\r\nConnection: close\r\n\r\n";
+    stream.write_all(head.as_bytes()).await.expect("sent");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.expect("a response");
+    response
+}
+
+#[tokio::test]
+async fn header_names_are_spelled_as_the_original_api_spells_them() {
+    const NAMES: &[&str] = &[
+        "etag",
+        "content-md5",
+        "www-authenticate",
+        "x-amz-meta-a",
+        "x-openstack-request-id",
+    ];
+    for (header_case, wanted) in [
+        (
+            HeaderCase::Aws,
+            "ETag Content-MD5 WWW-Authenticate x-amz-meta-a x-openstack-request-id",
+        ),
+        (
+            HeaderCase::Swift,
+            "Etag Content-Md5 Www-Authenticate X-Amz-Meta-A X-Openstack-Request-Id",
+        ),
+        (
+            HeaderCase::OpenStack,
+            "ETag Content-MD5 WWW-Authenticate X-Amz-Meta-A x-openstack-request-id",
+        ),
+    ] {
+        let options = ServerOptions {
+            header_case,
+            ..ServerOptions::default()
+        };
+        let response = raw_response(options, NAMES).await;
+        let found: Vec<&str> = response
+            .lines()
+            .filter_map(|line| Some(line.split_once(": ")?.0))
+            .collect();
+        assert_eq!(found.join(" "), format!("{wanted} Connection Content-Length Date"));
+    }
+}
+
+#[tokio::test]
+async fn sec_1_only_a_trusted_proxy_names_the_client() {
+    for (trusted, client) in [
+        (None, "127.0.0.1"),
+        (Some("10.0.0.0/8"), "127.0.0.1"),
+        (Some("127.0.0.1"), "192.0.2.7"),
+    ] {
+        let mut options = ServerOptions::default();
+        let network = trusted.map(|text| text.to_owned().try_into().expect("a network"));
+        options.proxies.trusted_proxies = network.into_iter().collect();
+        assert_eq!(
+            raw_response(options, &[]).await.lines().last(),
+            Some(client),
+            "{trusted:?}"
+        );
+    }
 }

@@ -1,6 +1,6 @@
 //! One line and one set of numbers for each request, when its answer's last byte is gone. No token and no secret is in them.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -12,7 +12,7 @@ use bytes::Bytes;
 use http::Method;
 use http::header::CONTENT_LENGTH;
 use http_body::{Frame, SizeHint};
-use http_server::{ConnectionInfo, Permit};
+use http_server::{ConnectionInfo, Forwarded, Permit};
 use tokio::time::Instant;
 
 /// Requests by service, method and status.
@@ -32,6 +32,8 @@ pub(crate) struct Line {
     service: &'static str,
     request: String,
     peer: Option<SocketAddr>,
+    /// Behind a trusted proxy.
+    client: Option<IpAddr>,
     method: Method,
     path: String,
     began: Instant,
@@ -44,6 +46,7 @@ impl Line {
             service,
             request: id.to_owned(),
             peer: request.extensions().get::<ConnectionInfo>().map(|info| info.peer),
+            client: request.extensions().get::<Forwarded>().and_then(|said| said.client),
             method: request.method().clone(),
             path: request.uri().path().to_owned(),
             began: Instant::now(),
@@ -129,6 +132,7 @@ impl Drop for LoggedBody {
             service,
             request,
             peer,
+            client,
             method,
             path,
             began,
@@ -138,6 +142,7 @@ impl Drop for LoggedBody {
             target: "access",
             request,
             peer = peer.map(tracing::field::display),
+            client = client.map(tracing::field::display),
             method = method.as_str(),
             path,
             status = self.status,

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use audit::Trail;
 use futures::StreamExt;
 use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, Method};
@@ -64,8 +65,9 @@ pub struct Call<S> {
     pub headers: HeaderMap,
     /// The id that the answer carries.
     pub request_id: String,
-    /// Whose address the request came from ([`http_server::customer`]), which may be a load balancer's.
+    /// The client's address ([`http_server::customer`]). Behind a load balancer that is not trusted it is the balancer's.
     pub peer: Option<IpAddr>,
+    pub(crate) trail: Trail,
     pub(crate) stream: Mutex<Option<store::Body>>,
     /// The document counts for as long as a handler has it.
     pub(crate) _room: Room,
@@ -129,6 +131,11 @@ impl<S> Call<S> {
     /// [`Refusal::Unauthorized`].
     pub fn caller(&self) -> Result<&TokenContext, Refusal> {
         self.caller.as_deref().ok_or(Refusal::Unauthorized)
+    }
+
+    /// Tells the audit log who has just logged in.
+    pub fn logged_in(&self, context: &TokenContext) {
+        self.trail.identify(|| context.actor());
     }
 
     /// The project the caller acts in.

@@ -12,6 +12,7 @@
 
 mod access_log;
 mod answer;
+mod auditing;
 mod body;
 mod call;
 pub mod form;

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
+use audit::Trail;
 use axum::Router;
 use axum::body::{Body, HttpBody};
 use axum::extract::rejection::RawPathParamsRejection;
@@ -11,8 +12,8 @@ use axum::extract::{RawPathParams, Request};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, on};
 use http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, HOST, RETRY_AFTER, VARY};
-use http::{HeaderMap, HeaderValue, StatusCode};
-use http_server::{Admission, AdmissionOptions, ConnectionInfo, customer};
+use http::{HeaderValue, StatusCode};
+use http_server::{Admission, AdmissionOptions, Forwarded, client_address, customer, is_host};
 use identity::policy::{Action, Grant};
 use identity::token::{TokenContext, TokenError};
 use percent_encoding::percent_decode_str;
@@ -20,6 +21,7 @@ use serde_json::Value;
 
 use crate::access_log::{Cause, Line, Room};
 use crate::answer::Answer;
+use crate::auditing::{self, Audit};
 use crate::body;
 use crate::call::{Asked, Call};
 use crate::refusal::Refusal;
@@ -99,6 +101,7 @@ impl<S: Service> Shared<S> {
     ) -> Response {
         let asked = self.asked(&request);
         let line = Line::begin(S::NAME, &asked.request_id, &request);
+        let mut audit = Audit::begin(route, &request, &asked.request_id);
         let (request, rest) = match route.takes {
             Takes::Document => (request, None),
             Takes::Stream => {
@@ -109,9 +112,13 @@ impl<S: Service> Shared<S> {
         };
         let mut room = None;
         let answered = match parameters {
-            Ok(parameters) => self.answer(route, &parameters, request, &asked, &mut room).await,
+            Ok(parameters) => {
+                self.answer(route, &parameters, request, &asked, &mut room, &mut audit)
+                    .await
+            }
             Err(_) => Err(Refusal::BadRequest("The path is not valid UTF-8.".into())),
         };
+        auditing::end(audit.change, &answered);
         let mut response = match answered {
             Ok(answer) => answer.into_response(),
             Err(refusal) => {
@@ -141,14 +148,16 @@ impl<S: Service> Shared<S> {
         request: Request,
         asked: &Asked,
         room: &mut Option<Room>,
+        audit: &mut Audit,
     ) -> Result<Answer, Refusal> {
         self.service.check(asked)?;
         let (parts, body) = request.into_parts();
         let auth_token = asked.header("x-auth-token").map(str::to_owned);
-        let caller = self.caller(route, auth_token.as_deref(), parts.uri.path()).await?;
+        let caller = self
+            .caller(route, auth_token.as_deref(), parts.uri.path(), &audit.trail)
+            .await?;
         let known = caller.is_some();
-        let peer = parts.extensions.get::<ConnectionInfo>();
-        let peer = peer.map(|info| customer(info.peer.ip()));
+        let peer = client_address(&parts.extensions).map(customer);
         let admission = if known { &self.known } else { &self.strangers };
         let part = part(route.action, caller.as_deref(), peer);
         let admitted = admission.admit(&part, 0).ok_or(Refusal::Unavailable)?;
@@ -176,9 +185,11 @@ impl<S: Service> Shared<S> {
             headers: parts.headers,
             request_id: asked.request_id.clone(),
             peer,
+            trail: audit.trail.clone(),
             stream: Mutex::new(stream),
             _room: room.clone(),
         };
+        auditing::describe(&mut audit.change, &call);
         let handling = (route.handler)(Arc::new(call));
         let handling = async move {
             let answer = handling.await?;
@@ -188,7 +199,12 @@ impl<S: Service> Shared<S> {
             return handling.await;
         }
         // What changes something is not left half done when the client hangs up, which ends this future and not that task.
-        let task = self.kit.running.spawn(handling);
+        let change = std::mem::take(&mut audit.change);
+        let task = self.kit.running.spawn(async move {
+            let result = handling.await;
+            auditing::end(change, &result);
+            result
+        });
         task.await.map_err(Refusal::internal)?
     }
 
@@ -198,6 +214,7 @@ impl<S: Service> Shared<S> {
         route: &Route<S>,
         token: Option<&str>,
         path: &str,
+        trail: &Trail,
     ) -> Result<Option<Arc<TokenContext>>, Refusal> {
         let caller = match token {
             Some(token) => match self.kit.tokens.validate_token(token).await {
@@ -207,6 +224,9 @@ impl<S: Service> Shared<S> {
             },
             None => None,
         };
+        if let Some(caller) = &caller {
+            trail.identify(|| caller.actor());
+        }
         if caller.is_none() && !route.action.grants().contains(&Grant::Anyone) {
             return Err(Refusal::Unauthorized);
         }
@@ -224,24 +244,23 @@ impl<S: Service> Shared<S> {
         Asked {
             method: request.method().clone(),
             path: uri.path_and_query().map_or_else(String::new, ToString::to_string),
-            base: self.base(headers),
+            base: self.base(request),
             headers: headers.clone(),
             request_id: self.request_id(),
         }
     }
 
     /// Where the client reached us; a Host header that is no host is not repeated.
-    fn base(&self, headers: &HeaderMap) -> String {
+    fn base(&self, request: &Request) -> String {
         if let Some(url) = &self.kit.public_url {
             return url.trim_end_matches('/').to_owned();
         }
-        let host = headers.get(HOST).and_then(|host| host.to_str().ok()).filter(|host| {
-            (1..=255).contains(&host.len())
-                && host
-                    .bytes()
-                    .all(|b| b.is_ascii_alphanumeric() || b".-:[]_".contains(&b))
-        });
-        let scheme = if self.kit.https { "https" } else { "http" };
+        let forwarded = request.extensions().get::<Forwarded>();
+        let own = request.headers().get(HOST).and_then(|host| host.to_str().ok());
+        let host = forwarded.and_then(|said| said.host.as_deref());
+        let host = host.or(own.filter(|host| is_host(host)));
+        let own = if self.kit.https { "https" } else { "http" };
+        let scheme = forwarded.and_then(|said| said.scheme).unwrap_or(own);
         format!("{scheme}://{}", host.unwrap_or("localhost"))
     }
 

@@ -4,6 +4,7 @@ use s3s::dto::{self, DeletedObject, ObjectIdentifier};
 use s3s::{S3Error, S3Request, S3Response, S3Result};
 use store::{Condition, DeleteOutcome, Key, VersionSelector};
 
+use super::auditing;
 use super::conditions::Conditions;
 use super::errors::{error, from_store, not_implemented};
 use super::names::{parse_etag, version_selector, version_text};
@@ -103,18 +104,25 @@ pub(crate) async fn many(
         return Err(error("MalformedXML"));
     }
     let bucket = edge.bucket(&caller, &request.input.bucket).await?;
+    let (store, cx) = (&edge.store, &caller.cx);
+    let container = archive::find(store, cx, &bucket).await.map_err(from_store)?;
+    let mut changes = Vec::new();
     let (mut asked, mut wanted, mut errors) = (Vec::new(), Vec::new(), Vec::new());
     for object in objects {
+        let change = caller.ticket.audit.deleting(&request.input.bucket, &object);
         match entry(&object) {
             Ok(entry) => {
                 wanted.push(entry);
                 asked.push(object);
+                changes.push(change);
             }
-            Err(cause) => errors.push(failed(&object, &cause)),
+            Err(cause) => {
+                auditing::deleted(change, Err(&cause));
+                errors.push(failed(&object, &cause));
+            }
         }
     }
-    let (store, cx) = (&edge.store, &caller.cx);
-    let done: Vec<S3Result<DeleteOutcome>> = match archive::find(store, cx, &bucket).await.map_err(from_store)? {
+    let done: Vec<S3Result<DeleteOutcome>> = match container {
         Some(container) => {
             let mut done = Vec::with_capacity(wanted.len());
             // One after the other, since a name may be there twice.
@@ -130,6 +138,9 @@ pub(crate) async fn many(
             done.into_iter().map(|done| done.map_err(from_store)).collect()
         }
     };
+    for (change, done) in changes.into_iter().zip(&done) {
+        auditing::deleted(change, done.as_ref());
+    }
     let mut gone = Vec::new();
     for (asked, done) in asked.iter().zip(done) {
         match done {

@@ -111,7 +111,10 @@ impl S3Edge {
         B::Error: Into<StdError>,
     {
         let inner = &self.0;
-        let ticket = Arc::new(Ticket::new(RequestId::new(inner.clock.now_ms(), inner.dice.u128())));
+        let mut ticket = Ticket::new(RequestId::new(inner.clock.now_ms(), inner.dice.u128()));
+        let named_by_host = bucket_in_host(&inner.domains, request.headers());
+        ticket.audit = super::auditing::Audit::begin(&request, named_by_host, ticket.id);
+        let ticket = Arc::new(ticket);
         let line = LogLine::begin(&request);
         let method = request.method().clone();
         let resource = request.uri().path().to_owned();
@@ -129,7 +132,8 @@ impl S3Edge {
                 .await;
         }
         let permit = response.extensions_mut().remove::<Arc<Permit>>();
-        let mut response = answer::complete(response, &method, &resource, &ticket);
+        let response = answer::complete(response, &method, &resource, &ticket);
+        let mut response = super::auditing::end(&ticket, response);
         if ticket.project.get().is_some() {
             response.extensions_mut().insert(Known);
         }

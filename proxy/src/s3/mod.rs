@@ -14,6 +14,7 @@
 
 mod abandoned;
 mod answer;
+mod auditing;
 mod auth;
 mod buckets;
 mod checksums;

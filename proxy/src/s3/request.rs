@@ -10,6 +10,7 @@ use s3s::{S3Request, S3Result};
 use store::{RequestContext, RequestId, Share, StoreError};
 
 use super::chunked::Trailers;
+use super::auditing::Audit;
 use super::conditions::Conditions;
 use super::copy_source::SourceName;
 use super::errors::error;
@@ -34,6 +35,8 @@ pub(crate) struct Ticket {
     pub(crate) bytes_in: AtomicU64,
     /// Memory of what is held whole, once verified.
     pub(crate) memory: OnceLock<Share>,
+    /// Its record in the audit log.
+    pub(crate) audit: Audit,
 }
 
 impl Ticket {
@@ -47,6 +50,7 @@ impl Ticket {
             error: OnceLock::new(),
             bytes_in: AtomicU64::new(0),
             memory: OnceLock::new(),
+            audit: Audit::default(),
         }
     }
 

@@ -11,7 +11,7 @@ use super::listing::escape;
 use super::path::{Path, quote, unquote};
 use super::reply::{Answer, Refused, Reply, bad_request, refuse_with};
 use super::request::{Query, SwiftRequest};
-use super::{change, container, heartbeat};
+use super::{auditing, change, container, heartbeat};
 
 /// The most names of one request.
 pub(crate) const DELETES_MAX: usize = 10_000;
@@ -200,8 +200,10 @@ async fn one(request: &Arc<SwiftRequest>, (container, object): Name) -> (Name, R
         container: Some(container.clone()),
         object: (!object.is_empty()).then(|| object.clone()),
     };
-    let result = delete_one(request, path).await.map_err(|refused| refused.status);
-    ((container, object), result)
+    let change = auditing::part(request, &Method::DELETE, &path);
+    let result = delete_one(request, path).await;
+    auditing::end_part(change, &result, StatusCode::NO_CONTENT);
+    ((container, object), result.map_err(|refused| refused.status))
 }
 
 async fn delete_one(request: &Arc<SwiftRequest>, path: Path) -> Result<(), Refused> {

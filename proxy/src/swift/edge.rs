@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use audit::Change;
 use bytes::Bytes;
 use clock::{Dice, WallClock};
 use futures::StreamExt;
@@ -23,7 +24,7 @@ use super::routes::{self, Level};
 use super::tempurl::{self, Signed};
 use super::work::Work;
 use super::{
-    SwiftOptions, account, authorize, bulk, change, container, copy, cors, expiry, extract, formpost, info,
+    SwiftOptions, account, auditing, authorize, bulk, change, container, copy, cors, expiry, extract, formpost, info,
     put as objects, quota, ratelimit, read, remap, slo, staticweb, sync, versions,
 };
 use crate::host::Domains;
@@ -137,9 +138,10 @@ impl SwiftEdge {
             .filter(|said| *said == KEEP_ALIVE)
             .cloned();
         let body: Incoming = Box::pin(Stalling::new(body, swift.options.body_idle));
-        let mut permit = None;
-        let reply = self.answer(parts, body, &ticket, &mut permit).await;
+        let (mut permit, mut change) = (None, Change::default());
+        let reply = self.answer(parts, body, &ticket, &mut permit, &mut change).await;
         let reply = reply.unwrap_or_else(|refused| *refused);
+        change.end(reply.status, None);
         let mut response = finish(reply, &ticket, head);
         if let Some(stays) = stays {
             response.headers_mut().insert(header::CONNECTION, stays);
@@ -157,8 +159,9 @@ impl SwiftEdge {
         body: Incoming,
         ticket: &'a Arc<Ticket>,
         permit: &'a mut Option<Permit>,
+        change: &'a mut Change,
     ) -> BoxFuture<'a, Answer> {
-        Box::pin(self.answer_unboxed(parts, body, ticket, permit))
+        Box::pin(self.answer_unboxed(parts, body, ticket, permit, change))
     }
 
     async fn answer_unboxed(
@@ -167,6 +170,7 @@ impl SwiftEdge {
         body: Incoming,
         ticket: &Arc<Ticket>,
         permit: &mut Option<Permit>,
+        change: &mut Change,
     ) -> Answer {
         let swift = &self.swift;
         remap::rewrite(&self.domains, &mut parts)?;
@@ -176,7 +180,10 @@ impl SwiftEdge {
         }
         let path = Path::parse(path)?;
         let mut request = SwiftRequest::new(swift.clone(), Arc::clone(ticket), path, parts, body)?;
-        self.identify(&mut request).await?;
+        *change = auditing::begin(&request);
+        let identified = self.identify(&mut request).await;
+        auditing::identify(&request);
+        identified?;
         let _ = ticket.operation.set(operation(&request));
         let project = request.path.project().unwrap_or_default().to_owned();
         let part = part(&request.work, &project);
@@ -198,6 +205,7 @@ impl SwiftEdge {
         if request.principal.is_some() || request.by_signature.is_some() || request.elsewhere.is_some() {
             let _ = ticket.known.set(Known);
         }
+        auditing::identify(&request);
         let request = Arc::new(request);
         let page = if may_visit && request.elsewhere.is_none() {
             staticweb::visit(&request).await
@@ -214,6 +222,9 @@ impl SwiftEdge {
             (None, Err(refused)) => Err(refused),
         };
         let mut reply = answer.unwrap_or_else(|refused| *refused);
+        if auditing::has_parts(&request.work, reply.status) {
+            std::mem::take(change).discard();
+        }
         if let Some(signed) = signed {
             signed.dress(&request, reply.status, &mut reply.headers);
         }
@@ -242,7 +253,7 @@ impl SwiftEdge {
                 if parts.method != Method::GET {
                     return Some(Err(refuse(StatusCode::METHOD_NOT_ALLOWED)));
                 }
-                let origin = origin(parts);
+                let origin = reached::origin(&parts.extensions, &parts.headers);
                 let answer = v1.answer(&parts.headers, &origin, self.swift.clock.now_ms()).await;
                 if answer.is_ok() {
                     let _ = ticket.known.set(Known);
@@ -317,17 +328,6 @@ async fn check(request: &mut SwiftRequest) -> Result<Option<Signed>, Refused> {
     tempurl::judge(request).await
 }
 
-/// What the client reached us under.
-fn origin(parts: &http::request::Parts) -> String {
-    let scheme = reached::scheme(&parts.extensions, &parts.headers);
-    let host = parts
-        .headers
-        .get(header::HOST)
-        .and_then(|host| host.to_str().ok())
-        .unwrap_or("localhost");
-    format!("{scheme}://{host}")
-}
-
 /// Does what was judged.
 async fn route(request: &Arc<SwiftRequest>) -> Answer {
     let level = Level::of(&request.path);
@@ -383,12 +383,6 @@ fn summary(ticket: &Ticket, status: StatusCode) -> Summary {
     }
 }
 
-/// `tx`, 21 hex digits, `-`, the second of the request in ten.
-fn transaction(id: RequestId) -> String {
-    let digits = id.to_string();
-    format!("tx{}-{:010x}", &digits[11..], id.made_ms() / 1000)
-}
-
 /// The head of an answer as it is sent.
 fn finish(reply: Reply, ticket: &Ticket, head: bool) -> Response<ResponseBody> {
     let length = reply.length();
@@ -397,7 +391,7 @@ fn finish(reply: Reply, ticket: &Ticket, head: bool) -> Response<ResponseBody> {
         mut headers,
         body,
     } = reply;
-    let id = transaction(ticket.id);
+    let id = ticket.transaction();
     put(&mut headers, "x-trans-id", &id);
     put(&mut headers, "x-openstack-request-id", &id);
     let bodiless = status == StatusCode::NO_CONTENT || status == StatusCode::NOT_MODIFIED;

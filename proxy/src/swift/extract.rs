@@ -12,6 +12,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use store::{Body, BodyError, PutObject};
 use tokio::sync::Mutex;
 
+use super::auditing;
 use super::bulk::{FAILURES_MAX, Outcome, report, words};
 use super::bunzip::bunzip;
 use super::format::Format;
@@ -61,7 +62,12 @@ async fn take_apart(request: Arc<SwiftRequest>, archive: Archive) -> Outcome {
         let stored = match file.kind {
             Kind::Other => continue,
             Kind::Lost => Err(refuse(StatusCode::BAD_REQUEST)),
-            Kind::File => store_file(&request, &archive, &file, &path, &mut containers).await,
+            Kind::File => {
+                let change = auditing::part(&request, &Method::PUT, &path);
+                let stored = store_file(&request, &archive, &file, &path, &mut containers).await;
+                auditing::end_part(change, &stored, StatusCode::CREATED);
+                stored
+            }
         };
         match stored {
             Ok(()) => created += 1,
@@ -142,7 +148,10 @@ async fn create(request: &Arc<SwiftRequest>, name: &str) -> Result<(), Refused> 
     };
     let (query, headers) = (Query::default(), HeaderMap::new());
     let inner = request.subrequest(Method::PUT, path, query, headers).await?;
-    super::container::handle(&inner).await.map(drop)
+    let change = auditing::part(request, &Method::PUT, &inner.path);
+    let created = super::container::handle(&inner).await.map(drop);
+    auditing::end_part(change, &created, StatusCode::CREATED);
+    created
 }
 
 async fn store_file(

@@ -9,12 +9,14 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use audit::Actor;
 use futures::StreamExt;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use http_server::Known;
 use store::{Body, PutObject};
 use tokio::sync::Mutex;
 
+use super::auditing;
 use super::multipart_form::{Field, Form};
 use super::path::{Path, quote, unquote};
 use super::put::{self, Target};
@@ -211,6 +213,7 @@ async fn check(request: &SwiftRequest, terms: &Terms) -> Result<Limits, Refused>
     );
     signer(request, &signature, &[text]).await?.ok_or_else(wrong)?;
     let _ = request.ticket.known.set(Known);
+    request.trail.identify(|| Actor::signed("form_post"));
     Ok(Limits { size, count })
 }
 
@@ -238,13 +241,20 @@ async fn store_file(
         ..request.path.clone()
     };
     let request = Arc::new(request.preauthorized(Method::PUT, path, Query::default(), headers));
-    let target = Target::of(&request).await?;
-    let room = target.check_quota(&request, 0).await?;
+    let change = auditing::part(&request, &Method::PUT, &request.path);
+    let stored = put_file(&request, form, most).await;
+    auditing::end_part(change, &stored, StatusCode::CREATED);
+    stored
+}
+
+async fn put_file(request: &Arc<SwiftRequest>, form: &Arc<Mutex<Form>>, most: u64) -> Result<(), Refused> {
+    let target = Target::of(request).await?;
+    let room = target.check_quota(request, 0).await?;
     let put = PutObject {
         attributes: target.said.attributes.clone(),
         ..PutObject::plain()
     };
-    let done = put::commit(&request, &target, &target.said, put, content(form, room.min(most))).await;
+    let done = put::commit(request, &target, &target.said, put, content(form, room.min(most))).await;
     done.map(drop).map_err(|failed| match failed.status {
         StatusCode::PAYLOAD_TOO_LARGE => refused(StatusCode::PAYLOAD_TOO_LARGE, "max_file_size exceeded"),
         _ => failed,

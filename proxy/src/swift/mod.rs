@@ -19,6 +19,7 @@ mod account;
 mod acl;
 pub(crate) mod archive;
 mod attributes;
+mod auditing;
 mod authorize;
 mod bulk;
 mod bunzip;

@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use audit::Trail;
 use bytes::Bytes;
 use futures::StreamExt;
 use http::header::REFERER;
@@ -13,7 +14,6 @@ use percent_encoding::percent_decode_str;
 use store::{BodyError, Bucket, BucketConfig, RequestContext, RequestId, Share, StoreError, Totals};
 use tokio::sync::OnceCell;
 
-use super::authorize;
 use super::context::Swift;
 use super::path::Path;
 use super::principal::{AccountAccess, Principal};
@@ -23,6 +23,7 @@ use super::settings::Settings;
 use super::sync::Elsewhere;
 use super::tempurl::Scope;
 use super::work::Work;
+use super::{auditing, authorize};
 use crate::reached;
 
 /// The bytes of a request as they arrive.
@@ -120,6 +121,12 @@ impl Ticket {
             bytes_in,
         }
     }
+
+    /// The id as Swift writes it: `tx`, 21 hex digits, `-`, the second of the request in ten.
+    pub(crate) fn transaction(&self) -> String {
+        let digits = self.id.to_string();
+        format!("tx{}-{:010x}", &digits[11..], self.id.made_ms() / 1000)
+    }
 }
 
 /// A container, and what its shard keeps with it.
@@ -136,6 +143,8 @@ pub(crate) struct SwiftRequest {
     pub(crate) swift: Swift,
     pub(crate) cx: RequestContext,
     pub(crate) ticket: Arc<Ticket>,
+    /// Its record in the audit log.
+    pub(crate) trail: Trail,
     pub(crate) method: Method,
     /// The path, encoded.
     pub(crate) raw_path: String,
@@ -153,7 +162,7 @@ pub(crate) struct SwiftRequest {
     pub(crate) now_ms: u64,
     /// The scheme of the URL that the client asked for.
     pub(crate) scheme: &'static str,
-    /// The address it came from.
+    /// The client's address.
     pub(crate) peer: Option<std::net::IpAddr>,
     /// Who asks; nobody without a token.
     pub(crate) principal: Option<Arc<Principal>>,
@@ -184,16 +193,18 @@ impl SwiftRequest {
         let (work, query) = Work::of(&parts.method, &path, query, &parts.headers);
         let project = path.project().unwrap_or_default().to_owned();
         let cx = RequestContext::new(ticket.id, project, swift.options.deadline);
-        let peer = parts
-            .extensions
-            .get::<http_server::ConnectionInfo>()
-            .map(|info| info.peer.ip());
+        let peer = http_server::client_address(&parts.extensions);
+        let importance = auditing::importance(&parts.method, &work, &path, &parts.headers);
+        let trail =
+            |importance| http_server::audit_trail(&parts.extensions, importance, "swift", || ticket.transaction());
+        let trail = importance.map(trail).unwrap_or_default();
         Ok(Self {
             now_ms: swift.clock.now_ms(),
             memory: swift.store.document_memory(&cx.project),
             swift,
             cx,
             ticket,
+            trail,
             method: parts.method,
             asked_path: parts
                 .extensions
@@ -249,6 +260,7 @@ impl SwiftRequest {
             swift: self.swift.clone(),
             cx: self.cx.acting_for(path.project().unwrap_or_default().to_owned()),
             ticket: Arc::clone(&self.ticket),
+            trail: self.trail.clone(),
             method,
             raw_path: path.encoded(version),
             asked_path: path.encoded(version),

@@ -53,6 +53,8 @@ const WORDS: &[&str] = &[
     "x-amz-tagging: a=b",
     "x-delete-after: 1",
     "x-delete-at: 9999999999",
+    "forwarded: for=127.0.0.1;proto=https;host=other",
+    "x-forwarded-for: 127.0.0.1 + x-forwarded-proto: https + x-forwarded-host: other",
 ];
 /// Other headers, and texts beside them.
 const HEADERS: &str = "bytes cache-control close connection content-disposition content-encoding content-language \

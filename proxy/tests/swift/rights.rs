@@ -83,6 +83,8 @@ const WORDS: &[&str] = &[
     "x-versions-enabled: false",
     "x-versions-location: d",
     "x-web-mode: true",
+    "forwarded: for=127.0.0.1;proto=https;host=other",
+    "x-forwarded-for: 127.0.0.1 + x-forwarded-proto: https + x-forwarded-host: other",
 ];
 /// Other headers, and texts beside them.
 const HEADERS: &str = "accept-ranges access-control-allow-origin access-control-expose-headers authorization bytes \

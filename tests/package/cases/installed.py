@@ -1,6 +1,11 @@
 """An installed package has all that it should, and starts nothing."""
 
-FOLDERS = {"/etc/halo": "halo halo 750", "/var/lib/halo": "root root 755", "/var/lib/halo/metadata": "halo halo 750"}
+FOLDERS = {
+    "/etc/halo": "halo halo 750",
+    "/var/lib/halo": "root root 755",
+    "/var/lib/halo/metadata": "halo halo 750",
+    "/var/log/halo": "halo halo 750",
+}
 MANUALS = "zcat /usr/share/man/man1/halo*.gz /usr/share/man/man1/ring-builder*.gz | groff -Kutf8 -man -Tutf8 -ww -z 2>&1"
 #: Prints what bash offers for the last word.
 COMPLETE = """

@@ -31,5 +31,5 @@ def run(world):
     with world.system() as system:
         system.install(package)
         said = system.must("dpkg", "--purge", "halo")
-        for folder in ("/etc/halo", "/var/lib/halo", "/etc/needrestart/conf.d/halo.conf"):
+        for folder in ("/etc/halo", "/var/lib/halo", "/var/log/halo", "/etc/needrestart/conf.d/halo.conf"):
             assert not system.exists(folder), f"{folder} is left: {said}"

@@ -43,6 +43,8 @@ const WORDS: &[&str] = &[
     "x-openstack-nova-api-version: 2.40",
     "x-openstack-nova-api-version: latest",
     "host: elsewhere",
+    "forwarded: for=127.0.0.1;proto=https;host=other",
+    "x-forwarded-for: 127.0.0.1 + x-forwarded-proto: https + x-forwarded-host: other",
 ];
 /// Other parameters, and texts beside them.
 const PARAMETERS: &str = "CURRENT UNKNOWN UP asc availability_zone base config_drive created_at deleted desc description \

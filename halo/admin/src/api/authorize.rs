@@ -15,8 +15,8 @@ use http::{HeaderMap, StatusCode};
 use identity::policy::{self, Action, Target};
 use identity::token::{ROLE_ADMIN, ROLE_READER, Scope, TokenContext, TokenError};
 
-use super::AdminParts;
 use super::refusal::ApiError;
+use super::{AdminParts, auditing};
 
 /// What the admin API is called in access rules of application credentials.
 const SERVICE: &str = "cluster";
@@ -30,22 +30,32 @@ pub(super) struct Guard {
     pub(super) action: Action,
 }
 
-/// Lets a request pass that the policy table grants.
+/// Lets a request pass that the policy table grants, and records it in the audit log either way.
 pub(super) async fn authorize(State(guard): State<Guard>, request: Request, next: Next) -> Response {
-    let caller = match caller(&guard.parts, request.headers()).await {
-        Ok(caller) => caller,
-        Err(refused) => return refused.into_response(),
+    let (trail, mut change) = auditing::begin(&guard.parts.audit, guard.action, &request);
+    let caller = caller(&guard.parts, request.headers()).await;
+    if let Ok(Some(caller)) = &caller {
+        trail.identify(|| caller.actor());
+    }
+    let response = match caller.and_then(|caller| permit(guard.action, caller.as_deref(), &request)) {
+        Ok(()) => auditing::run(&mut change, request, next).await,
+        Err(refused) => refused.into_response(),
     };
-    let by_rules = caller
-        .as_ref()
-        .is_none_or(|caller| caller.allows(SERVICE, request.method().as_str(), request.uri().path()));
-    if by_rules && policy::allowed(guard.action, caller.as_deref(), &Target::default()) {
-        next.run(request).await
+    change.end(response.status(), None);
+    response
+}
+
+fn permit(action: Action, caller: Option<&TokenContext>, request: &Request) -> Result<(), ApiError> {
+    let by_rules = caller.is_none_or(|caller| caller.allows(SERVICE, request.method().as_str(), request.uri().path()));
+    if by_rules && policy::allowed(action, caller, &Target::default()) {
+        Ok(())
     } else if caller.is_none() {
-        ApiError::new(StatusCode::UNAUTHORIZED, "the token is missing or wrong").into_response()
+        Err(ApiError::new(StatusCode::UNAUTHORIZED, "the token is missing or wrong"))
     } else {
-        let sentence = format!("you may not do {}", guard.action.name());
-        ApiError::new(StatusCode::FORBIDDEN, sentence).into_response()
+        Err(ApiError::new(
+            StatusCode::FORBIDDEN,
+            format!("you may not do {}", action.name()),
+        ))
     }
 }
 

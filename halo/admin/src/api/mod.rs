@@ -9,6 +9,7 @@
 //!
 //! Knows: the cluster's parts by their own interfaces. Must not know: how they do it.
 
+mod auditing;
 mod authorize;
 mod certificates;
 mod evidence;
@@ -37,6 +38,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use audit::AuditLog;
 use client::ClusterClient;
 use clock::{Dice, WallClock};
 use compute::Compute;
@@ -142,6 +144,8 @@ pub struct AdminParts {
     pub monitoring: Monitoring,
     /// This process's certificates.
     pub reload_certificates: ReloadCertificates,
+    /// Where changes are recorded.
+    pub audit: AuditLog,
     /// The time.
     pub clock: Arc<dyn WallClock>,
     /// Request ids.
@@ -173,7 +177,8 @@ pub async fn serve(
         shutdown.await;
         drop(told);
     };
-    let serving = axum::serve(listener, routes::router(parts)).with_graceful_shutdown(ending);
+    let service = routes::router(parts).into_make_service_with_connect_info::<SocketAddr>();
+    let serving = axum::serve(listener, service).with_graceful_shutdown(ending);
     tokio::select! {
         ended = serving => ended,
         // A client that keeps its connection open must not keep the process.

@@ -192,6 +192,7 @@ fn parts() -> AdminParts {
         readiness: Arc::new(Silent),
         monitoring: crate::monitoring::tests::silent(),
         reload_certificates: Arc::new(|| Err("the certificate stays what it was".to_owned())),
+        audit: AuditLog::default(),
         clock,
         dice,
     }

@@ -3,6 +3,7 @@
 //!
 //! Knows: the API's paths and answers, and how to show them. Must not know: the cluster's inside.
 
+mod audit_search;
 mod hosts;
 mod membership;
 mod policy;
@@ -86,6 +87,8 @@ enum Action {
     /// Hosts of machines; machines themselves are looked after with the openstack client.
     #[command(subcommand)]
     Compute(hosts::ComputeAction),
+    /// Search the audit log: who deleted or changed what. Reads the files of this computer's processes.
+    Audit(audit_search::AuditArgs),
 }
 
 #[derive(Subcommand, Debug)]
@@ -213,8 +216,12 @@ pub async fn run(args: AdminArgs) -> anyhow::Result<bool> {
         shown.show(&done, || terminal::line(&done.done))?;
         return Ok(true);
     }
+    if let Action::Audit(wanted) = &args.action {
+        return audit_search::run(&args.reach, wanted, &shown).map(|()| true);
+    }
     let client = args.reach.client()?;
     match args.action {
+        Action::Audit(_) => unreachable!("handled above"),
         Action::Status => {
             let status: Status = client.get("/v1/status").await?;
             shown.show(&status, || tables::status(&status))?;

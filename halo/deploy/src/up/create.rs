@@ -323,6 +323,8 @@ pub fn config_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) 
             token_file: near(folder.admin_token()),
         },
         metrics: None,
+        http: None,
+        audit: None,
         log: LogSettings::default(),
     }
 }

@@ -8,8 +8,8 @@
 //! DIR/object.builder, DIR/object.ring
 //! DIR/tls/                certificate.pem, key.pem (with --tls)
 //! DIR/node-1/             node.toml, node.member (says that the node was in use), node.addresses (where the nodes were last),
-//!                         halo.log, metadata/, device-0/
-//! DIR/proxy/              node.toml, node.addresses, halo.log (where that is a process of its own)
+//!                         halo.log, audit.log, metadata/, device-0/
+//! DIR/proxy/              node.toml, node.addresses, halo.log, audit.log (where that is a process of its own)
 //! DIR/services/           the same, of the process for images and machines
 //! DIR/run/                processes.json, lock
 //! ```

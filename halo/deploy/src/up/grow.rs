@@ -90,6 +90,12 @@ fn settings_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) ->
     let mut own = Table::try_from(config_of(folder, plan, process)).expect("a configuration has a TOML form");
     if let Some(first) = plan.nodes().next() {
         let first = peers::settings(folder, &first.name)?;
+        for section in peers::OPTIONAL
+            .into_iter()
+            .filter(|section| first.contains_key(*section))
+        {
+            own.insert(section.to_owned(), Value::Table(Table::new()));
+        }
         for section in peers::FOR_CLIENTS {
             if let (Some(Value::Table(own)), Some(Value::Table(first))) = (own.get_mut(section), first.get(section)) {
                 take_over(own, first);
@@ -99,9 +105,9 @@ fn settings_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) ->
     Ok(own)
 }
 
-/// Takes over all settings but the addresses.
+/// Takes over all settings but those that each process has for itself.
 fn take_over(own: &mut Table, first: &Table) {
-    for (key, value) in first.iter().filter(|(key, _)| *key != "listen") {
+    for (key, value) in first.iter().filter(|(key, _)| !peers::OWN.contains(&key.as_str())) {
         match (own.get_mut(key), value) {
             (Some(Value::Table(own)), Value::Table(first)) => take_over(own, first),
             _ => {

@@ -10,7 +10,11 @@ use super::plan::{ClusterFile, Shape};
 use super::settings_file;
 
 /// The sections that say how clients are treated.
-pub(super) const FOR_CLIENTS: [&str; 4] = ["proxy", "identity", "image", "compute"];
+pub(super) const FOR_CLIENTS: [&str; 6] = ["proxy", "identity", "image", "compute", "http", "audit"];
+/// Those of them that belong to no role, and that a new configuration lacks.
+pub(super) const OPTIONAL: [&str; 2] = ["http", "audit"];
+/// The keys in which peers differ: each also listens where it alone is found, and has its own audit log.
+pub(super) const OWN: [&str; 2] = ["listen", "file"];
 
 /// A sentence for each peer whose settings are not those of the first. A file that cannot be read is left to its process.
 pub(super) fn differences(folder: &Folder, plan: &ClusterFile) -> Vec<String> {
@@ -62,8 +66,11 @@ fn differing_keys(one: &Table, other: &Table) -> Vec<String> {
 fn below(path: &str, one: Option<&Value>, other: Option<&Value>) -> Vec<String> {
     match (one, other) {
         (Some(Value::Table(one)), Some(Value::Table(other))) => {
-            // Each also listens where it alone is found.
-            let keys: BTreeSet<_> = one.keys().chain(other.keys()).filter(|key| *key != "listen").collect();
+            let keys: BTreeSet<_> = one
+                .keys()
+                .chain(other.keys())
+                .filter(|key| !OWN.contains(&key.as_str()))
+                .collect();
             let of_key = |key: &String| below(&format!("{path}.{key}"), one.get(key), other.get(key));
             keys.into_iter().flat_map(of_key).collect()
         }

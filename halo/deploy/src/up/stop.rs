@@ -61,9 +61,8 @@ pub async fn stop_all(folder: &Folder, plan: &ClusterFile) -> Result<Stopped, Pr
 fn patience(folder: &Folder, name: &str) -> Duration {
     // A configuration that cannot be read any more holds up no stop.
     let config = load(&folder.process_config(name), std::env::vars()).ok();
-    let image = config.and_then(|loaded| loaded.config.image);
-    let uploads = image.map_or(0, |image| image.settings.stop_wait_s);
-    DRAIN_MAX.max(Duration::from_secs(uploads)).saturating_add(ENDING_MAX)
+    let requests = config.map_or(DRAIN_MAX, |loaded| loaded.config.longest_stop_wait());
+    requests.saturating_add(ENDING_MAX)
 }
 
 /// Has the nodes that serve clients end these requests while their storage goes on; returns when all have, or the time is up.
@@ -217,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn uploads_of_images_get_the_time_that_their_setting_says() {
+    fn requests_get_the_time_that_their_setting_says() {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let folder = Folder::at(&dir.path().join("data")).expect("absolute");
         let wish = Wish {
@@ -238,6 +237,8 @@ mod tests {
         assert_ne!(text, longer);
         std::fs::write(&file, longer).expect("written");
         assert_eq!(patience(&folder, process), Duration::from_secs(600) + ENDING_MAX);
+        std::fs::write(&file, format!("{text}[http]\nstop_wait_s = 90\n")).expect("written");
+        assert_eq!(patience(&folder, process), Duration::from_secs(90) + ENDING_MAX);
         std::fs::write(&file, "[").expect("written");
         assert_eq!(patience(&folder, process), DRAIN_MAX + ENDING_MAX);
     }

@@ -34,6 +34,8 @@ const WORDS: &[&str] = &[
     "openstack-identity-access-rules: 1.0",
     "x-auth-token: forged",
     "x-subject-token: {subject}",
+    "forwarded: for=127.0.0.1;proto=https;host=other",
+    "x-forwarded-for: 127.0.0.1 + x-forwarded-proto: https + x-forwarded-host: other",
 ];
 /// Other parameters, and texts beside them.
 const PARAMETERS: &str = "contains default_project_id endswith false icontains iendswith interface is_domain istartswith limit \

@@ -1,0 +1,79 @@
+//! What the audit log says about OpenStack's APIs. Every endpoint that is not a GET or HEAD is recorded, under its method and
+//! the path of its table, so a new endpoint or service needs no code for it.
+
+use audit::{Change, Importance, Trail};
+use axum::extract::Request;
+use identity::policy::Action;
+use percent_encoding::percent_decode_str;
+
+use crate::answer::{Answer, Content};
+use crate::call::Call;
+use crate::refusal::Refusal;
+use crate::route::Route;
+use crate::service::Service;
+
+/// POSTs and PUTs under these actions change neither rights nor settings. Every other change is recorded by default.
+const ROUTINE: [Action; 6] = [
+    Action::IdentityOpen,
+    Action::IdentityEc2Authenticate,
+    Action::ImageCreate,
+    Action::ImageModify,
+    Action::ImageUpload,
+    Action::ComputeWriteServer,
+];
+
+/// The record of one request.
+pub(crate) struct Audit {
+    pub(crate) trail: Trail,
+    pub(crate) change: Change,
+}
+
+impl Audit {
+    /// Begins with the head of a request. The server gives GET and HEAD no log to record to.
+    pub(crate) fn begin<S: Service>(route: &Route<S>, request: &Request, id: &str) -> Self {
+        let importance = match route.method {
+            "POST" | "PUT" if ROUTINE.contains(&route.action) => Importance::Routine,
+            _ => Importance::Important,
+        };
+        let trail = http_server::audit_trail(request.extensions(), importance, S::NAME, || id.to_owned());
+        let change = trail.change(|| {
+            let path = percent_decode_str(request.uri().path()).decode_utf8_lossy();
+            (format!("{} {}", route.method, route.path), path.into_owned())
+        });
+        Self { trail, change }
+    }
+}
+
+/// Adds what a request asks for.
+pub(crate) fn describe<S>(change: &mut Change, call: &Call<S>) {
+    change.describe_query(call.query.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    change.describe_request(&call.body);
+    // Nova and Cinder have one endpoint for many actions, which the document's only key names.
+    let is_action = call
+        .path
+        .split('?')
+        .next()
+        .is_some_and(|path| path.ends_with("/action"));
+    if let Some(name) = call
+        .body
+        .as_object()
+        .filter(|_| is_action)
+        .and_then(|body| body.keys().next())
+    {
+        change.detail("action", name.as_str());
+    }
+}
+
+/// Ends a change with its handler's result.
+pub(crate) fn end(mut change: Change, result: &Result<Answer, Refusal>) {
+    let status = match result {
+        Ok(answer) => {
+            if let Content::Document(document) = &answer.content {
+                change.describe_response(document);
+            }
+            answer.status
+        }
+        Err(refusal) => refusal.status(),
+    };
+    change.end(status, None);
+}

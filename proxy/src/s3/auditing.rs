@@ -1,0 +1,282 @@
+//! What the audit log says about S3's requests.
+//!
+//! A change is named from the request's head, since a refused request never reaches its operation.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use audit::{Actor, Change, Importance, Trail};
+use futures::StreamExt;
+use http::{Method, Request, Response, StatusCode, Uri, header};
+use http_body_util::{BodyStream, StreamBody};
+use identity::AccessKey;
+use percent_encoding::percent_decode_str;
+use s3s::dto::ObjectIdentifier;
+use s3s::{Body, S3Error};
+use store::{DeleteOutcome, RequestId};
+
+use super::names::version_text;
+use super::query::Query;
+use super::request::Ticket;
+
+/// Parameters that make a request address a setting of a bucket or an object.
+const SETTINGS: [&str; 22] = [
+    "accelerate",
+    "acl",
+    "analytics",
+    "cors",
+    "encryption",
+    "intelligent-tiering",
+    "inventory",
+    "legal-hold",
+    "lifecycle",
+    "logging",
+    "metrics",
+    "notification",
+    "object-lock",
+    "ownershipControls",
+    "policy",
+    "publicAccessBlock",
+    "replication",
+    "requestPayment",
+    "retention",
+    "tagging",
+    "versioning",
+    "website",
+];
+const DELETE_OBJECTS: &str = "DeleteObjects";
+const POST_OBJECT: &str = "PostObject";
+
+/// The record of one request; the default records nothing.
+#[derive(Debug, Default)]
+pub(crate) struct Audit {
+    trail: Trail,
+    change: Mutex<Change>,
+    is_form: bool,
+    /// Of a virtual-hosted request.
+    bucket_in_host: Option<String>,
+}
+
+impl Audit {
+    /// Begins with the head of a request.
+    pub(crate) fn begin<B>(request: &Request<B>, bucket_in_host: Option<String>, id: RequestId) -> Self {
+        if request.method().is_safe() {
+            return Self::default();
+        }
+        let resource = resource(bucket_in_host.as_deref(), request.uri());
+        let has_key = resource.contains('/');
+        let parameters = Parameters::of(request.uri());
+        let is_copy = request.headers().contains_key("x-amz-copy-source");
+        let (operation, importance) = operation(request.method(), has_key, &parameters, is_copy);
+        let trail = http_server::audit_trail(request.extensions(), importance, "s3", || id.to_string());
+        let mut change = trail.change(|| (operation.name(has_key), resource));
+        if let Some(version) = parameters.version {
+            change.detail("version", version);
+        }
+        Self {
+            trail,
+            change: Mutex::new(change),
+            is_form: matches!(operation, Operation::Named(POST_OBJECT)),
+            bucket_in_host,
+        }
+    }
+
+    /// Notes whose signature was verified. A browser's form names its key only now, in `uri`.
+    pub(crate) fn verified(&self, access_key: &str, key: &AccessKey, uri: &Uri) {
+        self.trail.identify(|| Actor {
+            access_key: Some(access_key.to_owned()),
+            ..key.caller.actor()
+        });
+        if self.is_form {
+            self.change()
+                .set_resource(resource(self.bucket_in_host.as_deref(), uri));
+        }
+    }
+
+    /// Begins the change of one key of `DeleteObjects`. The request as a whole gets no line then.
+    pub(crate) fn deleting(&self, bucket: &str, object: &ObjectIdentifier) -> Change {
+        std::mem::take(&mut *self.change()).discard();
+        let names = || (DELETE_OBJECTS.to_owned(), format!("{bucket}/{}", object.key));
+        let mut change = self.trail.change(names);
+        if let Some(version) = object.version_id.as_deref().filter(|version| !version.is_empty()) {
+            change.detail("version", version);
+        }
+        change
+    }
+
+    fn change(&self) -> MutexGuard<'_, Change> {
+        self.change.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Ends the change of one key of `DeleteObjects`.
+pub(crate) fn deleted(mut change: Change, result: Result<&DeleteOutcome, &S3Error>) {
+    match result {
+        Ok(done) => {
+            if let Some((seq, null)) = done.version.filter(|_| done.versioned) {
+                change.detail("version", version_text(seq, null));
+            }
+            if done.marker {
+                change.detail("delete_marker", true);
+            }
+            change.end(StatusCode::OK, None);
+        }
+        Err(error) => {
+            let status = error.status_code().unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+            change.end(status, Some(error.code().as_str()));
+        }
+    }
+}
+
+/// Ends a request's change with its response. A slow operation sends its status first, and its result at the end of the body.
+pub(crate) fn end(ticket: &Arc<Ticket>, response: Response<Body>) -> Response<Body> {
+    let mut change = std::mem::take(&mut *ticket.audit.change());
+    if !change.is_recorded() {
+        return response;
+    }
+    if let Some(operation) = ticket.operation.get() {
+        change.set_action(operation);
+    }
+    let version = response.headers().get("x-amz-version-id");
+    if let Some(version) = version.and_then(|value| value.to_str().ok()) {
+        change.detail("version", version);
+    }
+    if response.headers().contains_key("x-amz-delete-marker") {
+        change.detail("delete_marker", true);
+    }
+    let (ticket, status) = (Arc::clone(ticket), response.status());
+    let finish = move || change.end(status, ticket.error.get().map(String::as_str));
+    if response.body().bytes().is_some() || response.headers().contains_key(header::CONTENT_LENGTH) {
+        finish();
+        return response;
+    }
+    let finished = futures::stream::once(async move { finish() }).filter_map(|()| std::future::ready(None));
+    response.map(|body| Body::http_body_unsync(StreamBody::new(BodyStream::new(body).chain(finished))))
+}
+
+/// `bucket` or `bucket/key`, decoded.
+fn resource(bucket_in_host: Option<&str>, uri: &Uri) -> String {
+    let path = percent_decode_str(uri.path()).decode_utf8_lossy();
+    let path = path.strip_prefix('/').unwrap_or(&path);
+    let (bucket, key) = match bucket_in_host {
+        Some(bucket) => (bucket, path),
+        None => path.split_once('/').unwrap_or((path, "")),
+    };
+    if key.is_empty() {
+        bucket.to_owned()
+    } else {
+        [bucket, "/", key].concat()
+    }
+}
+
+/// What of a query decides about the operation.
+#[derive(Default)]
+struct Parameters {
+    setting: Option<&'static str>,
+    deletes_many: bool,
+    begins_upload: bool,
+    names_upload: bool,
+    version: Option<String>,
+}
+
+impl Parameters {
+    fn of(uri: &Uri) -> Self {
+        let Some(query) = Query::parse(uri.query()) else {
+            return Self::default();
+        };
+        Self {
+            setting: SETTINGS.into_iter().find(|name| query.has(name)),
+            deletes_many: query.has("delete"),
+            begins_upload: query.has("uploads"),
+            names_upload: query.has("uploadId"),
+            version: query.get("versionId").map(str::to_owned),
+        }
+    }
+}
+
+enum Operation {
+    Named(&'static str),
+    /// A verb, and the parameter that names the setting.
+    Setting(&'static str, &'static str),
+}
+
+impl Operation {
+    fn name(&self, has_key: bool) -> String {
+        let (verb, setting) = match self {
+            Self::Named(name) => return (*name).to_owned(),
+            Self::Setting(verb, setting) => (verb, setting),
+        };
+        let mut name = (*verb).to_owned();
+        if !matches!(*setting, "publicAccessBlock" | "object-lock") {
+            name.push_str(if has_key { "Object" } else { "Bucket" });
+        }
+        for word in setting.split('-') {
+            let (first, rest) = word.split_at(1);
+            name.extend([first.to_ascii_uppercase().as_str(), rest]);
+        }
+        name
+    }
+}
+
+/// Only what is known to be routine is: a request that says several things at once counts as the most important of them.
+fn operation(method: &Method, has_key: bool, parameters: &Parameters, is_copy: bool) -> (Operation, Importance) {
+    use Importance::{Important, Routine};
+    use Operation::{Named, Setting};
+    let Parameters {
+        setting, names_upload, ..
+    } = *parameters;
+    match (method.as_str(), setting) {
+        ("POST", _) if parameters.deletes_many => (Named(DELETE_OBJECTS), Important),
+        ("DELETE", Some(setting)) => (Setting("Delete", setting), Important),
+        ("DELETE", None) if !has_key => (Named("DeleteBucket"), Important),
+        ("DELETE", None) if names_upload => (Named("AbortMultipartUpload"), Important),
+        ("DELETE", None) => (Named("DeleteObject"), Important),
+        ("PUT", Some(setting @ "tagging")) if has_key => (Setting("Put", setting), Routine),
+        ("PUT", Some(setting)) => (Setting("Put", setting), Important),
+        ("PUT", None) if !has_key => (Named("CreateBucket"), Important),
+        ("PUT", None) => match (names_upload, is_copy) {
+            (false, false) => (Named("PutObject"), Routine),
+            (false, true) => (Named("CopyObject"), Routine),
+            (true, false) => (Named("UploadPart"), Routine),
+            (true, true) => (Named("UploadPartCopy"), Routine),
+        },
+        ("POST", _) if !has_key => (Named(POST_OBJECT), Routine),
+        ("POST", _) if parameters.begins_upload => (Named("CreateMultipartUpload"), Routine),
+        ("POST", _) if names_upload => (Named("CompleteMultipartUpload"), Routine),
+        _ => (Named("Unknown"), Routine),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_is_named_and_weighed_by_its_head_however_that_is_written() {
+        use Importance::{Important, Routine};
+        for (host, request, wanted, importance) in [
+            (None, "DELETE /b/a%20b/?versionId=1", "DeleteObject b/a b/", Important),
+            (Some("b"), "DELETE /k", "DeleteObject b/k", Important),
+            (Some("b"), "DELETE /", "DeleteBucket b", Important),
+            (None, "POST /b/?%64elete&acl", "DeleteObjects b", Important),
+            (None, "PUT /b%2F?tagging", "PutBucketTagging b", Important),
+            (None, "PUT /b?publicAccessBlock", "PutPublicAccessBlock b", Important),
+            (None, "PUT /b/k?tagging&legal-hold", "PutObjectLegalHold b/k", Important),
+            (None, "PUT /b/", "CreateBucket b", Important),
+            (None, "PUT /b/k?tagging", "PutObjectTagging b/k", Routine),
+            (None, "PUT /b/k?x-id=PutObject", "PutObject b/k", Routine),
+            (None, "POST /b/k?uploadId=1", "CompleteMultipartUpload b/k", Routine),
+            (None, "POST /b", "PostObject b", Routine),
+        ] {
+            let (method, target) = request.split_once(' ').expect("two words");
+            let (method, uri) = (method.parse().expect("a method"), target.parse().expect("a URI"));
+            let resource = resource(host, &uri);
+            let found = operation(&method, resource.contains('/'), &Parameters::of(&uri), false);
+            let name = found.0.name(resource.contains('/'));
+            assert_eq!(
+                (format!("{name} {resource}").as_str(), found.1),
+                (wanted, importance),
+                "{request}"
+            );
+        }
+    }
+}
