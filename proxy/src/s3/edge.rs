@@ -200,13 +200,13 @@ impl Inner {
         let (is_signer, mut framed) = (matches!(mechanism, Mechanism::Header { .. }), None);
         let signs_length = matches!(&mechanism, Mechanism::Header { signed, .. } | Mechanism::Presigned(signed)
             if signed.headers.iter().any(|name| name == "content-length"));
-        let key = match mechanism {
+        let (access_key, key) = match mechanism {
             Mechanism::Anonymous => return Err(self.refuse_unsigned(&parts, ticket).await),
             Mechanism::Header { signed, date, chunked } => {
                 let key = auth::find_key(&*self.keys, &signed.access_key).await?;
                 let signer = auth::verify_v4(&parts, &query, &signed, &date, payload.as_slice(), &key.secret)?;
                 framed = chunked.map(|framing| (framing, signer));
-                key
+                (signed.access_key, key)
             }
             Mechanism::Presigned(signed) => {
                 let key = auth::find_key(&*self.keys, &signed.access_key).await?;
@@ -215,7 +215,7 @@ impl Inner {
                 let payloads: Vec<&str> = std::iter::once("UNSIGNED-PAYLOAD").chain(hash).collect();
                 let date = query.get("X-Amz-Date").unwrap_or_default();
                 auth::verify_v4(&parts, &query, &signed, date, &payloads, &key.secret)?;
-                key
+                (signed.access_key, key)
             }
             Mechanism::V2(signed) => {
                 let key = auth::find_key(&*self.keys, &signed.access_key).await?;
@@ -224,9 +224,10 @@ impl Inner {
                 if !signed.verifies(&parts, &query, bucket.as_deref(), &key.secret) {
                     return Err(error("SignatureDoesNotMatch"));
                 }
-                key
+                (signed.access_key, key)
             }
         };
+        ticket.audit.verified(&access_key, &key, &parts.uri);
         if signs_length {
             // If a proxy removed the header, the signature has shown that it was 0.
             parts.headers.entry(http::header::CONTENT_LENGTH).or_insert(0.into());

@@ -60,6 +60,7 @@ pub(crate) struct Forms {
 struct Allowed<S> {
     fields: Fields,
     key: String,
+    uri: http::Uri,
     signer: Arc<AccessKey>,
     file: Measured<S>,
 }
@@ -84,14 +85,14 @@ impl Forms {
         let Allowed {
             fields,
             key,
+            uri,
             signer,
             file,
         } = allowed;
         let frames = futures::StreamExt::map(file, |piece| piece.map(Frame::data));
         let (mut parts, ()) = http::Request::new(()).into_parts();
         parts.method = Method::PUT;
-        let path = target.address.path(&target.bucket, &key);
-        parts.uri = path.parse().map_err(|_| error("InvalidURI"))?;
+        parts.uri = uri;
         parts.headers = headers(&fields, &target.address.host)?;
         let request = Verified {
             key: signer,
@@ -141,6 +142,9 @@ impl Forms {
         if !signer.verifies(policy, &found.secret) {
             return Err(error("SignatureDoesNotMatch"));
         }
+        let path = target.address.path(&target.bucket, &key);
+        let uri = path.parse().map_err(|_| error("InvalidURI"))?;
+        ticket.audit.verified(signer.access_key(), &found, &uri);
         let policy = FormPolicy::parse(policy)?;
         policy.allows(&fields, now)?;
         let (least, most) = policy.lengths();
@@ -154,6 +158,7 @@ impl Forms {
         };
         Ok(Some(Allowed {
             key,
+            uri,
             signer: found,
             fields,
             file,

@@ -103,7 +103,6 @@ impl Interpreter {
             trailers,
         } = request;
         let _ = ticket.project.set(key.project.clone());
-        ticket.audit.verified(&credentials.access_key, &key, &request.uri);
         let _ = ticket.memory.set(self.store.document_memory(&key.project));
         query.keep(|name, _| refuse::is_read(name));
         query.lowercase("fetch-owner");
