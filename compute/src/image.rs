@@ -1,5 +1,7 @@
 //! The image service as machines need it: facts about an image, and a way for a host to read it.
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 use compute_protocol::DiskFormat;
 use identity::token::TokenContext;
@@ -7,6 +9,7 @@ use openstack::Refusal;
 use uuid::Uuid;
 
 use crate::flavor::Flavor;
+use crate::hardware;
 use crate::rows::Image;
 
 const GIB: u64 = 1 << 30;
@@ -55,6 +58,8 @@ pub struct ImageFacts {
     pub min_disk_gib: u64,
     /// The least memory that a machine of it may have, in MiB.
     pub min_memory_mib: u64,
+    /// Its free-form properties, such as `hw_disk_bus`.
+    pub properties: BTreeMap<String, String>,
 }
 
 /// A way for a host to read an image.
@@ -96,6 +101,12 @@ pub(crate) fn bootable(image: &ImageFacts, flavor: &Flavor) -> Result<Image, Ref
             image.id, image.container_format
         ));
     }
+    let hardware = hardware::of(&image.properties).map_err(|property| {
+        Refusal::BadRequest(format!(
+            "Image {} cannot boot here because of its property {property}. Choose another image, or correct the property.",
+            image.id
+        ))
+    })?;
     if flavor.memory_mib < image.min_memory_mib {
         return refused(format!(
             "Flavor {} is too small for the image: it has {} MiB of memory, the image needs {}. Choose a larger one.",
@@ -116,6 +127,7 @@ pub(crate) fn bootable(image: &ImageFacts, flavor: &Flavor) -> Result<Image, Ref
         host_gib: image.bytes.div_ceil(GIB),
         digest: image.digest.clone(),
         disk_format,
+        hardware,
     })
 }
 
@@ -142,6 +154,7 @@ mod tests {
             digest: "ab".into(),
             min_disk_gib: 1,
             min_memory_mib: 512,
+            properties: BTreeMap::new(),
         };
         let tiny = &FLAVORS[0];
         let small = bootable(&facts, tiny).expect("it fits");
@@ -153,7 +166,11 @@ mod tests {
         let padded = bootable(&padded, tiny).expect("the disk in it fits");
         assert_eq!(Amount::of(tiny, &padded).disk_gib, 6);
         type Spoil = fn(&mut ImageFacts);
-        let cases: [(Spoil, &str); 6] = [
+        let cases: [(Spoil, &str); 7] = [
+            (
+                |facts| facts.properties = [("architecture".into(), "aarch64".into())].into(),
+                "property architecture=aarch64: VMs are x86-64.",
+            ),
             (|facts| facts.active = false, "not active"),
             (|facts| facts.disk_format = "iso".into(), "iso"),
             (|facts| facts.container_format = "ova".into(), "container format ova"),

@@ -17,6 +17,7 @@ mod address;
 mod api;
 mod entry;
 mod flavor;
+mod hardware;
 mod hostname;
 mod hosts;
 mod image;

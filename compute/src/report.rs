@@ -60,6 +60,18 @@ pub(crate) fn reported(server: &Server, host: &str, report: &Report, now_ms: u64
     Outcome::Changed(after)
 }
 
+/// The failure that stands for a request to start a VM on a host without the `missing` features.
+pub(crate) fn unsupported(start: &Report, missing: &[String]) -> Report {
+    let reason = format!(
+        "its host does not support the image's {}; a hard reboot tries again once an operator has upgraded the host",
+        missing.join(", ")
+    );
+    Report {
+        event: Event::Failed { reason, again: true },
+        ..start.clone()
+    }
+}
+
 /// The machine is in [`VmState::Error`], and says why.
 pub(crate) fn fail(server: &mut Server, message: String, now_ms: u64) {
     (server.state, server.task) = (VmState::Error, None);

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use compute_protocol::Room;
+use compute_protocol::{Hardware, Room};
 
 use crate::flavor::Flavor;
 use crate::rows::Image;
@@ -28,6 +28,8 @@ pub(crate) struct HostView {
     pub(crate) alive: bool,
     /// The last start of a machine there failed.
     pub(crate) failing: bool,
+    /// The hardware that VMs can have there.
+    pub(crate) features: Vec<String>,
     /// What all machines together may take.
     pub(crate) most: Amount,
     /// What they take.
@@ -35,10 +37,12 @@ pub(crate) struct HostView {
 }
 
 /// Why there is no host for a machine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum NoHost {
     NoneKnown,
     NoneAnswers,
+    /// What the host lacks that comes closest.
+    Unsupported(Vec<String>),
     NoRoom(Amount),
 }
 
@@ -107,21 +111,31 @@ impl HostView {
     }
 }
 
-/// The hosts that a machine can go to, the best first: those that live and have room, the least loaded before others, and
+/// The hosts that a machine can go to, the best first: those that live and have the hardware and room, the least loaded before others, and
 /// in their order where they are about as full. Those where starts fail come after all others, and last the one that is
 /// `shunned`: it failed at this machine.
 pub(crate) fn candidates<'a>(
     need: Amount,
+    hardware: Hardware,
     hosts: &'a [HostView],
     shunned: Option<&str>,
 ) -> Result<Vec<&'a HostView>, NoHost> {
     if hosts.is_empty() {
         return Err(NoHost::NoneKnown);
     }
-    if !hosts.iter().any(|host| host.alive) {
-        return Err(NoHost::NoneAnswers);
+    let alive = hosts.iter().filter(|host| host.alive);
+    let missing = |host: &HostView| hardware.missing(&host.features);
+    let fewest = alive
+        .clone()
+        .map(missing)
+        .min_by_key(Vec::len)
+        .ok_or(NoHost::NoneAnswers)?;
+    if !fewest.is_empty() {
+        return Err(NoHost::Unsupported(fewest));
     }
-    let mut fitting: Vec<_> = hosts.iter().filter(|host| host.alive && host.has_room(need)).collect();
+    let mut fitting: Vec<_> = alive
+        .filter(|host| host.has_room(need) && missing(host).is_empty())
+        .collect();
     fitting.sort_by_key(|host| {
         let shunned = shunned == Some(host.name.as_str());
         (shunned, host.failing, host.load() / LOAD_STEP)
@@ -134,9 +148,14 @@ pub(crate) fn candidates<'a>(
 
 /// A host for each of `count` machines that one request makes, each seeing what those before it take. There may be room
 /// for some of them only.
-pub(crate) fn place(need: Amount, count: usize, mut hosts: Vec<HostView>) -> Vec<Result<String, NoHost>> {
+pub(crate) fn place(
+    need: Amount,
+    hardware: Hardware,
+    count: usize,
+    mut hosts: Vec<HostView>,
+) -> Vec<Result<String, NoHost>> {
     let choose = |_| {
-        let chosen = candidates(need, &hosts, None)?[0].name.clone();
+        let chosen = candidates(need, hardware, &hosts, None)?[0].name.clone();
         if let Some(at) = hosts.iter().position(|host| host.name == chosen) {
             let mut host = hosts.remove(at);
             host.used.add(need);
@@ -153,6 +172,11 @@ impl fmt::Display for NoHost {
         match self {
             Self::NoneKnown => f.write_str("This cluster has no compute host yet."),
             Self::NoneAnswers => f.write_str("No compute host answers at the moment."),
+            Self::Unsupported(missing) => write!(
+                f,
+                "No compute host supports the image's {}. An operator can upgrade a host's agent, or install its UEFI firmware.",
+                missing.join(", ")
+            ),
             Self::NoRoom(need) => write!(
                 f,
                 "No compute host has {} vCPU, {} MiB of memory and {} GiB of disk left.",
@@ -182,6 +206,7 @@ mod tests {
             name: name.into(),
             alive: true,
             failing: false,
+            features: Vec::new(),
             most: amount(memory_mib),
             used: amount(used_mib),
         }
@@ -205,8 +230,14 @@ mod tests {
             host("free", 4096, 512),
             silent,
         ];
-        assert_eq!(names(candidates(TINY, &hosts, None)), ["free", "half"]);
-        assert_eq!(names(candidates(TINY, &hosts, Some("free"))), ["half", "free"]);
+        assert_eq!(
+            names(candidates(TINY, Hardware::default(), &hosts, None)),
+            ["free", "half"]
+        );
+        assert_eq!(
+            names(candidates(TINY, Hardware::default(), &hosts, Some("free"))),
+            ["half", "free"]
+        );
     }
 
     #[test]
@@ -214,8 +245,11 @@ mod tests {
         let mut failing = host("failing", 4096, 0);
         failing.failing = true;
         let hosts = [failing, host("half", 1024, 512), host("free", 4096, 0)];
-        assert_eq!(names(candidates(TINY, &hosts, None)), ["free", "half", "failing"]);
-        let last = names(candidates(TINY, &hosts, Some("free")));
+        assert_eq!(
+            names(candidates(TINY, Hardware::default(), &hosts, None)),
+            ["free", "half", "failing"]
+        );
+        let last = names(candidates(TINY, Hardware::default(), &hosts, Some("free")));
         assert_eq!(last, ["half", "failing", "free"], "it failed at this very machine");
     }
 
@@ -224,21 +258,33 @@ mod tests {
         for part in Part::ALL {
             let mut host = host("h", 4096, 0);
             *host.used.part_mut(part) = host.most.part(part);
-            assert_eq!(candidates(TINY, &[host], None), Err(NoHost::NoRoom(TINY)), "{part:?}");
+            assert_eq!(
+                candidates(TINY, Hardware::default(), &[host], None),
+                Err(NoHost::NoRoom(TINY)),
+                "{part:?}"
+            );
         }
     }
 
     #[test]
     fn the_reason_says_what_is_missing() {
-        assert_eq!(candidates(TINY, &[], None), Err(NoHost::NoneKnown));
+        assert_eq!(candidates(TINY, Hardware::default(), &[], None), Err(NoHost::NoneKnown));
         let mut silent = host("h", 4096, 0);
         silent.alive = false;
-        assert_eq!(candidates(TINY, &[silent], None), Err(NoHost::NoneAnswers));
+        assert_eq!(
+            candidates(TINY, Hardware::default(), &[silent], None),
+            Err(NoHost::NoneAnswers)
+        );
     }
 
     #[test]
     fn machines_of_one_request_see_each_other() {
-        let placed = place(TINY, 5, vec![host("a", 1024, 0), host("b", 1024, 0)]);
+        let placed = place(
+            TINY,
+            Hardware::default(),
+            5,
+            vec![host("a", 1024, 0), host("b", 1024, 0)],
+        );
         let on = |name: &str| placed.iter().filter(|place| place.as_deref() == Ok(name)).count();
         assert_eq!((on("a"), on("b")), (2, 2));
         assert_eq!(placed[4], Err(NoHost::NoRoom(TINY)));
@@ -247,7 +293,10 @@ mod tests {
     #[test]
     fn machines_of_one_request_spread_over_hosts_that_hardly_feel_them() {
         let hosts = ["a", "b", "c"].map(|name| host(name, 1 << 30, 0));
-        let mut placed: Vec<_> = place(TINY, 3, hosts.into()).into_iter().flatten().collect();
+        let mut placed: Vec<_> = place(TINY, Hardware::default(), 3, hosts.into())
+            .into_iter()
+            .flatten()
+            .collect();
         placed.sort();
         assert_eq!(placed, ["a", "b", "c"]);
     }

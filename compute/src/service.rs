@@ -95,6 +95,7 @@ impl Compute {
             failing: self.contacts.fails(&host.row.name),
             most: host.row.room.map_or_else(Amount::default, Amount::within),
             used: used.get(&host.row.name).copied().unwrap_or_default(),
+            features: host.row.features,
             name: host.row.name,
         };
         let mut hosts: Vec<_> = stored_rows(&rows)?.into_iter().map(view).collect();

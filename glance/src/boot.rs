@@ -1,6 +1,8 @@
 //! What whoever starts machines asks of an image: its facts, and a way for a host to read it. Both work in every process of
 //! the cluster, also in one that does not serve the API.
 
+use std::collections::BTreeMap;
+
 use futures::future::BoxFuture;
 use identity::token::TokenContext;
 use openstack::Refusal;
@@ -27,6 +29,8 @@ pub struct BootImage {
     pub min_disk_gib: u32,
     /// The least memory that a machine of it may have, in MiB.
     pub min_memory_mib: u32,
+    /// Its free-form properties, such as `hw_disk_bus`.
+    pub properties: BTreeMap<String, String>,
 }
 
 /// A way for a host to read an image.
@@ -81,5 +85,6 @@ fn facts(image: &Image) -> BootImage {
         digest: data.map(|data| data.hash.clone()).unwrap_or_default(),
         min_disk_gib: about.min_disk,
         min_memory_mib: about.min_ram,
+        properties: about.properties.clone(),
     }
 }

@@ -7,7 +7,7 @@
 //! key_file = "/etc/halo-agent/key"       # 64 hexadecimal digits, readable by root alone
 //! ca_file = "/etc/halo-agent/ca.pem"     # needed for https
 //! ```
-//! The rest has defaults; [`Config`] names them.
+//! The rest has defaults; [`Config`] names them. Relative paths start from the folder of this file.
 
 use std::fs;
 use std::net::IpAddr;
@@ -61,6 +61,9 @@ pub struct Config {
     /// What is logged, as in `info,halo_agent=debug`.
     #[serde(default = "log_filter")]
     pub log: String,
+    /// Files that are read from the working folder, as release 0.2 did, because they are not beside the configuration.
+    #[serde(skip)]
+    pub misplaced: Vec<PathBuf>,
 }
 
 /// How machines run.
@@ -127,12 +130,34 @@ impl Config {
     /// With what to change in it.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
         let text = read(path)?;
-        let config: Self = toml::from_str(&text).map_err(|source| ConfigError::Syntax {
+        let mut config: Self = toml::from_str(&text).map_err(|source| ConfigError::Syntax {
             path: path.to_owned(),
             source,
         })?;
+        let file = std::path::absolute(path).map_err(|source| ConfigError::Read {
+            path: path.to_owned(),
+            source,
+        })?;
+        config.resolve_paths(file.parent().unwrap_or(&file));
         config.check()?;
         Ok(config)
+    }
+
+    fn resolve_paths(&mut self, base: &Path) {
+        for path in std::iter::once(&mut self.key_file).chain(&mut self.ca_file) {
+            let beside = base.join(&*path);
+            if beside.exists() || !path.exists() {
+                *path = beside;
+            } else {
+                self.misplaced.push(path.clone());
+            }
+        }
+        // An empty path stays, and is refused.
+        for path in self.data.iter_mut().chain(&mut self.runtime) {
+            if !path.as_os_str().is_empty() {
+                *path = base.join(&*path);
+            }
+        }
     }
 
     /// This host's key.
@@ -193,7 +218,7 @@ impl Config {
         }
         for (key, path) in [("data", self.data()), ("runtime", self.runtime())] {
             if !path.is_absolute() {
-                return Err(value(key, format!("{} is not absolute", path.display())));
+                return Err(value(key, "a path is needed; leave the key out for the default".into()));
             }
         }
         if self.runtime().as_os_str().len() > RUNTIME_BYTES_MAX {
@@ -262,6 +287,25 @@ mod tests {
     fn a_usual_one_is_taken() {
         assert_eq!(checked(|_| ()), Ok(()));
         assert_eq!(checked(|config| config.compute = vec!["http://[::1]:1".into()]), Ok(()));
+    }
+
+    #[test]
+    fn relative_paths_start_from_the_file() {
+        let place = tempfile::tempdir().expect("a folder");
+        let beside = |name: &str| place.path().join(name);
+        // Tests run in the crate's folder, which has a Cargo.toml.
+        let text = "cluster = 'c1'\nhost = 'h'\ncompute = ['https://h']\n\
+                    key_file = 'key'\nca_file = 'Cargo.toml'\ndata = 'src'\nruntime = '/run/x'";
+        fs::write(beside("agent.toml"), text).expect("it is written");
+        let config = Config::load(&beside("agent.toml")).expect("it is good");
+        assert_eq!((&config.key_file, config.data()), (&beside("key"), beside("src")));
+        assert_eq!(config.runtime(), Path::new("/run/x"));
+        assert_eq!(config.ca_file.as_deref(), Some(Path::new("Cargo.toml")));
+        assert_eq!(config.misplaced, [Path::new("Cargo.toml")]);
+
+        fs::write(beside("Cargo.toml"), "").expect("it is written");
+        let config = Config::load(&beside("agent.toml")).expect("it is good");
+        assert_eq!((config.ca_file, config.misplaced), (Some(beside("Cargo.toml")), vec![]));
     }
 
     #[test]

@@ -7,6 +7,7 @@
 //!   machines/ID/record.json      what the agent has to remember (reconcile::Record), version 1
 //!              disk.qcow2        the root disk, on top of an image
 //!              config.iso        the config drive
+//!              nvram.fd          the UEFI variables, which libvirt creates
 //!              console.log       what the guest writes to its serial port, and console.old, what it wrote before
 //!   networks/ID/                 see the module networks
 //!   libvirt/                     settings and state of the agent's own libvirtd
@@ -129,6 +130,12 @@ impl MachineFolder {
         self.0.join("config.iso")
     }
 
+    /// The UEFI variables.
+    #[must_use]
+    pub fn nvram(&self) -> PathBuf {
+        self.0.join("nvram.fd")
+    }
+
     /// What the guest writes to its serial port.
     #[must_use]
     pub fn console(&self) -> PathBuf {
@@ -175,7 +182,13 @@ impl MachineFolder {
     /// # Errors
     /// When something cannot be removed; what is left is found again.
     pub fn remove(&self) -> io::Result<()> {
-        for file in [self.disk(), self.config_drive(), self.console(), self.console_before()] {
+        for file in [
+            self.disk(),
+            self.config_drive(),
+            self.nvram(),
+            self.console(),
+            self.console_before(),
+        ] {
             there(fs::remove_file(file))?;
         }
         there(fs::remove_dir_all(&self.0)).map(|_| ())

@@ -65,6 +65,10 @@ enum Do {
         /// Leave the terminal, print the agent's process id, and return
         #[arg(long)]
         detach: bool,
+        /// Fail if the system's libvirtd does not answer, instead of starting an own one, whose VMs run as root; a host
+        /// that has an own one keeps it
+        #[arg(long)]
+        system_libvirt: bool,
     },
     /// End the agent, then all machines: asked to shut down, ended after a while; disks stay
     #[command(after_help = EXAMPLES)]
@@ -83,8 +87,14 @@ enum Do {
 
 fn main() -> ExitCode {
     let done = match Arguments::parse().command {
-        Do::Run { config, detach: true } => detach(&config),
-        Do::Run { config, .. } => run(&config),
+        Do::Run {
+            config,
+            detach: true,
+            system_libvirt,
+        } => detach(&config, system_libvirt),
+        Do::Run {
+            config, system_libvirt, ..
+        } => run(&config, system_libvirt),
         Do::Stop { config, patience } => stop(&config, Duration::from_secs(patience)),
         Do::OwnLibvirtd { data, runtime } => supervise(&data, &runtime).map_err(Into::into),
     };
@@ -97,20 +107,21 @@ fn main() -> ExitCode {
     }
 }
 
-fn detach(path: &Path) -> anyhow::Result<()> {
-    let words = [OsStr::new("run"), OsStr::new("--config"), path.as_os_str()];
+fn detach(path: &Path, system_libvirt: bool) -> anyhow::Result<()> {
+    let mut words = vec![OsStr::new("run"), OsStr::new("--config"), path.as_os_str()];
+    words.extend(system_libvirt.then_some(OsStr::new("--system-libvirt")));
     let agent = own_session::start(&std::env::current_exe()?, &words)?;
     writeln!(io::stdout(), "{}", agent.id())?;
     Ok(())
 }
 
-fn run(path: &Path) -> anyhow::Result<()> {
+fn run(path: &Path, system_libvirt: bool) -> anyhow::Result<()> {
     let config = open(path, None)?;
     std::fs::create_dir_all(config.runtime()).with_context(|| config.runtime().display().to_string())?;
     let Some(_lock) = PidLock::take(&lock(&config), std::process::id())? else {
         bail!("another agent works for this cluster here");
     };
-    let libvirtd = Libvirtd::choose(&config);
+    let libvirtd = Libvirtd::choose(&config, system_libvirt);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let served = runtime.block_on(serve(&config, &libvirtd));
     runtime.shutdown_timeout(WORK_END_MAX);
@@ -156,11 +167,21 @@ async fn agent(config: &Config, libvirtd: &Libvirtd) -> anyhow::Result<Arc<Agent
     let transport = Transport::new(config.authority()?.as_deref()).map_err(|problem| anyhow!(problem))?;
     let client = ComputeClient::new(transport.clone(), &config.host, &config.key()?, config.compute.clone());
     libvirtd.ensure().context("the agent's own libvirtd")?;
-    let driver = Libvirt::new(libvirtd.uri(), libvirtd.machine_logs(), &config.cluster, virt);
+    let mut driver = Libvirt::new(libvirtd.uri(), libvirtd.machine_logs(), &config.cluster, virt);
     // The first question makes libvirt look at QEMU, so that the first machine does not wait for that.
-    let qemu_user = driver
-        .qemu_user()
-        .context("libvirt must run, or `libvirt` be \"own\"")?;
+    let capabilities = driver
+        .probe()
+        .context("start the system's libvirtd, or set `libvirt = \"own\"`, which runs VMs as root")?;
+    let qemu_user = capabilities.qemu_user;
+    if matches!(libvirtd, Libvirtd::Own(_)) {
+        tracing::warn!(
+            "the agent's own libvirtd runs QEMU as root, unconfined: a guest that breaks out owns this host; \
+             for untrusted guests use the system's libvirtd (docs/hosts.md)"
+        );
+    }
+    if !capabilities.uefi {
+        tracing::info!("this host gets no UEFI VMs; for them install OVMF (Debian: ovmf) and restart the agent");
+    }
     if let (Some((1.., _)), Some(barrier)) = (qemu_user, folder.barrier()) {
         tracing::warn!(folder = %barrier.display(), "QEMU's user may not enter it, so machines may not find their disks");
     }
@@ -172,6 +193,7 @@ async fn agent(config: &Config, libvirtd: &Libvirtd) -> anyhow::Result<Arc<Agent
     let host = Host::new(Parts {
         networks: Arc::new(Namespaces::load(&folder.networks())?),
         room: capacity::room(config, disk_gib, virt),
+        features: capabilities.features(),
         agent: Uuid::from_u128(SystemDice.u128()),
         driver: Arc::new(driver),
         folder,
@@ -198,7 +220,7 @@ fn stop(path: &Path, patience: Duration) -> anyhow::Result<()> {
     };
     let folder = DataFolder::open(&config.data())?;
     let networks = Namespaces::load(&folder.networks())?;
-    let libvirtd = Libvirtd::choose(&config);
+    let libvirtd = Libvirtd::choose(&config, false);
     if folder.machine_ids()?.is_empty() && !libvirtd.runs()? {
         // Nobody could have started a machine.
         networks.close()?;
@@ -227,6 +249,9 @@ fn open(path: &Path, filter: Option<&str>) -> anyhow::Result<Config> {
         // `sudo` may keep what its programs say, and ends before an agent that has left its terminal.
         .log_internal_errors(false)
         .init();
+    for path in &config.misplaced {
+        tracing::warn!(path = %path.display(), "this file is read from the working folder; put it beside the configuration");
+    }
     Ok(config)
 }
 

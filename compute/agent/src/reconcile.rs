@@ -6,7 +6,7 @@
 //! - Nothing is removed but for a row that says `deleted`.
 //! - A machine that went off by itself is not started again until somebody wants that.
 
-use compute_protocol::{Event, Machine, Power, Reboots, StopCause, Wanted};
+use compute_protocol::{Event, Hardware, Machine, Power, Reboots, StopCause, Wanted};
 use serde::{Deserialize, Serialize};
 
 /// Starts of one generation that end before the machine is seen running; then it has failed.
@@ -53,6 +53,11 @@ pub struct Record {
     pub reboots: Reboots,
     /// The image under its root disk: the name of a file in the cache.
     pub base: Option<String>,
+    /// The hardware that its disks were made for.
+    #[serde(skip_serializing_if = "Hardware::is_default")]
+    pub hardware: Hardware,
+    /// The [`DEVICES_VERSION`](crate::driver::DEVICES_VERSION) of its last start; 0 under release 0.2.
+    pub devices: u32,
 }
 
 /// Where a machine is between two wishes. Written before the step that the name speaks of.

@@ -49,6 +49,7 @@ fn understood(text: &str) -> Value {
         disk_gib,
         image_cache_gib,
         log,
+        misplaced: _,
     } = config;
     json!({
         "cluster": cluster, "host": host, "compute": compute, "key_file": key_file, "ca_file": ca_file,

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use clock::SystemClock;
 use compute_protocol::{
-    DiskFormat, Event, Image, Machine, Network, Power, Reboots, Reply, Room, StepKind, StopCause, VirtType, Wanted,
+    DiskFormat, Event, Firmware, Hardware, Image, Machine, Network, Power, Reboots, Reply, Room, StepKind, StopCause,
+    VirtType, Wanted,
 };
 use compute_service::wishes::{machine, network};
 use compute_service::{ComputeService, HOST, KEY};
@@ -22,7 +23,7 @@ use halo_agent::driver::memory::Memory;
 use halo_agent::ending::{Ended, SHUT_DOWN_MAX, end_all};
 use halo_agent::images::{Images, Kept};
 use halo_agent::networks::{Lease, NetworkError, Networks, tap};
-use halo_agent::reconcile::OffCause;
+use halo_agent::reconcile::{OffCause, Phase};
 use sha2::{Digest, Sha256};
 use tokio::runtime::Runtime;
 use uuid::Uuid;
@@ -105,6 +106,7 @@ impl Site {
                 disk_gib: 100,
                 virt: VirtType::Qemu,
             },
+            features: Vec::new(),
             qemu_user: None,
         });
         let runtime = Runtime::new().expect("threads can be started");
@@ -402,6 +404,56 @@ async fn reboots_are_counted_on_both_sides() {
     }
     // Two that were wanted together are one.
     assert_eq!((site.driver.resets(id), site.driver.starts(id)), (1, 2));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hard_reboot_gives_a_vm_of_release_0_2_its_new_devices() {
+    let site = Site::new().await;
+    let agent = site.agent();
+    let id = site.running().await.id;
+    let folder = DataFolder::open(site.place.path()).expect("it is there").machine(id);
+    let read = || folder.record().expect("it can be read").expect("it is there");
+    while read().phase != Phase::Running {
+        tokio::task::yield_now().await;
+    }
+    drop(agent);
+    let mut record = read();
+    record.devices = 0;
+    folder.keep(&record).expect("it is written");
+    let _agent = site.agent();
+    for (hard, resets) in [(1, 0), (2, 1)] {
+        site.service.edit(id, |row| row.reboots.hard = hard);
+        let rebooted = |rows: &compute_service::Rows| {
+            let last = rows.reports.last()?;
+            (last.event == Event::Running && last.reboots.hard == hard).then_some(())
+        };
+        site.service.until("a reboot", rebooted).await;
+        assert_eq!((site.driver.resets(id), site.driver.starts(id)), (resets, 2));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_vm_keeps_its_hardware_when_the_service_goes_back_to_release_0_2() {
+    let site = Site::new().await;
+    let agent = site.agent();
+    let mut wish = site.machine(1);
+    wish.hardware.firmware = Firmware::Uefi;
+    site.service.want(wish.clone());
+    site.service.until_told(wish.id, &Event::Running).await;
+    site.service.edit(wish.id, |row| row.wanted = Wanted::Stopped);
+    let cause = StopCause::Wanted;
+    site.service.until_told(wish.id, &Event::Stopped { cause }).await;
+    drop(agent);
+    site.service.edit(wish.id, |row| {
+        (row.wanted, row.hardware) = (Wanted::Running, Hardware::default())
+    });
+    let _agent = site.agent();
+    site.service.until_told(wish.id, &Event::Running).await;
+    assert_eq!(site.driver.starts(wish.id), 2);
+    assert_eq!(
+        site.driver.plan(wish.id).expect("it is defined").hardware,
+        wish.hardware
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

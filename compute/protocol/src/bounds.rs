@@ -30,11 +30,15 @@ pub const NAME_SERVERS_MAX: usize = 8;
 pub const KEYS_MAX: usize = 8;
 /// Metadata items of one machine.
 pub const METADATA_MAX: usize = 128;
+/// Features of one host.
+pub const FEATURES_MAX: usize = 256;
 /// Steps in one report.
 pub const STEPS_MAX: usize = 32;
 
 /// A name in bytes: 255 characters of up to four.
 pub const NAME_BYTES_MAX: usize = 1020;
+/// A feature in bytes.
+pub const FEATURE_BYTES_MAX: usize = 128;
 /// A reason in bytes.
 pub const REASON_BYTES_MAX: usize = 1024;
 /// A public key in bytes.
@@ -74,6 +78,12 @@ where
     D: Deserializer<'de>,
 {
     from.deserialize_seq(List::<MAX, T>(PhantomData))
+}
+
+/// Reads the features of a host.
+pub(crate) fn features<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
+    let features = list::<FEATURES_MAX, Text<FEATURE_BYTES_MAX>, D>(from)?;
+    Ok(features.into_iter().map(|feature| feature.0).collect())
 }
 
 /// Reads at most `MAX` pairs of texts of at most [`NAME_BYTES_MAX`] bytes.

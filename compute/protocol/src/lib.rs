@@ -27,6 +27,7 @@
 
 mod addresses;
 pub mod bounds;
+mod hardware;
 mod poll;
 mod question;
 #[cfg(test)]
@@ -37,6 +38,7 @@ mod state;
 mod tests;
 
 pub use addresses::{AddressError, Cidr, Mac};
+pub use hardware::{Bus, CDROM_BUS, Choice, Firmware, Hardware, MachineType, NicModel, ScsiModel, VideoModel};
 pub use poll::{Observed, Poll, Power, Reboots, Room, VirtType};
 pub use question::{Answer, Question, QuestionKind, Reply};
 pub use report::{Event, Report, Step, StepKind, StopCause, Verdict};

@@ -14,6 +14,9 @@ pub struct Poll {
     pub revision: u64,
     /// What machines can use here in all, without what the host needs for itself.
     pub room: Room,
+    /// The hardware that VMs can have here beyond the default; see [`Hardware::missing`](crate::Hardware::missing).
+    #[serde(default, deserialize_with = "bounds::features")]
+    pub features: Vec<String>,
     /// Each machine that this host holds anything of.
     #[serde(default, deserialize_with = "bounds::list::<MACHINES_MAX, _, _>")]
     pub machines: Vec<Observed>,

@@ -10,7 +10,7 @@ use crate::bounds::{
     self, KEY_BYTES_MAX, KEYS_MAX, MACHINES_MAX, METADATA_MAX, NAME_BYTES_MAX, NAME_SERVERS_MAX, NETWORKS_MAX,
     PORTS_MAX, QUESTIONS_MAX, URL_BYTES_MAX, USER_DATA_BYTES_MAX,
 };
-use crate::{Cidr, Mac, Question, Reboots};
+use crate::{Cidr, Hardware, Mac, Question, Reboots};
 
 /// What is wanted of a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,6 +67,15 @@ pub struct Machine {
     /// Its place among the machines that one request made, from 0.
     #[serde(default)]
     pub launch_index: u32,
+    /// What the machines of that request share; empty from release 0.2.
+    #[serde(default, deserialize_with = "bounds::text::<NAME_BYTES_MAX, _>")]
+    pub reservation: String,
+    /// Its flavor's name; empty from release 0.2.
+    #[serde(default, deserialize_with = "bounds::text::<NAME_BYTES_MAX, _>")]
+    pub flavor: String,
+    /// What its image asks for. A compute process of release 0.2 leaves it out, whatever the VM was created with.
+    #[serde(default)]
+    pub hardware: Hardware,
     /// Processors.
     pub vcpus: u32,
     /// Memory.
@@ -144,7 +153,7 @@ pub struct Key {
     /// What its user calls it.
     #[serde(deserialize_with = "bounds::text::<NAME_BYTES_MAX, _>")]
     pub name: String,
-    /// The key, in the one line that OpenSSH reads.
+    /// One or more lines as in `authorized_keys`.
     #[serde(deserialize_with = "bounds::text::<KEY_BYTES_MAX, _>")]
     pub public: String,
 }

@@ -16,7 +16,11 @@ fn state() -> Value {
             "id": MACHINE, "revision": 7, "generation": 2, "wanted": "running", "keeps_disk": true,
             "reboots": {"soft": 1, "hard": 0},
             "project": "p", "name": "ä \"vm\" <1>", "hostname": "vm-1", "zone": "nova", "launch_index": 0,
-            "vcpus": 1, "memory_mib": 512, "root_gib": 1,
+            "reservation": "r-1", "flavor": "m1.tiny", "vcpus": 1, "memory_mib": 512, "root_gib": 1,
+            "hardware": {
+                "firmware": "uefi", "machine": "pc", "disk_bus": "scsi", "config_drive_bus": "ide", "scsi": "virtio-scsi",
+                "nic": "e1000", "video": "none", "windows": true,
+            },
             "image": {
                 "id": Uuid::from_u128(0x33), "size": 17, "sha512": "ab", "disk_format": "qcow2",
                 "url": "http://127.0.0.1:9292/v2/images/x/file", "ticket": "t",
@@ -53,6 +57,7 @@ fn every_message_keeps_its_written_form() {
     round::<Poll>(&json!({
         "agent": Uuid::from_u128(1), "revision": 0,
         "room": {"vcpus": 2, "memory_mib": 1024, "disk_gib": 10, "virt": "qemu"},
+        "features": ["hw_firmware_type=uefi"],
         "machines": [{"id": MACHINE, "generation": 1, "power": "running", "reboots": {"soft": 0, "hard": 2}}],
         "unknown": [Uuid::from_u128(9)], "heard": [],
     }));
@@ -82,7 +87,10 @@ fn what_a_newer_peer_adds_is_passed_over() {
     newer["machines"][0]["image"]["disk_format"] = json!("vhdx");
     newer["machines"][0]["shelf"] = json!({"a": 1});
     newer["questions"][0]["ask"] = json!({"kind": "diagnostics", "deep": true});
+    newer["machines"][0]["hardware"] = json!({"disk_bus": "nvme", "config_drive_bus": "nvme"});
     let read: State = serde_json::from_value(newer).expect("it is read");
+    let every: Vec<String> = Bus::ALL.iter().map(|bus| bus.feature()).collect();
+    assert_eq!(read.machines[0].hardware.missing(&every), ["hw_disk_bus=other"]);
     assert_eq!(read.machines[0].wanted, Wanted::Other);
     assert_eq!(read.machines[0].image.disk_format, DiskFormat::Other);
     assert_eq!(read.questions[0].ask, QuestionKind::Other);

@@ -32,6 +32,8 @@ pub struct HostInfo {
     pub added_ms: u64,
     /// What machines can use there in all; none until its agent has said it.
     pub room: Option<Room>,
+    /// The image properties that it can honour, such as `hw_firmware_type=uefi`.
+    pub features: Vec<String>,
     /// Its agent has polled lately.
     pub alive: bool,
     /// Machines that are there and not on record, as its agent told this process last.
@@ -60,7 +62,8 @@ impl Compute {
                 added_ms: before
                     .as_ref()
                     .map_or_else(|| self.ledger.now_ms(), |host| host.row.added_ms),
-                room: before.and_then(|host| host.row.room),
+                room: before.as_ref().and_then(|host| host.row.room),
+                features: before.map(|host| host.row.features).unwrap_or_default(),
             };
             let mut entry = Entry::default();
             entry.put(names::host(name), store::RecordCondition::Any, &row);
@@ -83,6 +86,7 @@ impl Compute {
                 name: host.row.name,
                 added_ms: host.row.added_ms,
                 room: host.row.room,
+                features: host.row.features,
             };
             Ok(hosts.into_iter().map(info).collect())
         })

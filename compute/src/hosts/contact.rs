@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use compute_protocol::bounds::QUESTIONS_MAX;
-use compute_protocol::{Answer, Question, QuestionKind, Reply};
+use compute_protocol::{Answer, Hardware, Poll, Question, QuestionKind, Reply};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
@@ -40,6 +40,8 @@ struct Contact {
     questions: VecDeque<Waiting>,
     /// Machines that are there and that no state has named; a message holds a bounded number of them.
     unknown: Vec<Uuid>,
+    /// Those of `agent`. The host's row may still have those of the agent before it.
+    features: Vec<String>,
 }
 
 /// A question and who waits for its answer.
@@ -96,11 +98,18 @@ impl Contacts {
         (held, before.is_some_and(|before| before != agent))
     }
 
-    /// A host has told which of its machines it knows nothing of.
-    pub(crate) fn keep_unknown(&self, host: &str, unknown: &[Uuid]) {
+    /// Keeps what an agent says about its host: its features, and the machines that it knows nothing of.
+    pub(crate) fn keep(&self, host: &str, poll: &Poll) {
         if let Some(contact) = self.hosts.lock().get_mut(host) {
-            contact.unknown = unknown.to_vec();
+            contact.unknown.clone_from(&poll.unknown);
+            contact.features.clone_from(&poll.features);
         }
+    }
+
+    /// The features that the agent which polled last lacks for this hardware.
+    pub(crate) fn missing(&self, host: &str, hardware: Hardware) -> Vec<String> {
+        let hosts = self.hosts.lock();
+        hardware.missing(hosts.get(host).map_or(&[], |contact| &contact.features))
     }
 
     /// The machines that a host knows nothing of, as it told them last.

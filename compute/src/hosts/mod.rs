@@ -13,4 +13,6 @@ pub(crate) use http::router;
 pub(crate) use poll::ZONE;
 
 #[cfg(test)]
+mod hardware_tests;
+#[cfg(test)]
 mod tests;

@@ -14,7 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use compute_protocol::bounds::{MACHINES_MAX, STATE_BYTES_MAX};
-use compute_protocol::{DiskFormat, Image, Key, Machine, Network, POLL_WAIT_SECONDS, Poll, Port, State, Wanted};
+use compute_protocol::{
+    DiskFormat, Hardware, Image, Key, Machine, Network, POLL_WAIT_SECONDS, Poll, Port, State, Wanted,
+};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -38,7 +40,7 @@ impl Compute {
         if other {
             tracing::warn!(host = %name, agent = %poll.agent, "another agent polls with this host's key");
         }
-        self.contacts.keep_unknown(name, &poll.unknown);
+        self.contacts.keep(name, poll);
         self.note(host, poll).await?;
         let ends = Instant::now() + Duration::from_secs(POLL_WAIT_SECONDS);
         loop {
@@ -78,6 +80,7 @@ impl Compute {
     async fn note(&self, host: &Stored<Host>, poll: &Poll) -> Result<(), LedgerError> {
         let row = Host {
             room: Some(poll.room),
+            features: poll.features.clone(),
             ..host.row.clone()
         };
         if row == host.row {
@@ -196,6 +199,9 @@ fn machine(server: Server, revision: u64, image: Image, user_data: Option<String
         hostname: server.hostname,
         zone: server.zone.unwrap_or_else(|| ZONE.to_owned()),
         launch_index: server.index,
+        reservation: server.reservation,
+        flavor: server.flavor.name.to_string(),
+        hardware: server.image.hardware,
         vcpus: server.flavor.vcpus,
         memory_mib: server.flavor.memory_mib,
         root_gib: server.flavor.disk_gib,
@@ -221,6 +227,9 @@ fn leaving(id: Uuid, assignment: &Stored<Assignment>) -> Machine {
         hostname: String::new(),
         zone: String::new(),
         launch_index: 0,
+        reservation: String::new(),
+        flavor: String::new(),
+        hardware: Hardware::default(),
         vcpus: 0,
         memory_mib: 0,
         root_gib: 0,

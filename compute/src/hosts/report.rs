@@ -5,7 +5,7 @@ use uuid::Uuid;
 
 use crate::entry::Entry;
 use crate::ledger::LedgerError;
-use crate::report::{Outcome, reported};
+use crate::report::{Outcome, reported, unsupported};
 use crate::rows::{Actions, Assignment, Placement, Server, Stored, names};
 use crate::schedule::{Amount, HostView, candidates};
 use crate::servers::ATTEMPTS_MAX;
@@ -29,6 +29,15 @@ impl Compute {
                 return self.left(host, report).await;
             };
             let outcome = reported(&server.row, host, report, self.ledger.now_ms());
+            // The host may have lost its firmware, or gone back to an older agent, since the VM was placed there.
+            let missing = self.contacts.missing(host, server.row.image.hardware);
+            let unable = report.event == Event::Starting && !missing.is_empty();
+            let outcome = match outcome {
+                Outcome::Known | Outcome::Changed(_) if unable => {
+                    reported(&server.row, host, &unsupported(report, &missing), self.ledger.now_ms())
+                }
+                outcome => outcome,
+            };
             let after = match outcome {
                 Outcome::Refused(_) if report.event == Event::Deleted && !server.row.is_on(host) => {
                     return self.left(host, report).await;
@@ -43,6 +52,9 @@ impl Compute {
                 Outcome::Again(after) => Some(self.again(*after).await?),
             };
             if self.change(host, report, &server, after.as_ref()).await? {
+                if unable {
+                    return Ok(refused("this host lacks the hardware that the VM's image asks for"));
+                }
                 return self.accepted(host, report.machine).await;
             }
         }
@@ -123,7 +135,8 @@ impl Compute {
             return Ok(server);
         };
         let hosts = self.hosts_without(&server).await?;
-        let best = candidates(Amount::of(&server.flavor, &server.image), &hosts, Some(&placement.host));
+        let need = Amount::of(&server.flavor, &server.image);
+        let best = candidates(need, server.image.hardware, &hosts, Some(&placement.host));
         let host = best.map_or_else(|_| placement.host.clone(), |best| best[0].name.clone());
         server.placement = Some(Placement {
             host,

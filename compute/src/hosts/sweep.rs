@@ -68,7 +68,8 @@ impl Compute {
             return Ok(());
         };
         let mut entry = Entry::default();
-        match candidates(Amount::of(&after.flavor, &after.image), &hosts, Some(silent)) {
+        let need = Amount::of(&after.flavor, &after.image);
+        match candidates(need, after.image.hardware, &hosts, Some(silent)) {
             Ok(best) => {
                 after.placement = Some(Placement {
                     host: best[0].name.clone(),

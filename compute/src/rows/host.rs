@@ -15,6 +15,9 @@ pub(crate) struct Host {
     /// What machines can use there in all; none until its agent has said it.
     #[serde(default)]
     pub(crate) room: Option<Room>,
+    /// The hardware that VMs can have there, as its agent said last.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) features: Vec<String>,
 }
 
 /// What a host should do with a machine. It is written when it changes, and only then the host hears of the machine:

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use compute_protocol::{DiskFormat, Mac, Reboots};
+use compute_protocol::{DiskFormat, Hardware, Mac, Reboots};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -124,6 +124,9 @@ pub(crate) struct Image {
     #[serde(rename = "sha512")]
     pub(crate) digest: String,
     pub(crate) disk_format: DiskFormat,
+    /// What its properties asked for. Later changes of the image do not reach the VM.
+    #[serde(default, skip_serializing_if = "Hardware::is_default")]
+    pub(crate) hardware: Hardware,
 }
 
 /// A key pair as it was when the machine was made.

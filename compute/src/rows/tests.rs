@@ -32,6 +32,7 @@ fn a_row_of_the_first_release_is_read() {
     let row: Server = decode(bytes.as_bytes()).expect("it is read");
     assert_eq!(row.image.disk_format, DiskFormat::Qcow2);
     assert_eq!(row.cards[0].address.to_string(), "10.0.0.5");
+    assert!(row.image.hardware.is_default());
     assert_eq!(row.wish, Wish::Stop);
     let took = Amount::of(&row.flavor, &row.image);
     assert_eq!(took.disk_gib, 1, "its host counts no more for it");

@@ -126,7 +126,7 @@ impl Compute {
         let hosts = self.hosts().await?;
         let most: HashMap<_, _> = hosts.iter().map(|host| (host.name.clone(), host.most)).collect();
         let need = Amount::of(batch.order.flavor, batch.image);
-        let places = schedule::place(need, batch.count, hosts);
+        let places = schedule::place(need, batch.image.hardware, batch.count, hosts);
         let placed = places.iter().filter(|place| place.is_ok()).count();
         let mut entry = Entry::default();
         let mut cards = self.join(batch, placed, &mut entry).await?.into_iter();

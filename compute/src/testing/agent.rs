@@ -24,6 +24,8 @@ pub(crate) struct Agent {
     pub(crate) id: Uuid,
     pub(crate) revision: u64,
     pub(crate) room: Room,
+    /// None at first, as with an agent of release 0.2.
+    pub(crate) features: Vec<String>,
     /// What it has and knows nothing of.
     pub(crate) unknown: Vec<Uuid>,
     /// What it was told last of each machine that it has.
@@ -50,6 +52,7 @@ impl World {
                 disk_gib: 1000,
                 virt: VirtType::Qemu,
             },
+            features: Vec::new(),
             unknown: Vec::new(),
             machines: BTreeMap::new(),
             running: BTreeMap::new(),
@@ -101,6 +104,7 @@ impl Agent {
             agent: self.id,
             revision: self.revision,
             room: self.room,
+            features: self.features.clone(),
             machines: Vec::new(),
             unknown: self.unknown.clone(),
             heard: Vec::new(),

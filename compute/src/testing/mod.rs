@@ -5,7 +5,7 @@ mod agent;
 mod audit;
 mod rows;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -30,6 +30,8 @@ use crate::{Caller, CatalogUnavailable, Compute, ComputeOptions, ImageCatalog, I
 pub(crate) const IMAGE: Uuid = Uuid::from_u128(0x1111);
 /// One that does not.
 pub(crate) const LARGE_IMAGE: Uuid = Uuid::from_u128(0x2222);
+/// One that fits, and boots by UEFI.
+pub(crate) const UEFI_IMAGE: Uuid = Uuid::from_u128(0xef1);
 
 struct FixedImages(HashMap<Uuid, ImageFacts>);
 
@@ -58,9 +60,14 @@ fn images() -> FixedImages {
         digest: "ab".repeat(64),
         min_disk_gib: 0,
         min_memory_mib: 0,
+        properties: BTreeMap::new(),
+    };
+    let uefi = ImageFacts {
+        properties: [("hw_firmware_type".into(), "uefi".into())].into(),
+        ..image(UEFI_IMAGE, 1)
     };
     FixedImages(
-        [image(IMAGE, 1), image(LARGE_IMAGE, 2)]
+        [image(IMAGE, 1), image(LARGE_IMAGE, 2), uefi]
             .map(|image| (image.id, image))
             .into(),
     )

@@ -1,6 +1,6 @@
 //! Rows for tests.
 
-use compute_protocol::{DiskFormat, Reboots};
+use compute_protocol::{DiskFormat, Hardware, Reboots};
 use uuid::Uuid;
 
 use crate::flavor::FLAVORS;
@@ -32,6 +32,7 @@ pub(crate) fn server(name: &str) -> Server {
             host_gib: 1,
             digest: "ab".into(),
             disk_format: DiskFormat::Qcow2,
+            hardware: Hardware::default(),
         },
         key: None,
         metadata: [("colour".to_owned(), "blue".to_owned())].into(),

@@ -22,6 +22,9 @@ pub struct HostView {
     /// Machines that are there and not on record. They are left alone.
     #[serde(default)]
     pub unknown: Vec<Uuid>,
+    /// The image properties that it can honour, such as `hw_firmware_type=uefi`.
+    #[serde(default)]
+    pub features: Vec<String>,
 }
 
 /// What an action did.

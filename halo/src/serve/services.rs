@@ -140,6 +140,7 @@ impl ImageCatalog for Catalog {
             digest: found.digest,
             min_disk_gib: found.min_disk_gib.into(),
             min_memory_mib: found.min_memory_mib.into(),
+            properties: found.properties,
         }))
     }
 

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use clock::WallClock;
 use compute_protocol::bounds::MACHINES_MAX;
-use compute_protocol::{Network, Observed, Power, Room, State, Wanted};
+use compute_protocol::{Machine, Network, Observed, Power, Room, State, Wanted};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use uuid::Uuid;
@@ -46,6 +46,8 @@ pub struct Host {
     pub agent: Uuid,
     /// What machines can use here.
     pub room: Room,
+    /// The hardware that VMs can have here.
+    pub features: Vec<String>,
     /// User and group of QEMU, where known.
     pub qemu_user: Option<(u32, u32)>,
     turns: Arc<Semaphore>,
@@ -64,6 +66,7 @@ pub struct Parts {
     pub clock: Arc<dyn WallClock>,
     pub agent: Uuid,
     pub room: Room,
+    pub features: Vec<String>,
     pub qemu_user: Option<(u32, u32)>,
 }
 
@@ -91,6 +94,7 @@ impl Host {
             clock: parts.clock,
             agent: parts.agent,
             room: parts.room,
+            features: parts.features,
             qemu_user: parts.qemu_user,
             turns: Arc::new(Semaphore::new(TURNS)),
             poll_anew: Notify::new(),
@@ -163,8 +167,12 @@ impl Agent {
                 continue;
             }
             let here = |network: &&Network| machine.ports.iter().any(|port| port.network == network.id);
+            let hardware = known.map(|handle| handle.wish.borrow().machine.hardware);
             let wish = Arc::new(Wish {
-                machine: machine.clone(),
+                machine: Machine {
+                    hardware: machine.hardware.or(hardware.unwrap_or_default()),
+                    ..machine.clone()
+                },
                 networks: state.networks.iter().filter(here).cloned().collect(),
             });
             match known {

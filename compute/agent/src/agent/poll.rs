@@ -30,6 +30,7 @@ pub(super) async fn poll(agent: Arc<Agent>, process: String) {
             agent: agent.host.agent,
             revision,
             room: agent.host.room,
+            features: agent.host.features.clone(),
             machines,
             unknown,
             heard: heard.iter().copied().collect(),

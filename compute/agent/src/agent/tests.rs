@@ -1,5 +1,5 @@
 use clock::SystemClock;
-use compute_protocol::{Machine, Reboots, VirtType};
+use compute_protocol::{Reboots, VirtType};
 use tokio::sync::watch;
 
 use super::*;
@@ -52,6 +52,7 @@ async fn agent(place: &Path) -> Arc<Agent> {
             disk_gib: 100,
             virt: VirtType::Qemu,
         },
+        features: Vec::new(),
         qemu_user: None,
     });
     Agent::new(host).await.expect("the host can be asked")

@@ -1,20 +1,38 @@
-//! What a machine is told about itself: a CD named `config-2`, as OpenStack's guests look for it.
+//! What a VM is told about itself: a CD labelled `config-2`, laid out as Nova's.
 //!
 //! ```text
-//! openstack/latest/meta_data.json      id, names, keys, metadata
-//!                  network_data.json   its cards and how each gets an address
-//!                  user_data           the user's own bytes, if any
+//! openstack/VERSION/meta_data.json       id, names, keys, metadata, a random seed
+//!                   user_data            the user's own bytes, if any
+//!                   vendor_data.json     empty; from 2013-10-17
+//!                   network_data.json    its NICs and how each gets an address; from 2015-10-15
+//!                   vendor_data2.json    empty; from 2016-10-06
+//! ec2/VERSION/meta-data.json, user-data
 //! ```
+//! Fields were only ever added to these documents, so every version holds the latest ones.
 
+mod documents;
 mod iso9660;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use clock::Dice;
 use compute_protocol::{Machine, Network};
-use serde_json::{Map, Value, json};
 
 /// The name by which guests find it.
 const LABEL: &str = "config-2";
+const OPENSTACK_VERSIONS: [&str; 10] = [
+    "2012-08-10",
+    "2013-04-04",
+    "2013-10-17",
+    "2015-10-15",
+    "2016-06-30",
+    "2016-10-06",
+    "2017-02-22",
+    "2018-08-27",
+    "2020-10-14",
+    "latest",
+];
+const EC2_VERSIONS: [&str; 2] = ["2009-04-04", "latest"];
 
 /// The user data is not Base64.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,16 +43,34 @@ pub(crate) struct UserDataError;
 ///
 /// # Errors
 /// When the user data cannot be decoded.
-pub(crate) fn render(machine: &Machine, networks: &[Network]) -> Result<Vec<u8>, UserDataError> {
+pub(crate) fn render(machine: &Machine, networks: &[Network], dice: &dyn Dice) -> Result<Vec<u8>, UserDataError> {
     let user_data = machine.user_data.as_deref().map(decoded).transpose()?;
-    let about = meta_data(machine).to_string();
-    let network = network_data(machine, networks).to_string();
-    let mut files = vec![
-        ("meta_data.json", about.as_bytes()),
-        ("network_data.json", network.as_bytes()),
-    ];
-    files.extend(user_data.as_ref().map(|bytes| ("user_data", bytes.as_slice())));
-    Ok(iso9660::image(LABEL, &["openstack", "latest"], &files))
+    let about = documents::meta_data(machine, dice).to_string();
+    let network = documents::network_data(machine, networks).to_string();
+    let ec2 = documents::ec2_meta_data(machine).to_string();
+    let mut files = iso9660::Files::new();
+    for version in OPENSTACK_VERSIONS {
+        for (since, name, content) in [
+            ("", "meta_data.json", Some(about.as_bytes())),
+            ("", "user_data", user_data.as_deref()),
+            ("2013-10-17", "vendor_data.json", Some(b"{}".as_slice())),
+            ("2015-10-15", "network_data.json", Some(network.as_bytes())),
+            ("2016-10-06", "vendor_data2.json", Some(b"{}".as_slice())),
+        ] {
+            // `latest` sorts after every date.
+            let content = content.filter(|_| version >= since);
+            files.extend(content.map(|content| (vec!["openstack", version, name], content)));
+        }
+    }
+    for version in EC2_VERSIONS {
+        for (name, content) in [
+            ("meta-data.json", Some(ec2.as_bytes())),
+            ("user-data", user_data.as_deref()),
+        ] {
+            files.extend(content.map(|content| (vec!["ec2", version, name], content)));
+        }
+    }
+    Ok(iso9660::image(LABEL, &files))
 }
 
 fn decoded(text: &str) -> Result<Vec<u8>, UserDataError> {
@@ -43,111 +79,55 @@ fn decoded(text: &str) -> Result<Vec<u8>, UserDataError> {
     STANDARD.decode(text).map_err(|_| UserDataError)
 }
 
-fn meta_data(machine: &Machine) -> Value {
-    let public_keys: Map<String, Value> = machine
-        .keys
-        .iter()
-        .map(|key| (key.name.clone(), json!(key.public)))
-        .collect();
-    let keys: Vec<Value> = machine
-        .keys
-        .iter()
-        .map(|key| json!({"name": key.name, "type": "ssh", "data": key.public}))
-        .collect();
-    json!({
-        "uuid": machine.id,
-        "name": machine.name,
-        "hostname": machine.hostname,
-        "launch_index": machine.launch_index,
-        "availability_zone": machine.zone,
-        "project_id": machine.project,
-        "meta": machine.metadata,
-        "public_keys": public_keys,
-        "keys": keys,
-        "devices": [],
-    })
-}
-
-fn network_data(machine: &Machine, networks: &[Network]) -> Value {
-    let mtu = |id| {
-        networks
-            .iter()
-            .find(|network| network.id == id)
-            .map(|network| network.mtu)
-    };
-    let cards = machine.ports.iter().enumerate();
-    let links: Vec<Value> = cards
-        .clone()
-        .map(|(place, port)| {
-            json!({
-                "id": format!("interface{place}"),
-                "type": "phy",
-                "ethernet_mac_address": port.mac,
-                "vif_id": port.id,
-                "mtu": mtu(port.network),
-            })
-        })
-        .collect();
-    let addresses: Vec<Value> = cards
-        .map(|(place, port)| {
-            json!({
-                "id": format!("network{place}"),
-                "type": "ipv4_dhcp",
-                "link": format!("interface{place}"),
-                "network_id": port.network,
-            })
-        })
-        .collect();
-    json!({ "links": links, "networks": addresses, "services": [] })
-}
-
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
+    use clock::SystemDice;
+    use serde_json::Value;
 
-    use compute_protocol::Key;
-
+    use super::iso9660::tests::isoinfo;
     use super::*;
-    use crate::wishes::{machine, network};
-
-    #[test]
-    fn what_users_wrote_stays_text() {
-        let every: String = (0..=0x2fff).filter_map(char::from_u32).collect();
-        let machine = Machine {
-            name: every.clone(),
-            metadata: BTreeMap::from([(every.clone(), "\"},\"uuid\":\"x".to_owned())]),
-            keys: vec![Key {
-                name: every.clone(),
-                public: "ssh-ed25519 AAAA a@b".into(),
-            }],
-            ..machine(1)
-        };
-        let read: Value = serde_json::from_str(&meta_data(&machine).to_string()).expect("it is JSON");
-        assert_eq!(read["name"], json!(every));
-        assert_eq!(read["uuid"], json!(machine.id));
-        assert_eq!(read["meta"][&every], json!("\"},\"uuid\":\"x"));
-        assert_eq!(read["public_keys"][&every], json!("ssh-ed25519 AAAA a@b"));
-        assert_eq!(read["keys"][0]["type"], json!("ssh"));
-    }
-
-    #[test]
-    fn cards_are_told_in_order() {
-        let machine = machine(1);
-        let data = network_data(&machine, &[network(7)]);
-        assert_eq!(data["links"][0]["ethernet_mac_address"], json!(machine.ports[0].mac));
-        assert_eq!(data["links"][0]["mtu"], json!(1450));
-        assert_eq!(data["networks"][0]["type"], json!("ipv4_dhcp"));
-        assert_eq!(data["networks"][0]["link"], data["links"][0]["id"]);
-    }
+    use crate::wishes::machine;
 
     #[test]
     fn user_data_arrives_byte_for_byte_or_not_at_all() {
         let every: Vec<u8> = (0..=255).collect();
         let mut machine = machine(1);
         machine.user_data = Some(format!("{}\n", STANDARD.encode(&every)));
-        let disc = render(&machine, &[]).expect("it is Base64");
-        assert!(disc.windows(256).any(|window| window == every));
+        let disc = render(&machine, &[], &SystemDice).expect("it is Base64");
+        for path in [
+            "/openstack/latest/user_data",
+            "/openstack/2012-08-10/user_data",
+            "/ec2/latest/user-data",
+        ] {
+            assert_eq!(isoinfo(&disc, &["-J", "-x", path]), every, "{path}");
+        }
         machine.user_data = Some("!".into());
-        assert_eq!(render(&machine, &[]), Err(UserDataError));
+        assert_eq!(render(&machine, &[], &SystemDice), Err(UserDataError));
+    }
+
+    #[test]
+    fn each_version_has_the_files_that_nova_gives_it() {
+        let disc = render(&machine(1), &[], &SystemDice).expect("it has no user data");
+        let listed = String::from_utf8(isoinfo(&disc, &["-J", "-f"])).expect("it is text");
+        let all = "meta_data.json network_data.json vendor_data.json vendor_data2.json";
+        for (folder, expected) in [
+            ("/ec2/2009-04-04/", "meta-data.json"),
+            ("/ec2/latest/", "meta-data.json"),
+            ("/openstack/2012-08-10/", "meta_data.json"),
+            ("/openstack/2013-10-17/", "meta_data.json vendor_data.json"),
+            (
+                "/openstack/2015-10-15/",
+                "meta_data.json network_data.json vendor_data.json",
+            ),
+            ("/openstack/2018-08-27/", all),
+            ("/openstack/latest/", all),
+        ] {
+            let names: Vec<_> = listed.lines().filter_map(|path| path.strip_prefix(folder)).collect();
+            assert_eq!(names.join(" "), expected, "{folder}");
+            for name in names {
+                let content = isoinfo(&disc, &["-J", "-x", &format!("{folder}{name}")]);
+                assert!(serde_json::from_slice::<Value>(&content).is_ok_and(|read| read.is_object()));
+            }
+        }
     }
 }

@@ -2,29 +2,26 @@
 //!
 //! The whole chain of disks stands in it with formats, so that nothing is ever probed: a guest that writes a qcow2
 //! header over its disk gains nothing. The image under a disk is shared, so libvirt leaves its owner alone.
+//!
+//! A domain is defined anew at every start, and libvirt hands out PCI addresses in the order of the devices. Guests name
+//! their NICs and disks after those, so a device that a later release adds gets a fixed address of its own.
 
 use std::fmt::Write;
 use std::path::Path;
 
-use compute_protocol::VirtType;
+use compute_protocol::{Bus, Choice, Firmware, Hardware, MachineType, NicModel, VideoModel, VirtType};
 
-use super::{Card, Plan};
+use super::{Capabilities, Card, Plan};
 
 /// The namespace of what the agent writes into a domain's metadata.
 const MARK: &str = "https://halo.invalid/machine/1";
+/// On q35 libvirt would put the video device into slot 1, and move the root ports of NICs and disks away from there.
+const VIDEO_ADDRESS: &str = "<address type='pci' domain='0' bus='0' slot='0x10' function='0'/>";
 
 /// The domain of a machine. `name` is the domain's, unique on the host.
-pub(super) fn render(plan: &Plan, name: &str, virt: VirtType) -> String {
+pub(super) fn render(plan: &Plan, name: &str, virt: VirtType, host: &Capabilities) -> String {
     let mut xml = String::new();
-    let (kind, cpu) = match virt {
-        VirtType::Kvm => ("kvm", "<cpu mode='host-passthrough' check='none'/>"),
-        // The oldest that today's distributions accept (x86-64-v2): every newer feature costs time when emulated.
-        VirtType::Qemu | VirtType::Other => (
-            "qemu",
-            "<cpu mode='custom' match='exact' check='none'><model fallback='allow'>Nehalem</model></cpu>",
-        ),
-    };
-    let title = title(&plan.name);
+    let (kind, title) = (domain_type(virt), title(&plan.name));
     let (id, memory, vcpus) = (plan.id, plan.memory_mib, plan.vcpus);
     // Cloud-init looks for an OpenStack config drive when the board says OpenStack Nova.
     let _ = write!(
@@ -36,50 +33,143 @@ pub(super) fn render(plan: &Plan, name: &str, virt: VirtType) -> String {
          <sysinfo type='smbios'><system>\
          <entry name='manufacturer'>OpenStack Foundation</entry><entry name='product'>OpenStack Nova</entry>\
          <entry name='serial'>{id}</entry><entry name='uuid'>{id}</entry><entry name='family'>Virtual Machine</entry>\
-         </system></sysinfo>\
-         <os><type arch='x86_64' machine='q35'>hvm</type><smbios mode='sysinfo'/></os>\
-         <features><acpi/><apic/></features>{cpu}<clock offset='utc'/>\
+         </system></sysinfo>",
+    );
+    firmware(&mut xml, plan);
+    cpu(&mut xml, virt, host);
+    features_and_clock(&mut xml, plan.hardware, virt);
+    // Nothing would wake a guest that suspends itself.
+    xml.push_str(
+        "<pm><suspend-to-mem enabled='no'/><suspend-to-disk enabled='no'/></pm>\
          <on_poweroff>destroy</on_poweroff><on_reboot>restart</on_reboot><on_crash>destroy</on_crash>\
          <devices>",
     );
     disks(&mut xml, plan);
+    controllers(&mut xml, plan.hardware);
     for card in &plan.cards {
-        interface(&mut xml, card);
+        interface(&mut xml, card, plan.hardware.nic);
     }
+    video(&mut xml, host.video(plan.hardware.video), plan.hardware.machine);
     let console = path(&plan.console);
     let _ = write!(
         xml,
         "<serial type='pty'><log file='{console}' append='on'/></serial>\
          <rng model='virtio'><backend model='random'>/dev/urandom</backend></rng>\
-         <controller type='usb' model='none'/><memballoon model='none'/>\
+         <memballoon model='none'/>\
          </devices></domain>",
     );
     xml
 }
 
+pub(super) fn domain_type(virt: VirtType) -> &'static str {
+    if virt == VirtType::Kvm { "kvm" } else { "qemu" }
+}
+
+/// How the names of drives on a bus begin, in libvirt and in Nova's metadata.
+pub(crate) fn drive_prefix(bus: Bus) -> &'static str {
+    match bus {
+        Bus::Virtio => "vd",
+        Bus::Ide => "hd",
+        Bus::Scsi | Bus::Sata | Bus::Usb | Bus::Other => "sd",
+    }
+}
+
+fn firmware(xml: &mut String, plan: &Plan) {
+    let machine = plan.hardware.machine.name();
+    let board = format!("<type arch='x86_64' machine='{machine}'>hvm</type><smbios mode='sysinfo'/>");
+    let _ = if plan.hardware.firmware == Firmware::Uefi {
+        // libvirt picks the firmware, which writes to the serial port by itself, and creates the variables at the first start.
+        let nvram = path(&plan.nvram);
+        write!(
+            xml,
+            "<os firmware='efi'>{board}<firmware><feature enabled='no' name='secure-boot'/></firmware>\
+             <nvram>{nvram}</nvram></os>",
+        )
+    } else {
+        write!(xml, "<os>{board}<bios useserial='yes'/></os>")
+    };
+}
+
+fn cpu(xml: &mut String, virt: VirtType, host: &Capabilities) {
+    if virt == VirtType::Kvm {
+        xml.push_str("<cpu mode='host-passthrough' check='none'/>");
+        return;
+    }
+    // The oldest models of x86-64-v3, which RHEL 10 needs, and of v2: every newer feature costs time when emulated.
+    let model = if host.emulates_v3 { "Haswell-noTSX" } else { "Nehalem" };
+    let _ = write!(
+        xml,
+        "<cpu mode='custom' match='exact' check='none'><model fallback='allow'>{model}</model></cpu>"
+    );
+}
+
+/// The tick policies keep a guest's time right while its host is busy.
+fn features_and_clock(xml: &mut String, hardware: Hardware, virt: VirtType) {
+    let offset = if hardware.windows { "localtime" } else { "utc" };
+    // Without these, Windows takes a vCPU that had to wait for a hung one, and crashes.
+    let (hyperv, hyperv_clock) = match (hardware.windows, virt) {
+        (true, VirtType::Kvm) => (
+            "<hyperv><relaxed state='on'/><vapic state='on'/><spinlocks state='on' retries='8191'/></hyperv>",
+            "<timer name='hypervclock' present='yes'/>",
+        ),
+        _ => ("", ""),
+    };
+    let _ = write!(
+        xml,
+        "<features><acpi/><apic/>{hyperv}</features><clock offset='{offset}'>\
+         <timer name='pit' tickpolicy='delay'/><timer name='rtc' tickpolicy='catchup'/>{hyperv_clock}</clock>",
+    );
+}
+
 fn disks(xml: &mut String, plan: &Plan) {
     let (disk, base, format) = (path(&plan.disk), path(&plan.base), plan.base_format.name());
+    let target = |bus: Bus, letter| format!("<target dev='{}{letter}' bus='{}'/>", drive_prefix(bus), bus.name());
+    let (root, config) = (
+        target(plan.hardware.disk_bus, 'a'),
+        target(plan.hardware.config_drive_bus, 'b'),
+    );
     let config_drive = path(&plan.config_drive);
+    let device = match plan.hardware.config_drive_bus {
+        Bus::Virtio => "disk",
+        _ => "cdrom",
+    };
     let _ = write!(
         xml,
         "<disk type='file' device='disk'><driver name='qemu' type='qcow2' discard='unmap'/>\
          <source file='{disk}'/>\
          <backingStore type='file'><format type='{format}'/>\
          <source file='{base}'><seclabel model='dac' relabel='no'/></source><backingStore/></backingStore>\
-         <target dev='vda' bus='virtio'/><boot order='1'/></disk>\
-         <disk type='file' device='disk'><driver name='qemu' type='raw'/>\
+         {root}<boot order='1'/></disk>\
+         <disk type='file' device='{device}'><driver name='qemu' type='raw'/>\
          <source file='{config_drive}'/><backingStore/>\
-         <target dev='vdb' bus='virtio'/><readonly/></disk>",
+         {config}<readonly/></disk>",
     );
 }
 
-fn interface(xml: &mut String, card: &Card) {
-    let Card { mac, tap, mtu } = card;
+/// SATA and IDE are part of the chipset, or added by libvirt.
+fn controllers(xml: &mut String, hardware: Hardware) {
+    if hardware.uses(Bus::Scsi) {
+        let _ = write!(xml, "<controller type='scsi' model='{}'/>", hardware.scsi.name());
+    }
+    let usb = if hardware.uses(Bus::Usb) { "qemu-xhci" } else { "none" };
+    let _ = write!(xml, "<controller type='usb' model='{usb}'/>");
+}
+
+fn interface(xml: &mut String, card: &Card, model: NicModel) {
+    let (Card { mac, tap, mtu }, model) = (card, model.name());
     let _ = write!(
         xml,
         "<interface type='ethernet'><mac address='{mac}'/><target dev='{tap}'/>\
-         <model type='virtio'/><mtu size='{mtu}'/></interface>",
+         <model type='{model}'/><mtu size='{mtu}'/></interface>",
     );
+}
+
+/// Nobody sees the screen, but boot loaders need one: GRUB with `gfxterm` starts no kernel without it.
+fn video(xml: &mut String, model: VideoModel, machine: MachineType) {
+    if model != VideoModel::Absent {
+        let address = if machine == MachineType::Q35 { VIDEO_ADDRESS } else { "" };
+        let _ = write!(xml, "<video><model type='{}'/>{address}</video>", model.name());
+    }
 }
 
 /// The user's name for it, for whoever lists domains. libvirt takes no line breaks there, and no blank title.
@@ -132,12 +222,64 @@ pub(super) mod tests {
             base_format: BaseFormat::Raw,
             config_drive: "/d/config.iso".into(),
             console: "/d/console.log".into(),
+            nvram: "/d/nvram.fd".into(),
+            hardware: Hardware::default(),
             cards: vec![Card {
                 mac: Mac([0xfa, 0x16, 0x3e, 0, 0, 1]),
                 tap: "halo0123456789a".into(),
                 mtu: 1450,
             }],
         }
+    }
+
+    fn render(plan: &Plan, name: &str, virt: VirtType) -> String {
+        super::render(plan, name, virt, &Capabilities::default())
+    }
+
+    fn assert_has(hardware: Hardware, virt: VirtType, parts: &[&str]) {
+        let xml = render(&Plan { hardware, ..plan() }, "halo-x", virt);
+        for part in parts {
+            assert!(xml.contains(part), "{part} in {xml}");
+        }
+    }
+
+    #[test]
+    fn a_vm_of_release_0_2_keeps_its_devices_and_gains_video() {
+        let parts = [
+            "<os><type arch='x86_64' machine='q35'>",
+            "<target dev='vda' bus='virtio'/>",
+            "<target dev='vdb' bus='virtio'/>",
+            "<model type='virtio'/><mtu",
+            "<clock offset='utc'>",
+            "<bios useserial='yes'/>",
+            "<video><model type='vga'/><address ",
+            "<suspend-to-mem enabled='no'/><suspend-to-disk enabled='no'/>",
+        ];
+        assert_has(Hardware::default(), VirtType::Qemu, &parts);
+    }
+
+    #[test]
+    fn the_image_decides_about_firmware_buses_and_clock() {
+        let hardware = Hardware {
+            firmware: Firmware::Uefi,
+            disk_bus: Bus::Scsi,
+            config_drive_bus: Bus::Usb,
+            nic: NicModel::E1000,
+            windows: true,
+            ..Hardware::default()
+        };
+        let parts = [
+            "<os firmware='efi'>",
+            "<nvram>/d/nvram.fd</nvram>",
+            "<target dev='sda' bus='scsi'/>",
+            "device='cdrom'",
+            "<target dev='sdb' bus='usb'/>",
+            "<controller type='scsi' model='virtio-scsi'/><controller type='usb' model='qemu-xhci'/>",
+            "<model type='e1000'/>",
+            "<clock offset='localtime'>",
+            "<hyperv>",
+        ];
+        assert_has(hardware, VirtType::Kvm, &parts);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use virt::enumutil::Enum;
 use virt::error::{Error, ErrorNumber};
 use virt::sys;
 
-use super::{Domain, Driver, DriverError, Plan, domain_xml};
+use super::{Capabilities, Domain, Driver, DriverError, Plan, domain_xml};
 use crate::data_folder::there;
 use crate::reconcile::OffCause;
 
@@ -22,6 +22,7 @@ pub struct Libvirt {
     uri: String,
     prefix: String,
     virt: VirtType,
+    capabilities: Capabilities,
     /// Where libvirtd writes a log for each machine, which nobody else clears away.
     logs: PathBuf,
     /// Shared by all calls, and made anew when libvirtd went away.
@@ -38,18 +39,31 @@ impl Libvirt {
             uri,
             prefix: format!("halo-{cluster}-"),
             virt,
+            capabilities: Capabilities::default(),
             logs,
             connection: Mutex::new(None),
         }
     }
 
-    /// The user and group that QEMU runs as, as far as libvirt says so. Asking also makes libvirt look at QEMU, which
-    /// takes seconds the first time.
+    /// Finds out what libvirt and QEMU can do; domains are defined accordingly from then on. libvirt looks at QEMU for
+    /// it, which takes seconds the first time.
     ///
     /// # Errors
     /// When libvirt does not answer.
-    pub fn qemu_user(&self) -> Result<Option<(u32, u32)>, DriverError> {
-        self.call(|connection| Ok(owner(&connection.capabilities()?, self.virt)))
+    pub fn probe(&mut self) -> Result<Capabilities, DriverError> {
+        let host = self.call(Connect::capabilities)?;
+        let kind = domain_xml::domain_type(self.virt);
+        let qemu = self.call(|connection| {
+            let domain = connection.domain_capabilities(None, Some("x86_64"), Some("q35"), Some(kind), 0)?;
+            Ok((domain, connection.hyp_version()?))
+        });
+        // VMs that run must be looked after even so.
+        let (domain, version) = qemu.unwrap_or_else(|error| {
+            tracing::warn!(%error, "QEMU for x86-64 cannot be examined, so VMs may not start; is it installed?");
+            (String::new(), 0)
+        });
+        self.capabilities = Capabilities::read(&host, &domain, version, self.virt);
+        Ok(self.capabilities.clone())
     }
 
     /// Calls libvirt. An error on a connection that broke says nothing about the machine.
@@ -85,7 +99,12 @@ impl Libvirt {
 
 impl Driver for Libvirt {
     fn define(&self, plan: &Plan) -> Result<(), DriverError> {
-        let xml = domain_xml::render(plan, &format!("{}{}", self.prefix, plan.id), self.virt);
+        let wanted = plan.hardware.video;
+        if wanted.is_some_and(|model| model != self.capabilities.video(wanted)) {
+            tracing::warn!(machine = %plan.id, ?wanted, "QEMU lacks the image's video model; the VM gets VGA");
+        }
+        let name = format!("{}{}", self.prefix, plan.id);
+        let xml = domain_xml::render(plan, &name, self.virt, &self.capabilities);
         self.call(|connection| connection.define_domain_xml(&xml).map(|_| ()))
     }
 
@@ -202,32 +221,10 @@ fn off_cause(reason: DomainShutoffReason) -> Option<OffCause> {
     }
 }
 
-/// Reads QEMU's user from the capabilities: `<model>dac</model>…<baselabel type='kvm'>+64055:+109</baselabel>`.
-fn owner(capabilities: &str, virt: VirtType) -> Option<(u32, u32)> {
-    let kind = if virt == VirtType::Kvm { "kvm" } else { "qemu" };
-    let (_, dac) = capabilities.split_once("<model>dac</model>")?;
-    let (dac, _) = dac.split_once("</secmodel>")?;
-    let (_, label) = dac.split_once(&format!("<baselabel type='{kind}'>"))?;
-    let (label, _) = label.split_once('<')?;
-    let (user, group) = label.split_once(':')?;
-    let number = |text: &str| text.trim_start_matches('+').parse().ok();
-    Some((number(user)?, number(group)?))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::driver::domain_xml::tests::plan;
-
-    #[test]
-    fn qemus_user_is_read_from_the_capabilities() {
-        let text = "<secmodel><model>apparmor</model><baselabel type='qemu'>x:y</baselabel></secmodel>\
-                    <secmodel><model>dac</model><doi>0</doi><baselabel type='kvm'>+64055:+109</baselabel>\
-                    <baselabel type='qemu'>+64055:+110</baselabel></secmodel>";
-        assert_eq!(owner(text, VirtType::Kvm), Some((64055, 109)));
-        assert_eq!(owner(text, VirtType::Qemu), Some((64055, 110)));
-        assert_eq!(owner("<capabilities/>", VirtType::Qemu), None);
-    }
 
     #[test]
     fn a_guest_without_room_is_told_from_one_that_somebody_holds() {
@@ -250,7 +247,8 @@ mod tests {
             name: nasty.chain(every).collect(),
             ..plan()
         };
-        let xml = domain_xml::render(&plan, "halo-x", VirtType::Qemu).replace("type='qemu'>", "type='test'>");
+        let xml = domain_xml::render(&plan, "halo-x", VirtType::Qemu, &Capabilities::default());
+        let xml = xml.replace("type='qemu'>", "type='test'>");
         let domain = connection.define_domain_xml(&xml).expect("it is a domain");
         let back = domain.xml_desc(0).expect("it is told");
         assert_eq!(back.matches("<disk ").count(), 2, "{back}");

@@ -2,18 +2,24 @@
 //!
 //! Calls block: they are made on threads that may. Every call may be repeated.
 
+mod capabilities;
 mod domain_xml;
 mod libvirt;
 pub mod memory;
 
 use std::path::PathBuf;
 
-use compute_protocol::{Mac, Power};
+use compute_protocol::{Hardware, Mac, Power};
 use uuid::Uuid;
 
+pub use capabilities::Capabilities;
+pub(crate) use domain_xml::drive_prefix;
 pub use libvirt::Libvirt;
 
 use crate::reconcile::OffCause;
+
+/// Grows when existing VMs gain devices. A hard reboot restarts the domain of a VM that was started with fewer.
+pub const DEVICES_VERSION: u32 = 1;
 
 /// Runs machines.
 pub trait Driver: Send + Sync + 'static {
@@ -74,6 +80,10 @@ pub struct Plan {
     pub config_drive: PathBuf,
     /// Where its serial port is written down.
     pub console: PathBuf,
+    /// Its UEFI variables, if it has any.
+    pub nvram: PathBuf,
+    /// What its image asks for.
+    pub hardware: Hardware,
     /// Its network cards.
     pub cards: Vec<Card>,
 }

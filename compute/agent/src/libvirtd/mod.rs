@@ -50,9 +50,9 @@ pub struct Own {
 }
 
 impl Libvirtd {
-    /// Decides by the configuration and by what runs.
+    /// Decides by the configuration and by what runs. With `system_only`, `auto` never makes a new own one.
     #[must_use]
-    pub fn choose(config: &Config) -> Self {
+    pub fn choose(config: &Config, system_only: bool) -> Self {
         let own = Own {
             data: config.data(),
             runtime: config.runtime(),
@@ -62,6 +62,7 @@ impl Libvirtd {
             LibvirtChoice::Own => Self::Own(own),
             // Machines that an own one has started are known to it alone.
             LibvirtChoice::Auto if own.settings().exists() => Self::Own(own),
+            LibvirtChoice::Auto if system_only => Self::System,
             LibvirtChoice::Auto if SYSTEM_SOCKETS.iter().any(|socket| answers(Path::new(socket))) => Self::System,
             LibvirtChoice::Auto => Self::Own(own),
         }
@@ -188,4 +189,24 @@ impl Own {
 
 fn answers(socket: &Path) -> bool {
     UnixStream::connect(socket).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_packages_unit_makes_no_own_libvirtd_but_keeps_one() {
+        let place = tempfile::tempdir().expect("a folder");
+        let text = "cluster = 'c1'\nhost = 'h'\ncompute = ['http://127.0.0.1:8774']\nkey_file = '/k'";
+        let mut config: Config = toml::from_str(text).expect("it is a configuration");
+        config.data = Some(place.path().to_owned());
+        assert!(matches!(Libvirtd::choose(&config, true), Libvirtd::System));
+        config.libvirt = LibvirtChoice::Own;
+        assert!(matches!(Libvirtd::choose(&config, true), Libvirtd::Own(_)));
+        config.libvirt = LibvirtChoice::Auto;
+        fs::create_dir_all(place.path().join("libvirt/etc")).expect("it is made");
+        fs::write(place.path().join("libvirt/etc/qemu.conf"), "").expect("it is written");
+        assert!(matches!(Libvirtd::choose(&config, true), Libvirtd::Own(_)));
+    }
 }

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use clock::SystemDice;
 use compute_protocol::{Event, Machine, Power, StepKind};
 
 use super::{Done, Trouble, Wish, Worker, failed, host_failed, timed};
 use crate::agent::Host;
 use crate::data_folder::{MachineFolder, replace};
-use crate::driver::{Card, DriverError, Plan};
+use crate::driver::{Card, DEVICES_VERSION, DriverError, Plan};
 use crate::images::{ImageError, Kept};
 use crate::networks::{Lease, NetworkError, tap};
 use crate::reconcile::Phase;
@@ -33,7 +34,7 @@ impl Worker {
 
         let _turn = self.host.turn().await;
         let (host, folder, wish) = (Arc::clone(&self.host), self.folder.clone(), Arc::clone(wish));
-        let (generation, kept) = (wish.machine.generation, base.kept.clone());
+        let (generation, hardware, kept) = (wish.machine.generation, wish.machine.hardware, base.kept.clone());
         let making = blocking(move || make_disks(&host, &folder, &wish, &kept));
         let (made, span) = timed(&*clock, making).await;
         self.note(StepKind::MakeDisks, span, made.as_ref().err());
@@ -43,6 +44,7 @@ impl Worker {
             .remember(|record| {
                 record.made_for = generation;
                 record.base = Some(name);
+                record.hardware = hardware.or(record.hardware);
             })
             .await;
         // From here on the record holds the image.
@@ -81,6 +83,7 @@ impl Worker {
             record.generation = generation;
             record.phase = Phase::Starting;
             record.reboots = reboots;
+            record.devices = DEVICES_VERSION;
         })
         .await?;
         for (kind, (made, span)) in [(StepKind::MakeNetworks, networks), (StepKind::Define, define)] {
@@ -174,6 +177,8 @@ impl Worker {
             base_format: base.format,
             config_drive: self.folder.config_drive(),
             console: self.folder.console(),
+            nvram: self.folder.nvram(),
+            hardware: machine.hardware.or(self.record().hardware),
             cards: cards.collect::<Result<_, Trouble>>()?,
         })
     }
@@ -203,7 +208,8 @@ fn make_disks(host: &Host, folder: &MachineFolder, wish: &Wish, base: &Kept) -> 
     let machine = &wish.machine;
     let bytes =
         root_disk::size(machine.root_gib, base.virtual_size).map_err(|error| failed(error.to_string(), false))?;
-    let about = config_drive::render(machine, &wish.networks).map_err(|error| failed(error.to_string(), false))?;
+    let about =
+        config_drive::render(machine, &wish.networks, &SystemDice).map_err(|error| failed(error.to_string(), false))?;
     let refused = |error: std::io::Error| host_failed(MAKE_DISKS, error);
     folder.make().map_err(refused)?;
     replace(&folder.config_drive(), &about, 0o600).map_err(refused)?;

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::{Done, Trouble, Wish, Worker, timed};
 use crate::blocking;
+use crate::driver::DEVICES_VERSION;
 use crate::reconcile::{Found, Phase};
 
 /// How long a guest may take to shut down before its power is taken.
@@ -39,6 +40,13 @@ impl Worker {
     /// Presses the reset button. As after a start, it is reported when the machine runs.
     pub(super) async fn reset(&mut self, wish: &Arc<Wish>) -> Result<Done, Trouble> {
         let (id, reboots, clock) = (self.id, wish.machine.reboots, Arc::clone(&self.host.clock));
+        if self.record().devices < DEVICES_VERSION {
+            // Only a new QEMU process has the new devices. The reboot stays owed, so the next step starts the domain.
+            let (ended, span) = timed(&*clock, self.drive(move |driver| driver.destroy(id))).await;
+            ended?;
+            self.note(StepKind::Reboot, span, None);
+            return Ok(Done::Changed);
+        }
         let (pressed, span) = timed(&*clock, self.drive(move |driver| driver.reboot(id))).await;
         pressed?;
         self.note(StepKind::Reboot, span, None);

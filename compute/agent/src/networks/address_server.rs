@@ -57,11 +57,13 @@ impl AddressServer {
 
     /// Makes it serve `leases`, in whatever state it is.
     pub(super) fn serve(&self, network: &Network, leases: &[Lease], change: Change) -> Result<(), NetworkError> {
-        let written = replace(&self.file("hosts"), hosts(leases).as_bytes(), 0o644);
-        written.map_err(writing)?;
+        let (path, list) = (self.file("hosts"), hosts(leases));
+        // An earlier release may have written the same leases differently.
+        let same = fs::read_to_string(&path).is_ok_and(|before| before == list);
+        replace(&path, list.as_bytes(), 0o644).map_err(writing)?;
         match (self.process(), change) {
-            (Some(_), Change::Same) => Ok(()),
-            (Some(process), Change::Grown) => {
+            (Some(_), Change::Same) if same => Ok(()),
+            (Some(process), Change::Same | Change::Grown) => {
                 signal(process, Signal::HUP);
                 Ok(())
             }
@@ -155,13 +157,17 @@ fn hosts(leases: &[Lease]) -> String {
     text
 }
 
-/// Letters, digits and hyphens: whatever else a hostname brings would be read as settings.
+/// Letters, digits and hyphens: whatever else a hostname brings would be read as settings. So would `ignore`, and lease
+/// times such as `10`, `5m` and `infinite`.
 fn is_label(name: &str) -> bool {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
+    let lower = name.to_ascii_lowercase();
+    let number = lower.strip_suffix(['s', 'm', 'h', 'd', 'w']).unwrap_or(&lower);
     (1..=LABEL_BYTES_MAX).contains(&name.len())
         && name.bytes().all(plain)
         && !name.starts_with('-')
-        && !name.bytes().all(|byte| byte.is_ascii_digit())
+        && !number.bytes().all(|byte| byte.is_ascii_digit())
+        && !matches!(name, "ignore" | "infinite")
 }
 
 /// What was handed out, without the addresses whose cards are gone. A line is `expiry mac address name id`.
@@ -217,6 +223,11 @@ mod tests {
             "ignore me",
             "-a",
             "10",
+            "ignore",
+            "infinite",
+            "5m",
+            "12H",
+            "1w",
             "é",
             &"x".repeat(64),
         ];

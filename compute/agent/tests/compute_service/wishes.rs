@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use compute_protocol::{Cidr, DiskFormat, Image, Mac, Machine, Network, Port, Reboots, Wanted};
+use compute_protocol::{Cidr, DiskFormat, Hardware, Image, Mac, Machine, Network, Port, Reboots, Wanted};
 use uuid::Uuid;
 
 /// Machine `number`: wanted running, for the first time, with one card in network 7.
@@ -20,6 +20,9 @@ pub(crate) fn machine(number: u8) -> Machine {
         hostname: format!("vm-{number}"),
         zone: "nova".into(),
         launch_index: 0,
+        reservation: "r-1".into(),
+        flavor: "m1.tiny".into(),
+        hardware: Hardware::default(),
         vcpus: 1,
         memory_mib: 256,
         root_gib: 1,

@@ -19,6 +19,7 @@ pub(super) async fn list(State(parts): State<Arc<AdminParts>>) -> Result<Json<Ve
         name: host.name,
         alive: host.alive,
         unknown: host.unknown,
+        features: host.features,
     };
     Ok(Json(hosts.into_iter().map(view).collect()))
 }

@@ -97,6 +97,7 @@ mod tests {
             name: name.into(),
             alive,
             unknown: unknown.iter().copied().map(Uuid::from_u128).collect(),
+            features: Vec::new(),
         };
         let found = Unknown::of(vec![
             host("a", true, &[]),

@@ -10,12 +10,57 @@ const PROGRAMS: &str = "programs for machines";
 const ROOT: &str = "root for machines";
 const PROCESSOR: &str = "processor for machines";
 const NETWORKS: &str = "networks of machines";
+const ISOLATION: &str = "isolation of VMs";
+const UEFI: &str = "UEFI for VMs";
 
 /// Everything about machines; nothing of it is needed for storage, so nothing is worse than poor.
 pub(super) fn all() -> Vec<Finding> {
     let files = ["/dev/net/tun", "/proc/self/ns/net"].map(Path::new);
     let networks = networks(files.iter().all(|file| file.exists()), &bridge());
-    vec![programs(), root(), processor(), networks]
+    let sockets = ["/run/libvirt/libvirt-sock", "/run/libvirt/virtqemud-sock"].map(Path::new);
+    let isolation = isolation(sockets.iter().any(|socket| socket.exists()), has_own_libvirtd());
+    vec![programs(), root(), processor(), networks, isolation, uefi()]
+}
+
+/// Whether an agent with the default `data` has started a libvirtd of its own. Only root may be able to see that.
+fn has_own_libvirtd() -> bool {
+    let clusters = std::fs::read_dir("/var/lib/halo").into_iter().flatten().flatten();
+    clusters
+        .map(|cluster| cluster.path().join("libvirt"))
+        .any(|own| own.exists())
+}
+
+fn isolation(system_libvirtd: bool, own_libvirtd: bool) -> Finding {
+    match (system_libvirtd, own_libvirtd) {
+        (_, true) => Finding::poor(
+            ISOLATION,
+            "an agent here has its own libvirtd, which runs QEMU as root, unconfined",
+            "for untrusted guests, move to the system's libvirtd: docs/hosts.md",
+        ),
+        (false, false) => Finding::poor(
+            ISOLATION,
+            "no libvirtd runs, so with --compute QEMU would run as root, unconfined",
+            "sudo systemctl enable --now libvirtd",
+        ),
+        (true, false) => Finding::good(ISOLATION, "a new agent uses the system's libvirtd and its confinement"),
+    }
+}
+
+/// libvirt finds firmware by the descriptors that its package installs.
+fn uefi() -> Finding {
+    let mut descriptors = std::fs::read_dir("/usr/share/qemu/firmware")
+        .into_iter()
+        .flatten()
+        .flatten();
+    let is_x86 = |name: &str| ["x86_64", "x64", "ovmf"].iter().any(|word| name.contains(word));
+    if descriptors.any(|file| is_x86(&file.file_name().to_string_lossy())) {
+        return Finding::good(UEFI, "OVMF is installed");
+    }
+    Finding::poor(
+        UEFI,
+        "OVMF is missing; only needed for images with hw_firmware_type=uefi",
+        "sudo apt-get install ovmf",
+    )
 }
 
 fn programs() -> Finding {
@@ -113,6 +158,14 @@ fn networks(files: bool, bridge: &Bridge) -> Finding {
 mod tests {
     use super::*;
     use crate::doctor::Verdict;
+
+    #[test]
+    fn qemu_as_root_is_named() {
+        assert_eq!(isolation(true, false).verdict, Verdict::Good);
+        for finding in [isolation(false, false), isolation(true, true)] {
+            assert!(finding.verdict == Verdict::Poor && finding.found.contains("as root"));
+        }
+    }
 
     #[test]
     fn a_kernel_without_bridges_is_found_out_by_root_alone() {
