@@ -1,6 +1,7 @@
 """A cluster that runs machines, spoken to as its users do: by the `openstack` client, and by HTTP where that says more."""
 
 import base64
+import contextlib
 import datetime
 import http.client
 import subprocess
@@ -68,6 +69,16 @@ class ComputingCluster(Cluster):
         words = ("image", "create", "--disk-format", "qcow2", "--file", str(file), name, "-f", "value", "-c", "id")
         return self.openstack(*words).strip()
 
+    def image(self, disk: bytes, disk_format: str, **properties: str) -> str:
+        """Makes an image with these properties by HTTP; returns its id."""
+        status, image = self.images.post("/v2/images", {"disk_format": disk_format, "container_format": "bare"} | properties)
+        assert status == 201, image
+        with contextlib.closing(self.open_upload(image["id"], len(disk))) as upload:
+            upload.send(disk)
+            response = upload.getresponse()
+            assert response.status == 204, response.read()
+        return image["id"]
+
     def empty_image(self, name: str) -> str:
         """Makes an image without bytes; returns its id."""
         status, image = self.images.post("/v2/images", {"name": name, "disk_format": "qcow2", "container_format": "bare"})
@@ -90,6 +101,14 @@ class ComputingCluster(Cluster):
         data = user_data.encode() if isinstance(user_data, str) else user_data
         server = {"name": name, "imageRef": image, "flavorRef": "1", "user_data": base64.b64encode(data).decode()}
         return self.machines.post("/servers", {"server": server | more})
+
+    def boot(self, name: str, image: str, user_data: str = COUNT_BOOTS) -> str:
+        """Creates a VM and waits until it runs; returns its id."""
+        status, made = self.order(name, image, user_data)
+        assert status == 202, made
+        machine = self.wait_status(made["server"]["id"], "ACTIVE", "ERROR")
+        assert machine["status"] == "ACTIVE", machine
+        return machine["id"]
 
     def machine(self, identifier: str) -> dict:
         return self.machines.get(f"/servers/{identifier}")["server"]

@@ -21,13 +21,15 @@ import host  # noqa: E402
 from computing import DEV, ComputingCluster  # noqa: E402
 from kit import apart, runner  # noqa: E402
 
-SMALL = ("traces", "ordinary_user", "no_libvirt", "main_job", "kills", "bad_input")
+SMALL = ("traces", "ordinary_user", "no_libvirt", "main_job", "kills", "bad_input", "boot_messages")
 CASES = ("traces", "ordinary_user", "no_libvirt", "main_job", "beside_a_backup", "three_at_once", "kills", "bad_input")
+CASES += ("boot_messages", "hardware", "grub")
 CASES += ("image_changes", "image_import", "image_download")
 CASES += ("guest", "image_deleted", "kills_at_each_step", "no_room", "restarts", "running_libvirtd")
 # It must leave nothing of what the cases had made.
 LAST = "halo down"
-# The exit code of packaging/tiny-image/build on another system than Debian for x86-64.
+BUILD_IMAGE = DEV.parent / "packaging" / "tiny-image" / "build"
+# Its exit code on another system than Debian for x86-64.
 NOT_POSSIBLE_HERE = 3
 
 
@@ -38,6 +40,7 @@ class World(runner.World):
         super().__init__(options, options.folder)
         self.room = room
         self.image = self.folder / "tiny.qcow2"
+        self.grub_image = self.folder / "grub.qcow2"
         self.started: ComputingCluster | None = None
         self.clusters = 0
 
@@ -68,6 +71,7 @@ class World(runner.World):
 def main() -> int:
     frame = runner.Runner("machines", __doc__, CASES, SMALL)
     frame.flags.add_argument("--image", type=Path, help="a tiny image that is there already; without it one is made")
+    frame.flags.add_argument("--grub-image", type=Path, help="the same for the image of the case grub")
     frame.flags.add_argument("--folder", type=Path, help=argparse.SUPPRESS)
     options = frame.options()
     if apart.entered():
@@ -81,10 +85,15 @@ def main() -> int:
         if options.image:
             shutil.copyfile(options.image, image)
         else:
-            made = subprocess.run([DEV.parent / "packaging" / "tiny-image" / "build", image], timeout=runner.CASE_SECONDS_MAX)
+            made = subprocess.run([BUILD_IMAGE, image], timeout=runner.CASE_SECONDS_MAX)
             if made.returncode == NOT_POSSIBLE_HERE:
                 return frame.left_out(options, "the test image is made from the packages of Debian for x86-64")
             made.check_returncode()
+        if options.grub_image:
+            shutil.copyfile(options.grub_image, folder / "grub.qcow2")
+        elif "grub" in options.only:
+            # If it cannot be made, only its case fails.
+            subprocess.run([BUILD_IMAGE, "--grub", folder / "grub.qcow2"], timeout=runner.CASE_SECONDS_MAX)
         return enclosure.run([sys.executable, *sys.argv, "--folder", folder])
 
 

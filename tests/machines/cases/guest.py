@@ -11,11 +11,12 @@ from computing import BOOT_SECONDS_MAX, READY
 from kit.waiting import wait_for
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIExample me@here"
+SECOND_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAISecond me@there"
 META = {
     "uuid": "0b5e6b51-4c5a-4f3a-9c3e-2b1c6f3e9a10",
     "hostname": "vm-1",
     "name": 'a "name", \\ and {braces}',
-    "public_keys": {'my.key "é"': KEY + "\n"},
+    "public_keys": {'my.key "é"': f"{KEY}\r\n\n{SECOND_KEY}\n"},
     "launch_index": 0,
     "devices": [],
 }
@@ -31,7 +32,8 @@ def run(world):
     with booted(world, folder / "whole", [*card, "-drive", f"file={drive},if=virtio,format=raw,readonly=on"]) as console:
         for line in (
             f"tiny: host name vm-1, machine {META['uuid']}",
-            f'tiny: public key my.key "é": {KEY}',
+            f'tiny: public key my.key "é": {KEY}\n',
+            f'tiny: public key my.key "é": {SECOND_KEY}\n',
             "tiny: address 10.0.2.15/24 on eth0",
             f"SHA-256 {hashlib.sha256(script).hexdigest()}",
             "tiny: user data: hello from vm-1",

@@ -1,5 +1,5 @@
 # Prints a JSON document line by line as PATH<tab>VALUE: {"keys": {"mine": "ssh-rsa AAAA"}} is `keys.mine<tab>ssh-rsa AAAA`.
-# A control character in a name or value becomes a space, so that a line stays a line.
+# A value of several lines is printed once for each. Any other control character becomes a space, so that a line stays a line.
 
 { rest = rest $0 "\n" }
 
@@ -14,20 +14,22 @@ function token(    found) {
     return found
 }
 
-function value(path, first,    name, count) {
+function value(path, first,    name, count, lines, at) {
     if (first == "{") {
         for (name = token(); name != "}"; name = token()) {
             if (name == ",")
                 continue
             token()
-            value(below(path, plain(name)), token())
+            value(below(path, plain(name, " ")), token())
         }
     } else if (first == "[") {
         for (name = token(); name != "]"; name = token())
             if (name != ",")
                 value(below(path, count++), name)
     } else {
-        print path "\t" plain(first)
+        count = split(plain(first, "\n"), lines, "\n")
+        for (at = 1; at == 1 || at <= count; at++)
+            print path "\t" lines[at]
     }
 }
 
@@ -36,7 +38,7 @@ function below(path, name) {
 }
 
 # What a string means; a number, true, false and null are themselves.
-function plain(written,    made, at, letter) {
+function plain(written, line_break,    made, at, letter) {
     if (substr(written, 1, 1) != "\"")
         return written
     written = substr(written, 2, length(written) - 2)
@@ -47,7 +49,7 @@ function plain(written,    made, at, letter) {
             made = made character(hexadecimal(substr(written, at + 2, 4)))
             written = substr(written, at + 6)
         } else {
-            made = made (index("bfnrt", letter) ? " " : letter)
+            made = made (letter == "n" ? line_break : index("bfrt", letter) ? " " : letter)
             written = substr(written, at + 2)
         }
     }
