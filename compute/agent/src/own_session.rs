@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, getsid};
+use rustix::process::{Pid, test_kill_process_group};
 
 /// How long a program may take to leave its caller's session.
 const LEAVE_MAX: Duration = Duration::from_secs(10);
@@ -27,7 +27,8 @@ pub fn start(program: &Path, words: &[&OsStr]) -> io::Result<Child> {
         .map_err(|error| io::Error::new(error.kind(), format!("setsid cannot be started: {error}")))?;
     let number = Pid::from_child(&child);
     let begun = Instant::now();
-    while getsid(Some(number))? != number {
+    // A new session has a new process group. rustix's getsid panics when the old session began outside this PID namespace.
+    while test_kill_process_group(number).is_err() {
         if begun.elapsed() > LEAVE_MAX {
             child.kill()?;
             return Err(io::Error::new(
@@ -42,6 +43,8 @@ pub fn start(program: &Path, words: &[&OsStr]) -> io::Result<Child> {
 
 #[cfg(test)]
 mod tests {
+    use rustix::process::getsid;
+
     use super::*;
 
     #[test]
@@ -49,7 +52,6 @@ mod tests {
         let mut child = start(Path::new("sleep"), &[OsStr::new("60")]).expect("sleep runs");
         let number = Pid::from_child(&child);
         assert_eq!(getsid(Some(number)), Ok(number));
-        assert_ne!(getsid(None), Ok(number));
         child.kill().expect("it runs");
         child.wait().expect("collected");
     }
