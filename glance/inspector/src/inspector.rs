@@ -1,7 +1,8 @@
 //! The stream as it passes, and what its readers say together.
 
-use crate::compressed::Beginning;
+use crate::foreign::Beginning;
 use crate::headed::Headed;
+use crate::length::{self, Length};
 use crate::marked::Marked;
 use crate::qcow2::Qcow2;
 use crate::reader::{End, Reader, Stage, Watch};
@@ -47,20 +48,33 @@ pub struct Inspector {
     /// Those that have not said that it is another format.
     watches: Vec<Watch>,
     length: u64,
+    /// Finds how long the stream must be, if it is of the declared format.
+    least: Option<Box<dyn Length>>,
     beginning: Beginning,
     tail: Tail,
     refused: Option<Refusal>,
 }
 
 impl Inspector {
-    /// An inspector of a stream that is declared to be of this format.
+    /// An inspector of a stored image that is declared to be of this format. It takes a raw disk that ends within a
+    /// partition: release 0.2 stored those, and one whose missing end was unused boots.
     #[must_use]
     pub fn new(declared: DiskFormat) -> Self {
+        Self {
+            least: length::of(declared).filter(|_| declared != DiskFormat::Raw),
+            ..Self::for_upload(declared)
+        }
+    }
+
+    /// An inspector of a new image that is declared to be of this format.
+    #[must_use]
+    pub fn for_upload(declared: DiskFormat) -> Self {
         Self {
             declared,
             is_held: declared.binds(),
             watches: readers().into_iter().map(Watch::new).collect(),
             length: 0,
+            least: length::of(declared),
             beginning: Beginning::default(),
             tail: Tail::default(),
             refused: None,
@@ -72,6 +86,7 @@ impl Inspector {
     pub fn lenient(declared: DiskFormat) -> Self {
         Self {
             is_held: false,
+            least: None,
             ..Self::new(declared)
         }
     }
@@ -84,6 +99,9 @@ impl Inspector {
         self.unless_refused(|inspector| {
             inspector.beginning.see(bytes);
             inspector.tail.see(bytes);
+            if let Some(least) = &mut inspector.least {
+                least.see(bytes);
+            }
             inspector.see(bytes)
         })
     }
@@ -145,9 +163,10 @@ impl Inspector {
         let Self { declared, .. } = *self;
         if self.is_held
             && found == DiskFormat::Raw
-            && let Some(program) = self.beginning.compressed_by()
+            && let Some(foreign) = self.beginning.foreign()
+            && !(declared == DiskFormat::Raw && foreign.passes_as_raw())
         {
-            return Err(Refusal::Compressed(program));
+            return Err(Refusal::Foreign(foreign));
         }
         match found {
             DiskFormat::Qed => Err(Refusal::NotTaken(found)),
@@ -170,6 +189,14 @@ impl Inspector {
         };
         if self.length > 0 {
             self.compare(found)?;
+            let least = self.least.as_ref().map_or(0, |least| least.least(end));
+            if self.length < least {
+                return Err(Refusal::Incomplete {
+                    format: found,
+                    length: self.length,
+                    least,
+                });
+            }
         }
         Ok(Verdict {
             declared: self.declared,

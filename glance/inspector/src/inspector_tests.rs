@@ -89,10 +89,9 @@ fn each_format_is_taken_under_its_own_name() {
                 continue;
             }
             let refusal = judged.expect_err("it was declared to be something else");
-            assert_eq!(
-                refusal.to_string(),
-                format!("this is {format}: say --disk-format {format}")
-            );
+            let said = refusal.to_string();
+            assert!(said.starts_with(&format!("this is {format}: say --disk-format {format}")));
+            assert_eq!(said.contains("qemu-img convert"), format != DiskFormat::Qcow2);
         }
     }
 }
@@ -151,11 +150,15 @@ fn raw_declared_as_something_else_is_found_out_behind_the_last_mark() {
 
 #[test]
 fn a_compressed_file_is_no_disk_but_may_be_a_ramdisk() {
-    for (program, mark) in [("gzip", &b"\x1f\x8b\x08\0"[..]), ("xz", b"\xfd7zXZ\0\0")] {
+    for (name, command, mark) in [
+        ("gzip", "gunzip", &b"\x1f\x8b\x08\0"[..]),
+        ("xz", "unxz", b"\xfd7zXZ\0\0"),
+    ] {
         let file = marked(0, mark);
+        let compressed = Refusal::Foreign(crate::Foreign::Compressed { name, command });
         for declared in [DiskFormat::Raw, DiskFormat::Qcow2] {
-            assert_eq!(judge(declared, file.chunks(1)), Err(Refusal::Compressed(program)));
-            assert_eq!(judge(declared, [&file[..100]]), Err(Refusal::Compressed(program)));
+            assert_eq!(judge(declared, file.chunks(1)), Err(compressed));
+            assert_eq!(judge(declared, [&file[..100]]), Err(compressed));
         }
         assert!(judge(DiskFormat::Ari, [file.as_slice()]).is_ok());
         assert!(Inspector::lenient(DiskFormat::Raw).take(&file).is_ok());

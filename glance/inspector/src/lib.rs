@@ -2,7 +2,7 @@
 //!
 //! Knows: what the first bytes of disk formats mean, and what a program on a host would do with them. Must not know:
 //! where the bytes come from, images, machines, or anything else of ours. Whoever has a stream hands over its bytes as
-//! they pass; nothing is read twice, nothing waits, and 256 KiB are kept at most.
+//! they pass; nothing is read twice, nothing waits, and 384 KiB are kept at most.
 //!
 //! ```
 //! use inspector::{DiskFormat, Inspector};
@@ -16,7 +16,7 @@
 //! let mut inspector = Inspector::new(DiskFormat::Qcow2);
 //! inspector.take(b"<html>404 not found")?;
 //! let refusal = inspector.end().unwrap_err();
-//! assert!(refusal.to_string().starts_with("this is not qcow2: unpack it if it is compressed, or say"));
+//! assert!(refusal.to_string().starts_with("this is an HTML page, not a disk image"));
 //! # Ok::<(), inspector::Refusal>(())
 //! ```
 //!
@@ -37,14 +37,14 @@
 //! **Refused whatever was declared**, because a program on a host would open another file or misread this one: two
 //! formats at once; qed; a qcow2 with a [`Qcow2Fault`]; a vmdk that is not one whole file, or whose footer contradicts its
 //! header; and every disk that holds only what differs from its parent. **Refused because something else was declared**:
-//! all other content that is not of its format, a compressed file too, unless the inspector is [`Inspector::lenient`]. `aki`, `ari` and `ami` have
-//! no format that they could be held to. Partition tables and file systems are the guest's own affair. A body without a
-//! byte is taken whatever it is declared to be: images of machines that boot from volumes are made so.
+//! all other content that is not of its format, a [`Foreign`] file, and one that is shorter than its tables say
+//! (`length/`), unless the inspector is [`Inspector::lenient`]. `aki`, `ari` and `ami` have no format that they could be
+//! held to. A body without a byte is taken whatever it is declared to be: images of machines that boot from volumes are made so.
 //!
 //! # Another format
 //!
 //! One module with a `Reader` (see `reader.rs`), or with a `Header` when that tells everything (see `headed.rs`); and one
-//! line in `readers()` of `inspector.rs`.
+//! line in `readers()` of `inspector.rs`. If it tells its length, also a `Layout` in `length/`.
 //!
 //! # Where it differs from `format_inspector` of `oslo.utils`
 //!
@@ -53,11 +53,12 @@
 //! file declared raw passes there as raw, and fails when a machine starts; and partition tables are a format there, refused when they are
 //! unusual.
 
-mod compressed;
 mod fields;
+mod foreign;
 mod format;
 mod headed;
 mod inspector;
+mod length;
 mod marked;
 mod qcow2;
 mod reader;
@@ -70,6 +71,7 @@ mod vhd;
 mod vhdx;
 mod vmdk;
 
+pub use foreign::Foreign;
 pub use format::DiskFormat;
 pub use inspector::{Inspector, Verdict};
 pub use qcow2::Qcow2Fault;

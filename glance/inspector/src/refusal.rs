@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{DiskFormat, Qcow2Fault};
+use crate::{DiskFormat, Foreign, Qcow2Fault};
 
 /// Why an image is refused, and by its text what to do about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,8 +14,8 @@ pub enum Refusal {
         /// What it is.
         found: DiskFormat,
     },
-    /// It was compressed as a whole, by this program.
-    Compressed(&'static str),
+    /// It is not a disk image at all.
+    Foreign(Foreign),
     /// It is of a format that no image may have.
     NotTaken(DiskFormat),
     /// It is of two formats at once, so that what is in it depends on who reads it.
@@ -26,6 +26,15 @@ pub enum Refusal {
         format: DiskFormat,
         /// How many bytes came.
         length: u64,
+    },
+    /// It ends before data that its tables name.
+    Incomplete {
+        /// What it is.
+        format: DiskFormat,
+        /// How many bytes came.
+        length: u64,
+        /// How many it must have.
+        least: u64,
     },
     /// It holds only what differs from another disk, which a program on a host would look for.
     Difference(DiskFormat),
@@ -45,6 +54,9 @@ pub enum Refusal {
 /// How the owner of a file gets one that is whole and plain.
 pub(crate) const ANEW: &str = "make a new one with `qemu-img convert -O qcow2 FILE NEW`, and upload that";
 
+/// What to do about a file that ends too early.
+const AGAIN: &str = "its download or copy was probably interrupted, so get the file again";
+
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -63,11 +75,18 @@ impl fmt::Display for Refusal {
                 "this is not {declared}: unpack it if it is compressed, or say --disk-format raw if it is the plain \
                  copy of a disk"
             ),
-            Self::Declared { found, .. } => write!(f, "this is {found}: say --disk-format {found}"),
-            Self::Compressed(program) => write!(
-                f,
-                "this is compressed ({program}), and no machine starts from it: unpack it, and upload the result"
+            Self::Declared { found: DiskFormat::Qcow2, .. } => f.write_str("this is qcow2: say --disk-format qcow2"),
+            Self::Declared { found: DiskFormat::Iso, .. } => f.write_str(
+                "this is iso, the image of a CD or DVD: say --disk-format iso to store it. VMs boot from disks only: use \
+                 the vendor's cloud image, or, if this one also boots from a USB stick, convert it with `qemu-img \
+                 convert -O qcow2 FILE NEW` and upload that with --disk-format qcow2",
             ),
+            Self::Declared { found, .. } => write!(
+                f,
+                "this is {found}: say --disk-format {found} to store it. To boot a VM from it, convert it with `qemu-img \
+                 convert -O qcow2 FILE NEW` and upload that with --disk-format qcow2"
+            ),
+            Self::Foreign(foreign) => foreign.fmt(f),
             Self::NotTaken(DiskFormat::Luks) => {
                 f.write_str("this disk is encrypted (luks), and no machine would get the key: upload it decrypted")
             }
@@ -83,8 +102,16 @@ impl fmt::Display for Refusal {
             ),
             Self::CutOff { format, length } => write!(
                 f,
-                "this {format} is not whole: it ends after {length} bytes, before what its header promises; get the \
-                 file again"
+                "this {format} is incomplete: it ends after {length} bytes, before what its header promises; {AGAIN}"
+            ),
+            Self::Incomplete { format: DiskFormat::Raw, length, least } => write!(
+                f,
+                "this raw disk is incomplete: it has {length} bytes, but its partitions need {least}; {AGAIN}. If its \
+                 end was left out on purpose, restore it with `truncate -s {least} FILE`"
+            ),
+            Self::Incomplete { format, length, least } => write!(
+                f,
+                "this {format} is incomplete: it has {length} bytes, but its tables need at least {least}; {AGAIN}"
             ),
             Self::Difference(format) => write!(
                 f,

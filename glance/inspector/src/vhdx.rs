@@ -13,16 +13,16 @@ use crate::reader::{End, Next, Piece, Reader, possible};
 use crate::{DiskFormat, Refusal};
 
 const MARK: &[u8] = b"vhdxfile";
-const REGIONS_AT: u64 = 192 << 10;
+pub(crate) const REGIONS_AT: u64 = 192 << 10;
 /// Both tables have this length, and as many entries of 32 bytes as fit behind their heads.
 const TABLE_BYTES: usize = 64 << 10;
 const ENTRIES_MAX: usize = 2047;
 const SIZE_BYTES: u32 = 8;
 
 /// Ids, in the order of their bytes in a file.
-type Id = [u8; 16];
-const METADATA: Id = *b"\x06\xa2\x7c\x8b\x90\x47\x9a\x4b\xb8\xfe\x57\x5f\x05\x0f\x88\x6e";
-const DISK_SIZE: Id = *b"\x24\x42\xa5\x2f\x1b\xcd\x76\x48\xb2\x11\x5d\xbe\xd8\x3b\xf4\xb8";
+pub(crate) type Id = [u8; 16];
+pub(crate) const METADATA: Id = *b"\x06\xa2\x7c\x8b\x90\x47\x9a\x4b\xb8\xfe\x57\x5f\x05\x0f\x88\x6e";
+pub(crate) const DISK_SIZE: Id = *b"\x24\x42\xa5\x2f\x1b\xcd\x76\x48\xb2\x11\x5d\xbe\xd8\x3b\xf4\xb8";
 const PARENT: Id = *b"\x2d\x5f\xd3\xa8\x0b\xb3\x4d\x45\xab\xf7\xd3\xd8\x48\x34\xab\x0c";
 
 /// Reads a VHDX up to the size of its disk.
@@ -197,6 +197,6 @@ mod tests {
     fn another_declaration_is_refused_within_a_mebibyte() {
         let mut inspector = Inspector::new(DiskFormat::Raw);
         let refusal = inspector.take(&vhdx()[..1 << 20]).expect_err("it is not raw");
-        assert_eq!(refusal.to_string(), "this is vhdx: say --disk-format vhdx");
+        assert!(refusal.to_string().starts_with("this is vhdx: say --disk-format vhdx"));
     }
 }

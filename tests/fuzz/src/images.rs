@@ -117,9 +117,19 @@ fn qcow2(version: u8) -> Vec<u8> {
     head
 }
 
+/// Each of these has code of its own for the length of a file.
+const DECLARED: [DiskFormat; 6] = [
+    DiskFormat::Raw,
+    DiskFormat::Qcow2,
+    DiskFormat::Vmdk,
+    DiskFormat::Vhd,
+    DiskFormat::Vdi,
+    DiskFormat::Ami,
+];
+
 /// The verdict is the same however the stream is cut.
 fn judged(head: &[u8]) -> String {
-    let outcomes = [DiskFormat::Raw, DiskFormat::Qcow2, DiskFormat::Ami].map(|declared| {
+    let outcomes = DECLARED.map(|declared| {
         let whole = judge(declared, [head, REST.as_slice()].into_iter());
         let pieces = judge(declared, head.chunks(7).chain([REST.as_slice()]));
         assert_eq!(whole, pieces, "pieces make no difference");
@@ -132,14 +142,14 @@ fn told(judged: Result<Verdict, Refusal>) -> String {
     match judged {
         Ok(verdict) => verdict.found.name().to_owned(),
         // Numbers would make an outcome of every one.
-        Err(Refusal::CutOff { format, .. }) => format!("{format} cut off"),
+        Err(Refusal::CutOff { format, .. } | Refusal::Incomplete { format, .. }) => format!("{format} cut off"),
         Err(Refusal::Qcow2(Qcow2Fault::Version(_) | Qcow2Fault::Features(_))) => "unknown".to_owned(),
         Err(refusal) => refusal.to_string(),
     }
 }
 
 fn judge<'a>(declared: DiskFormat, mut pieces: impl Iterator<Item = &'a [u8]>) -> Result<Verdict, Refusal> {
-    let mut inspector = Inspector::new(declared);
+    let mut inspector = Inspector::for_upload(declared);
     pieces.try_for_each(|piece| inspector.take(piece))?;
     inspector.end()
 }

@@ -15,7 +15,7 @@ use crate::fields::Fields;
 /// Version 2 has exactly this much of a header.
 pub(super) const SHORT_HEADER_BYTES: u32 = 72;
 /// Version 3 has at least this much.
-pub(super) const LONG_HEADER_BYTES: u32 = 104;
+pub(crate) const LONG_HEADER_BYTES: u32 = 104;
 
 /// Incompatible features. The first, dirty, says that reference counts have to be made anew before anybody writes,
 /// which QEMU does by itself.
@@ -54,10 +54,10 @@ const SNAPSHOTS_MAX: u64 = 1 << 16;
 
 /// The fields that matter, with the values that version 2 implies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Header {
+pub(crate) struct Header {
     version: u32,
     backing_file: u64,
-    cluster_bits: u32,
+    pub(crate) cluster_bits: u32,
     pub(super) virtual_size: u64,
     encryption: u32,
     l1_entries: u32,
@@ -68,14 +68,14 @@ pub(super) struct Header {
     snapshot_table: u64,
     incompatible: u64,
     autoclear: u64,
-    refcount_order: u32,
+    pub(crate) refcount_order: u32,
     /// How long the header is; extensions begin behind it.
     pub(super) length: u32,
 }
 
 impl Header {
     /// Reads what follows the version.
-    pub(super) fn read(version: u32, fields: &[u8]) -> Self {
+    pub(crate) fn read(version: u32, fields: &[u8]) -> Self {
         let mut fields = Fields(fields);
         let backing_file = fields.be64();
         // The length of the backing file's name: there must be none.
@@ -105,7 +105,7 @@ impl Header {
     }
 
     /// Refuses what nobody could use. What its owner can mend comes before what is mere nonsense.
-    pub(super) fn check(&self) -> Result<(), Qcow2Fault> {
+    pub(crate) fn check(&self) -> Result<(), Qcow2Fault> {
         let unknown = self.incompatible & !KNOWN_FEATURES;
         must(
             CLUSTER_BITS.contains(&self.cluster_bits),
@@ -183,8 +183,12 @@ impl Header {
         )
     }
 
-    pub(super) fn cluster_bytes(&self) -> u64 {
+    pub(crate) fn cluster_bytes(&self) -> u64 {
         1 << self.cluster_bits
+    }
+
+    pub(crate) fn has_subclusters(&self) -> bool {
+        self.needs(EXTENDED_L2)
     }
 
     /// True when the extension about bitmaps will be believed.
@@ -203,7 +207,7 @@ impl Header {
         self.incompatible & feature != 0
     }
 
-    fn refcounts(&self) -> Table {
+    pub(crate) fn refcounts(&self) -> Table {
         Table {
             offset: self.refcount_table,
             bytes: u64::from(self.refcount_clusters) << self.cluster_bits,
@@ -218,7 +222,7 @@ impl Header {
         }
     }
 
-    fn l1(&self) -> Table {
+    pub(crate) fn l1(&self) -> Table {
         Table {
             offset: self.l1_table,
             bytes: u64::from(self.l1_entries) * L1_ENTRY_BYTES,
@@ -228,9 +232,9 @@ impl Header {
 
 /// A table somewhere in the file.
 #[derive(Clone, Copy, Debug)]
-struct Table {
-    offset: u64,
-    bytes: u64,
+pub(crate) struct Table {
+    pub(crate) offset: u64,
+    pub(crate) bytes: u64,
 }
 
 impl Table {

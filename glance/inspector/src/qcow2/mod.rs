@@ -5,10 +5,10 @@
 //! extension:      | kind 4 | length 4 | data, filled up to a multiple of 8 |
 //! ```
 //! The header is read first, then the first bytes of one extension after the other. Their data is passed over, but for
-//! the bitmaps'. The tables behind the first cluster are not read; the file must be long enough to hold them.
+//! the bitmaps'. The file must be long enough for the tables behind the first cluster, which [`crate::length`] reads.
 
 mod fault;
-mod header;
+pub(crate) mod header;
 
 pub use fault::Qcow2Fault;
 use fault::Qcow2Fault::Damaged;

@@ -26,7 +26,7 @@ pub(super) fn check(header: &Header, end: End<'_>) -> Result<(), Refusal> {
         .strip_prefix(MARK)
         .filter(|_| is_marker && is_zero(end_of_stream))
     else {
-        return Err(damaged("its footer is missing"));
+        return Err(end.too_early(DiskFormat::Vmdk));
     };
     let footer = Header::read(footer);
     let same = Header {

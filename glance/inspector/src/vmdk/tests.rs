@@ -98,7 +98,10 @@ fn streamed(change: impl FnOnce(&mut [u8])) -> Result<u64, Refusal> {
 #[test]
 fn a_footer_says_what_the_header_says() {
     assert_eq!(streamed(|_| {}), Ok(VIRTUAL_SIZE));
-    let missing = damaged("its footer is missing");
+    let missing = Refusal::CutOff {
+        format: DiskFormat::Vmdk,
+        length: 24 * 512,
+    };
     let other = damaged("its header and its footer contradict each other");
     let cases = [
         (8, 1, missing),
