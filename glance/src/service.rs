@@ -48,6 +48,10 @@ pub struct ImageSettings {
     pub import_ports: Vec<u16>,
     /// Networks beside the internet that they may be in: `10.1.0.0/16`, or one address.
     pub import_networks: Vec<String>,
+    /// The HTTP proxy for imports from the internet: `http://[USER:PASSWORD@]HOST:PORT`.
+    pub import_proxy: Option<String>,
+    /// Whether that proxy is given host names, and is trusted to keep imports out of internal networks.
+    pub import_proxy_resolves: bool,
     /// The digest that new images are known by, beside their MD5.
     pub os_hash_algo: HashAlgo,
     /// The storage policy that keeps the data of new images; the default one without it.
@@ -62,6 +66,8 @@ impl Default for ImageSettings {
             check_disk_format: true,
             import_ports: vec![80, 443],
             import_networks: Vec::new(),
+            import_proxy: None,
+            import_proxy_resolves: false,
             os_hash_algo: HashAlgo::default(),
             storage_policy: None,
             stop_wait_s: 15,
@@ -88,7 +94,7 @@ impl ImagesOptions {
     /// With what operators set.
     ///
     /// # Errors
-    /// With the first text of `import_networks` that is no network.
+    /// With the setting that is wrong, and why.
     pub fn of(settings: ImageSettings) -> Result<Self, String> {
         Ok(Self {
             destinations: Destinations::new(&settings)?,
@@ -185,7 +191,7 @@ impl Images {
     /// The inspector of data that is declared to be of this format.
     pub(crate) fn inspector(&self, declared: DiskFormat) -> Inspector {
         if self.options.settings.check_disk_format {
-            Inspector::new(declared)
+            Inspector::for_upload(declared)
         } else {
             Inspector::lenient(declared)
         }

@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use ipnet::IpNet;
 
+use super::proxy::Proxy;
 use crate::service::ImageSettings;
 
 /// What the settings open.
@@ -14,6 +15,8 @@ pub struct Destinations {
     ports: Vec<u16>,
     /// Networks that are open although the internet does not lead there.
     networks: Vec<IpNet>,
+    /// The way to all other addresses, if they cannot be reached directly.
+    proxy: Option<Proxy>,
 }
 
 impl Default for Destinations {
@@ -21,6 +24,7 @@ impl Default for Destinations {
         Self {
             ports: ImageSettings::default().import_ports,
             networks: Vec::new(),
+            proxy: None,
         }
     }
 }
@@ -38,28 +42,44 @@ impl Destinations {
     /// Opens what operators set.
     ///
     /// # Errors
-    /// With the first text that is no network.
+    /// With the setting that is wrong, and why.
     pub fn new(settings: &ImageSettings) -> Result<Self, String> {
         let networks = settings.import_networks.iter().map(|text| {
             let network = text.parse().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
-            network.map_err(|_| text.clone())
+            network.map_err(|_| format!("import_networks: '{text}' is no network"))
+        });
+        let proxy = settings.import_proxy.as_ref().map(|text| {
+            // The text may hold a password, so the error does not repeat it.
+            Proxy::parse(text, settings.import_proxy_resolves)
+                .ok_or("import_proxy: it is not of the form http://HOST:PORT or http://USER:PASSWORD@HOST:PORT")
         });
         Ok(Self {
             ports: settings.import_ports.clone(),
             networks: networks.collect::<Result<_, _>>()?,
+            proxy: proxy.transpose()?,
         })
+    }
+
+    pub(crate) fn proxy(&self) -> Option<&Proxy> {
+        self.proxy.as_ref()
+    }
+
+    /// Whether the address is in one of the operator's own networks, which are reached without the proxy.
+    pub(crate) fn is_listed(&self, address: IpAddr) -> bool {
+        self.networks.iter().any(|network| network.contains(&carried(address)))
+    }
+
+    pub(crate) fn check_port(&self, port: u16) -> Result<(), Closed> {
+        self.ports.contains(&port).then_some(()).ok_or(Closed::Port(port))
     }
 
     /// Whether this very address may be connected to.
     pub(crate) fn check(&self, to: SocketAddr) -> Result<(), Closed> {
-        if !self.ports.contains(&to.port()) {
-            return Err(Closed::Port(to.port()));
-        }
-        let address = carried(to.ip());
-        if self.networks.iter().any(|network| network.contains(&address)) {
+        self.check_port(to.port())?;
+        if self.is_listed(to.ip()) {
             return Ok(());
         }
-        let closed = match address {
+        let closed = match carried(to.ip()) {
             IpAddr::V4(address) => kind_of_v4(address),
             IpAddr::V6(address) => kind_of_v6(address),
         };
@@ -198,6 +218,6 @@ mod tests {
             assert_eq!(check(&open, to).is_ok(), may, "{to}");
         }
         let wrong = Destinations::new(&with(&["10.1.0.0/33"]));
-        assert_eq!(wrong, Err("10.1.0.0/33".to_owned()));
+        assert_eq!(wrong, Err("import_networks: '10.1.0.0/33' is no network".to_owned()));
     }
 }

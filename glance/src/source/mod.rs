@@ -5,9 +5,11 @@
 //!     `-> object that the caller may read (`object`) ------------------------------+--> first bytes, inspected --> the image
 //! ```
 
+mod attempts;
 mod destinations;
 mod network;
 mod object;
+mod proxy;
 mod web;
 
 use std::time::Duration;

@@ -6,7 +6,8 @@
 //!  `------------------------------------------ a redirect, five at most ------------------------------------+--> body
 //! ```
 //! Nothing is kept between two of these rounds: what a name led to before says nothing of where it leads now, and the
-//! address that was judged is the one that is connected to.
+//! address that was judged is the one that is connected to. That holds through a proxy too, which is asked for a tunnel to
+//! that address, unless the operator leaves names to the proxy.
 
 use std::error::Error;
 use std::io;
@@ -27,17 +28,20 @@ use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
 use store::{Body, BodyError};
 use tokio::sync::OnceCell;
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use url::{Host, Url};
+use url::{Host, Position, Url};
 
 use super::Source;
+use super::attempts::{first_success, in_turn};
 use super::destinations::{Closed, Destinations};
 use super::network::{Connection, Network};
+use super::proxy::Proxy;
 
 /// How often a server may lead on to another place.
 const REDIRECTS_MAX: usize = 5;
-/// Addresses of one name that are tried.
-const ADDRESSES_MAX: usize = 8;
+/// How long a name is looked up that the proxy resolves anyway: behind one, DNS queries often go unanswered.
+const LOOKUP_MAX: Duration = Duration::from_secs(2);
 /// How long a server may send nothing in the middle of a file.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
@@ -62,6 +66,16 @@ pub(crate) enum Unfetched {
     Redirected,
     #[error("{0} sends it compressed although it was not asked to")]
     Encoded(String),
+}
+
+/// A way to a server.
+#[derive(Clone, Copy, Debug)]
+enum Route<'a> {
+    Direct(SocketAddr),
+    /// Through a tunnel to an address that was checked.
+    Tunnel(&'a Proxy, SocketAddr),
+    /// Through a proxy that is given the host's name.
+    ByName(&'a Proxy),
 }
 
 /// The client of all downloads.
@@ -103,41 +117,100 @@ impl Web {
     async fn ask(&self, url: &Url) -> Result<(String, Response<Incoming>), Unfetched> {
         let (host, port) = place(url)?;
         let name = host.to_string();
-        let stream = self.connect(&host, &name, port).await?;
-        let stream: Box<dyn Connection> = if url.scheme() == "https" {
-            let unreachable = |error| Unfetched::Unreachable(name.clone(), error);
-            Box::new(self.secure(&host, stream).await.map_err(unreachable)?)
-        } else {
-            stream
+        let routes = self.routes(&host, port).await;
+        let routes = routes.map_err(|closed| Unfetched::Closed(name.clone(), closed))?;
+        let attempts: Vec<_> = routes.into_iter().map(|route| self.ask_by(route, url)).collect();
+        match first_success(attempts).await {
+            Some(answer) => Ok((name, answer?)),
+            None => Err(Unfetched::Unknown(name)),
+        }
+    }
+
+    /// The ways to a host that may be taken; none when it has no address.
+    async fn routes(&self, host: &Host<&str>, port: u16) -> Result<Vec<Route<'_>>, Closed> {
+        self.open.check_port(port)?;
+        let proxy = self.open.proxy();
+        let resolving = proxy.filter(|proxy| proxy.resolves);
+        let addresses = match resolving {
+            Some(_) => timeout(LOOKUP_MAX, self.addresses(host)).await.unwrap_or_default(),
+            None => self.addresses(host).await,
         };
-        let broken = |error| Unfetched::Broken(name.clone(), error);
+        let (mut open, mut closed) = (Vec::new(), Ok(()));
+        for address in addresses {
+            match self.open.check(SocketAddr::new(address, port)) {
+                Ok(()) => open.push(address),
+                Err(why) => closed = Err(why),
+            }
+        }
+        if let Some(proxy) = resolving.filter(|_| !open.iter().any(|address| self.open.is_listed(*address))) {
+            // The proxy may choose any of the addresses.
+            return closed.map(|()| vec![Route::ByName(proxy)]);
+        }
+        if open.is_empty() {
+            closed?;
+        }
+        let route = |address| match proxy.filter(|_| !self.open.is_listed(address)) {
+            Some(proxy) => Route::Tunnel(proxy, SocketAddr::new(address, port)),
+            None => Route::Direct(SocketAddr::new(address, port)),
+        };
+        Ok(in_turn(open).into_iter().map(route).collect())
+    }
+
+    async fn addresses(&self, host: &Host<impl AsRef<str> + Sync>) -> Vec<IpAddr> {
+        match host {
+            Host::Domain(domain) => self.network.resolve(domain.as_ref()).await.unwrap_or_default(),
+            Host::Ipv4(address) => vec![IpAddr::V4(*address)],
+            Host::Ipv6(address) => vec![IpAddr::V6(*address)],
+        }
+    }
+
+    async fn ask_by(&self, route: Route<'_>, url: &Url) -> Result<Response<Incoming>, Unfetched> {
+        let (host, port) = place(url)?;
+        let is_secure = url.scheme() == "https";
+        // Proxies commonly allow tunnels to port 443 only, and forward plain requests themselves.
+        let forwarding = match route {
+            Route::ByName(proxy) if !is_secure => Some(proxy),
+            _ => None,
+        };
+        let connecting = async {
+            let stream = match route {
+                Route::Direct(to) => self.network.connect(to).await?,
+                Route::Tunnel(proxy, to) => proxy.tunnel(self.connect(proxy).await?, &to.to_string()).await?,
+                Route::ByName(proxy) if !is_secure => self.connect(proxy).await?,
+                Route::ByName(proxy) => {
+                    proxy
+                        .tunnel(self.connect(proxy).await?, &format!("{host}:{port}"))
+                        .await?
+                }
+            };
+            if !is_secure {
+                return io::Result::Ok(stream);
+            }
+            Ok(Box::new(self.secure(&host, stream).await?) as Box<dyn Connection>)
+        };
+        let stream = connecting
+            .await
+            .map_err(|error| Unfetched::Unreachable(host.to_string(), error))?;
+        let broken = |error| Unfetched::Broken(host.to_string(), error);
         let (mut sender, driver) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
         // It ends with the body; a broken connection is reported there.
         tokio::spawn(driver);
-        let request = request(url).map_err(|_| Unfetched::Url("the URL cannot be asked for"))?;
-        let answer = sender.send_request(request).await.map_err(broken)?;
-        Ok((name, answer))
+        let request = request(url, forwarding).map_err(|_| Unfetched::Url("the URL cannot be asked for"))?;
+        sender.send_request(request).await.map_err(broken)
     }
 
-    /// Connects to the first address that may be connected to and answers.
-    async fn connect(&self, host: &Host<&str>, name: &str, port: u16) -> Result<Box<dyn Connection>, Unfetched> {
-        let addresses = match host {
-            Host::Domain(domain) => self.network.resolve(domain).await.unwrap_or_default(),
-            Host::Ipv4(address) => vec![IpAddr::V4(*address)],
-            Host::Ipv6(address) => vec![IpAddr::V6(*address)],
-        };
-        let mut failed = Unfetched::Unknown(name.to_owned());
-        for address in addresses.into_iter().take(ADDRESSES_MAX) {
-            let to = SocketAddr::new(address, port);
-            failed = match self.open.check(to) {
-                Err(closed) => Unfetched::Closed(name.to_owned(), closed),
-                Ok(()) => match self.network.connect(to).await {
-                    Ok(connection) => return Ok(connection),
-                    Err(error) => Unfetched::Unreachable(name.to_owned(), error),
-                },
-            };
+    /// Connects to the proxy. The operator chose it, so its address may be any.
+    async fn connect(&self, proxy: &Proxy) -> io::Result<Box<dyn Connection>> {
+        let addresses = in_turn(self.addresses(&proxy.host).await).into_iter();
+        let attempts: Vec<_> = addresses
+            .map(|address| self.network.connect(SocketAddr::new(address, proxy.port)))
+            .collect();
+        match first_success(attempts).await {
+            Some(connected) => {
+                connected.map_err(|error| io::Error::other(format!("the proxy does not answer: {error}")))
+            }
+            None => Err(io::Error::other("the proxy's host name has no address")),
         }
-        Err(failed)
     }
 
     async fn secure(&self, host: &Host<&str>, stream: Box<dyn Connection>) -> io::Result<impl Connection + use<>> {
@@ -163,19 +236,24 @@ fn place(url: &Url) -> Result<(Host<&str>, u16), Unfetched> {
     place.ok_or(Unfetched::Url("the URL names no host"))
 }
 
-fn request(url: &Url) -> Result<Request<Empty<Bytes>>, http::Error> {
+/// The request for a server, or for a proxy that forwards it.
+fn request(url: &Url, forwarding: Option<&Proxy>) -> Result<Request<Empty<Bytes>>, http::Error> {
     let host = match (url.host_str().unwrap_or_default(), url.port()) {
         (host, Some(port)) => format!("{host}:{port}"),
         (host, None) => host.to_owned(),
     };
-    let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
-    Request::get(format!("{}{query}", url.path()))
+    let start = forwarding.map_or(Position::BeforePath, |_| Position::BeforeScheme);
+    let mut request = Request::get(&url[start..Position::AfterQuery])
         .header(HOST, host)
         .header(USER_AGENT, concat!("halo-glance/", env!("CARGO_PKG_VERSION")))
         .header(ACCEPT, "*/*")
         .header(ACCEPT_ENCODING, "identity")
         .header(CONNECTION, "close")
-        .body(Empty::new())
+        .body(Empty::new())?;
+    if let Some(proxy) = forwarding {
+        proxy.authorize(&mut request);
+    }
+    Ok(request)
 }
 
 fn leads_on(status: StatusCode) -> bool {

@@ -265,3 +265,29 @@ async fn an_object_becomes_an_image_inside_of_the_cluster() {
     let refused = service.import_from(&stranger, &theirs, "s3://disks/a/disk").await;
     assert_eq!(refused.status, StatusCode::FORBIDDEN, "{:?}", refused.bytes);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_incomplete_image_is_refused_whichever_way_it_comes() {
+    let service = Service::start();
+    let owner = service.callers.owner.clone();
+    // Its L1 table names an L2 table at 4 MiB.
+    let mut half = qcow2();
+    half[3 << 16..][..8].copy_from_slice(&(4_u64 << 20).to_be_bytes());
+    half.resize(2 << 20, 0);
+    let made = service.make(&owner, "half", json!({ "disk_format": "qcow2" })).await;
+    for request in [
+        service.uploading(&made, &[], Body::from(half.clone())),
+        service.staging(&made, &[], Body::from(half.clone())),
+    ] {
+        let refused = service.send(request).await;
+        assert_eq!(refused.status, StatusCode::UNSUPPORTED_MEDIA_TYPE);
+        assert!(String::from_utf8_lossy(&refused.bytes).contains("this qcow2 is incomplete"));
+        assert_eq!(service.status(&made).await, "queued");
+    }
+    service.servers.name("images.example", &["203.0.113.5"]);
+    service.servers.file("/half", &half);
+    service.import_from(&owner, &made, "http://images.example/half").await;
+    let (image, task) = service.settled_in_time(&made).await;
+    assert_eq!(image["status"], "queued");
+    assert!(task["message"].to_string().contains("is incomplete"), "{task}");
+}

@@ -260,8 +260,8 @@ fn check_role(config: &Config, role: Role) -> Result<(), String> {
         Role::Image => {
             let image = config.image.as_ref();
             check_service("image", image.map(|image| &image.service))?;
-            if let Some(Err(network)) = image.map(|image| Destinations::new(&image.settings)) {
-                return Err(format!("image.import_networks: '{network}' is no network"));
+            if let Some(Err(why)) = image.map(|image| Destinations::new(&image.settings)) {
+                return Err(format!("image.{why}"));
             }
             Ok(())
         }
