@@ -15,6 +15,7 @@
 
 mod address;
 mod api;
+mod authorized_keys;
 mod entry;
 mod flavor;
 mod hardware;

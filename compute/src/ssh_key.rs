@@ -1,4 +1,4 @@
-//! Public keys of SSH: checked before they are put into a machine, and made for clients that cannot make their own.
+//! The bytes of SSH keys: checked before they are put into a VM, and made for clients that cannot make their own.
 //!
 //! ```text
 //! a public key is one line    KIND BASE64 [COMMENT]
@@ -11,9 +11,10 @@ use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clock::Dice;
-use compute_protocol::bounds::KEY_BYTES_MAX;
 use md5::{Digest, Md5};
 use zeroize::Zeroizing;
+
+use crate::authorized_keys::BadLine;
 
 /// The kinds that OpenSSH accepts in `authorized_keys` today.
 const KINDS: [&str; 7] = [
@@ -26,25 +27,17 @@ const KINDS: [&str; 7] = [
     "sk-ecdsa-sha2-nistp256@openssh.com",
 ];
 const ED25519: &str = "ssh-ed25519";
+/// The sizes of RSA keys that OpenSSH accepts.
+const RSA_BITS_MIN: usize = 1024;
+const RSA_BITS_MAX: usize = 16_384;
 /// Characters of a line of a private key's file.
 const LINE: usize = 70;
-
-/// Why a text is no public key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum BadKey {
-    #[error("it is longer than {KEY_BYTES_MAX} bytes")]
-    TooLong,
-    #[error("it is not one line of the form 'ssh-ed25519 AAAA… comment'")]
-    Form,
-    #[error("its kind is none that OpenSSH accepts")]
-    Kind,
-}
 
 /// A key that was checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PublicKey {
-    /// Its line, without what stood around it.
-    pub(crate) line: String,
+    /// Its text, as it was given.
+    pub(crate) text: String,
     /// MD5 of its bytes, as Nova shows it.
     pub(crate) fingerprint: String,
 }
@@ -55,29 +48,42 @@ pub(crate) struct NewKey {
     pub(crate) private: Zeroizing<String>,
 }
 
-/// Reads a public key. It has one line, or it could bring others into a machine's `authorized_keys`.
-pub(crate) fn read(text: &str) -> Result<PublicKey, BadKey> {
-    let line = text.trim();
-    if line.len() > KEY_BYTES_MAX {
-        return Err(BadKey::TooLong);
+/// The type of key that a line calls by this name.
+pub(crate) fn type_named(name: &str) -> Option<&'static str> {
+    match name {
+        "rsa-sha2-256" | "rsa-sha2-512" => Some("ssh-rsa"),
+        _ => KINDS.into_iter().find(|kind| *kind == name),
     }
-    if line.chars().any(char::is_control) {
-        return Err(BadKey::Form);
+}
+
+/// Checks that the bytes have the fields of a key of this type, each of its length.
+pub(crate) fn check(key_type: &str, bytes: &[u8]) -> Result<(), BadLine> {
+    let strings = strings(bytes).unwrap_or_default();
+    let Some((_, mut fields)) = strings.split_first().filter(|(name, _)| **name == key_type.as_bytes()) else {
+        return Err(BadLine::Damaged);
+    };
+    // A key on a security token ends with the name of its application.
+    if key_type.starts_with("sk-") {
+        fields = fields.split_last().map_or(&[], |(_, fields)| fields);
     }
-    let mut words = line.split_whitespace();
-    let (kind, encoded) = words.next().zip(words.next()).ok_or(BadKey::Form)?;
-    if !KINDS.contains(&kind) {
-        return Err(BadKey::Kind);
-    }
-    let bytes = STANDARD.decode(encoded).map_err(|_| BadKey::Form)?;
-    let strings = strings(&bytes).ok_or(BadKey::Form)?;
-    if strings.first() != Some(&kind.as_bytes()) || strings.len() < 2 {
-        return Err(BadKey::Form);
-    }
-    Ok(PublicKey {
-        line: line.to_owned(),
-        fingerprint: fingerprint(&bytes),
-    })
+    let is_whole = match fields {
+        [_, modulus] if key_type == "ssh-rsa" => {
+            let zeros = modulus.iter().take_while(|byte| **byte == 0).count();
+            let first = modulus.get(zeros).map_or(0, |byte| byte.leading_zeros() as usize);
+            let bits = (modulus.len() - zeros) * 8 - first;
+            if bits < RSA_BITS_MIN {
+                return Err(BadLine::Weak);
+            }
+            // The number is signed.
+            bits <= RSA_BITS_MAX && (zeros > 0 || first > 0)
+        }
+        [point] => key_type.contains("ed25519") && point.len() == 32,
+        [curve, [4, point @ ..]] => [("nistp256", 64), ("nistp384", 96), ("nistp521", 132)]
+            .into_iter()
+            .any(|(name, bytes)| key_type.contains(name) && *curve == name.as_bytes() && point.len() == bytes),
+        _ => false,
+    };
+    is_whole.then_some(()).ok_or(BadLine::Damaged)
 }
 
 /// Makes a key pair; none when the dice give no key, which they do not.
@@ -100,7 +106,7 @@ pub(crate) fn make(comment: &str, dice: &dyn Dice) -> Option<NewKey> {
     file.extend(joined(&[&public, &private]));
     Some(NewKey {
         public: PublicKey {
-            line: format!("{ED25519} {} {comment}", STANDARD.encode(&public)),
+            text: format!("{ED25519} {} {comment}", STANDARD.encode(&public)),
             fingerprint: fingerprint(&public),
         },
         private: armoured(&file),
@@ -118,7 +124,7 @@ fn armoured(file: &[u8]) -> Zeroizing<String> {
     text
 }
 
-fn fingerprint(bytes: &[u8]) -> String {
+pub(crate) fn fingerprint(bytes: &[u8]) -> String {
     let pairs = Md5::digest(bytes)
         .iter()
         .map(|byte| format!("{byte:02x}"))
@@ -154,31 +160,10 @@ mod tests {
 
     use super::*;
 
-    const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl";
-
-    #[test]
-    fn a_key_is_one_line_of_a_kind_that_it_is_of() {
-        let read_key = read(&format!("\n{KEY} me@home ä\n")).expect("it is one");
-        assert_eq!(read_key.line, format!("{KEY} me@home ä"));
-        assert_eq!(read_key.fingerprint.len(), 47);
-        for (text, error) in [
-            ("", BadKey::Form),
-            ("ssh-ed25519", BadKey::Form),
-            ("ssh-ed25519 AAAA", BadKey::Form),
-            (&format!("{KEY}\n{KEY}"), BadKey::Form),
-            (&KEY.replace("ssh-ed25519", "ssh-rsa"), BadKey::Form),
-            (&format!("command=\"x\" {KEY}"), BadKey::Kind),
-            (&KEY.replace("ssh-ed25519", "ssh-dss"), BadKey::Kind),
-            (&format!("{KEY} {}", "x".repeat(KEY_BYTES_MAX)), BadKey::TooLong),
-        ] {
-            assert_eq!(read(text), Err(error), "{text}");
-        }
-    }
-
     #[test]
     fn a_new_key_is_read_back() {
         let key = make("made by halo", &SystemDice).expect("a key");
-        assert_eq!(read(&key.public.line), Ok(key.public));
+        assert_eq!(crate::authorized_keys::read(&key.public.text), Ok(key.public));
         assert!(key.private.ends_with("-----END OPENSSH PRIVATE KEY-----\n"));
     }
 
@@ -196,7 +181,7 @@ mod tests {
         };
         let line = String::from_utf8(said.stdout).expect("text");
         // Some releases leave the comment out.
-        let same = !line.is_empty() && key.public.line.starts_with(line.trim());
+        let same = !line.is_empty() && key.public.text.starts_with(line.trim());
         assert!(same, "{line}{}", String::from_utf8_lossy(&said.stderr));
     }
 }

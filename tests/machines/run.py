@@ -26,6 +26,7 @@ CASES = ("traces", "ordinary_user", "no_libvirt", "main_job", "beside_a_backup",
 CASES += ("boot_messages", "hardware", "grub")
 CASES += ("image_changes", "image_import", "image_download")
 CASES += ("guest", "image_deleted", "kills_at_each_step", "no_room", "restarts", "running_libvirtd")
+CASES += ("ansible_twice", "read_only")
 # It must leave nothing of what the cases had made.
 LAST = "halo down"
 BUILD_IMAGE = DEV.parent / "packaging" / "tiny-image" / "build"

@@ -98,9 +98,13 @@ fn list(call: &Call, kind: Kind, show: fn(&Flavor, &str) -> super::differences::
     Ok(Answer::ok(answer))
 }
 
-pub(super) async fn flavor(call: Arc<Call>) -> Result<Answer, Refusal> {
+fn named_flavor(call: &Call) -> Result<&'static Flavor, Refusal> {
     let id = call.parameter("flavor_id");
-    let found = flavor::find(id).ok_or_else(|| Refusal::NotFound(format!("Flavor {id} could not be found.")))?;
+    flavor::find(id).ok_or_else(|| Refusal::NotFound(format!("Flavor {id} could not be found.")))
+}
+
+pub(super) async fn flavor(call: Arc<Call>) -> Result<Answer, Refusal> {
+    let found = named_flavor(&call)?;
     let object = as_of(
         version_of(&call),
         Kind::Flavor,
@@ -132,4 +136,19 @@ pub(super) async fn no_networks(_: Arc<Call>) -> Result<Answer, Refusal> {
          without one (--no-network)."
             .into(),
     ))
+}
+
+/// No flavor has any.
+pub(super) async fn extra_specs(call: Arc<Call>) -> Result<Answer, Refusal> {
+    named_flavor(&call).map(|_| Answer::ok(json!({ "extra_specs": {} })))
+}
+
+/// Microversions have taken the place of extensions.
+pub(super) async fn extensions(_: Arc<Call>) -> Result<Answer, Refusal> {
+    Ok(Answer::ok(json!({ "extensions": [] })))
+}
+
+/// None can be created.
+pub(super) async fn server_groups(_: Arc<Call>) -> Result<Answer, Refusal> {
+    Ok(Answer::ok(json!({ "server_groups": [] })))
 }

@@ -16,7 +16,7 @@ use crate::ledger::Uncommitted;
 use crate::rows::names::{self, Resource};
 use crate::rows::{KeyKind, Keypair, Stored, stored_rows};
 use crate::servers::ATTEMPTS_MAX;
-use crate::ssh_key;
+use crate::{authorized_keys, ssh_key};
 
 /// From here on: the kind is shown, and what was made or deleted says so.
 const KINDS: Version = Version(2);
@@ -131,7 +131,7 @@ pub(super) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
         name,
         user,
         kind: KeyKind::Ssh,
-        public: public.line,
+        public: public.text,
         fingerprint: public.fingerprint,
         number,
         created_ms: call.service.ledger.now_ms(),
@@ -174,7 +174,7 @@ fn key(call: &Call, given: &Fields, name: &str, version: Version) -> Result<(ssh
     }
     match given.get("public_key") {
         Some(Value::String(text)) => {
-            let read = ssh_key::read(text);
+            let read = authorized_keys::read(text);
             let read = read.map_err(|why| Refusal::BadRequest(format!("Keypair data is invalid: {why}")))?;
             Ok((read, None))
         }

@@ -1,5 +1,6 @@
 //! What a project may have, and has.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use openstack::{Answer, Refusal, Target};
@@ -8,8 +9,13 @@ use serde_json::{Value, json};
 use super::differences::{Kind, as_of};
 use super::version::Version;
 use super::{Call, known_parameters, older, version_of};
+use crate::Quota;
 use crate::rows::names::{Resource, used};
 
+/// From here on a quota set has nothing about networks.
+const NO_NETWORKS: Version = Version(36);
+/// From here on it has nothing about injected files.
+const NO_FILES: Version = Version(57);
 /// From here on unknown parameters are refused.
 const STRICT: Version = Version(75);
 
@@ -46,4 +52,76 @@ pub(super) async fn show(call: Arc<Call>) -> Result<Answer, Refusal> {
     };
     let absolute = as_of(version_of(&call), Kind::Limits, limits, &older(&call));
     Ok(Answer::ok(json!({ "limits": { "rate": [], "absolute": absolute } })))
+}
+
+/// The project that the path names, if the caller may see it.
+pub(super) fn named_project(call: &Call) -> Result<&str, Refusal> {
+    let project = call.parameter("project_id");
+    call.allow(&Target::project(project))?;
+    match openstack::form::is_id(project) {
+        true => Ok(project),
+        false => Err(Refusal::invalid("project_id", "it is no id")),
+    }
+}
+
+/// The same limits as a quota set. There is no room for what does not exist.
+fn quota_set(call: &Call, project: &str, quota: &Quota, shown: impl Fn(&str, i64) -> Value) -> Answer {
+    let mut limits = vec![
+        ("instances", quota.instances),
+        ("cores", quota.cores),
+        ("ram", quota.ram_mib),
+        ("key_pairs", quota.key_pairs),
+        ("metadata_items", quota.metadata_items),
+        ("server_groups", 0),
+        ("server_group_members", 0),
+    ];
+    if version_of(call) < NO_FILES {
+        limits.extend(
+            [
+                "injected_files",
+                "injected_file_content_bytes",
+                "injected_file_path_bytes",
+            ]
+            .map(|name| (name, 0)),
+        );
+    }
+    if version_of(call) < NO_NETWORKS {
+        limits.extend(["fixed_ips", "floating_ips", "security_groups", "security_group_rules"].map(|name| (name, 0)));
+    }
+    let mut set = json!({ "id": project });
+    for (name, limit) in limits {
+        set[name] = shown(name, most(limit));
+    }
+    Answer::ok(json!({ "quota_set": set }))
+}
+
+pub(super) async fn quota(call: Arc<Call>) -> Result<Answer, Refusal> {
+    let project = named_project(&call)?;
+    // A user has no limits of their own, so the project's are theirs.
+    known_parameters(&call, STRICT, &["user_id"])?;
+    let quota = call.service.quota(project).await?;
+    Ok(quota_set(&call, project, &quota, |_, limit| json!(limit)))
+}
+
+pub(super) async fn default_quota(call: Arc<Call>) -> Result<Answer, Refusal> {
+    let project = named_project(&call)?;
+    // No project has this id, so only the registered limits apply.
+    let quota = call.service.quota("").await?;
+    Ok(quota_set(&call, project, &quota, |_, limit| json!(limit)))
+}
+
+pub(super) async fn quota_in_detail(call: Arc<Call>) -> Result<Answer, Refusal> {
+    let project = named_project(&call)?;
+    known_parameters(&call, STRICT, &["user_id"])?;
+    let quota = call.service.quota(project).await?;
+    let mut in_use = BTreeMap::new();
+    for (name, resource) in [
+        ("instances", Resource::Instances),
+        ("cores", Resource::Cores),
+        ("ram", Resource::Ram),
+    ] {
+        in_use.insert(name, call.service.ledger.count(&used(project, resource)).await?);
+    }
+    let shown = |name: &str, limit| json!({ "limit": limit, "in_use": in_use.get(name).unwrap_or(&0), "reserved": 0 });
+    Ok(quota_set(&call, project, &quota, shown))
 }

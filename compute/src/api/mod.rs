@@ -5,12 +5,15 @@ mod differences;
 mod discover;
 mod expression;
 mod filters;
+mod hypervisors;
 mod instance_actions;
 mod keypairs;
 mod limits;
 mod order;
+mod server_parts;
 mod servers;
 mod show;
+mod usage;
 mod version;
 
 use std::sync::Arc;
@@ -91,12 +94,32 @@ openstack::routes! {
     GET "/v2.1/flavors" ComputeDiscover => discover::flavors,
     GET "/v2.1/flavors/detail" ComputeDiscover => discover::flavors_in_detail,
     GET "/v2.1/flavors/{flavor_id}" ComputeDiscover => discover::flavor,
+    GET "/v2.1/flavors/{flavor_id}/os-extra_specs" ComputeDiscover => discover::extra_specs,
+    GET "/v2.1/extensions" ComputeDiscover => discover::extensions,
+    GET "/v2.1/os-server-groups" ComputeDiscover => discover::server_groups,
     GET "/v2.1/os-availability-zone" ComputeDiscover => discover::zones,
     GET "/v2.1/os-availability-zone/detail" ComputeReadHost => discover::zones_in_detail,
     GET "/v2.1/os-networks" ComputeDiscover => discover::no_networks,
     GET "/v2.1/os-networks/{network_id}" ComputeDiscover => discover::no_networks,
 
     GET "/v2.1/limits" ComputeReadLimits => limits::show,
+    GET "/v2.1/os-quota-sets/{project_id}" ComputeReadLimits => limits::quota,
+    GET "/v2.1/os-quota-sets/{project_id}/defaults" ComputeReadLimits => limits::default_quota,
+    GET "/v2.1/os-quota-sets/{project_id}/detail" ComputeReadLimits => limits::quota_in_detail,
+    GET "/v2.1/os-simple-tenant-usage" ComputeReadHost => usage::list,
+    GET "/v2.1/os-simple-tenant-usage/{project_id}" ComputeReadServer => usage::show,
+
+    GET "/v2.1/os-hypervisors" ComputeReadHost => hypervisors::list,
+    GET "/v2.1/os-hypervisors/detail" ComputeReadHost => hypervisors::list_in_detail,
+    GET "/v2.1/os-hypervisors/statistics" ComputeReadHost => hypervisors::statistics,
+    GET "/v2.1/os-hypervisors/{hypervisor_id}" ComputeReadHost => hypervisors::show,
+    GET "/v2.1/os-hypervisors/{hypervisor_id}/search" ComputeReadHost => hypervisors::search,
+    GET "/v2.1/os-hypervisors/{hypervisor_id}/uptime" ComputeReadHost => hypervisors::uptime,
+    GET "/v2.1/os-services" ComputeReadHost => hypervisors::services,
+    GET "/v2.1/os-hosts" ComputeReadHost => hypervisors::list_hosts,
+    GET "/v2.1/os-hosts/{host_name}" ComputeReadHost => hypervisors::show_host,
+    GET "/v2.1/os-aggregates" ComputeReadHost => hypervisors::aggregates,
+    GET "/v2.1/os-migrations" ComputeReadHost => hypervisors::migrations,
 
     GET "/v2.1/os-keypairs" ComputeReadKeypair => keypairs::list,
     POST "/v2.1/os-keypairs" ComputeWriteKeypair => keypairs::create,
@@ -111,6 +134,20 @@ openstack::routes! {
     POST "/v2.1/servers/{server_id}/action" ComputeWriteServer => servers::act,
     GET "/v2.1/servers/{server_id}/os-instance-actions" ComputeReadServer => instance_actions::list,
     GET "/v2.1/servers/{server_id}/os-instance-actions/{request_id}" ComputeReadServer => instance_actions::show,
+    GET "/v2.1/servers/{server_id}/metadata" ComputeReadServer => server_parts::metadata,
+    GET "/v2.1/servers/{server_id}/metadata/{key}" ComputeReadServer => server_parts::metadata_item,
+    GET "/v2.1/servers/{server_id}/tags" ComputeReadServer => server_parts::tags,
+    GET "/v2.1/servers/{server_id}/tags/{tag}" ComputeReadServer => server_parts::tag,
+    GET "/v2.1/servers/{server_id}/ips" ComputeReadServer => server_parts::addresses,
+    GET "/v2.1/servers/{server_id}/ips/{network_label}" ComputeReadServer => server_parts::addresses_in_network,
+    GET "/v2.1/servers/{server_id}/os-interface" ComputeReadServer => server_parts::interfaces,
+    GET "/v2.1/servers/{server_id}/os-interface/{port_id}" ComputeReadServer => server_parts::interface,
+    GET "/v2.1/servers/{server_id}/os-security-groups" ComputeReadServer => server_parts::security_groups,
+    GET "/v2.1/servers/{server_id}/os-volume_attachments" ComputeReadServer => server_parts::volumes,
+    GET "/v2.1/servers/{server_id}/migrations" ComputeReadServer => server_parts::migrations,
+    GET "/v2.1/servers/{server_id}/os-server-password" ComputeReadServer => server_parts::password,
+    GET "/v2.1/servers/{server_id}/topology" ComputeReadServer => server_parts::topology,
+    GET "/v2.1/servers/{server_id}/diagnostics" ComputeReadServer => server_parts::diagnostics,
 }
 
 /// The version that a request speaks; it was checked before its handler ran.

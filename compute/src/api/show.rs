@@ -111,7 +111,7 @@ pub(crate) fn listed_server(listed: &Server, base: &str, behind: Option<Behind>)
 }
 
 /// Nova shows none until a machine has run.
-fn addresses(server: &Server) -> Value {
+pub(crate) fn addresses(server: &Server) -> Value {
     let mut networks = Object::new();
     for card in server.cards.iter().filter(|_| server.state != VmState::Building) {
         let address = json!({

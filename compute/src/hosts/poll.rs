@@ -14,9 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use compute_protocol::bounds::{MACHINES_MAX, STATE_BYTES_MAX};
-use compute_protocol::{
-    DiskFormat, Hardware, Image, Key, Machine, Network, POLL_WAIT_SECONDS, Poll, Port, State, Wanted,
-};
+use compute_protocol::{DiskFormat, Hardware, Image, Machine, Network, POLL_WAIT_SECONDS, Poll, Port, State, Wanted};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -173,10 +171,9 @@ impl Compute {
 
 fn machine(server: Server, revision: u64, image: Image, user_data: Option<String>) -> Machine {
     let placement = server.placement.as_ref();
-    let key = server.key.map(|key| Key {
-        name: key.name,
-        public: key.public,
-    });
+    let keys = server
+        .key
+        .map(|key| crate::authorized_keys::for_guest(&key.name, &key.public));
     let port = |card: &Card| Port {
         id: card.port,
         network: card.network,
@@ -206,7 +203,7 @@ fn machine(server: Server, revision: u64, image: Image, user_data: Option<String
         memory_mib: server.flavor.memory_mib,
         root_gib: server.flavor.disk_gib,
         image,
-        keys: key.into_iter().collect(),
+        keys: keys.unwrap_or_default(),
         user_data,
         metadata: server.metadata,
         ports: server.cards.iter().map(port).collect(),

@@ -36,6 +36,25 @@ pub(crate) trait Choice {
     fn takes(&self, server: &Server) -> bool;
 }
 
+/// All VMs of a place.
+impl Choice for Within<'_> {
+    fn nothing(&self) -> bool {
+        false
+    }
+
+    fn within(&self) -> Within<'_> {
+        *self
+    }
+
+    fn takes(&self, server: &Server) -> bool {
+        match *self {
+            Self::Everybody => true,
+            Self::Project(project) => server.project == project,
+            Self::Host(host) => server.is_on(host),
+        }
+    }
+}
+
 /// A page.
 #[derive(Debug, Default)]
 pub(crate) struct Found {

@@ -11,9 +11,10 @@ use openstack::testing::{
 use serde_json::json;
 
 use crate::entry::Entry;
-use crate::rows::{Actions, Verb, names};
+use crate::rows::{Actions, Card, Verb, names};
 use crate::schedule::Amount;
 use crate::servers::Origin;
+use crate::state::VmState;
 use crate::testing::{Agent, World, order, server};
 use crate::{Compute, ComputeOptions, Quota};
 
@@ -21,9 +22,12 @@ use crate::{Compute, ComputeOptions, Quota};
 const WORDS: &[&str] = &[
     "?all_tenants=1",
     "?all_tenants=1 + ?project_id={owner}",
+    "?binary=nova-compute",
     "?changes-before=2100-01-01T00:00:00Z",
     "?changes-since=2000-01-01T00:00:00Z",
+    "?detailed=1 + ?start=1970-01-01T00:00:00 + ?end=2100-01-01T00:00:00",
     "?host=h1",
+    "?hypervisor_hostname_pattern=h + ?with_servers=true",
     "?is_public=none",
     "?limit=1000",
     "?marker={server}",
@@ -37,6 +41,7 @@ const WORDS: &[&str] = &[
     "?user_id=owner",
     "?user_id=u",
     "?uuid={server}",
+    "?zone=nova",
     "openstack-api-version: compute 2.96",
     "openstack-api-version: compute latest + ?all_tenants=1",
     "x-openstack-nova-api-version: 2.1",
@@ -51,7 +56,8 @@ const PARAMETERS: &str = "CURRENT UNKNOWN UP asc availability_zone base config_d
     display_name domain_id events false flavor flavor_id flavorid flavors flavors_links hostname href id image image_ref \
     instanceAction instanceActions ip ip6 key_name launch_index length links locked max_count media-types minDisk minRam \
     min_count min_version not-tags not-tags-any output power_state rel request_id reservation_id self server server_id \
-    servers servers_links soft_deleted tags tags-any task_state type updated v2.1 version vm_state";
+    servers servers_links soft_deleted tags tags-any task_state type updated v2.1 version vm_state \
+    T disabled_reason down enabled forced_down nova-compute services state updated_at";
 /// Other headers, and texts beside them.
 const HEADERS: &str = "authorization cache-control close connection content-length content-type expect no-store \
     x-auth-token x-compute-request-id x-openstack-request-id";
@@ -77,6 +83,18 @@ async fn sec_1_every_endpoint_is_guarded() {
     let mut secret = server("a secret name");
     secret.project = PROJECT.into();
     secret.placement = None;
+    secret.state = VmState::Active;
+    secret.metadata.insert("k".into(), "v".into());
+    secret.tags.push("t".into());
+    let port = uuid::Uuid::from_u128(7);
+    secret.cards = vec![Card {
+        port,
+        network: port,
+        subnet: port,
+        label: "private".into(),
+        mac: "fa:16:3e:00:00:01".parse().expect("an address"),
+        address: [10, 0, 0, 5].into(),
+    }];
     let mut entry = Entry::default();
     let origin = Origin {
         user: "u".into(),
@@ -99,7 +117,14 @@ async fn sec_1_every_endpoint_is_guarded() {
                 &[
                     ("{server_id}", &id),
                     ("{flavor_id}", "1"),
+                    ("{host_name}", "h1"),
+                    ("{hypervisor_id}", "h1"),
+                    ("{key}", "k"),
                     ("{keypair_name}", "k"),
+                    ("{network_label}", "private"),
+                    ("{port_id}", &port.to_string()),
+                    ("{project_id}", PROJECT),
+                    ("{tag}", "t"),
                     ("{network_id}", "n"),
                     ("{request_id}", "req-1"),
                 ],

@@ -12,7 +12,7 @@ use crate::testing::{Agent, LARGE_IMAGE, World, audit, order};
 const TOKEN: &str = "p-member";
 
 /// A world with one host that has room for seven machines.
-async fn world() -> (World, Agent) {
+pub(super) async fn world() -> (World, Agent) {
     let world = World::new(ComputeOptions::default());
     let mut host = world.host("h1", 7).await;
     // The first poll tells what it has room for.

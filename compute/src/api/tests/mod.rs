@@ -3,4 +3,5 @@
 mod guarded;
 mod life;
 mod lists;
+mod parts;
 mod small;
