@@ -44,7 +44,7 @@ pub(crate) fn of(format: DiskFormat) -> Option<Box<dyn Length>> {
         DiskFormat::Vhd => Walk::<vhd::Vhd>::boxed(),
         DiskFormat::Vhdx => Walk::<vhdx::Vhdx>::boxed(),
         DiskFormat::Vdi => Walk::<vdi::Vdi>::boxed(),
-        DiskFormat::Iso => Walk::<iso::Iso>::boxed(),
+        DiskFormat::Iso => Box::new(iso::Disc::new()),
         _ => return None,
     })
 }

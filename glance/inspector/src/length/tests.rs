@@ -73,6 +73,17 @@ fn a_disc_has_the_blocks_of_its_volume() {
 }
 
 #[test]
+fn a_disc_has_the_partitions_after_its_volume() {
+    let mut disc = mbr(0xef);
+    put(&mut disc, 32_768, b"\x01CD001");
+    put(&mut disc, 32_768 + 80, &32_u32.to_le_bytes());
+    put(&mut disc, 32_768 + 128, &2048_u16.to_le_bytes());
+    assert_eq!(lacks(DiskFormat::Iso, &disc), None);
+    assert_eq!(lacks(DiskFormat::Iso, &disc[..MIB / 2]), Some(MIB as u64));
+    assert_eq!(lacks(DiskFormat::Iso, &disc[..32 * 2048]), None);
+}
+
+#[test]
 fn clusters_that_a_crash_leaked_are_not_missed() {
     let mut file = sample(9);
     put(&mut file, 512, &1024_u64.to_be_bytes());
