@@ -208,6 +208,7 @@ fn after_options(mut line: &str) -> Option<&str> {
             return None;
         }
         match rest.strip_prefix(',') {
+            Some(key) if key.starts_with(BLANKS) => return Some(key),
             Some(next) => line = next,
             None => return rest.strip_prefix(BLANKS),
         }

@@ -16,6 +16,7 @@ fn what_sshd_can_use_is_kept_as_given() {
         format!("{}\tme", KEY.replace(' ', " \t")),
         format!("restrict,No-Pty,command=\"echo \\\"a, b\\\" ssh-rsa\",from=\"10.0.0.0/8\" {KEY}"),
         format!("cert-authority\t{KEY}"),
+        format!("no-pty, {KEY}"),
         // Release 0.2 took this, and gave VMs the key alone.
         format!("\u{a0}{KEY}\u{a0}"),
     ] {

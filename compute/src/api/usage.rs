@@ -81,7 +81,7 @@ fn usage(project: &str, servers: &[&Server], period: Period, in_detail: bool) ->
         servers
             .iter()
             .map(|server| period.hours(server) * size(server) as f64)
-            .sum()
+            .fold(0.0, |sum, hours| sum + hours)
     };
     let mut shown = json!({
         "tenant_id": project,
@@ -128,7 +128,9 @@ pub(super) async fn list(call: Arc<Call>) -> Result<Answer, Refusal> {
 pub(super) async fn show(call: Arc<Call>) -> Result<Answer, Refusal> {
     let project = super::limits::named_project(&call)?;
     let (mut usages, next) = page(&call, Within::Project(project), true).await?;
-    let mut answer = json!({ "tenant_usage": usages.pop().unwrap_or_else(|| json!({})) });
+    // Nova's empty object for a project without VMs makes `openstack usage show` fail.
+    let none = usage(project, &[], Period::of(&call)?, true);
+    let mut answer = json!({ "tenant_usage": usages.pop().unwrap_or(none) });
     if let Some(next) = next {
         answer["tenant_usage_links"] = next;
     }

@@ -4,7 +4,6 @@ import json
 import re
 import shutil
 import subprocess
-import sys
 
 from computing import BOOT_SECONDS_MAX
 from kit.openstack_client import by_clouds
@@ -30,7 +29,7 @@ def run(world) -> dict:
 
     def changed(tasks: list[tuple[str, dict]]) -> int:
         steps = [{f"openstack.cloud.{module}": arguments} for module, arguments in tasks]
-        play = {"hosts": "localhost", "gather_facts": False, "vars": {"ansible_python_interpreter": sys.executable}, "tasks": steps}
+        play = {"hosts": "localhost", "gather_facts": False, "tasks": steps}
         playbook.write_text(json.dumps([play]))
         command, quiet = ["ansible-playbook", playbook], subprocess.DEVNULL
         done = subprocess.run(command, env=environment, stdin=quiet, capture_output=True, text=True, timeout=BOOT_SECONDS_MAX)

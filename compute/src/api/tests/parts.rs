@@ -64,6 +64,11 @@ async fn a_vm_is_read_in_parts_and_counts_for_its_project_and_host() {
             json!(1),
         ),
         ("/os-services?binary=nova-compute", "/services/0/host", json!("h1")),
+        (
+            "/os-simple-tenant-usage/q",
+            "/tenant_usage/total_vcpus_usage",
+            json!(0.0),
+        ),
         ("/os-services?host=h2", "/services", json!([])),
         ("/os-hosts/h1", "/host/0/resource/memory_mb", json!(7 * 512)),
     ] {

@@ -48,11 +48,12 @@ impl Cloud<'_> {
         let quoted = |path: &&Path| serde_json::Value::from(path.display().to_string());
         let trust = ca.as_ref().map(quoted);
         let trust = trust.map_or_else(String::new, |path| format!("    cacert: {path}\n"));
+        // Without `floating_ip_source`, openstacksdk insists on a floating IP for each VM that Ansible creates.
         format!(
             "# Written by {by}: export OS_CLIENT_CONFIG_FILE={file}; openstack --os-cloud {name} token issue\n\
              clouds:\n  {name}:\n    auth:\n      auth_url: {auth_url}\n      username: {ADMIN}\n      password: {password}\n\
              \x20     project_name: {project}\n      user_domain_name: {DOMAIN}\n      project_domain_name: {DOMAIN}\n\
-             \x20   region_name: {region}\n    identity_api_version: 3\n{trust}",
+             \x20   region_name: {region}\n    identity_api_version: 3\n    floating_ip_source: none\n{trust}",
             file = pasted(file),
             password = credentials.admin_password,
             project = credentials.project,
