@@ -90,8 +90,14 @@ pub(crate) fn bootable(image: &ImageFacts, flavor: &Flavor) -> Result<Image, Ref
         "qcow2" => DiskFormat::Qcow2,
         other => {
             return refused(format!(
-                "Image {} has disk format {other}: servers boot raw and qcow2.",
-                image.id
+                "Image {} has disk format {other}: servers boot raw and qcow2. {}",
+                image.id,
+                if other == "iso" {
+                    "Upload the distribution's cloud image instead. An ISO that boots from USB can be converted with \
+                     `qemu-img convert -O qcow2 FILE NEW`."
+                } else {
+                    "Convert the file with `qemu-img convert -O qcow2 FILE NEW` and upload that as qcow2."
+                }
             ));
         }
     };

@@ -290,7 +290,7 @@ fn tags(server: &Fields) -> Result<Vec<String>, Refusal> {
     Ok(tags)
 }
 
-/// Kept in one form, whatever line breaks it came with.
+/// Stored as given, line breaks included.
 fn user_data(server: &Fields) -> Result<Option<String>, Refusal> {
     let Some(value) = server.get("user_data") else {
         return Ok(None);
@@ -305,7 +305,7 @@ fn user_data(server: &Fields) -> Result<Option<String>, Refusal> {
         return Ok(None);
     }
     match STANDARD.decode(&bare) {
-        Ok(_) => Ok(Some(bare)),
+        Ok(_) => Ok(Some(text.to_owned())),
         Err(_) => Err(Refusal::invalid("user_data", "it needs to be valid base 64")),
     }
 }

@@ -168,7 +168,7 @@ fn too_much_metadata_is_a_matter_of_quota() {
 }
 
 #[test]
-fn user_data_is_kept_in_one_form() {
+fn user_data_is_kept_as_given() {
     let read = ordered(&with("user_data", json!("aGVsbG8g\nd29ybGQ=\n")), 96).expect("it is one");
-    assert_eq!(read.order.user_data.as_deref(), Some("aGVsbG8gd29ybGQ="));
+    assert_eq!(read.order.user_data.as_deref(), Some("aGVsbG8g\nd29ybGQ=\n"));
 }

@@ -142,7 +142,7 @@ impl Compute {
             true => self.ledger.record(&names::data(id)).await?,
             false => None,
         };
-        let user_data = user_data.map(|data| String::from_utf8_lossy(&data.value).into_owned());
+        let user_data = user_data.map(|data| String::from_utf8_lossy(&data.value).split_whitespace().collect());
         let ticket = self.images.ticket(server.image.id, host);
         let image = Image {
             id: server.image.id,

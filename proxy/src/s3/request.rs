@@ -9,8 +9,8 @@ use identity::policy::Action;
 use s3s::{S3Request, S3Result};
 use store::{RequestContext, RequestId, Share, StoreError};
 
-use super::chunked::Trailers;
 use super::auditing::Audit;
+use super::chunked::Trailers;
 use super::conditions::Conditions;
 use super::copy_source::SourceName;
 use super::errors::error;
