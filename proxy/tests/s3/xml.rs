@@ -32,7 +32,7 @@ fn names_at(reply: &Reply, wanted: usize) -> String {
             continue;
         }
         if depth == wanted {
-            names.push(tag.split([' ', '>']).next().unwrap());
+            names.push(tag.split([' ', '>']).next().unwrap_or_default());
         }
         depth += 1;
     }
