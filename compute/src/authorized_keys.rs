@@ -8,8 +8,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use compute_protocol::Key;
-use compute_protocol::bounds::{KEY_BYTES_MAX, KEYS_MAX};
+use compute_protocol::bounds::KEY_BYTES_MAX;
+use compute_protocol::keys;
 
 use crate::ssh_key::{self, PublicKey, fingerprint, type_named};
 
@@ -124,7 +124,7 @@ pub(crate) fn read(text: &str) -> Result<PublicKey, BadKey> {
         return Err(BadKey::TooLong);
     }
     let mut first = None;
-    for (number, line) in key_lines(text) {
+    for (number, line) in keys::lines(text) {
         let key = key_in(line).map_err(|why| BadKey::Line(number, why))?;
         first.get_or_insert(key);
     }
@@ -132,33 +132,6 @@ pub(crate) fn read(text: &str) -> Result<PublicKey, BadKey> {
         text: text.to_owned(),
         fingerprint: fingerprint(&first.ok_or(BadKey::Empty)?),
     })
-}
-
-/// The keys of a key pair as a VM gets them: one entry each, because cloud-init takes an entry for a single key, and drops
-/// one that begins with a comment.
-pub(crate) fn for_guest(name: &str, text: &str) -> Vec<Key> {
-    let mut lines: Vec<String> = key_lines(text).map(|(_, line)| line.to_owned()).collect();
-    if lines.len() > KEYS_MAX {
-        // Agents take no more entries. cloud-init keeps the line breaks of an entry only after a key's comment.
-        let rest = lines.split_off(KEYS_MAX - 1).join(" #\n");
-        lines.push(rest);
-    }
-    let key = |(number, public)| Key {
-        name: if number == 1 {
-            name.to_owned()
-        } else {
-            format!("{name}-{number}")
-        },
-        public,
-    };
-    (1_usize..).zip(lines).map(key).collect()
-}
-
-/// The lines that are neither blank nor comments, with their numbers. No VM gets the white space around them.
-fn key_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    let lines = (1..).zip(text.lines().map(str::trim));
-    // A carriage return within a comment may hide a key.
-    lines.filter(|(_, line)| !line.is_empty() && (!line.starts_with('#') || line.contains('\r')))
 }
 
 fn other_form(line: &str) -> Option<&'static str> {

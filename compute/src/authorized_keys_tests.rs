@@ -62,7 +62,7 @@ fn a_line_that_sshd_cannot_use_is_named() {
 
 #[test]
 fn a_vm_gets_every_key_in_entries_that_its_agent_takes() {
-    let entries = |text: &str| for_guest("team", text).into_iter().map(|key| (key.name, key.public));
+    let entries = |text: &str| keys::pack("team", text).into_iter().map(|key| (key.name, key.public));
     let two: Vec<_> = entries(&format!("# us\r\n{KEY}\r\n\r\n{OTHER}\r\n")).collect();
     assert_eq!(
         two,
@@ -75,7 +75,10 @@ fn a_vm_gets_every_key_in_entries_that_its_agent_takes() {
     let many: Vec<_> = entries(&format!("{KEY}\n").repeat(most))
         .map(|(_, public)| public)
         .collect();
-    assert_eq!((many.len(), many.join("\n").lines().count()), (KEYS_MAX, most));
+    assert_eq!(
+        (many.len(), many.join("\n").lines().count()),
+        (compute_protocol::bounds::KEYS_MAX, most)
+    );
     assert!(many.iter().all(|public| public.len() <= KEY_BYTES_MAX));
 }
 

@@ -4,12 +4,48 @@
 use std::collections::BTreeMap;
 
 use compute_protocol::bounds::beginning;
-use compute_protocol::{Bus, CDROM_BUS, Choice, Firmware, Hardware, MachineType, ScsiModel, VideoModel};
+use compute_protocol::{Bus, CDROM_BUS, Choice, Firmware, Hardware, MachineType, NicModel, ScsiModel, VideoModel};
 
 /// How much of a property a refusal repeats.
 const SHOWN_BYTES_MAX: usize = 80;
-const X86: [&str; 11] = [
-    "x86_64", "x86-64", "amd64", "x64", "x86", "x86_32", "x86_32p", "i386", "i486", "i586", "i686",
+/// How the names of other architectures begin. x86 has too many spellings to list.
+const FOREIGN: [&str; 22] = [
+    "aarch",
+    "alpha",
+    "arm",
+    "cris",
+    "hppa",
+    "ia64",
+    "lm32",
+    "loong",
+    "m68k",
+    "microblaze",
+    "mips",
+    "openrisc",
+    "or1k",
+    "parisc",
+    "power",
+    "ppc",
+    "riscv",
+    "s390",
+    "sh4",
+    "sparc",
+    "unicore",
+    "xtensa",
+];
+/// Property, alias and value: QEMU's names, and VMware's as Nova reads them.
+const ALIASES: [(&str, &str, &str); 11] = [
+    (Bus::PROPERTY, "virtio-blk", "virtio"),
+    (Bus::PROPERTY, "virtio-blk-pci", "virtio"),
+    (Bus::PROPERTY, "virtio-scsi", "scsi"),
+    (NicModel::PROPERTY, "virtio-net", "virtio"),
+    (NicModel::PROPERTY, "virtio-net-pci", "virtio"),
+    (NicModel::PROPERTY, "virtuale1000", "e1000"),
+    (NicModel::PROPERTY, "virtuale1000e", "e1000e"),
+    (NicModel::PROPERTY, "virtualpcnet32", "pcnet"),
+    (NicModel::PROPERTY, "virtualvmxnet3", "vmxnet3"),
+    (ScsiModel::PROPERTY, "lsilogicsas", "lsisas1068"),
+    (ScsiModel::PROPERTY, "paravirtual", "vmpvscsi"),
 ];
 /// Nova's spellings of true.
 const TRUE: [&str; 6] = ["1", "t", "true", "on", "y", "yes"];
@@ -31,10 +67,12 @@ pub(crate) fn of(properties: &BTreeMap<String, String>) -> Result<Hardware, Unsu
     properties.check_requirements()?;
     let firmware = properties.choice(Firmware::PROPERTY)?.unwrap_or_default();
     let disk_bus = properties.choice(Bus::PROPERTY)?.unwrap_or_default();
-    let cdrom_bus = properties.hint::<Bus>(CDROM_BUS);
     // Nova's default is `pc`, so images that ask for IDE seldom name a machine type.
-    let wants_ide = disk_bus == Bus::Ide || cdrom_bus == Some(Bus::Ide);
-    let usual = if wants_ide { MachineType::Pc } else { MachineType::Q35 };
+    let usual = if disk_bus == Bus::Ide {
+        MachineType::Pc
+    } else {
+        MachineType::Q35
+    };
     let machine = properties.machine_type()?.unwrap_or(usual);
     let exists = |bus: &Bus| *bus != Bus::Ide || machine == MachineType::Pc;
     if !exists(&disk_bus) {
@@ -45,14 +83,16 @@ pub(crate) fn of(properties: &BTreeMap<String, String>) -> Result<Hardware, Unsu
         machine,
         disk_bus,
         // The guest has a driver for its root disk's bus. Cloud kernels have none for SATA, Nova's default on q35.
-        config_drive_bus: cdrom_bus.filter(exists).unwrap_or(disk_bus),
+        config_drive_bus: properties.hint(CDROM_BUS).filter(exists).unwrap_or(disk_bus),
         scsi: ScsiModel::default(),
-        nic: properties.choice("hw_vif_model")?.unwrap_or_default(),
+        nic: properties.choice(NicModel::PROPERTY)?.unwrap_or_default(),
         video: properties.hint(VideoModel::PROPERTY),
         windows: properties.is("os_type", &["windows"]),
     };
-    if hardware.uses(Bus::Scsi) {
+    if disk_bus == Bus::Scsi {
         hardware.scsi = properties.choice(ScsiModel::PROPERTY)?.unwrap_or_default();
+    } else if hardware.uses(Bus::Scsi) {
+        hardware.scsi = properties.hint(ScsiModel::PROPERTY).unwrap_or_default();
     }
     if firmware == Firmware::Uefi && disk_bus == Bus::Scsi && hardware.scsi != ScsiModel::Virtio {
         return Err(properties.refuse(
@@ -74,14 +114,19 @@ impl Properties<'_> {
             refuse_if(self.get(name).is_some() && !self.is(name, values), name, why)
         };
         let never = |name: &str, values: &[&str], why: &str| refuse_if(self.is(name, values), name, why);
-        only(
+        for name in [
             self.current_or("hw_architecture", "architecture"),
-            &X86,
-            "VMs are x86-64",
-        )?;
-        only("hw_emulation_architecture", &X86, "VMs are x86-64")?;
+            "hw_emulation_architecture",
+        ] {
+            let value = self.get(name).unwrap_or_default();
+            refuse_if(
+                FOREIGN.iter().any(|start| value.starts_with(start)),
+                name,
+                "VMs are x86-64",
+            )?;
+        }
         let mode = self.current_or("hw_vm_mode", "vm_mode");
-        only(mode, &["hvm", "hv", "baremetal"], "VMs are fully virtualized (hvm)")?;
+        never(mode, &["xen", "pv", "uml", "exe"], "VMs are fully virtualized (hvm)")?;
         only(
             "kernel_id",
             &["nokernel"],
@@ -117,6 +162,10 @@ impl Properties<'_> {
     /// The property's value, if it is a known one.
     fn hint<T: Choice>(&self, name: &str) -> Option<T> {
         let value = self.get(name)?;
+        let alias = ALIASES
+            .iter()
+            .find(|(property, alias, _)| *property == T::PROPERTY && *alias == value);
+        let value = alias.map_or(value.as_str(), |(.., meant)| meant);
         T::ALL.iter().copied().find(|known| known.name() == value)
     }
 
@@ -166,6 +215,9 @@ mod tests {
             "hw_qemu_guest_agent=yes hw_rng_model=virtio hw_cpu_policy=dedicated hw_vif_multiqueue_enabled=true",
             "hw_scsi_model=buslogic hw_video_model=gop hw_cdrom_bus=xen",
             "hw_machine_type=q35 hw_cdrom_bus=ide",
+            "hw_cdrom_bus=ide",
+            "architecture=x86_64-v2 hw_emulation_architecture=unknown vm_mode=kvm",
+            "hw_vif_model=virtio-net hw_disk_bus=virtio-blk",
         ] {
             assert_eq!(read(properties), Ok(Hardware::default()), "{properties}");
         }
@@ -177,16 +229,22 @@ mod tests {
             ("hw_firmware_type=UEFI", "hw_firmware_type=uefi"),
             ("hw_disk_bus=sata", "hw_disk_bus=sata"),
             ("hw_disk_bus=ide", "hw_machine_type=pc hw_disk_bus=ide"),
-            ("hw_cdrom_bus=ide", "hw_machine_type=pc hw_cdrom_bus=ide"),
+            ("hw_cdrom_bus=ide hw_machine_type=pc", "hw_machine_type=pc"),
             ("hw_machine_type=pc-i440fx-2.11", "hw_machine_type=pc"),
             ("hw_disk_bus=scsi hw_scsi_model=virtio-scsi", "hw_disk_bus=scsi"),
+            ("hw_cdrom_bus=scsi hw_scsi_model=vmpvscsi hw_video_model=vga", ""),
+            ("hw_cdrom_bus=scsi hw_scsi_model=buslogic", ""),
+            ("hw_vif_model=VirtualE1000 hw_video_model=qxl", "hw_vif_model=e1000"),
+            ("hw_vif_model=VirtualE1000e", "hw_vif_model=e1000e"),
+            ("hw_vif_model=VirtualPCNet32", "hw_vif_model=pcnet"),
+            ("hw_vif_model=VirtualVmxnet3", "hw_vif_model=vmxnet3"),
             (
-                "hw_cdrom_bus=scsi hw_scsi_model=vmpvscsi",
-                "hw_cdrom_bus=scsi hw_scsi_model=vmpvscsi",
+                "hw_disk_bus=scsi hw_scsi_model=lsiLogicsas",
+                "hw_disk_bus=scsi hw_scsi_model=lsisas1068",
             ),
             (
-                "hw_vif_model=e1000 hw_video_model=vga",
-                "hw_vif_model=e1000 hw_video_model=vga",
+                "hw_disk_bus=scsi hw_scsi_model=paraVirtual",
+                "hw_disk_bus=scsi hw_scsi_model=vmpvscsi",
             ),
             ("hw_video_model=none os_type=Windows", ""),
         ] {
@@ -201,6 +259,8 @@ mod tests {
         for properties in [
             "hw_architecture=aarch64 architecture=x86_64",
             "architecture=ppc64le",
+            "architecture=ARM64",
+            "architecture=riscv64",
             "hw_emulation_architecture=s390x",
             "vm_mode=xen",
             "kernel_id=0b5e6b51-4c5a-4f3a-9c3e-2b1c6f3e9a10",

@@ -13,6 +13,7 @@ use crate::hardware;
 use crate::rows::Image;
 
 const GIB: u64 = 1 << 30;
+const SECTOR_BYTES: u64 = 512;
 
 /// The image service. Whoever starts the processes connects it: by its API, or in one process directly.
 #[async_trait]
@@ -107,6 +108,13 @@ pub(crate) fn bootable(image: &ImageFacts, flavor: &Flavor) -> Result<Image, Ref
             image.id, image.container_format
         ));
     }
+    if image.bytes == 0 || (disk_format == DiskFormat::Raw && image.bytes < SECTOR_BYTES) {
+        return refused(format!(
+            "Image {} has only {} bytes, less than one disk sector: its download or upload probably failed. Download the \
+             file again with `curl -fLO URL`, and create a new image from it with --file.",
+            image.id, image.bytes
+        ));
+    }
     let hardware = hardware::of(&image.properties).map_err(|property| {
         Refusal::BadRequest(format!(
             "Image {} cannot boot here because of its property {property}. Choose another image, or correct the property.",
@@ -171,8 +179,19 @@ mod tests {
         };
         let padded = bootable(&padded, tiny).expect("the disk in it fits");
         assert_eq!(Amount::of(tiny, &padded).disk_gib, 6);
+        let sector = ImageFacts {
+            disk_format: "raw".into(),
+            bytes: 512,
+            ..facts.clone()
+        };
+        assert!(bootable(&sector, tiny).is_ok());
         type Spoil = fn(&mut ImageFacts);
-        let cases: [(Spoil, &str); 7] = [
+        let cases: [(Spoil, &str); 9] = [
+            (|facts| facts.bytes = 0, "only 0 bytes"),
+            (
+                |facts| (facts.disk_format, facts.bytes) = ("raw".into(), 511),
+                "only 511 bytes",
+            ),
             (
                 |facts| facts.properties = [("architecture".into(), "aarch64".into())].into(),
                 "property architecture=aarch64: VMs are x86-64.",

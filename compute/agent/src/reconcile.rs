@@ -53,7 +53,7 @@ pub struct Record {
     pub reboots: Reboots,
     /// The image under its root disk: the name of a file in the cache.
     pub base: Option<String>,
-    /// The hardware that its disks were made for.
+    /// The hardware that its disks were made for. Every start uses this, so a guest keeps what it first booted with.
     #[serde(skip_serializing_if = "Hardware::is_default")]
     pub hardware: Hardware,
     /// The [`DEVICES_VERSION`](crate::driver::DEVICES_VERSION) of its last start; 0 under release 0.2.
@@ -172,7 +172,9 @@ fn run_from_off(wish: &Machine, found: &Found) -> Next {
     if !found.disk && used {
         return Next::GiveUp(Trouble::DiskIsGone);
     }
-    if !found.disk || (!used && record.made_for != wish.generation) {
+    // A process of release 0.2 may have prepared it without knowing its hardware.
+    let other_hardware = record.phase == Phase::New && wish.hardware.or(record.hardware) != record.hardware;
+    if !found.disk || (!used && (record.made_for != wish.generation || other_hardware)) {
         return Next::Prepare;
     }
     if record.starts >= STARTS_MAX && record.generation == wish.generation {

@@ -433,27 +433,30 @@ async fn a_hard_reboot_gives_a_vm_of_release_0_2_its_new_devices() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_vm_keeps_its_hardware_when_the_service_goes_back_to_release_0_2() {
-    let site = Site::new().await;
-    let agent = site.agent();
-    let mut wish = site.machine(1);
-    wish.hardware.firmware = Firmware::Uefi;
-    site.service.want(wish.clone());
-    site.service.until_told(wish.id, &Event::Running).await;
-    site.service.edit(wish.id, |row| row.wanted = Wanted::Stopped);
-    let cause = StopCause::Wanted;
-    site.service.until_told(wish.id, &Event::Stopped { cause }).await;
-    drop(agent);
-    site.service.edit(wish.id, |row| {
-        (row.wanted, row.hardware) = (Wanted::Running, Hardware::default())
-    });
-    let _agent = site.agent();
-    site.service.until_told(wish.id, &Event::Running).await;
-    assert_eq!(site.driver.starts(wish.id), 2);
-    assert_eq!(
-        site.driver.plan(wish.id).expect("it is defined").hardware,
-        wish.hardware
-    );
+async fn a_vm_keeps_the_hardware_of_its_first_boot() {
+    let uefi = Hardware {
+        firmware: Firmware::Uefi,
+        ..Hardware::default()
+    };
+    // A compute process of release 0.2 sends the default, before or after a newer one.
+    for (first, later) in [(uefi, Hardware::default()), (Hardware::default(), uefi)] {
+        let site = Site::new().await;
+        let agent = site.agent();
+        let mut wish = site.machine(1);
+        wish.hardware = first;
+        site.service.want(wish.clone());
+        site.service.until_told(wish.id, &Event::Running).await;
+        site.service.edit(wish.id, |row| row.wanted = Wanted::Stopped);
+        let cause = StopCause::Wanted;
+        site.service.until_told(wish.id, &Event::Stopped { cause }).await;
+        drop(agent);
+        site.service
+            .edit(wish.id, |row| (row.wanted, row.hardware) = (Wanted::Running, later));
+        let _agent = site.agent();
+        site.service.until_told(wish.id, &Event::Running).await;
+        assert_eq!(site.driver.starts(wish.id), 2);
+        assert_eq!(site.driver.plan(wish.id).expect("it is defined").hardware, first);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

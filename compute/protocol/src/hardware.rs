@@ -1,8 +1,8 @@
 //! The virtual hardware that a VM's image asks for, and the features that a host needs to provide it.
 //!
 //! A feature is an image property with its value, such as `hw_firmware_type=uefi`. An agent lists those that its host has
-//! in every [`Poll`](crate::Poll). The defaults need none, so an agent of release 0.2, which lists none and ignores
-//! [`Hardware`], gets only the VMs that it boots correctly.
+//! in every [`Poll`](crate::Poll). Defaults and hints need none, so an agent of release 0.2, which lists none and ignores
+//! [`Hardware`], gets the VMs that boot without it.
 
 use serde::{Deserialize, Serialize};
 
@@ -129,7 +129,8 @@ impl Hardware {
         self.disk_bus == bus || self.config_drive_bus == bus
     }
 
-    /// The features that a host needs for it, apart from those in `offered`.
+    /// The features that a host needs for it, apart from those in `offered`. The video model and the config drive's bus are
+    /// hints: a guest boots without them.
     #[must_use]
     pub fn missing(self, offered: &[String]) -> Vec<String> {
         fn special<T: Choice + Default>(value: T) -> Option<String> {
@@ -139,13 +140,8 @@ impl Hardware {
             special(self.firmware),
             special(self.machine),
             special(self.disk_bus),
-            (self.config_drive_bus != self.disk_bus).then(|| self.config_drive_bus.cdrom_feature()),
-            special(self.scsi),
+            special(self.scsi).filter(|_| self.disk_bus == Bus::Scsi),
             special(self.nic),
-            // An agent of release 0.2 adds no video device at all.
-            self.video
-                .filter(|video| *video != VideoModel::Absent)
-                .map(Choice::feature),
         ];
         let needed = needed.into_iter().flatten();
         needed.filter(|feature| !offered.contains(feature)).collect()

@@ -28,6 +28,7 @@
 mod addresses;
 pub mod bounds;
 mod hardware;
+pub mod keys;
 mod poll;
 mod question;
 #[cfg(test)]

@@ -84,7 +84,7 @@ pub struct Machine {
     pub root_gib: u64,
     /// What its root disk begins as.
     pub image: Image,
-    /// Public keys for its first user.
+    /// The key pair for its first user, [packed](crate::keys).
     #[serde(default, deserialize_with = "bounds::list::<KEYS_MAX, _, _>")]
     pub keys: Vec<Key>,
     /// User data in Base64, as the user gave it.

@@ -7,15 +7,13 @@ use serde_json::{Value, json};
 
 use super::check::word;
 use super::differences::{Kind, as_of};
-use super::version::Version;
+use super::version::{STRICT, Version};
 use super::{Call, known_parameters, next_page, older, show, version_of};
 use crate::flavor::{self, FLAVORS, Flavor};
 use crate::hosts::ZONE;
 
 /// When the API was declared; clients print it.
 const UPDATED: &str = "2013-07-23T11:33:21Z";
-/// From here on unknown parameters of a listing are refused.
-const STRICT: Version = Version(75);
 
 fn version_entry(call: &Call) -> Value {
     json!({

@@ -8,15 +8,13 @@ use regex::Regex;
 
 use super::check::word;
 use super::expression::prepare;
-use super::version::Version;
+use super::version::{STRICT, Version};
 use crate::rows::Server;
 use crate::servers::{Choice, Within};
 use crate::state::{STATUSES, status};
 
 /// From here on a status that does not exist is refused; before, no machine has it.
 const STATUS_CHECKED: Version = Version(38);
-/// From here on parameters that Nova does not know are refused; before, they are passed over.
-const STRICT: Version = Version(75);
 
 /// Parameters that say which part of the list is wanted, and not which machines.
 const OF_THE_PAGE: [&str; 3] = ["limit", "marker", "all_tenants"];

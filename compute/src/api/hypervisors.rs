@@ -6,7 +6,7 @@ use openstack::{Answer, Refusal, Target};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::version::Version;
+use super::version::{STRICT, Version};
 use super::{Call, known_parameters, next_page, version_of};
 use crate::hosts::ZONE;
 use crate::rows::{Server, names};
@@ -21,8 +21,6 @@ const FORCED_DOWN: Version = Version(11);
 const CPU_OBJECT: Version = Version(28);
 /// From here on ids are UUIDs, and no longer numbers.
 const UUIDS: Version = Version(53);
-/// From here on unknown parameters are refused.
-const STRICT: Version = Version(75);
 /// From here on a hypervisor does not show its capacity.
 const NO_CAPACITY: Version = Version(88);
 /// VMs of one host that are counted or listed.
@@ -155,7 +153,7 @@ pub(super) async fn show(call: Arc<Call>) -> Result<Answer, Refusal> {
     ))
 }
 
-/// Clients expect 501 of a host that does not tell.
+/// Clients expect 501 when a hypervisor does not report its uptime.
 pub(super) async fn uptime(call: Arc<Call>) -> Result<Answer, Refusal> {
     call.allow(&Target::default())?;
     Err(Refusal::NotImplemented("Hosts do not report their uptime.".into()))

@@ -9,7 +9,7 @@ use store::RecordCondition;
 
 use super::check::{Fields, name, no_more_fields};
 use super::differences::{Kind, as_of};
-use super::version::Version;
+use super::version::{STRICT, Version};
 use super::{Call, known_parameters, next_page, older, show, version_of};
 use crate::entry::{Entry, Obstacle};
 use crate::ledger::Uncommitted;
@@ -24,8 +24,6 @@ const KINDS: Version = Version(2);
 const USERS: Version = Version(10);
 /// From here on there are pages.
 const PAGES: Version = Version(35);
-/// From here on unknown parameters are refused.
-const STRICT: Version = Version(75);
 /// From here on the client makes its keys, and names may have '@' and '.'.
 const MADE_BY_CLIENTS: Version = Version(92);
 /// The largest page.

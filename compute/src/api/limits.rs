@@ -7,7 +7,7 @@ use openstack::{Answer, Refusal, Target};
 use serde_json::{Value, json};
 
 use super::differences::{Kind, as_of};
-use super::version::Version;
+use super::version::{STRICT, Version};
 use super::{Call, known_parameters, older, version_of};
 use crate::Quota;
 use crate::rows::names::{Resource, used};
@@ -16,8 +16,6 @@ use crate::rows::names::{Resource, used};
 const NO_NETWORKS: Version = Version(36);
 /// From here on it has nothing about injected files.
 const NO_FILES: Version = Version(57);
-/// From here on unknown parameters are refused.
-const STRICT: Version = Version(75);
 
 /// Clients know -1 for what has no limit.
 fn most(limit: u64) -> i64 {
@@ -64,7 +62,7 @@ pub(super) fn named_project(call: &Call) -> Result<&str, Refusal> {
     }
 }
 
-/// The same limits as a quota set. There is no room for what does not exist.
+/// The same limits as a quota set. Resources that Halo does not have get the limit 0.
 fn quota_set(call: &Call, project: &str, quota: &Quota, shown: impl Fn(&str, i64) -> Value) -> Answer {
     let mut limits = vec![
         ("instances", quota.instances),

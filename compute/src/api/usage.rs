@@ -8,13 +8,11 @@ use openstack::{Answer, Refusal, Target};
 use serde_json::{Value, json};
 
 use super::show::moment_without_zone;
-use super::version::Version;
+use super::version::STRICT;
 use super::{Call, known_parameters, next_page};
 use crate::rows::Server;
 use crate::servers::Within;
 
-/// From here on unknown parameters are refused.
-const STRICT: Version = Version(75);
 /// VMs of the largest page.
 const PAGE_MAX: usize = 1000;
 const HOUR_MS: f64 = 3_600_000.0;

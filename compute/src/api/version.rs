@@ -9,6 +9,8 @@ pub(crate) const HEADER: &str = "openstack-api-version";
 pub(crate) const OLD_HEADER: &str = "x-openstack-nova-api-version";
 /// Our name in the first.
 const SERVICE: &str = "compute";
+/// From here on unknown query parameters are refused; before, they are ignored.
+pub(super) const STRICT: Version = Version(75);
 
 /// A microversion 2.N.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -173,7 +173,7 @@ fn machine(server: Server, revision: u64, image: Image, user_data: Option<String
     let placement = server.placement.as_ref();
     let keys = server
         .key
-        .map(|key| crate::authorized_keys::for_guest(&key.name, &key.public));
+        .map(|key| compute_protocol::keys::pack(&key.name, &key.public));
     let port = |card: &Card| Port {
         id: card.port,
         network: card.network,

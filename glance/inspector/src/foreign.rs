@@ -19,7 +19,15 @@ const COMPRESSED: [(&[u8], &str, &str); 8] = [
 /// Where POSIX and GNU archives say `ustar`.
 const TAR_MARK_AT: usize = 257;
 /// Error pages often leave out `<html>`.
-const HTML_TAGS: [&str; 6] = ["<!doctype html", "<html", "<head>", "<body", "<h1>", "<script"];
+const HTML_TAGS: [&str; 7] = [
+    "<!doctype html",
+    "<html",
+    "<head>",
+    "<title",
+    "<body",
+    "<h1>",
+    "<script",
+];
 
 /// A file that is not a disk image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +41,12 @@ pub enum Foreign {
     },
     /// A tar archive, which an OVA is too.
     Tar,
+    /// The XML file that describes a virtual appliance.
+    Ovf,
+    /// A Windows image, which holds files.
+    Wim,
+    /// A Proxmox backup.
+    Vma,
     /// A web page.
     Html,
     /// The error response of an object store.
@@ -63,6 +77,16 @@ impl fmt::Display for Foreign {
             Self::Tar => f.write_str(
                 "this is a tar archive, not a disk image: unpack it with `tar -xf FILE`, and upload the disk image in \
                  it. To store the archive itself, which no VM boots from, say --container-format ova or docker",
+            ),
+            Self::Ovf => f.write_str(
+                "this is an OVF descriptor, not a disk image: upload the disk file that it names, usually a .vmdk",
+            ),
+            Self::Wim => f.write_str(
+                "this is a Windows WIM archive, not a disk image: install Windows from it in a VM, and upload that VM's disk",
+            ),
+            Self::Vma => f.write_str(
+                "this is a Proxmox backup (VMA), not a disk image: unpack it with `vma extract FILE FOLDER`, and upload \
+                 the raw disk in it",
             ),
             Self::Html => write!(f, "this is an HTML page, {FAILED}"),
             Self::XmlError => write!(f, "this is an error message in XML, {FAILED}"),
@@ -95,9 +119,16 @@ impl Beginning {
         if bytes.get(TAR_MARK_AT..).is_some_and(|rest| rest.starts_with(b"ustar")) {
             return Some(Foreign::Tar);
         }
+        if bytes.starts_with(b"MSWIM\0\0\0") {
+            return Some(Foreign::Wim);
+        }
+        if bytes.starts_with(b"VMA\0\0\0\0\x01") {
+            return Some(Foreign::Vma);
+        }
         let text = text(bytes)?.to_ascii_lowercase();
         let text = text.trim_start_matches('\u{feff}').trim_start();
         Some(match text.starts_with('<') {
+            true if text.contains("<envelope") || text.contains("<ovf:envelope") => Foreign::Ovf,
             true if HTML_TAGS.iter().any(|tag| text.contains(tag)) => Foreign::Html,
             true if text.contains("<error>") => Foreign::XmlError,
             false if text.starts_with("version https://git-lfs.") => Foreign::LfsPointer,
@@ -130,7 +161,12 @@ mod tests {
         let mut tar = vec![0; 40 << 10];
         put(&mut tar, TAR_MARK_AT, b"ustar  \0");
         let wide: Vec<u8> = "\u{feff}<html>".encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let cases: [(&[u8], &str); 11] = [
+        let cases: [(&[u8], &str); 16] = [
+            (b"<title>404</title>", "HTML page"),
+            (b"<?xml version=\"1.0\"?>\n<Envelope xmlns=\"x\">", "OVF descriptor"),
+            (b"<ovf:Envelope>", "OVF descriptor"),
+            (b"MSWIM\0\0\0\xd0\0", "WIM"),
+            (b"VMA\0\0\0\0\x01", "vma extract"),
             (b"<!DOCTYPE HTML PUBLIC \"-//IETF//DTD HTML 2.0//EN\">\n", "HTML page"),
             (b"\xef\xbb\xbf\r\n<!-- x -->\n<HTML lang=de>Gr\xfc\xdfe", "HTML page"),
             (b"<?xml version=\"1.0\"?>\n<html xmlns=\"x\">", "HTML page"),

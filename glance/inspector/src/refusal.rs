@@ -106,7 +106,7 @@ impl fmt::Display for Refusal {
             ),
             Self::Incomplete { format: DiskFormat::Raw, length, least } => write!(
                 f,
-                "this raw disk is incomplete: it has {length} bytes, but its partitions need {least}; {AGAIN}. If its \
+                "this raw disk is incomplete: it has {length} bytes, but its partitions or file system need {least}; {AGAIN}. If its \
                  end was left out on purpose, restore it with `truncate -s {least} FILE`"
             ),
             Self::Incomplete { format, length, least } => write!(

@@ -16,7 +16,7 @@ VARIANTS = (
     (("scsi", "", "sata", "e1000e", "bochs", ""), "virtio-scsi scsi-hd ide-cd e1000e bochs-display"),
     (("scsi", "lsilogic", "", "pcnet", "none", ""), '"lsi" scsi-hd scsi-cd pcnet'),
     (("scsi", "lsisas1068", "", "vmxnet3", "qxl", ""), "mptsas1068 vmxnet3"),
-    (("scsi", "lsisas1078", "ide", "", "", ""), "pc-i440fx megasas ide-cd VGA"),
+    (("scsi", "lsisas1078", "ide", "", "", "pc"), "pc-i440fx megasas ide-cd VGA"),
     (("scsi", "vmpvscsi", "usb", "", "", ""), "pvscsi usb-storage virtio-net"),
 )
 

@@ -3,6 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clock::Dice;
+use compute_protocol::keys::unpack;
 use compute_protocol::{Machine, Network};
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
@@ -11,9 +12,9 @@ use uuid::Uuid;
 const SEED_BYTES: usize = 512;
 
 pub(super) fn meta_data(machine: &Machine, dice: &dyn Dice) -> Value {
-    let public_keys: Map<String, Value> = public_keys(machine).map(|(name, key)| (name, json!(key))).collect();
-    let keys: Vec<Value> = machine
-        .keys
+    let keys = unpack(&machine.keys);
+    let public_keys: Map<String, Value> = keys.iter().map(|key| (key.name.clone(), json!(key.public))).collect();
+    let keys: Vec<Value> = keys
         .iter()
         .map(|key| json!({"name": key.name, "type": "ssh", "data": key.public}))
         .collect();
@@ -37,12 +38,13 @@ pub(super) fn meta_data(machine: &Machine, dice: &dyn Dice) -> Value {
 
 pub(super) fn ec2_meta_data(machine: &Machine) -> Value {
     let short = |id: Uuid| format!("{:08x}", id.as_fields().0);
-    let keys: Map<String, Value> = public_keys(machine)
+    let keys: Map<String, Value> = unpack(&machine.keys)
+        .iter()
         .enumerate()
-        .map(|(at, (name, key))| {
+        .map(|(at, key)| {
             (
                 at.to_string(),
-                json!({"_name": format!("{at}={name}"), "openssh-key": key}),
+                json!({"_name": format!("{at}={}", key.name), "openssh-key": key.public}),
             )
         })
         .collect();
@@ -64,19 +66,6 @@ pub(super) fn ec2_meta_data(machine: &Machine) -> Value {
         "security-groups": ["default"],
         "placement": {"availability-zone": machine.zone},
         "block-device-mapping": {"ami": root, "root": format!("/dev/{root}")},
-    })
-}
-
-/// Every key under a name of its own: `me`, `me-2` … Guests take each value for one line of `authorized_keys`, so they
-/// would drop a pair's further keys, or add them without the restrictions that they put on root's.
-fn public_keys(machine: &Machine) -> impl Iterator<Item = (String, &str)> {
-    machine.keys.iter().flat_map(|pair| {
-        let lines = pair.public.lines().map(str::trim);
-        let keys = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
-        keys.enumerate().map(|(at, key)| match at {
-            0 => (pair.name.clone(), key),
-            _ => (format!("{}-{}", pair.name, at + 1), key),
-        })
     })
 }
 
@@ -168,7 +157,7 @@ mod tests {
             about["public_keys"],
             json!({"me": "ssh-ed25519 AAAA a@b", "me-2": "ssh-rsa BBBB"})
         );
-        assert_eq!(about["keys"][0]["data"], public);
+        assert_eq!(about["keys"][1]["data"], "ssh-rsa BBBB");
         let ec2 = ec2_meta_data(&machine);
         assert_eq!(ec2["public-keys"]["1"]["openssh-key"], "ssh-rsa BBBB");
         assert_eq!(ec2["local-ipv4"], "10.0.7.11");

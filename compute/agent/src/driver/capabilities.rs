@@ -42,7 +42,7 @@ impl Capabilities {
         }
     }
 
-    /// The features that the agent offers to the scheduler. Every video model is among them, because VGA can stand in.
+    /// The features that the agent offers. Every video model is among them, because VGA can stand in.
     #[must_use]
     pub fn features(&self) -> Vec<String> {
         fn all<T: Choice>() -> impl Iterator<Item = String> {

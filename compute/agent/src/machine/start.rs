@@ -178,7 +178,7 @@ impl Worker {
             config_drive: self.folder.config_drive(),
             console: self.folder.console(),
             nvram: self.folder.nvram(),
-            hardware: machine.hardware.or(self.record().hardware),
+            hardware: self.record().hardware,
             cards: cards.collect::<Result<_, Trouble>>()?,
         })
     }

@@ -269,3 +269,19 @@ fn a_machine_that_should_be_off_is_told_once() {
     assert_eq!(next(&wish, &Found::default()), told);
     assert_eq!(next(&wish, &in_phase(Phase::Stopped, Some(Power::Stopped))), Next::Rest);
 }
+
+#[test]
+fn disks_are_made_again_for_other_hardware_only_before_the_first_start() {
+    let mut wish = crate::wishes::machine(1);
+    wish.hardware.firmware = compute_protocol::Firmware::Uefi;
+    let mut found = Found {
+        disk: true,
+        ..Found::default()
+    };
+    found.record.made_for = wish.generation;
+    assert_eq!(next(&wish, &found), Next::Prepare);
+    found.record.phase = Phase::Starting;
+    assert_eq!(next(&wish, &found), Next::Start);
+    (found.record.phase, found.record.hardware) = (Phase::New, wish.hardware);
+    assert_eq!(next(&wish, &found), Next::Start);
+}

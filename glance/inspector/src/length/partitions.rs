@@ -1,4 +1,5 @@
-//! A raw disk must hold the partitions that its MBR or GPT names.
+//! A raw disk must hold the partitions that its MBR or GPT names. One without partitions must hold its ext2, ext3 or
+//! ext4 file system.
 //!
 //! It need not hold the backup GPT, nor whatever else follows the last partition: images are often published without.
 
@@ -10,6 +11,10 @@ use crate::reader::End;
 const PROTECTIVE: u8 = 0xee;
 const GPT_HEADER_BYTES: u64 = 92;
 const GPT_ENTRY_BYTES: u32 = 128;
+const EXT_SUPERBLOCK_AT: u64 = 1024;
+/// Up to the upper half of the block count.
+const EXT_SUPERBLOCK_BYTES: u64 = 340;
+const EXT_64_BIT: u32 = 0x80;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Kind {
@@ -17,6 +22,7 @@ pub(super) enum Kind {
     /// Each with the size of a sector.
     GptHeader(u64),
     GptEntries(u64),
+    ExtSuperblock,
 }
 
 #[derive(Debug, Default)]
@@ -29,7 +35,15 @@ impl Layout for Partitions {
 
     fn read(&mut self, kind: Kind, _: u64, piece: &[u8], ahead: &mut Ahead<Kind>) {
         let end = match kind {
-            Kind::Mbr => mbr_end(piece, ahead),
+            Kind::Mbr => {
+                let end = mbr_end(piece, ahead);
+                // A partitioned disk may still have the superblock of an earlier use.
+                if end == 0 && ahead.0.is_empty() {
+                    ahead.add(EXT_SUPERBLOCK_AT, EXT_SUPERBLOCK_BYTES, Kind::ExtSuperblock);
+                }
+                end
+            }
+            Kind::ExtSuperblock => ext_end(piece),
             Kind::GptHeader(sector) => {
                 let mut fields = Fields(piece);
                 fields.skip(72);
@@ -53,6 +67,19 @@ impl Layout for Partitions {
     fn least(&self, _: End<'_>) -> u64 {
         self.0
     }
+}
+
+/// The size of an ext file system; 0 if this is not its superblock.
+fn ext_end(superblock: &[u8]) -> u64 {
+    let field = |at: usize| Fields(&superblock[at..]).le32();
+    let (block_shift, revision) = (field(24), field(76));
+    // Two bytes of magic alone also occur by chance.
+    if !superblock[56..].starts_with(b"\x53\xef") || block_shift > 6 || revision > 1 {
+        return 0;
+    }
+    let upper = if field(96) & EXT_64_BIT == 0 { 0 } else { field(336) };
+    let blocks = (u64::from(upper) << 32) | u64::from(field(4));
+    blocks.saturating_mul(1024 << block_shift)
 }
 
 /// Where the last partition of an MBR ends; 0 for the boot sector of a file system, which has code in the table's place.

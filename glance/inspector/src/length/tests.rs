@@ -53,6 +53,25 @@ fn a_raw_disk_holds_its_partitions() {
 }
 
 #[test]
+fn a_raw_disk_without_partitions_holds_its_ext_file_system() {
+    let with_ext = |mut disk: Vec<u8>, blocks: u32| {
+        put(&mut disk, 1024 + 4, &blocks.to_le_bytes());
+        put(&mut disk, 1024 + 24, &[2]);
+        put(&mut disk, 1024 + 56, b"\x53\xef");
+        put(&mut disk, 1024 + 336, &[1]);
+        disk
+    };
+    let mut disk = with_ext(vec![0; MIB], 256);
+    assert_eq!(lacks(DiskFormat::Raw, &disk), None);
+    assert_eq!(lacks(DiskFormat::Raw, &disk[..MIB / 2]), Some(MIB as u64));
+    disk[1024 + 96] = 0x80;
+    assert_eq!(lacks(DiskFormat::Raw, &disk), Some((1 << 44) + MIB as u64), "64 bits");
+    disk[1024 + 76] = 9;
+    assert_eq!(lacks(DiskFormat::Raw, &disk), None, "no such revision");
+    assert_eq!(lacks(DiskFormat::Raw, &with_ext(mbr(0x83), 9999)), None, "left over");
+}
+
+#[test]
 fn what_is_no_partition_table_asks_for_nothing() {
     // No signature, code in place of a boot flag, an unused entry, one that covers its own sector.
     for (at, byte) in [(511, 0), (462, b'e'), (450, 0), (454, 0)] {
