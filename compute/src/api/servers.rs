@@ -171,6 +171,7 @@ pub(super) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
 
 pub(super) async fn delete(call: Arc<Call>) -> Result<Answer, Refusal> {
     let server = visible(&call).await?.row;
+    call.deleting(&server.name);
     call.service.delete(server.id, &origin(&call, &server.project)?).await?;
     Ok(Answer::nothing())
 }

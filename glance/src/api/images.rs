@@ -46,6 +46,9 @@ pub(super) async fn show(call: Arc<Call>) -> Result<Answer, Refusal> {
 
 pub(super) async fn remove(call: Arc<Call>) -> Result<Answer, Refusal> {
     let image = seen(&call).await?;
+    if let Some(name) = &image.about.name {
+        call.deleting(name);
+    }
     let check = |image: &crate::image::Image| {
         call.allow(&Target::project(&image.about.owner))?;
         if image.about.protected {

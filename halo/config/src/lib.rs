@@ -48,7 +48,7 @@ use std::time::Duration;
 
 use compute::ComputeOptions;
 use glance::ImageSettings;
-use http_server::ProxyOptions;
+use http_server::TrustedProxies;
 use identity::{IdentityOptions, LdapOptions};
 use node::{CacheSettings, WorkSettings};
 use proxy::s3::S3Options;
@@ -399,7 +399,7 @@ pub struct HttpSection {
     pub stop_wait_s: Option<u64>,
     /// The reverse proxies in front of them.
     #[serde(flatten)]
-    pub proxies: ProxyOptions,
+    pub proxies: TrustedProxies,
 }
 
 impl Config {

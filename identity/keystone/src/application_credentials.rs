@@ -120,6 +120,7 @@ pub(crate) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
 pub(crate) async fn remove(call: Arc<Call>) -> Result<Answer, Refusal> {
     let (id, row) = allowed(&call).await?;
     call.refuse_delegated()?;
+    call.deleting(&row.name);
     drop_all(&call, &[(id, row)]).await?;
     call.service.records().settle().await;
     Ok(Answer::nothing())

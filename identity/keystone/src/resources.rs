@@ -193,6 +193,10 @@ pub(crate) async fn unmake(call: &Call, kind: &Kind, within: &str, id: &str, row
     let records = call.service.records();
     records.remove(kind.table, id).await?;
     if let Some(name) = text(row, "name") {
+        // A domain's users and projects go with it, but the request is not about them.
+        if call.parameters.values().any(|parameter| parameter == id) {
+            call.deleting(name);
+        }
         names::give_back(records, kind.table, within, name, id).await?;
     }
     Ok(())

@@ -8,6 +8,7 @@
 //! No request waits for the disk, so a full one does not block the deletions that would free it. The lines do not pass through
 //! `tracing`, so no log filter hides them. `docs/audit.md` is the manual.
 
+mod allowance;
 mod files;
 mod line;
 mod queue;

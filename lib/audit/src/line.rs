@@ -16,7 +16,7 @@ use time::OffsetDateTime;
 
 /// The version of the format.
 pub(crate) const VERSION: u8 = 1;
-/// The longest text of a client's in a line, in bytes. The longest valid object name fits with its container's.
+/// The longest text of a client's in a line, in bytes as written. Object names fit unless they need many escapes.
 const TEXT_BYTES_MAX: usize = 2048;
 
 /// Who asked, as far as it was verified.
@@ -53,6 +53,13 @@ impl Actor {
             signature: Some(kind),
             ..Self::default()
         }
+    }
+
+    /// Whose allowance is charged. Users can make keys, credentials and trusts at will, so those do not count.
+    pub(crate) fn caller(&self) -> &str {
+        let named = [&self.trustee, &self.user, &self.access_key];
+        let named = named.into_iter().find_map(Option::as_deref);
+        named.or(self.signature).unwrap_or_default()
     }
 }
 
@@ -141,12 +148,30 @@ pub(crate) fn timestamp(ms: u64) -> String {
 }
 
 /// A client's text, cut with an ellipsis if it is too long.
-pub(crate) fn bounded(mut text: String) -> String {
-    if text.len() > TEXT_BYTES_MAX {
-        text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
+pub(crate) fn bounded(text: String) -> String {
+    cut(text, TEXT_BYTES_MAX)
+}
+
+/// Cuts a text with an ellipsis where its escaped form exceeds `bytes_max`.
+pub(crate) fn cut(mut text: String, bytes_max: usize) -> String {
+    let mut bytes = 0;
+    let excess = text.char_indices().find(|(_, c)| {
+        bytes += match c {
+            '"' | '\\' | '\u{8}' | '\t' | '\n' | '\u{c}' | '\r' => 2,
+            _ if *c < ' ' || is_escaped(*c) => 6,
+            _ => c.len_utf8(),
+        };
+        bytes > bytes_max
+    });
+    if let Some((at, _)) = excess {
+        text.truncate(at);
         text.push('…');
     }
     text
+}
+
+fn is_escaped(c: char) -> bool {
+    matches!(c, '\u{7f}'..='\u{9f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// Also escapes what JSON allows in a string, but some readers take for a line break or a terminal obeys.
@@ -154,7 +179,6 @@ struct OneLine;
 
 impl Formatter for OneLine {
     fn write_string_fragment<W: ?Sized + Write>(&mut self, writer: &mut W, fragment: &str) -> io::Result<()> {
-        let is_escaped = |c: char| matches!(c, '\u{7f}'..='\u{9f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
         let mut written = 0;
         for (at, c) in fragment.char_indices().filter(|(_, c)| is_escaped(*c)) {
             write!(writer, "{}\\u{:04x}", &fragment[written..at], u32::from(c))?;

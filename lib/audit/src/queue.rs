@@ -8,19 +8,17 @@ use clock::WallClock;
 use serde_json::json;
 
 use crate::Level;
+use crate::allowance::Allowances;
 use crate::line::notice;
 use crate::trail::Importance;
 
 /// Lines that wait for the disk, in bytes (MEM-1). The writer holds as much again.
 pub(crate) const QUEUE_BYTES_MAX: usize = 16 << 20;
-/// Refusals of unauthenticated clients that are recorded in a burst. Without a limit anybody could rotate the evidence away.
-pub(crate) const ANONYMOUS_BURST: u64 = 1000;
-/// After a burst one of them is recorded in this time.
-const ANONYMOUS_EVERY_MS: u64 = 1000;
 
 const DROPPED: &str = "halo_audit_dropped_lines_total";
 const QUEUE_FULL: &str = "queue_full";
 const ANONYMOUS: &str = "anonymous";
+const REFUSED: &str = "refused";
 
 /// Where a process records changes. Cheap to clone; the default records nothing.
 #[derive(Clone, Default)]
@@ -31,7 +29,7 @@ impl AuditLog {
     /// metrics are collected.
     pub fn started(&self) {
         let Some(queue) = &self.0 else { return };
-        for reason in [QUEUE_FULL, ANONYMOUS] {
+        for reason in [QUEUE_FULL, ANONYMOUS, REFUSED] {
             metrics::counter!(DROPPED, "reason" => reason).increment(0);
         }
         queue.push(&notice(queue.clock.now_ms(), "Started", "level", json!(queue.level)));
@@ -57,8 +55,7 @@ struct State {
     lines: Vec<u8>,
     /// Since the writer last took the lines.
     dropped: u64,
-    /// Up to which time anonymous refusals have used their allowance.
-    anonymous_ms: u64,
+    allowances: Allowances,
     is_waited_for: bool,
     is_closed: bool,
 }
@@ -81,15 +78,12 @@ impl Queue {
         }
     }
 
-    /// Whether the refusal of an unauthenticated client may be recorded now.
-    pub(crate) fn admits_anonymous(&self, now_ms: u64) -> bool {
+    /// Whether the line of a refused request may be recorded now. `caller` is `None` for an unauthenticated client.
+    pub(crate) fn admits(&self, caller: Option<&str>, bytes: usize, now_ms: u64) -> bool {
         let mut state = self.state();
-        let earliest = now_ms.saturating_sub(ANONYMOUS_BURST * ANONYMOUS_EVERY_MS);
-        let used_ms = state.anonymous_ms.clamp(earliest, now_ms);
-        let admitted = used_ms + ANONYMOUS_EVERY_MS <= now_ms;
-        state.anonymous_ms = used_ms + if admitted { ANONYMOUS_EVERY_MS } else { 0 };
+        let admitted = state.allowances.admit(caller, bytes, now_ms);
         if !admitted {
-            state.drop_line(ANONYMOUS);
+            state.drop_line(if caller.is_some() { REFUSED } else { ANONYMOUS });
         }
         admitted
     }

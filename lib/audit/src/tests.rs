@@ -9,8 +9,9 @@ use http::StatusCode;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::allowance::{Allowances, BURST, CALLERS_MAX};
 use crate::files::Files;
-use crate::queue::{ANONYMOUS_BURST, QUEUE_BYTES_MAX, Queue};
+use crate::queue::{QUEUE_BYTES_MAX, Queue};
 
 const NOW_MS: u64 = 1_369_353_600_007;
 
@@ -117,13 +118,13 @@ fn sec_1_only_values_known_to_be_harmless_are_copied_from_documents() {
 #[test]
 fn anonymous_refusals_cannot_flood_the_log() {
     let (log, clock) = log(Level::Important);
-    for _ in 0..ANONYMOUS_BURST + 5 {
+    for _ in 0..BURST + 5 {
         anonymous(&log, "k").end(StatusCode::FORBIDDEN, None);
     }
     by_ann(&log, "known").end(StatusCode::FORBIDDEN, None);
     anonymous(&log, "done").end(StatusCode::NO_CONTENT, None);
     let found = lines(&log);
-    assert_eq!(found.len() as u64, ANONYMOUS_BURST + 3);
+    assert_eq!(found.len() as u64, BURST + 3);
     let notice = found.last().expect("lines");
     assert_eq!(
         (&notice["action"], &notice["details"]["count"]),
@@ -134,6 +135,56 @@ fn anonymous_refusals_cannot_flood_the_log() {
         anonymous(&log, "k").end(StatusCode::FORBIDDEN, None);
     }
     assert_eq!(lines(&log).iter().filter(|line| line["api"] == "s3").count(), 2);
+}
+
+#[test]
+fn texts_are_bounded_as_they_are_written() {
+    let (log, _) = log(Level::Important);
+    for c in ['a', '"', '\n', '\u{1}', '\u{7f}', '\u{2028}'] {
+        let long = c.to_string().repeat(2048);
+        let mut change = by_ann(&log, &long);
+        change.detail("version", long.as_str());
+        change.describe_request(&json!({ long: 1 }));
+        change.end(StatusCode::OK, None);
+        let bytes = text(&log).len();
+        assert!((2 * 2040..2 * 2048 + 400).contains(&bytes), "{c:?}: {bytes}");
+    }
+}
+
+#[test]
+fn a_callers_refusals_neither_flood_the_log_nor_hide_a_change() {
+    let (log, _) = log(Level::Important);
+    let refusals = [
+        StatusCode::FORBIDDEN,
+        StatusCode::NOT_FOUND,
+        StatusCode::NOT_IMPLEMENTED,
+    ];
+    for (key, status) in refusals.into_iter().cycle().take(3000).enumerate() {
+        let trail = log.trail("s3", None, None);
+        trail.identify(|| Actor {
+            user: Some("ann".into()),
+            access_key: Some(key.to_string()),
+            ..Actor::default()
+        });
+        trail.change(|| ("Delete".into(), "k".repeat(1500))).end(status, None);
+    }
+    assert_eq!(lines(&log).len() as u64, BURST / 2 + 1, "each counts twice");
+    by_ann(&log, "k").end(StatusCode::FORBIDDEN, None);
+    by_ann(&log, "k").end(StatusCode::NO_CONTENT, None);
+    by_ann(&log, "k").end(StatusCode::SERVICE_UNAVAILABLE, None);
+    drop(by_ann(&log, "k"));
+    anonymous(&log, "k").end(StatusCode::UNAUTHORIZED, None);
+    let statuses: Value = lines(&log).iter().map(|line| line["status"].clone()).collect();
+    assert_eq!(statuses, json!([204, 503, null, 401, null]));
+}
+
+#[test]
+fn mem_1_callers_beyond_the_bound_share_an_allowance_until_others_have_regained_theirs() {
+    let mut allowances = Allowances::default();
+    let mut takes_all = |caller: usize, now_ms| allowances.admit(Some(&caller.to_string()), 1000 << 10, now_ms);
+    assert!((0..=CALLERS_MAX).all(|caller| takes_all(caller, NOW_MS)));
+    assert!(!takes_all(CALLERS_MAX + 1, NOW_MS));
+    assert!((1..3).all(|more| takes_all(CALLERS_MAX + more, NOW_MS + BURST * 1000)));
 }
 
 #[test]

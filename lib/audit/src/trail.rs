@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use http::StatusCode;
 use serde_json::{Map, Value};
 
-use crate::line::{self, Actor, Line, Outcome, bounded};
+use crate::line::{self, Actor, Line, Outcome, bounded, cut};
 use crate::queue::{AuditLog, Queue};
 
 /// The fields of JSON documents whose values are recorded. All others may hold a secret, and only their names are.
@@ -34,8 +34,8 @@ const SAFE_FIELDS: [&str; 17] = [
 const KEY_FIELDS: [&str; 2] = ["access", "access_key"];
 /// The most field names that a line lists.
 const NAMES_MAX: usize = 32;
-/// The longest of these names, in characters.
-const NAME_CHARS_MAX: usize = 64;
+/// The longest of these names, in bytes as written.
+const NAME_BYTES_MAX: usize = 64;
 
 /// Decides at which [`Level`](crate::Level) a change is recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +56,7 @@ struct Request {
     id: Option<String>,
     client: Option<IpAddr>,
     actor: OnceLock<Actor>,
+    name: OnceLock<String>,
 }
 
 impl AuditLog {
@@ -75,6 +76,7 @@ impl AuditLog {
                 id,
                 client,
                 actor: OnceLock::new(),
+                name: OnceLock::new(),
             })
         }))
     }
@@ -86,6 +88,19 @@ impl Trail {
         if let Some(request) = &self.0 {
             request.actor.get_or_init(actor);
         }
+    }
+
+    /// Notes the name of a resource that the request addresses by its id. The first call counts.
+    pub fn name_resource(&self, name: &str) {
+        if let Some(request) = &self.0 {
+            request.name.get_or_init(|| bounded(name.to_owned()));
+        }
+    }
+
+    /// Whether such changes are recorded: for a request whose changes differ in importance.
+    #[must_use]
+    pub fn wants(&self, importance: Importance) -> bool {
+        self.0.as_ref().is_some_and(|request| request.queue.wants(importance))
     }
 
     /// Begins a change, before it is made. `names` gives its action and its resource.
@@ -174,9 +189,7 @@ impl Change {
             self.copy(&SAFE_FIELDS, name, value);
         }
         let names = fields(document).take(NAMES_MAX);
-        let names: Vec<String> = names
-            .map(|(name, _)| name.chars().take(NAME_CHARS_MAX).collect())
-            .collect();
+        let names: Vec<String> = names.map(|(name, _)| cut(name.to_owned(), NAME_BYTES_MAX)).collect();
         if !names.is_empty() {
             self.detail("fields", names);
         }
@@ -198,7 +211,7 @@ impl Change {
 
     /// Writes the line. `error` is the API's error code, if it has codes.
     pub fn end(mut self, status: StatusCode, error: Option<&str>) {
-        if let Some(pending) = self.0.take() {
+        if let Some(mut pending) = self.0.take() {
             pending.write(Some(status), error);
         }
     }
@@ -211,19 +224,19 @@ impl Change {
 
 impl Drop for Change {
     fn drop(&mut self) {
-        if let Some(pending) = self.0.take() {
+        if let Some(mut pending) = self.0.take() {
             pending.write(None, None);
         }
     }
 }
 
 impl Pending {
-    fn write(&self, status: Option<StatusCode>, error: Option<&str>) {
+    fn write(&mut self, status: Option<StatusCode>, error: Option<&str>) {
         let request = &self.request;
         let (now_ms, actor) = (request.queue.clock.now_ms(), request.actor.get());
         let result = Outcome::of(status, error.is_some());
-        if actor.is_none() && result != Outcome::Success && !request.queue.admits_anonymous(now_ms) {
-            return;
+        if let Some(name) = request.name.get() {
+            self.details.insert("name".to_owned(), name.as_str().into());
         }
         let line = Line {
             v: line::VERSION,
@@ -239,7 +252,15 @@ impl Pending {
             request: request.id.as_deref(),
             details: &self.details,
         };
-        request.queue.push(&line.encode());
+        let line = line.encode();
+        // What may have changed something is always recorded, or callers could use up their allowance to hide it.
+        let is_limited = match actor {
+            Some(_) => status.is_some_and(|status| status.is_client_error() || status == StatusCode::NOT_IMPLEMENTED),
+            None => result != Outcome::Success,
+        };
+        if !is_limited || request.queue.admits(actor.map(Actor::caller), line.len(), now_ms) {
+            request.queue.push(&line);
+        }
     }
 }
 

@@ -18,7 +18,7 @@ const HOPS_MAX: usize = 16;
 /// The reverse proxies in front of a server; none by default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct ProxyOptions {
+pub struct TrustedProxies {
     /// Their addresses.
     pub trusted_proxies: Vec<Network>,
     /// Which headers they set. A proxy passes on those that it does not know, so the other kind is the client's to forge.
@@ -89,7 +89,7 @@ pub fn is_host(text: &str) -> bool {
     (1..=255).contains(&text.len()) && text.bytes().all(allowed)
 }
 
-impl ProxyOptions {
+impl TrustedProxies {
     pub(crate) fn trusts(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();
         self.trusted_proxies.iter().any(|network| network.0.contains(&address))

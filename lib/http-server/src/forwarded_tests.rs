@@ -4,7 +4,7 @@ use super::*;
 
 fn read(forwarding_headers: ForwardingHeaders, lines: &[(&'static str, &[u8])]) -> Forwarded {
     let network = |text: &str| Network::try_from(text.to_owned()).expect("a network");
-    let options = ProxyOptions {
+    let options = TrustedProxies {
         trusted_proxies: vec![network("10.0.0.0/24"), network("fd00::1")],
         forwarding_headers,
     };

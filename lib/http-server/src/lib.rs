@@ -32,7 +32,7 @@ pub use access_log::{LogLine, Logged, Summary};
 pub use admission::{Admission, AdmissionOptions, Permit};
 pub use audit_trail::audit_trail;
 pub use customer::customer;
-pub use forwarded::{Forwarded, ForwardingHeaders, Network, ProxyOptions, client_address, is_host};
+pub use forwarded::{Forwarded, ForwardingHeaders, Network, TrustedProxies, client_address, is_host};
 pub use header_case::HeaderCase;
 pub use linger::RequestBody;
 pub use places::Known;

@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::expect::Expectation;
-use crate::forwarded::ProxyOptions;
+use crate::forwarded::TrustedProxies;
 use crate::header_case::HeaderCase;
 use crate::health;
 use crate::linger::{Lingering, RequestBody, Unread};
@@ -56,7 +56,7 @@ pub struct ServerOptions {
     /// How the header names of responses are spelled.
     pub header_case: HeaderCase,
     /// Whose forwarding headers count.
-    pub proxies: ProxyOptions,
+    pub proxies: TrustedProxies,
     /// Where the service records changes; it finds the log by [`audit_trail`](crate::audit_trail()).
     pub audit: AuditLog,
     /// Whether other processes of the same user listen there too; one of them gets the connections, until it ends or hangs.
@@ -74,7 +74,7 @@ impl Default for ServerOptions {
             buffer_bytes: 128 << 10,
             drain: Duration::from_secs(30),
             header_case: HeaderCase::default(),
-            proxies: ProxyOptions::default(),
+            proxies: TrustedProxies::default(),
             audit: AuditLog::default(),
             shared: false,
         }

@@ -5,6 +5,7 @@ use audit::{Change, Importance, Trail};
 use axum::extract::Request;
 use identity::policy::Action;
 use percent_encoding::percent_decode_str;
+use serde_json::Value;
 
 use crate::answer::{Answer, Content};
 use crate::call::Call;
@@ -35,17 +36,46 @@ impl Audit {
             "POST" | "PUT" if ROUTINE.contains(&route.action) => Importance::Routine,
             _ => Importance::Important,
         };
-        let trail = http_server::audit_trail(request.extensions(), importance, S::NAME, || id.to_owned());
-        let change = trail.change(|| {
-            let path = percent_decode_str(request.uri().path()).decode_utf8_lossy();
-            (format!("{} {}", route.method, route.path), path.into_owned())
-        });
+        // Whether a new image is important shows only in its document.
+        let at_most = if route.action == Action::ImageCreate {
+            Importance::Important
+        } else {
+            importance
+        };
+        let trail = http_server::audit_trail(request.extensions(), at_most, S::NAME, || id.to_owned());
+        let change = if trail.wants(importance) {
+            trail.change(|| names(route, request.uri().path()))
+        } else {
+            Change::default()
+        };
         Self { trail, change }
+    }
+
+    /// Adds what a request asks for.
+    pub(crate) fn describe<S: Service>(&mut self, route: &Route<S>, call: &Call<S>) {
+        if route.action == Action::ImageCreate && !self.change.is_recorded() && sets_access(&call.body) {
+            let path = call.path.split('?').next().unwrap_or_default();
+            self.change = self.trail.change(|| names(route, path));
+        }
+        describe(&mut self.change, call);
     }
 }
 
-/// Adds what a request asks for.
-pub(crate) fn describe<S>(change: &mut Change, call: &Call<S>) {
+/// The action and the resource.
+fn names<S: Service>(route: &Route<S>, path: &str) -> (String, String) {
+    let path = percent_decode_str(path).decode_utf8_lossy();
+    (format!("{} {}", route.method, route.path), path.into_owned())
+}
+
+/// Whether a new image gets an owner, or another visibility than the default.
+fn sets_access(image: &Value) -> bool {
+    image["owner"].is_string()
+        || image["visibility"]
+            .as_str()
+            .is_some_and(|visibility| visibility != "shared")
+}
+
+fn describe<S>(change: &mut Change, call: &Call<S>) {
     change.describe_query(call.query.iter().map(|(name, value)| (name.as_str(), value.as_str())));
     change.describe_request(&call.body);
     // Nova and Cinder have one endpoint for many actions, which the document's only key names.

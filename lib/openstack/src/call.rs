@@ -138,6 +138,11 @@ impl<S> Call<S> {
         self.trail.identify(|| context.actor());
     }
 
+    /// Tells the audit log the name of what is being deleted, since its id cannot be looked up afterwards.
+    pub fn deleting(&self, name: &str) {
+        self.trail.name_resource(name);
+    }
+
     /// The project the caller acts in.
     ///
     /// # Errors

@@ -189,7 +189,7 @@ impl<S: Service> Shared<S> {
             stream: Mutex::new(stream),
             _room: room.clone(),
         };
-        auditing::describe(&mut audit.change, &call);
+        audit.describe(route, &call);
         let handling = (route.handler)(Arc::new(call));
         let handling = async move {
             let answer = handling.await?;

@@ -16,35 +16,13 @@ use store::{DeleteOutcome, RequestId};
 
 use super::names::version_text;
 use super::query::Query;
+use super::refuse::is_subresource;
 use super::request::Ticket;
 
-/// Parameters that make a request address a setting of a bucket or an object.
-const SETTINGS: [&str; 22] = [
-    "accelerate",
-    "acl",
-    "analytics",
-    "cors",
-    "encryption",
-    "intelligent-tiering",
-    "inventory",
-    "legal-hold",
-    "lifecycle",
-    "logging",
-    "metrics",
-    "notification",
-    "object-lock",
-    "ownershipControls",
-    "policy",
-    "publicAccessBlock",
-    "replication",
-    "requestPayment",
-    "retention",
-    "tagging",
-    "versioning",
-    "website",
-];
 const DELETE_OBJECTS: &str = "DeleteObjects";
 const POST_OBJECT: &str = "PostObject";
+const COPY_SOURCE: &str = "x-amz-copy-source";
+const EXPIRY_HEADERS: [&str; 2] = ["x-delete-after", "x-delete-at"];
 
 /// The record of one request; the default records nothing.
 #[derive(Debug, Default)]
@@ -64,13 +42,23 @@ impl Audit {
         }
         let resource = resource(bucket_in_host.as_deref(), request.uri());
         let has_key = resource.contains('/');
-        let parameters = Parameters::of(request.uri());
-        let is_copy = request.headers().contains_key("x-amz-copy-source");
-        let (operation, importance) = operation(request.method(), has_key, &parameters, is_copy);
+        let parameters = Parameters::of(request.uri(), has_key);
+        let is_copy = request.headers().contains_key(COPY_SOURCE) || parameters.has_copy_source();
+        let (operation, mut importance) = operation(request.method(), has_key, &parameters, is_copy);
+        let expiry = EXPIRY_HEADERS
+            .into_iter()
+            .find(|name| request.headers().contains_key(*name));
+        // A copy onto itself sets the expiry of an existing object.
+        if is_copy && expiry.is_some() {
+            importance = Importance::Important;
+        }
         let trail = http_server::audit_trail(request.extensions(), importance, "s3", || id.to_string());
         let mut change = trail.change(|| (operation.name(has_key), resource));
-        if let Some(version) = parameters.version {
-            change.detail("version", version);
+        if let Some(version) = parameters.get("versionId").filter(|version| !version.is_empty()) {
+            name_version(&mut change, version);
+        }
+        if let Some(header) = expiry {
+            change.detail("fields", vec![header]);
         }
         Self {
             trail,
@@ -98,7 +86,7 @@ impl Audit {
         let names = || (DELETE_OBJECTS.to_owned(), format!("{bucket}/{}", object.key));
         let mut change = self.trail.change(names);
         if let Some(version) = object.version_id.as_deref().filter(|version| !version.is_empty()) {
-            change.detail("version", version);
+            name_version(&mut change, version);
         }
         change
     }
@@ -106,6 +94,12 @@ impl Audit {
     fn change(&self) -> MutexGuard<'_, Change> {
         self.change.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// `by_version` tells the removal of a delete marker from its creation, whose responses are alike.
+fn name_version(change: &mut Change, version: &str) {
+    change.detail("version", version);
+    change.detail("by_version", true);
 }
 
 /// Ends the change of one key of `DeleteObjects`.
@@ -169,34 +163,41 @@ fn resource(bucket_in_host: Option<&str>, uri: &Uri) -> String {
 }
 
 /// What of a query decides about the operation.
-#[derive(Default)]
 struct Parameters {
-    setting: Option<&'static str>,
-    deletes_many: bool,
-    begins_upload: bool,
-    names_upload: bool,
-    version: Option<String>,
+    query: Option<Query>,
+    /// The sub-resource that the request addresses.
+    setting: Option<String>,
 }
 
 impl Parameters {
-    fn of(uri: &Uri) -> Self {
-        let Some(query) = Query::parse(uri.query()) else {
-            return Self::default();
-        };
-        Self {
-            setting: SETTINGS.into_iter().find(|name| query.has(name)),
-            deletes_many: query.has("delete"),
-            begins_upload: query.has("uploads"),
-            names_upload: query.has("uploadId"),
-            version: query.get("versionId").map(str::to_owned),
-        }
+    fn of(uri: &Uri, has_key: bool) -> Self {
+        let query = Query::parse(uri.query());
+        let names = query.iter().flat_map(Query::pairs).map(|(name, _)| name);
+        let settings = names.filter(|name| is_subresource(name) && !(has_key && *name == "uploadId"));
+        // An object's tags are routine, so any other sub-resource comes first.
+        let setting = settings.min_by_key(|name| *name == "tagging").map(str::to_owned);
+        Self { query, setting }
+    }
+
+    fn get(&self, name: &str) -> Option<&str> {
+        self.query.as_ref()?.get(name)
+    }
+
+    fn has(&self, name: &str) -> bool {
+        self.query.as_ref().is_some_and(|query| query.has(name))
+    }
+
+    /// A presigned URL may carry the header in its query.
+    fn has_copy_source(&self) -> bool {
+        let mut pairs = self.query.iter().flat_map(Query::pairs);
+        pairs.any(|(name, _)| name.eq_ignore_ascii_case(COPY_SOURCE))
     }
 }
 
 enum Operation {
     Named(&'static str),
     /// A verb, and the parameter that names the setting.
-    Setting(&'static str, &'static str),
+    Setting(&'static str, String),
 }
 
 impl Operation {
@@ -206,7 +207,7 @@ impl Operation {
             Self::Setting(verb, setting) => (verb, setting),
         };
         let mut name = (*verb).to_owned();
-        if !matches!(*setting, "publicAccessBlock" | "object-lock") {
+        if !matches!(setting.as_str(), "publicAccessBlock" | "object-lock") {
             name.push_str(if has_key { "Object" } else { "Bucket" });
         }
         for word in setting.split('-') {
@@ -221,16 +222,14 @@ impl Operation {
 fn operation(method: &Method, has_key: bool, parameters: &Parameters, is_copy: bool) -> (Operation, Importance) {
     use Importance::{Important, Routine};
     use Operation::{Named, Setting};
-    let Parameters {
-        setting, names_upload, ..
-    } = *parameters;
-    match (method.as_str(), setting) {
-        ("POST", _) if parameters.deletes_many => (Named(DELETE_OBJECTS), Important),
+    let names_upload = parameters.has("uploadId");
+    match (method.as_str(), parameters.setting.clone()) {
+        ("POST", _) if parameters.has("delete") => (Named(DELETE_OBJECTS), Important),
         ("DELETE", Some(setting)) => (Setting("Delete", setting), Important),
         ("DELETE", None) if !has_key => (Named("DeleteBucket"), Important),
         ("DELETE", None) if names_upload => (Named("AbortMultipartUpload"), Important),
         ("DELETE", None) => (Named("DeleteObject"), Important),
-        ("PUT", Some(setting @ "tagging")) if has_key => (Setting("Put", setting), Routine),
+        ("PUT", Some(setting)) if has_key && setting == "tagging" => (Setting("Put", setting), Routine),
         ("PUT", Some(setting)) => (Setting("Put", setting), Important),
         ("PUT", None) if !has_key => (Named("CreateBucket"), Important),
         ("PUT", None) => match (names_upload, is_copy) {
@@ -239,9 +238,11 @@ fn operation(method: &Method, has_key: bool, parameters: &Parameters, is_copy: b
             (true, false) => (Named("UploadPart"), Routine),
             (true, true) => (Named("UploadPartCopy"), Routine),
         },
-        ("POST", _) if !has_key => (Named(POST_OBJECT), Routine),
-        ("POST", _) if parameters.begins_upload => (Named("CreateMultipartUpload"), Routine),
+        ("POST", Some(setting)) if !has_key => (Setting("Post", setting), Important),
+        ("POST", None) if !has_key => (Named(POST_OBJECT), Routine),
+        ("POST", _) if parameters.has("uploads") => (Named("CreateMultipartUpload"), Routine),
         ("POST", _) if names_upload => (Named("CompleteMultipartUpload"), Routine),
+        ("POST", Some(setting)) => (Setting("Post", setting), Routine),
         _ => (Named("Unknown"), Routine),
     }
 }
@@ -261,6 +262,19 @@ mod tests {
             (None, "PUT /b%2F?tagging", "PutBucketTagging b", Important),
             (None, "PUT /b?publicAccessBlock", "PutPublicAccessBlock b", Important),
             (None, "PUT /b/k?tagging&legal-hold", "PutObjectLegalHold b/k", Important),
+            (
+                None,
+                "DELETE /b?metadataTable",
+                "DeleteBucketMetadataTable b",
+                Important,
+            ),
+            (None, "DELETE /b?uploadId=1", "DeleteBucketUploadId b", Important),
+            (None, "DELETE /b/k?uploadId=1", "AbortMultipartUpload b/k", Important),
+            (None, "DELETE /b/k?torrent", "DeleteObjectTorrent b/k", Important),
+            (None, "PUT /b?abac", "PutBucketAbac b", Important),
+            (None, "POST /b?metadataTable", "PostBucketMetadataTable b", Important),
+            (None, "POST /b/k?uploads", "CreateMultipartUpload b/k", Routine),
+            (None, "PUT /b/k?uploadId=1&partNumber=1", "UploadPart b/k", Routine),
             (None, "PUT /b/", "CreateBucket b", Important),
             (None, "PUT /b/k?tagging", "PutObjectTagging b/k", Routine),
             (None, "PUT /b/k?x-id=PutObject", "PutObject b/k", Routine),
@@ -270,8 +284,9 @@ mod tests {
             let (method, target) = request.split_once(' ').expect("two words");
             let (method, uri) = (method.parse().expect("a method"), target.parse().expect("a URI"));
             let resource = resource(host, &uri);
-            let found = operation(&method, resource.contains('/'), &Parameters::of(&uri), false);
-            let name = found.0.name(resource.contains('/'));
+            let has_key = resource.contains('/');
+            let found = operation(&method, has_key, &Parameters::of(&uri, has_key), false);
+            let name = found.0.name(has_key);
             assert_eq!(
                 (format!("{name} {resource}").as_str(), found.1),
                 (wanted, importance),

@@ -15,14 +15,16 @@ const NAMES_MAX: usize = 32;
 const NAME_BYTES_MAX: usize = 160;
 
 /// `None` for a request that changes nothing. Accounts and containers have nothing but settings and rights.
-/// An expiry set on an existing object is a deletion, only later.
+/// An expiry set on an existing object is a deletion, only later; a copy onto itself sets one too.
 pub(crate) fn importance(method: &Method, work: &Work, path: &Path, headers: &HeaderMap) -> Option<Importance> {
-    let expires = || headers.contains_key("x-delete-at") || headers.contains_key("x-delete-after");
     let is_important = match work {
         _ if method.is_safe() => return None,
-        Work::Extract(_) | Work::Form => false,
-        Work::BulkDelete => true,
-        Work::Post => expires(),
+        Work::Form => false,
+        // An archive may create containers; see `is_skipped` for its files.
+        Work::BulkDelete | Work::Extract(_) => true,
+        Work::Post | Work::CopyTo(..) | Work::CopyFrom(..) | Work::Restore(_) => {
+            headers.contains_key("x-delete-at") || headers.contains_key("x-delete-after")
+        }
         _ => *method == Method::DELETE || path.object.is_none(),
     };
     Some(if is_important {
@@ -32,8 +34,16 @@ pub(crate) fn importance(method: &Method, work: &Work, path: &Path, headers: &He
     })
 }
 
+/// Whether the request is an archive of which only the new containers are recorded.
+fn is_skipped(request: &SwiftRequest) -> bool {
+    matches!(request.work, Work::Extract(_)) && !request.trail.wants(Importance::Routine)
+}
+
 /// Begins the change that a request is as a whole.
 pub(crate) fn begin(request: &SwiftRequest) -> Change {
+    if is_skipped(request) {
+        return Change::default();
+    }
     let (action, path) = match &request.work {
         Work::BulkDelete => (Some("SwiftBulkDelete"), &request.path),
         Work::Extract(_) => (Some("SwiftExtractArchive"), &request.path),
@@ -57,6 +67,9 @@ pub(crate) fn begin(request: &SwiftRequest) -> Change {
 
 /// Begins one of the changes of a request that makes many.
 pub(crate) fn part(request: &SwiftRequest, method: &Method, path: &Path) -> Change {
+    if path.object.is_some() && is_skipped(request) {
+        return Change::default();
+    }
     named(&request.trail, None, method, path)
 }
 

@@ -147,9 +147,11 @@ async fn create(request: &Arc<SwiftRequest>, name: &str) -> Result<(), Refused> 
         object: None,
     };
     let (query, headers) = (Query::default(), HeaderMap::new());
-    let inner = request.subrequest(Method::PUT, path, query, headers).await?;
-    let change = auditing::part(request, &Method::PUT, &inner.path);
-    let created = super::container::handle(&inner).await.map(drop);
+    let change = auditing::part(request, &Method::PUT, &path);
+    let created = match request.subrequest(Method::PUT, path, query, headers).await {
+        Ok(inner) => super::container::handle(&inner).await.map(drop),
+        Err(refused) => Err(refused),
+    };
     auditing::end_part(change, &created, StatusCode::CREATED);
     created
 }

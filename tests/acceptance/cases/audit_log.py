@@ -32,11 +32,14 @@ def run(world):
         apis = Apis(cluster)
         for story in (over_s3, over_swift, over_openstack, over_admin, behind_a_proxy):
             story(apis)
-    assert not apis.lines("--action", "PutObject") and not apis.lines("--resource", "/v3/auth/tokens"), "routine changes are recorded"
+    assert not apis.lines("--action", "PutObject", "--resource", "logged"), "uploads are recorded"
+    assert not apis.lines("--resource", "/v3/auth/tokens"), "logins are recorded"
     assert apis.lines("--action", "DeleteObjects", "--last", 1)[0]["resource"] == "logged/two"
     assert not apis.lines("--since", "2999-01-01") and not apis.lines("--user", "nobody")
     table = cluster.run("admin", "audit", *cluster.place).stdout
     assert "\\u{2028}" in table and "\u2028" not in table, table
+    for said in ("made a delete marker", "removed version", "removed delete marker", "audit.log, since 20", "only this computer"):
+        assert said in table, table
     with variables({"HALO_AUDIT__LEVEL": "all"}), cluster:
         uploads(apis)
     text = "".join(log.read_text() for log in cluster.data.glob("*/audit.log"))
@@ -104,6 +107,13 @@ def over_s3(apis):
     assert len(apis.lines("--action", "DeleteObjects")) == len(objects)
     apis.has("DeleteObject", "logged/foreign", "denied", access_key=stranger["access_key"], error="AccessDenied")
     apis.has("DeleteObject", "logged/unproven", "denied", access_key=None, error="SignatureDoesNotMatch")
+    s3.delete_object(Bucket="logged", Key="marked", VersionId=s3.delete_object(Bucket="logged", Key="marked")["VersionId"])
+    s3.put_object(Bucket="logged", Key="source", Body=b"x")
+    s3.copy_object(Bucket="logged", Key="lasting", CopySource="logged/source")
+    s3.meta.events.register("before-call.s3.CopyObject", lambda params, **_: params["headers"].update({"X-Delete-After": "600"}))
+    s3.copy_object(Bucket="logged", Key="source", CopySource="logged/source", MetadataDirective="REPLACE")
+    apis.has("CopyObject", "logged/source", fields=["x-delete-after"])
+    assert not apis.lines("--resource", "logged/lasting") and apis.lines("--resource", "s3://logged/source")
     apis.has("POST /v1/keys", "/v1/keys", api="admin", user="operator", access_key=stranger["access_key"], client="127.0.0.1")
 
 
@@ -113,12 +123,25 @@ def temporary_url(url, method, ip_range):
     return f"{url}?temp_url_sig={signature}&temp_url_expires={expires}&temp_url_ip_range={ip_range}"
 
 
+def archive_of(name):
+    archive = io.BytesIO()
+    with tarfile.open(fileobj=archive, mode="w") as tar:
+        tar.addfile(tarfile.TarInfo(name))
+    return archive.getvalue()
+
+
 def over_swift(apis):
     box = f"{apis.account}/box"
     apis.send("PUT", box, headers={"X-Container-Meta-Temp-URL-Key": URL_KEY})
     for name in ("one", "two", "signed"):
         assert apis.send("PUT", f"{box}/{name}", b"x")[0] == 201
     apis.send("POST", f"{box}/one", headers={"X-Delete-After": "600"})
+    apis.send("COPY", f"{box}/two", headers={"Destination": "box/two", "X-Delete-After": "600"})
+    apis.send("PUT", f"{box}/copy", b"", {"X-Copy-From": "box/two", "X-Delete-At": "9999999999"})
+    apis.send("PUT", f"{apis.account}?extract-archive=tar", archive_of("unpacked/file"))
+    apis.has("SwiftCopyObject", "box/two", fields=["x-delete-after"])
+    apis.has("SwiftPutContainer", "unpacked")
+    assert apis.lines("--resource", "box/copy") and not apis.lines("--resource", "unpacked/file")
     apis.send("DELETE", f"{box}/one", token=False)
     apis.send("POST", f"{apis.account}?bulk-delete", b"box/one\nbox/two\nbox/none\n")
     apis.has("SwiftPutContainer", "box", api="swift", fields=["x-container-meta-temp-url-key"])
@@ -143,7 +166,13 @@ def over_openstack(apis):
     apis.send("PATCH", f"{images}/{image}", patch, {"Content-Type": "application/openstack-images-v2.1-json-patch"})
     apis.send("DELETE", f"{images}/{image}")
     apis.has("PATCH /v2/images/{image_id}", f"/v2/images/{image}", api="image", visibility="public")
-    apis.has("DELETE /v2/images/{image_id}", f"/v2/images/{image}")
+    apis.has("DELETE /v2/images/{image_id}", f"/v2/images/{image}", name="logged")
+    apis.send("POST", images, {"name": "open", "visibility": "public"})
+    apis.has("POST /v2/images", "/v2/images", name="open", visibility="public")
+    gone = apis.keystone.tenant(apis.token, "gone", PASSWORD)[1]
+    apis.keystone.ask("DELETE", f"/users/{gone}", None, apis.token)
+    apis.has("DELETE /v3/users/{user_id}", f"/v3/users/{gone}", name="gone")
+    assert [line["action"] for line in apis.lines("--resource", "gone", "--action", "delete")] == ["DELETE /v3/users/{user_id}"]
     pair = json.loads(apis.send("POST", pairs, {"keypair": {"name": "logged"}})[1])["keypair"]
     apis.secrets += [token, pair["private_key"].splitlines()[2]]
     apis.has("POST /v2.1/os-keypairs", "/v2.1/os-keypairs", api="compute", name="logged")
@@ -181,10 +210,7 @@ def uploads(apis):
     form = apis.s3.generate_presigned_post("logged", "form/${filename}")
     body, kind = encode_multipart_formdata({**form["fields"], "file": ("cat.jpg", b"x")})
     assert apis.send("POST", form["url"], body, {"Content-Type": kind}, token=False)[0] == 204
-    archive = io.BytesIO()
-    with tarfile.open(fileobj=archive, mode="w") as tar:
-        tar.addfile(tarfile.TarInfo("packed"))
-    apis.send("PUT", f"{apis.account}/box?extract-archive=tar", archive.getvalue())
+    apis.send("PUT", f"{apis.account}/box?extract-archive=tar", archive_of("packed"))
     apis.secrets += [apis.keystone.admin(), form["fields"]["x-amz-signature"]]
     apis.has("PutObject", "logged/put")
     apis.has("PostObject", "logged/form/cat.jpg", access_key=apis.cluster.s3["access_key"])

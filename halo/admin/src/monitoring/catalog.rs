@@ -54,7 +54,7 @@ catalog! {
     Counter "halo_service_requests_total" (service method status) "Requests to the services identity, image and compute";
     Histogram "halo_service_request_duration_seconds" (service method) "Time until the last byte of their answer; can be added up over processes";
     Counter "halo_audit_lines_total" () "Lines written to the audit log";
-    Counter "halo_audit_dropped_lines_total" (reason) "Lines that the audit log lacks: queue_full when its disk was too slow or not writable, anonymous when unauthenticated clients were refused too often";
+    Counter "halo_audit_dropped_lines_total" (reason) "Lines that the audit log lacks: queue_full when its disk was too slow or not writable, anonymous when unauthenticated clients were refused too often, refused when one user was";
     Counter "halo_audit_write_errors_total" () "Failed attempts to write the audit log";
 
     Gauge "halo_node_quarantined" () "1 while the metadata of the node is left out, so that it takes no part";

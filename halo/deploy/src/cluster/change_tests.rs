@@ -81,6 +81,42 @@ fn assert_order(lines: &[String], wanted: &[&str]) {
     }
 }
 
+/// The files of a new cluster with these keys, as text.
+fn generated(keys: &str) -> impl Fn(&str) -> String {
+    let text = format!("copies = 1\n{keys}\n[[machine]]\nname = \"a\"\naddress = \"10.0.0.1\"\ndisks = [\"/d\"]");
+    let plan = PlannedCluster::first("0f".repeat(16), Hosts::read(text.as_bytes()).expect("good"));
+    let files = PlannedFolder::make(plan, Files::new(), NOW_MS).expect("made").files;
+    move |path| String::from_utf8(files[path].clone()).expect("text")
+}
+
+#[test]
+fn behind_the_manuals_reverse_proxy_every_url_is_the_proxys() {
+    let page = include_str!("../../../../docs/reverse-proxy.md");
+    let keys = page.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next());
+    let file = generated(keys.expect("the page begins with hosts.toml"));
+    for (path, wanted) in [
+        ("clients/awsrc", "AWS_ENDPOINT_URL=https://halo.example.org "),
+        ("clients/openrc", "https://halo.example.org:5000/v3"),
+        ("clients/clouds.yaml", "https://halo.example.org:5000/v3"),
+        ("machines/a/first-admin.json", "\"https://halo.example.org\""),
+        ("machines/a/first-admin.json", "https://halo.example.org:8080/v1/"),
+        ("machines/a/first-admin.json", "https://halo.example.org:8774/v2.1"),
+        ("machines/a/node.toml", "image_url = \"https://halo.example.org:9292\""),
+        ("machines/a/node.toml", "public_url = \"https://halo.example.org:5000\""),
+        ("machines/a/node.toml", "\"10.0.0.1:9000\""),
+        ("machines/a/node.toml", "trusted_proxies"),
+    ] {
+        let text = file(path);
+        assert!(text.contains(wanted), "{wanted} in {text}");
+        for unwanted in ["http://", "clients.crt", "clients/ca.crt"] {
+            assert!(!text.contains(unwanted), "{unwanted} in {text}");
+        }
+    }
+    let plain = generated("https = \"off\"\npublic_name = \"halo.example.org\"");
+    assert!(plain("clients/awsrc").contains("=http://halo.example.org:9000 "));
+    assert!(!plain("machines/a/node.toml").contains("public_url"));
+}
+
 #[test]
 fn nothing_new_changes_nothing() {
     let first = PlannedFolder::first();

@@ -184,7 +184,7 @@ impl Draft<'_> {
         let names = node.into_iter().chain(["proxy.halo.internal".to_owned()]).collect();
         member.node_certificate = Some(self.certificate(machine, "node", member.node_certificate, names, ca)?);
         member.client_certificate = match plan.hosts.https {
-            Https::Off => None,
+            Https::Off | Https::Proxy => None,
             Https::Cluster => {
                 let names = client_names(&plan.hosts, machine);
                 Some(self.certificate(machine, "clients", member.client_certificate, names, ca)?)

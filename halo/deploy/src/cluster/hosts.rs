@@ -61,7 +61,19 @@ pub enum Https {
     Own,
     /// Nobody's: plain HTTP.
     Off,
+    /// Those of a reverse proxy at `public_name`, which ends TLS and speaks plain HTTP to the nodes.
+    Proxy,
 }
+
+impl Https {
+    /// Whether the nodes show certificates to clients.
+    pub fn ends_at_nodes(self) -> bool {
+        matches!(self, Self::Cluster | Self::Own)
+    }
+}
+
+/// Where a reverse proxy serves S3. It serves the other APIs on the same ports as the nodes.
+pub const PROXY_S3_PORT: u16 = 443;
 
 /// The ports of every machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -218,7 +230,11 @@ impl Hosts {
     /// The URL of a port of one host.
     pub fn url_at(&self, host: &str, port: u16) -> String {
         let scheme = if self.https == Https::Off { "http" } else { "https" };
-        format!("{scheme}://{}", with_port(host, port))
+        let url = format!("{scheme}://{}", with_port(host, port));
+        match url.rsplit_once(':') {
+            Some((without_port, _)) if self.https == Https::Proxy && port == self.ports.s3 => without_port.to_owned(),
+            _ => url,
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use std::path::{Component, Path, PathBuf};
 
 use halo_config::{KEY_SHARDS_MAX, Role};
 
-use super::hosts::{Hosts, Https, Machine};
+use super::hosts::{Hosts, Https, Machine, PROXY_S3_PORT};
 
 /// Longest name of a machine, a zone or a cluster: a label of a host name.
 const NAME_BYTES_MAX: usize = 63;
@@ -25,11 +25,27 @@ pub fn check(hosts: &Hosts) -> Result<(), String> {
         check_host("public_name", name)?;
     }
     check_ports(hosts)?;
+    if hosts.https == Https::Proxy {
+        check_proxy(hosts)?;
+    }
     for machine in &hosts.machines {
         check_machine(hosts, machine)?;
     }
     check_different(&hosts.machines)?;
     check_enough(hosts)
+}
+
+fn check_proxy(hosts: &Hosts) -> Result<(), String> {
+    if hosts.public_name.is_none() {
+        return Err("https = \"proxy\" needs public_name, the reverse proxy's hostname".to_owned());
+    }
+    let ports = &hosts.ports;
+    if [ports.swift, ports.identity, ports.image, ports.compute].contains(&PROXY_S3_PORT) {
+        return Err(format!(
+            "with https = \"proxy\", port {PROXY_S3_PORT} is for S3: give the other APIs other ports"
+        ));
+    }
+    Ok(())
 }
 
 fn check_machine(hosts: &Hosts, machine: &Machine) -> Result<(), String> {
@@ -279,6 +295,12 @@ disks = ["/srv/d1"]
                 "name = \"photos\"",
                 "https = \"own\"",
                 "needs certificate_file and key_file",
+            ),
+            ("name = \"photos\"", "https = \"proxy\"", "needs public_name"),
+            (
+                "name = \"photos\"",
+                "https = \"proxy\"\npublic_name = \"p\"\nports.swift = 443",
+                "port 443 is for S3",
             ),
             ("name = \"photos\"", "https = \"yes\"", "unknown variant `yes`"),
             (

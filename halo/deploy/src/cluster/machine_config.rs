@@ -126,8 +126,16 @@ fn planned(plan: &PlannedCluster, machine: &Machine) -> Table {
     }
     let served = |port: u16| {
         let mut section = json!({ "listen": [hosts.listen(machine, port)] });
-        if hosts.https != Https::Off {
+        if hosts.https.ends_at_nodes() {
             section["tls"] = json!({ "certificate_file": "tls/clients.crt", "key_file": "tls/clients.key" });
+        }
+        section
+    };
+    // Clients follow the links of version discovery, so these must say https even if the proxy is not trusted.
+    let linked = |role: Role, port: u16| {
+        let mut section = served(port);
+        if let Some(url) = hosts.url(role, port).filter(|_| hosts.https == Https::Proxy) {
+            section["public_url"] = json!(url);
         }
         section
     };
@@ -139,10 +147,10 @@ fn planned(plan: &PlannedCluster, machine: &Machine) -> Table {
                 config["proxy"]["region"] = json!(hosts.region);
                 config["proxy"]["swift"] = json!({ "listen": [hosts.listen(machine, ports.swift)] });
             }
-            Role::Identity => config["identity"] = served(ports.identity),
-            Role::Image => config["image"] = served(ports.image),
+            Role::Identity => config["identity"] = linked(*role, ports.identity),
+            Role::Image => config["image"] = linked(*role, ports.image),
             Role::Compute => {
-                config["compute"] = served(ports.compute);
+                config["compute"] = linked(*role, ports.compute);
                 config["compute"]["image_url"] = json!(image_url(plan, machine));
             }
         }

@@ -339,7 +339,7 @@ fn both_trusted(hosts: &Hosts, shown: &Path, again: &str) -> String {
             ", and every client has {}, and every host of machines too, as its ca_file",
             pasted(&shown.join("clients/ca.crt"))
         ),
-        Https::Own | Https::Off => String::new(),
+        Https::Own | Https::Off | Https::Proxy => String::new(),
     };
     format!(
         "\nThe machines trust a new CA beside the old one. When the commands of all runs have been run{clients}, end the old \

@@ -18,7 +18,7 @@ use super::authorities::BOTH;
 use super::ca_change::CaChange;
 use super::difference::{Difference, Leaving, MachineChange};
 use super::files::endpoints;
-use super::hosts::{Https, Machine};
+use super::hosts::Machine;
 use super::planned::PlannedCluster;
 
 /// Some commands and what they are for.
@@ -99,7 +99,7 @@ fn go_over(difference: &Difference, folder: &Path) -> Vec<Step> {
     let both = pasted(&folder.join(BOTH));
     let certificates = |machine: &Machine| {
         let tls = pasted(&folder.join("machines").join(&machine.name).join("tls"));
-        let has_clients = difference.after.hosts.https != Https::Off;
+        let has_clients = difference.after.hosts.https.ends_at_nodes();
         let of_clients = if has_clients {
             format!(" {tls}/clients.*")
         } else {
