@@ -49,7 +49,9 @@ impl Computer {
         for quiet in ["apt-get", "apt-cache", "npm"] {
             computer.stub(quiet, "echo \"$0 $*\" >>\"$HOME/calls\"");
         }
-        computer.write(".cache/halo/venv/bin/promtool", "");
+        for unpacked in ["promtool", "nginx", "haproxy", "caddy", "ansible-playbook"] {
+            computer.write(&format!(".cache/halo/venv/bin/{unpacked}"), "");
+        }
         computer.write(".cache/halo/venv/bin/pip", "");
         computer.write(
             ".cache/halo/venv/bin/python3",

@@ -92,8 +92,7 @@ pub fn start(settings: &LogSettings) -> Result<(), ParseError> {
     Ok(())
 }
 
-/// Whatever the filter says: below `info`, s3s writes the signature that a refused request should have had, and whoever
-/// reads that may send it.
+/// Whatever the filter says: below `info`, s3s writes whole requests, with their headers and documents.
 fn may_be_told(line: &Metadata<'_>) -> bool {
     let target = line.target();
     let is_s3s = target == "s3s" || target.starts_with("s3s::");

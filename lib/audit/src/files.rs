@@ -42,6 +42,8 @@ impl Files {
 
     /// Appends whole lines, and removes from `lines` those that were written.
     pub(crate) fn append(&mut self, lines: &mut Vec<u8>) -> io::Result<()> {
+        // Processes may share a log. Where the folder cannot be locked, writing still beats losing lines.
+        let _locked = self.folder().and_then(|folder| folder.lock().map(|()| folder));
         while !lines.is_empty() {
             let mut file = self.open()?;
             let length = end_last_line(&mut file)?;
@@ -63,6 +65,9 @@ impl Files {
             }
             metrics::counter!(WRITTEN).increment(lines.drain(..=last).filter(is_end).count() as u64);
             self.unsynced = Some(file);
+            if length == 0 {
+                self.folder()?.sync_all()?;
+            }
         }
         Ok(())
     }
@@ -83,14 +88,16 @@ impl Files {
         }
     }
 
+    fn folder(&self) -> io::Result<File> {
+        let parent = self.path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        File::open(parent.unwrap_or(Path::new(".")))
+    }
+
+    /// Shifts files only up to the first free number, so that repeating a failed rotation deletes nothing more.
     fn rotate(&self) -> io::Result<()> {
-        for age in (1..FILES).rev() {
-            match fs::rename(aged(&self.path, age - 1), aged(&self.path, age)) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                _ => {}
-            }
-        }
-        Ok(())
+        let free = (1..FILES).find(|age| !aged(&self.path, *age).exists());
+        let mut ages = (1..=free.unwrap_or(FILES - 1)).rev();
+        ages.try_for_each(|age| fs::rename(aged(&self.path, age - 1), aged(&self.path, age)))
     }
 }
 
@@ -109,4 +116,23 @@ fn end_last_line(file: &mut File) -> io::Result<u64> {
     }
     file.write_all(b"\n")?;
     Ok(length + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rotation_that_keeps_failing_deletes_one_old_file_at_most() {
+        let folder = tempfile::tempdir().unwrap();
+        let files = Files::new(folder.path().join("audit.log"), 0);
+        // Without a current file the last rename fails, as it does for an append-only one.
+        for age in 1..FILES {
+            fs::write(aged(&files.path, age), "old").unwrap();
+        }
+        for _ in 0..FILES {
+            files.rotate().unwrap_err();
+        }
+        assert_eq!(oldest_first(&files.path).filter(|path| path.exists()).count(), 6);
+    }
 }

@@ -9,8 +9,8 @@ use s3s::{S3Error, S3Result};
 use super::answer::Details;
 use super::errors::{error, error_with};
 use super::query::Query;
-use super::signed::Signed;
 use super::sigv4::{Canonical, ChunkSigner, Scope};
+use super::sigv4_parse::Signed;
 
 /// The key with this id.
 pub(crate) async fn find_key(keys: &dyn KeySource, access_key: &str) -> S3Result<Arc<AccessKey>> {

@@ -133,11 +133,11 @@ pub(crate) async fn create(
         let text = format!("You own this bucket already, and it keeps its storage policy {its}");
         return Err(error_with("BucketAlreadyOwnedByYou", text));
     }
-    if !tags.is_empty() {
-        tagging::set_first(edge, &caller, &bucket, &tags).await?;
-    }
     if created == Created::AlreadyOwned && &*edge.region != DEFAULT_REGION {
         return Err(error("BucketAlreadyOwnedByYou"));
+    }
+    if !tags.is_empty() {
+        tagging::set_first(edge, &caller, &bucket, &tags).await?;
     }
     Ok(S3Response::new(dto::CreateBucketOutput {
         location: Some(format!("/{name}")),

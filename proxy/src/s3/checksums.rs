@@ -122,6 +122,14 @@ impl Promise {
         self.header.as_ref().map(|(algorithm, _)| *algorithm).or(self.trailer)
     }
 
+    /// The checksum that the client sent, once its body has ended.
+    pub(crate) fn sent(&self, trailers: Option<&Trailers>) -> Option<Checksum> {
+        let from_trailer = || Some((self.trailer?, from_trailer(trailers, self.trailer?).ok()?));
+        let (algorithm, value) = self.header.clone().or_else(from_trailer)?;
+        let kind = ChecksumKind::FullObject;
+        Some(Checksum { algorithm, kind, value })
+    }
+
     /// True when the promised checksum is that of an empty body.
     pub(crate) fn is_of_nothing(&self) -> bool {
         let header = self.header.as_ref();

@@ -63,7 +63,7 @@ fn entry(asked: &ObjectIdentifier) -> S3Result<(Key, VersionSelector, Condition)
         Some("*") => Condition::Present,
         Some(tag) => Condition::ETagIn(parse_etag(tag.trim_matches('"')).into_iter().collect()),
     };
-    let selector = version_selector(asked.version_id.as_deref().filter(|version| !version.is_empty()))?;
+    let selector = version_selector(asked.version_id.as_deref())?;
     Ok((asked.key.clone().into_bytes(), selector, condition))
 }
 

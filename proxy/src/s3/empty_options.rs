@@ -6,14 +6,9 @@
 use http::{HeaderMap, HeaderName};
 
 use super::query::Query;
+use super::stored_headers;
 
-const HEADERS: [&str; 29] = [
-    "cache-control",
-    "content-disposition",
-    "content-encoding",
-    "content-language",
-    "content-type",
-    "expires",
+const HEADERS: [&str; 22] = [
     "range",
     "x-amz-acl",
     "x-amz-bucket-object-lock-enabled",
@@ -36,7 +31,6 @@ const HEADERS: [&str; 29] = [
     "x-amz-website-redirect-location",
     "x-delete-after",
     "x-delete-at",
-    "x-robots-tag",
 ];
 const HEADER_PREFIXES: [&str; 4] = [
     "x-amz-copy-source-server-side-encryption",
@@ -58,7 +52,9 @@ const PARAMETERS: [&str; 9] = [
 
 /// Whether this header with an empty value means the same as no header.
 pub(crate) fn is_optional_header(name: &str) -> bool {
-    HEADERS.contains(&name) || HEADER_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+    HEADERS.contains(&name)
+        || stored_headers::STANDARD.contains(&name)
+        || HEADER_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Removes them from a request whose signature has been verified.

@@ -5,8 +5,6 @@
 //! condition  = {"field": "value"} | ["eq" | "starts-with", "$field", "value"] | ["content-length-range", min, max]
 //! signature  = V4: hex(HMAC(key of the scope, policy))     V2, when it is on: base64(HMAC-SHA1(secret, policy))
 //! ```
-//! s3s verifies forms too, but only with the whole file in memory; what is signed is one opaque text, so it is verified
-//! here and the file streams.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -19,7 +17,7 @@ use time::format_description::well_known::Iso8601;
 use super::errors::{error, error_with, invalid_argument};
 use super::form::Fields;
 use super::guard::V2_IS_OFF;
-use super::signed::parse_amz_date;
+use super::sigv4_parse::parse_amz_date;
 use super::{sigv2, sigv4};
 
 /// Fields that no condition need name: they say who signed, or are the policy, or are declared meaningless.

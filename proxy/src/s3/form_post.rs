@@ -27,17 +27,8 @@ use super::location::Address;
 use super::query::Query;
 use super::request::Ticket;
 use super::upload::body_error;
-use super::{auth, tagging, xml_request, xml_schema};
+use super::{auth, stored_headers, tagging, xml_request, xml_schema};
 
-/// Fields that are headers of the PUT under their own names.
-const HEADERS: [&str; 6] = [
-    "cache-control",
-    "content-disposition",
-    "content-encoding",
-    "content-language",
-    "content-type",
-    "expires",
-];
 /// Fields that begin like headers and belong to the signature.
 const SIGNATURE: [&str; 4] = ["x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-signature"];
 
@@ -182,7 +173,7 @@ fn headers(fields: &Fields, host: &str) -> S3Result<HeaderMap> {
         match name {
             "acl" => put("x-amz-acl", value)?,
             "tagging" => put("x-amz-tagging", &tags(value)?)?,
-            name if HEADERS.contains(&name) => put(name, value)?,
+            name if stored_headers::STANDARD.contains(&name) => put(name, value)?,
             name if name.starts_with("x-amz-") && !SIGNATURE.contains(&name) => put(name, value)?,
             _ => {}
         }

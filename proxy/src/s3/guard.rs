@@ -11,8 +11,8 @@ use super::errors::{error, error_with, invalid_argument, invalid_request, not_im
 use super::names::parse_http_date;
 use super::query::Query;
 use super::refuse;
-use super::signed::{Presigned, Signed, amz_date, parse_amz_date};
 use super::sigv2::{SIGNED_PARAMETERS, SignedV2};
+use super::sigv4_parse::{Presigned, Signed, amz_date, parse_amz_date};
 
 /// How far a client's clock may be off, in seconds (AWS: 15 minutes).
 const SKEW_SECONDS_MAX: i64 = 900;
@@ -121,7 +121,7 @@ pub(crate) fn is_v4_parameter(name: &str) -> bool {
     NAMES.iter().any(|known| known.eq_ignore_ascii_case(name))
 }
 
-/// Bounds the header section.
+/// Bounds the header section, and refuses a host that not every layer could read.
 pub(crate) fn bounded(headers: &HeaderMap) -> S3Result<()> {
     let bytes: usize = headers
         .iter()
@@ -129,6 +129,8 @@ pub(crate) fn bounded(headers: &HeaderMap) -> S3Result<()> {
         .sum();
     if bytes > HEADER_BYTES_MAX {
         Err(error("RequestHeaderSectionTooLarge"))
+    } else if headers.get_all(header::HOST).iter().any(|host| host.to_str().is_err()) {
+        Err(invalid_request("The Host header is not ASCII."))
     } else {
         Ok(())
     }
@@ -160,7 +162,7 @@ fn known_key(access_key: &str) -> S3Result<()> {
 
 /// A header that must be signed: S3's own, and what ends an object. `x-amz-cf-id` is the exception: CloudFront adds it on the
 /// way, and nothing reads it.
-fn is_told(name: &str) -> bool {
+fn must_be_signed(name: &str) -> bool {
     let own = name.starts_with("x-amz-") && name != "x-amz-cf-id";
     own || matches!(name, "host" | "x-delete-at" | "x-delete-after")
 }
@@ -169,7 +171,7 @@ fn is_told(name: &str) -> bool {
 fn covered(signed: &Signed, headers: &HeaderMap) -> S3Result<()> {
     let listed = |name: &str| signed.headers.iter().any(|listed| listed == name);
     let names = headers.keys().map(HeaderName::as_str);
-    let unsigned: Vec<&str> = names.filter(|name| is_told(name) && !listed(name)).collect();
+    let unsigned: Vec<&str> = names.filter(|name| must_be_signed(name) && !listed(name)).collect();
     if !unsigned.is_empty() || !listed("host") {
         let names = if unsigned.is_empty() {
             "host".to_owned()
@@ -273,13 +275,12 @@ fn presigned(query: &Query, headers: &HeaderMap, now: i64) -> S3Result<Signed> {
     if expires == 0 || now > at.saturating_add(expires) {
         return Err(error_with("AccessDenied", "Request has expired"));
     }
-    let streaming = headers
-        .get("x-amz-content-sha256")
-        .is_some_and(|value| value.as_bytes().starts_with(b"STREAMING-"));
-    if streaming {
-        Err(not_implemented("a chunked payload of a presigned request"))
-    } else {
-        Ok(signed)
+    match headers.get("x-amz-content-sha256").map(HeaderValue::as_bytes) {
+        Some(hash) if hash.starts_with(b"STREAMING-") => {
+            Err(not_implemented("a chunked payload of a presigned request"))
+        }
+        Some(_) => framing(&Method::PUT, headers).map(|_| signed),
+        None => Ok(signed),
     }
 }
 
@@ -348,7 +349,7 @@ pub fn fuzz(bytes: &[u8]) -> String {
             let signed = matches!(mechanism, Mechanism::Header { .. } | Mechanism::Presigned(_));
             let listed = signed_names(&query, &headers);
             let amz = before.keys().map(HeaderName::as_str);
-            let mut amz = amz.filter(|name| is_told(name));
+            let mut amz = amz.filter(|name| must_be_signed(name));
             assert!(
                 !signed || amz.all(|name| listed.iter().any(|listed| listed == name)),
                 "SEC-1: every x-amz-* header and host is signed"

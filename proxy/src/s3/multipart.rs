@@ -85,7 +85,7 @@ pub(crate) async fn upload_part(
         length: declared(input.content_length),
         digests: promise.digests(),
         // What is kept is the upload's own algorithm, whatever this client promised.
-        finish: promise.finish(caller.trailers.clone(), None),
+        finish: promise.clone().finish(caller.trailers.clone(), None),
     };
     let body = upload::body(input.body, caller.ticket.clone());
     let done = edge.store.put_part(&caller.cx, &bucket, key, id, number, put, body);
@@ -95,6 +95,7 @@ pub(crate) async fn upload_part(
         ..Default::default()
     };
     show_checksum!(output, &done.checksum, 0);
+    show_checksum!(output, &promise.sent(caller.trailers.as_ref()), 0);
     Ok(S3Response::new(output))
 }
 
@@ -152,6 +153,14 @@ fn named_part(part: dto::CompletedPart, row: &UploadRow, others: &mut Vec<OtherC
             None | Some((DEFAULT_CHECKSUM, _)) => others.push((number, algorithm, value)),
             Some(_) => return Err(error("InvalidPart")),
         }
+    }
+    if let (None, Some((algorithm, ChecksumKind::Composite))) = (&checksum, row.checksum)
+        && matches!(row.state, store::UploadState::Open)
+    {
+        let algorithm = name(algorithm);
+        return Err(invalid_request(format!(
+            "The upload was created with the checksum algorithm {algorithm}, and the request has no Checksum{algorithm} for part {number}."
+        )));
     }
     Ok(CompletedPart {
         number,

@@ -100,9 +100,11 @@ enum Whitespace {
 }
 
 impl Whitespace {
-    fn merged(self, value: &[u8]) -> Vec<u8> {
+    fn merged(self, name: &str, value: &[u8]) -> Vec<u8> {
+        // In a header that Halo interprets, a no-break space that the signature ignores would change the request (SEC-1).
+        let is_free_text = name.starts_with("x-amz-meta-") || name == "content-disposition";
         let words: Vec<&[u8]> = match (self, std::str::from_utf8(value)) {
-            (Self::Unicode, Ok(text)) => text.split_whitespace().map(str::as_bytes).collect(),
+            (Self::Unicode, Ok(text)) if is_free_text => text.split_whitespace().map(str::as_bytes).collect(),
             (Self::SpaceOnly, _) => value.split(|byte| *byte == b' ').collect(),
             _ => value.split(u8::is_ascii_whitespace).collect(),
         };
@@ -112,6 +114,7 @@ impl Whitespace {
 }
 
 /// The parts of a request that a signature covers.
+#[derive(Clone)]
 pub(crate) struct Canonical<'a> {
     method: &'a str,
     path_as_sent: &'a str,
@@ -157,12 +160,27 @@ impl<'a> Canonical<'a> {
 
     /// The standard form, then the forms that clients are known to sign. All of them describe this same request.
     pub(crate) fn forms(&self, payload: &str) -> impl Iterator<Item = Vec<u8>> {
-        let as_sent = (self.path_as_sent != self.path).then_some(self.path_as_sent);
-        let paths = std::iter::once(self.path.as_str()).chain(as_sent);
-        paths.flat_map(move |path| {
-            let styles = [Whitespace::Ascii, Whitespace::Unicode, Whitespace::SpaceOnly].into_iter();
-            styles.map(move |style| self.write(path, style, payload, false))
-        })
+        let others = std::iter::once_with(move || self.other_forms(payload));
+        std::iter::once(self.standard(payload)).chain(others.flatten())
+    }
+
+    fn other_forms(&self, payload: &str) -> Vec<Vec<u8>> {
+        let mut capitalized = self.clone();
+        for (name, value) in &mut capitalized.headers {
+            // As AWS's SDK for Go v1 writes it.
+            if *name == "expect" && *value == Some(b"100-continue") {
+                *value = Some(b"100-Continue");
+            }
+        }
+        let mut forms = Vec::new();
+        for request in [self, &capitalized] {
+            for path in [self.path.as_str(), self.path_as_sent] {
+                let styles = [Whitespace::Ascii, Whitespace::Unicode, Whitespace::SpaceOnly];
+                forms.extend(styles.map(|style| request.write(path, style, payload, false)));
+            }
+        }
+        forms.dedup();
+        forms
     }
 
     /// The standard form for an error message, without secrets.
@@ -182,7 +200,7 @@ impl<'a> Canonical<'a> {
             let hidden = masked && !value.is_empty() && !may_be_shown(name);
             text.extend_from_slice(name.as_bytes());
             text.push(b':');
-            text.extend(whitespace.merged(if hidden { MASK.as_bytes() } else { value }));
+            text.extend(whitespace.merged(name, if hidden { MASK.as_bytes() } else { value }));
             text.push(b'\n');
         }
         let names: Vec<&str> = self.headers.iter().map(|(name, _)| *name).collect();

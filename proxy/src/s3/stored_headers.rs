@@ -13,7 +13,7 @@ use store::{Attributes, ObjectRow};
 use super::errors::error;
 use crate::header_bytes::{to_bytes, to_text};
 
-const STANDARD: [&str; 7] = [
+pub(crate) const STANDARD: [&str; 7] = [
     "content-type",
     "cache-control",
     "content-disposition",
@@ -64,7 +64,7 @@ impl StoredHeaders {
 
     /// The user metadata, sorted by name.
     pub(crate) fn user(&self) -> S3Result<Attributes> {
-        let lengths = self.user.iter().map(|(name, value)| name.len() + to_bytes(value).len());
+        let lengths = self.user.iter().map(|(name, value)| name.len() + counted_bytes(value));
         if lengths.sum::<usize>() > METADATA_BYTES_MAX {
             return Err(error("MetadataTooLarge"));
         }
@@ -85,6 +85,12 @@ pub(crate) fn write(object: &ObjectRow, headers: &mut HeaderMap) {
     for (name, value) in &object.user {
         put(&format!("{METADATA_PREFIX}{name}"), &encoded(value));
     }
+}
+
+/// AWS counts encoded words after decoding them, and they can be three times as long as their text.
+fn counted_bytes(value: &str) -> usize {
+    let is_encoded = value.starts_with("=?") && value.ends_with("?=");
+    to_bytes(value).len() / if is_encoded { 3 } else { 1 }
 }
 
 /// `aws-chunked` describes the transfer, not the object.

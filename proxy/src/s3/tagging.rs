@@ -115,8 +115,12 @@ pub(crate) fn from_element(list: &Element) -> S3Result<Attributes> {
 pub(crate) async fn set_first(edge: &Edge, caller: &Caller, bucket: &Bucket, tags: &Attributes) -> S3Result<()> {
     let document = Bytes::from(serde_json::to_vec(tags).map_err(|_| error("InternalError"))?);
     let (config, _) = edge.store.bucket_state(&caller.cx, bucket).await.map_err(from_store)?;
-    match config.documents.get(DOCUMENT) {
-        Some(stored) if *stored == document => Ok(()),
+    let stored = config
+        .documents
+        .get(DOCUMENT)
+        .map(|stored| serde_json::from_slice::<Attributes>(stored));
+    match stored.transpose().map_err(|_| error("InternalError"))? {
+        Some(stored) if tags.iter().all(|tag| stored.contains(tag)) => Ok(()),
         Some(_) => Err(error_with(
             "BucketAlreadyOwnedByYou",
             "You own this bucket already, and it keeps its tags. Change them with PutBucketTagging.",

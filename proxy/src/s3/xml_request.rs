@@ -15,6 +15,8 @@ use super::xml_schema::{self, Content, Schema};
 /// Enough for 10,000 parts with all their fields.
 const ELEMENTS_MAX: usize = 100_000;
 const ATTRIBUTES_MAX: usize = 16;
+/// Bounds the namespace, which is compared for each element.
+const START_TAG_BYTES_MAX: usize = 1024;
 /// The longest text of one element, in bytes.
 const TEXT_BYTES_MAX: usize = 64 << 10;
 /// How much of a name or value an error message quotes, in characters.
@@ -105,12 +107,13 @@ impl<'a> Parser<'a> {
             match self.next()? {
                 Item::Start(start) if root.is_none() => {
                     let name = start.local_name().into_inner();
-                    if name != schema.root && !schema.any_root {
+                    if !schema.has_root(name) {
                         return Err(format!("the root element is {}, not {}", quoted(name), schema.root));
                     }
                     root = self.element(&start, schema.root, schema.content)?;
                 }
-                Item::Text(text) if text.trim_ascii().is_empty() => {}
+                // Some C clients send the NUL that ends their string.
+                Item::Text(text) if text.trim_end_matches('\0').trim_ascii().is_empty() => {}
                 Item::Eof => return root.ok_or_else(|| format!("the element {} is missing", schema.root)),
                 _ => return Err("there is content outside the root element".to_owned()),
             }
@@ -194,6 +197,9 @@ impl<'a> Parser<'a> {
         if self.elements > ELEMENTS_MAX {
             return Err(format!("the document has more than {ELEMENTS_MAX} elements"));
         }
+        if start.len() > START_TAG_BYTES_MAX {
+            return Err(format!("a start tag is longer than {START_TAG_BYTES_MAX} bytes"));
+        }
         match self.reader.resolver().resolve_element(start.name()).0 {
             ResolveResult::Unbound => Ok(()),
             ResolveResult::Bound(given) if self.namespace.get_or_insert_with(|| given.0.to_owned()) == given.0 => {
@@ -235,6 +241,8 @@ fn typed(mut element: Element, content: Content) -> Result<Option<Element>, Stri
     element.text = match content {
         Content::Text | Content::Group(_) => return Ok(Some(element)),
         Content::Echo => return Ok(None),
+        Content::Default(value) if token.is_empty() || token.eq_ignore_ascii_case(value) => return Ok(None),
+        Content::Default(value) => return Err(format!("{name} is supported only with the value {value}")),
         Content::OptionalToken | Content::Boolean | Content::Integer if token.is_empty() => return Ok(None),
         Content::Token | Content::OptionalToken => token.to_owned(),
         Content::Boolean => match token.to_ascii_lowercase().as_str() {
@@ -258,8 +266,10 @@ fn quoted(text: &str) -> String {
 pub fn fuzz(bytes: &[u8]) -> String {
     use s3s::xml::{Deserialize, Deserializer};
 
-    let Ok(root) = read(bytes, xml_schema::DELETE) else {
-        return "refused".to_owned();
+    let root = match text::read(bytes).map(|text| Parser::new(text).document(xml_schema::DELETE)) {
+        Ok(Ok(root)) => root,
+        Ok(Err(reason)) => return reason.split(' ').take(2).collect(),
+        Err(_) => return "no text".to_owned(),
     };
     let xml = root.to_xml();
     let Ok(delete) = s3s::dto::Delete::deserialize(&mut Deserializer::new(xml.as_bytes())) else {

@@ -21,6 +21,8 @@ pub(crate) enum Content {
     Integer,
     /// Text that repeats what the server reported earlier and asks for nothing.
     Echo,
+    /// Another server's extension, accepted only with the value that asks for nothing.
+    Default(&'static str),
     /// These children. Only a name that ends with `*` may be repeated.
     Group(&'static [(&'static str, Content)]),
 }
@@ -31,15 +33,25 @@ use Content::{Boolean, Echo, Group, Integer, OptionalToken, Text, Token};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Schema {
     pub(crate) root: &'static str,
-    /// Whether the root may have any name.
-    pub(crate) any_root: bool,
+    /// Other names of the root that clients send; `*` is any.
+    aliases: &'static [&'static str],
     pub(crate) content: Content,
+}
+
+impl Schema {
+    const fn or_root(self, aliases: &'static [&'static str]) -> Self {
+        Self { aliases, ..self }
+    }
+
+    pub(crate) fn has_root(&self, name: &str) -> bool {
+        name == self.root || self.aliases.iter().any(|alias| *alias == name || *alias == "*")
+    }
 }
 
 const fn schema(root: &'static str, children: &'static [(&'static str, Content)]) -> Schema {
     Schema {
         root,
-        any_root: false,
+        aliases: &[],
         content: Group(children),
     }
 }
@@ -53,10 +65,12 @@ const CREATE_BUCKET: Schema = schema(
     &[
         ("LocationConstraint", Token),
         ("Tags", TAGS),
+        ("StorageClass", Content::Default("STANDARD")),
         ("Location", Group(&[("Name", Token), ("Type", Token)])),
         ("Bucket", Group(&[("DataRedundancy", Token), ("Type", Token)])),
     ],
-);
+)
+.or_root(&["CreateBucketConstraint"]);
 
 const OBJECT: Content = Group(&[
     ("Key", Text),
@@ -71,24 +85,25 @@ pub(crate) const DELETE: Schema = schema("Delete", &[("Object*", OBJECT), ("Quie
 const PART: Content = Group(&[
     ("PartNumber", Integer),
     ("ETag", Token),
-    ("ChecksumCRC32", Token),
-    ("ChecksumCRC32C", Token),
-    ("ChecksumCRC64NVME", Token),
-    ("ChecksumSHA1", Token),
-    ("ChecksumSHA256", Token),
+    ("ChecksumCRC32", OptionalToken),
+    ("ChecksumCRC32C", OptionalToken),
+    ("ChecksumCRC64NVME", OptionalToken),
+    ("ChecksumSHA1", OptionalToken),
+    ("ChecksumSHA256", OptionalToken),
     ("LastModified", Echo),
     ("Size", Echo),
 ]);
 
 /// AWS and MinIO ignore the name of this root, so clients use several.
-const COMPLETE: Schema = Schema {
-    any_root: true,
-    ..schema("CompleteMultipartUpload", &[("Part*", PART)])
-};
+const COMPLETE: Schema = schema("CompleteMultipartUpload", &[("Part*", PART)]).or_root(&["*"]);
 
 const VERSIONING: Schema = schema(
     "VersioningConfiguration",
-    &[("Status", Token), ("MfaDelete", OptionalToken)],
+    &[
+        ("Status", Token),
+        ("MfaDelete", OptionalToken),
+        ("ExcludeFolders", Content::Default("false")),
+    ],
 );
 
 const CORS_RULE: Content = Group(&[
@@ -100,7 +115,10 @@ const CORS_RULE: Content = Group(&[
     ("MaxAgeSeconds", Integer),
 ]);
 
-const CORS: Schema = schema("CORSConfiguration", &[("CORSRule*", CORS_RULE)]);
+const CORS: Schema = schema(
+    "CORSConfiguration",
+    &[("CORSRule*", CORS_RULE), ("ResponseVary", Content::Default("false"))],
+);
 
 const PUBLIC_ACCESS_BLOCK: Schema = schema(
     "PublicAccessBlockConfiguration",

@@ -446,6 +446,7 @@ async fn complete_verifies_a_checksum_that_the_upload_was_not_begun_with() {
     let of_upload = |call: Call| call.query("uploadId", &begun.element("UploadId"));
     let part = of_upload(Call::put("/bkt/k")).query("partNumber", "1").body("hello");
     let part = part.header("x-amz-checksum-crc32", CRC32).send(&edge).await.ok();
+    assert_eq!(part.header("x-amz-checksum-crc32"), CRC32);
     let complete = |checksums: &[&str]| {
         let etag = part.header("etag");
         let named = |crc| {

@@ -171,7 +171,11 @@ async fn ask(edge: &Edge, call: &Call) -> Given {
     let made = call.signature.apply(call, &edge.address.to_string());
     let mut request = Request::builder().method(call.method).uri(made.target(&call.path));
     // A server gives a body the length that is declared, so there is none but the true one.
-    for (name, value) in made.headers.iter().filter(|(name, _)| name != "content-length") {
+    for (name, value) in made
+        .headers
+        .iter()
+        .filter(|(name, _)| name != "content-length" && !call.removed.contains(&name.as_str()))
+    {
         request = request.header(name, value);
     }
     let request = request.header("content-length", made.body.len());
@@ -265,6 +269,30 @@ async fn sec_1_no_word_lets_a_reader_write() {
 #[tokio::test]
 async fn sec_1_no_word_lets_a_key_outdo_the_credential_that_made_it() {
     walk(signed("delegated", "delegated-secret"), &[]).await;
+}
+
+#[tokio::test]
+async fn sec_1_no_tolerated_form_of_a_signature_opens_anything() {
+    let Filled { edge, upload, .. } = filled(false).await;
+    let before = seen(&edge).await;
+    for (operation, _) in OPERATIONS {
+        for signature in [
+            signed("alt", "alt-secret"),
+            signed("reader", "reader-secret"),
+            signed("main", "wrong"),
+        ] {
+            let call = of(operation, &upload).signed(signature);
+            let plain = ask(&edge, &call).await;
+            let tolerated = Call {
+                region: "RegionOne",
+                removed: vec!["expect", "x-amz-security-token"],
+                ..call.header("expect", "100-continue").header("x-amz-security-token", "")
+            };
+            let given = ask(&edge, &tolerated.query("x-amz-storage-class", "").query("max-keys", "")).await;
+            assert_eq!(given.status, plain.status, "{operation}");
+        }
+    }
+    assert_eq!(seen(&edge).await, before);
 }
 
 /// What the owner keeps beside the objects that URLs are signed for: a tag, the name of an upload, who may ask from a page.

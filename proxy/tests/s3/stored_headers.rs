@@ -84,6 +84,7 @@ async fn user_metadata_comes_back_as_given_and_utf8_as_aws_encodes_it() {
         "=?UTF-8?B?YQ==?=",
         "=?UTF-8?B?DQo=?=",
         &LATIN_1.to_string(),
+        &format!("=?UTF-8?Q?{}?=", "=C3=BC".repeat(900)),
     ] {
         assert!(has(&round_trip(value).await, "x-amz-meta-a", value), "{value}");
     }

@@ -32,6 +32,7 @@ async fn a_header_that_a_proxy_removed_is_verified_with_its_only_value() {
             without("content-length", "0", put()),
             without("content-length", "0", Call::delete("/bkt/k").signed(signature)),
             without("expect", "100-continue", put().body("x")),
+            without("expect", "100-Continue", put().body("x")),
             without("accept-encoding", "identity", put()),
             without("x-amz-acl", "", put()),
             without("transfer-encoding", "chunked", put().body("x")).unsigned("content-length", "1"),
@@ -81,6 +82,28 @@ async fn sec_1_a_request_means_the_same_however_it_is_spelled() {
         .await
         .ok();
     assert_eq!(Call::get("/bkt/k").send(&edge).await.text(), "no XML");
+}
+
+/// Some SDKs sign a no-break space as whitespace. Added to `Host`, it once turned a key into a bucket's name.
+#[tokio::test]
+async fn sec_1_a_no_break_space_is_ignored_only_in_free_text() {
+    let edge = Edge::with_bucket().await;
+    let host = edge.address.to_string();
+    for (name, value, status) in [
+        ("host", host.as_str(), 400),
+        ("x-amz-content-sha256", "UNSIGNED-PAYLOAD", 400),
+        ("content-type", "image/png", 403),
+        ("if-unmodified-since", "Thu, 01 Jan 2015 00:00:00 GMT", 403),
+        ("x-amz-tagging", "a=b", 403),
+        ("x-amz-meta-a", "b", 200),
+        ("content-disposition", "inline", 200),
+    ] {
+        let put = Call::put("/bkt/k").signed(URL);
+        let put = if name == "host" { put } else { put.header(name, value) };
+        let (text, line) = (String::from_utf8(put.bytes(&edge)).unwrap(), format!("{name}: {value}"));
+        let changed = text.replacen(&line, &format!("{line}\u{a0}"), 1);
+        assert_eq!(edge.raw(changed.as_bytes()).await.status, status, "{name}");
+    }
 }
 
 #[tokio::test]

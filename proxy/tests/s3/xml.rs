@@ -75,6 +75,7 @@ async fn a_document_that_cannot_be_read_whole_deletes_nothing() {
         format!("<Delete>{object}</Delete><Delete/>"),
         format!("<Delete>{object}"),
         format!("<Other>{object}</Other>"),
+        format!("<Delete xmlns='{}'>{object}</Delete>", "a".repeat(1024)),
         format!("<Delete a=b>{object}</Delete>"),
         format!("<Delete>{object}<Quiet>maybe</Quiet></Delete>"),
         format!("<Delete>{object}<Object><Key>k&e;</Key></Object></Delete>"),
@@ -88,6 +89,8 @@ async fn a_document_that_cannot_be_read_whole_deletes_nothing() {
     ] {
         assert_eq!(delete(&edge, &document).await.error(), "400 MalformedXML", "{document}");
     }
+    let no_version = delete(&edge, "<Delete><Object><Key>k</Key><VersionId/></Object></Delete>").await;
+    assert_eq!(no_version.element("Code"), "InvalidArgument");
     assert!(exists(&edge, "k").await);
 }
 
@@ -118,7 +121,9 @@ async fn documents_that_aws_or_minio_accept_are_accepted() {
         let part = of_upload(Call::put("/bkt/m")).query("partNumber", "1").body(root);
         let etag = part.send(&edge).await.ok().header("etag").to_owned();
         let complete = |number: &str| {
-            let part = format!("<PartNumber>{number}</PartNumber><ETag>\n<![CDATA[{etag}]]>\n</ETag><Size>9</Size>");
+            let part = format!(
+                "<PartNumber>{number}</PartNumber><ETag>\n<![CDATA[{etag}]]>\n</ETag><Size>9</Size><ChecksumSHA1/>"
+            );
             of_upload(Call::post("/bkt/m")).body(format!("<{root}><Part>{part}</Part></{root}>"))
         };
         complete("1x").send(&edge).await.is("400 MalformedXML");
@@ -143,6 +148,13 @@ async fn every_operation_with_a_document_has_a_schema() {
     let minio = "<VersioningConfiguration><Status>Enabled</Status><ExcludeFolders>true</ExcludeFolders></VersioningConfiguration>";
     let refused = Call::put("/bkt").query("versioning", "").body(minio).send(&edge).await;
     assert!(refused.is("400 MalformedXML").text().contains("ExcludeFolders"));
+    let neutral = minio.replace("true", "false") + "\0";
+    Call::put("/bkt")
+        .query("versioning", "")
+        .body(neutral)
+        .send(&edge)
+        .await
+        .ok();
 }
 
 #[tokio::test]
@@ -152,6 +164,8 @@ async fn a_new_bucket_keeps_its_tags() {
         let tags = format!("<Tags><Tag><Key>{key}</Key><Value>a&amp;b</Value></Tag></Tags>");
         Call::put("/bkt").body(format!("<CreateBucketConfiguration>{tags}</CreateBucketConfiguration>"))
     };
+    let old_sdk = Call::put("/old").body("<CreateBucketConstraint><LocationConstraint/></CreateBucketConstraint>");
+    old_sdk.send(&edge).await.ok();
     create("aws:team").send(&edge).await.is("400 InvalidTag");
     let url = create("team").signed(Signature::Presigned { expires: 60, at: None });
     url.send(&edge).await.is("403 AccessDenied");
@@ -161,6 +175,9 @@ async fn a_new_bucket_keeps_its_tags() {
     create("other").send(&edge).await.is("409 BucketAlreadyOwnedByYou");
     let tags = Call::get("/bkt").query("tagging", "").send(&edge).await.ok();
     assert_eq!(tags.elements("Tag"), ["<Key>team</Key><Value>a&amp;b</Value>"]);
+    let more = tags.text().replace("</TagSet>", "<Tag><Key>more</Key></Tag></TagSet>");
+    Call::put("/bkt").query("tagging", "").body(more).send(&edge).await.ok();
+    create("team").send(&edge).await.ok();
 }
 
 #[tokio::test]
