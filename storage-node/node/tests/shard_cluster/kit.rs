@@ -317,7 +317,11 @@ impl Cluster {
             if let Some(found) = look().await {
                 return found;
             }
-            assert!(began.elapsed() < PATIENCE, "waited too long until {what}");
+            assert!(
+                began.elapsed() < PATIENCE,
+                "waited too long until {what}: {}",
+                self.report()
+            );
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
@@ -329,9 +333,22 @@ impl Cluster {
             if let Some(found) = look() {
                 return found;
             }
-            assert!(began.elapsed() < PATIENCE, "waited too long until {what}");
+            assert!(
+                began.elapsed() < PATIENCE,
+                "waited too long until {what}: {}",
+                self.report()
+            );
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
+    }
+
+    fn report(&self) -> String {
+        let statuses: Vec<_> = self
+            .running()
+            .into_iter()
+            .map(|node| self.node(node).status())
+            .collect();
+        format!("{statuses:#?}")
     }
 
     pub(crate) async fn applied(&self, node: NodeId, shard: ShardId, index: u64) {
