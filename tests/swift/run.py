@@ -15,7 +15,7 @@ sys.path.append(str(Path(__file__).resolve().parents[1]))
 from kit import runner  # noqa: E402
 from kit.cluster import Cluster, variables  # noqa: E402
 
-CASES = ("main_job", "keystone", "matrix", "backups", "sync")
+SMALL = ("main_job", "keystone", "matrix", "backups")
 # The old authentication opens projects to clients that hold S3 keys; it is off by default.
 V1 = {"HALO_PROXY__SWIFT__V1_ACCESS_KEYS": "true"}
 
@@ -34,7 +34,7 @@ class World(runner.World):
 
 
 def main() -> int:
-    frame = runner.Runner("swift", __doc__, CASES, CASES)
+    frame = runner.Runner("swift", __doc__, (*SMALL, "sync"), SMALL)
     options = frame.options()
     with frame.folder(options) as folder, variables(V1), Cluster(options.halo, folder / "data") as cluster:
         return frame.run(options, folder, lambda name, own: runner.module(name)(World(options, own, cluster)))
