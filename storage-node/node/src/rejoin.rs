@@ -82,7 +82,9 @@ pub(super) async fn run(
 ) {
     let looking = async {
         let (mut said, mut left_out, mut has_former) = (String::new(), None::<Instant>, true);
-        let (mut late, mut took_part) = (is_missing.then(LateStore::default), false);
+        let mut late = is_missing.then(LateStore::default);
+        // Read now, because the disk may be gone before the first look.
+        let mut took_part = context.shards.status().quarantine.is_none();
         loop {
             tokio::time::sleep(LOOK).await;
             // A disk can also go away under a running node, and come back.

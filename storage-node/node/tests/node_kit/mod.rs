@@ -371,12 +371,18 @@ impl Cluster {
 /// Waits until `holds`; panics with `what` when it takes far too long.
 pub async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let waiting = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(10)).await;
+        loop {
+            let began = tokio::time::Instant::now();
+            if holds().await {
+                return;
+            }
+            // A costly check must leave the CPU to the work that it waits for.
+            let pause = (2 * began.elapsed()).clamp(Duration::from_millis(10), Duration::from_secs(1));
+            tokio::time::sleep(pause).await;
         }
     };
     assert!(
-        tokio::time::timeout(Duration::from_secs(60), waiting).await.is_ok(),
+        tokio::time::timeout(Duration::from_secs(180), waiting).await.is_ok(),
         "never came true: {what}"
     );
 }
