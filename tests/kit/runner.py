@@ -54,6 +54,7 @@ class Runner:
         size.add_argument("--full", dest="full", action="store_true", help="every case, in full size")
         self.flags.set_defaults(full=False)
         self.flags.add_argument("--only", action="append", choices=cases, help="only this case; may be repeated")
+        self.flags.add_argument("--without", action="append", choices=cases, default=[], metavar="CASE", help="not this case; may be repeated")
         self.flags.add_argument("--report", type=Path, help="write the results as Markdown to this file")
         self.flags.add_argument("--json", action="store_true", help="print the results as JSON")
         self.flags.add_argument("--logs", type=resolved, help="folder that keeps the servers' logs of a failed case")
@@ -71,7 +72,7 @@ class Runner:
         options = self.flags.parse_args()
         every = options.full or options.all
         options.slow = [] if options.only or every else [name for name in self.cases if name not in self.small]
-        options.only = options.only or (self.cases if every else self.small)
+        options.only = [name for name in options.only or (self.cases if every else self.small) if name not in options.without]
         return options
 
     def left_out(self, options: argparse.Namespace, why: str) -> int:

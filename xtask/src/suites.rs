@@ -17,6 +17,14 @@ pub const LANES: [&[&str]; 2] = [
     &["acceptance", "swift", "faults", "operations"],
     &["machines", "openstack", "package", "hosts", "monitoring"],
 ];
+/// The lanes of `./dev test --full`, whose cases would take over two hours one after the other.
+pub const FULL_LANES: [&[&str]; 3] = [
+    &["faults", "operations"],
+    &["machines", "hosts", "package", "monitoring"],
+    &["openstack", "acceptance", "swift"],
+];
+/// Suite and case that check a latency, and therefore run after the lanes.
+pub const ALONE: (&str, &str) = ("openstack", "judging");
 /// Its full sizes take hours and up to 64 GiB of disk, so `./dev test --full` runs all its cases in their small sizes.
 pub const HOURS_IN_FULL_SIZE: &str = "acceptance";
 /// The cases of `faults` that run an earlier release begin with these words.
@@ -43,11 +51,13 @@ pub struct SuiteArgs {
 }
 
 impl SuiteArgs {
-    /// The cases of `./dev test`, or of `./dev test --full`.
+    /// The cases in the lanes of `./dev test`, or of `./dev test --full`.
     pub fn of_dev_test(suite: &str, full: bool) -> Self {
+        let without = (full && suite == ALONE.0).then_some(["--without", ALONE.1]);
         Self {
             full: full && suite != HOURS_IN_FULL_SIZE,
             all: full && suite == HOURS_IN_FULL_SIZE,
+            options: without.into_iter().flatten().map(OsString::from).collect(),
             ..Self::default()
         }
     }
@@ -256,6 +266,12 @@ with runner.folder(options) as folder:
     }
 
     #[test]
+    fn a_case_can_be_left_to_another_run() {
+        let lines = last_lines(&["--only", "sound", "--only", "wordless", "--without", "wordless"]);
+        assert_eq!(lines, "1 passed, 0 failed, 0 skipped");
+    }
+
+    #[test]
     fn a_case_that_hangs_times_out_and_the_next_one_runs() {
         let lines = last_lines(&["--only", "hangs", "--only", "sound", "--timeout", "1"]);
         assert_eq!(
@@ -282,7 +298,7 @@ with runner.folder(options) as folder:
         for folder in folders.filter(|folder| folder.join("run.py").exists()) {
             let name = folder.file_name().unwrap().to_str().unwrap();
             assert!(
-                LANES.concat().contains(&name),
+                LANES.concat().contains(&name) && FULL_LANES.concat().contains(&name),
                 "./dev test never runs tests/{name}/run.py"
             );
         }

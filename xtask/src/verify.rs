@@ -7,8 +7,8 @@ use clap::Args;
 
 use crate::cargo::{Profile, build, build_programs, cargo, need_subcommand, root, step, within};
 use crate::report::{ONLY_FULL, Outcome, Report};
-use crate::suites::{self, HOURS_IN_FULL_SIZE, LANES, SuiteArgs};
-use crate::{lint, sim, tidy, unit_tests};
+use crate::suites::{self, ALONE, FULL_LANES, HOURS_IN_FULL_SIZE, LANES, SuiteArgs};
+use crate::{lint, released, sim, tidy, unit_tests};
 
 const FUZZ_SECONDS_MAX: u32 = 600;
 
@@ -66,6 +66,12 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<Report> {
     }
     let large = format!("they take hours: run `cargo xtask {HOURS_IN_FULL_SIZE} --full`");
     report.add(HOURS_IN_FULL_SIZE, "the largest data sets", Outcome::Skipped(large));
+    if args.full {
+        // Before the lanes, whose cases would time out beside a compiler. The suite reports a build that fails.
+        released::RELEASES
+            .into_iter()
+            .for_each(|release| drop(released::program(release)));
+    }
     match build_programs(if args.full { Profile::Release } else { Profile::Debug }) {
         Ok(halo) => report.extend(end_to_end(&halo, args.full)),
         Err(error) => report.add("suites", "build", Err(error)),
@@ -81,16 +87,18 @@ fn end_to_end(halo: &Path, full: bool) -> Report {
         }
         report
     };
-    // Some full cases compare rates, and need the computer for themselves.
-    if full {
-        return run_lane(&LANES.concat());
-    }
+    let lanes = if full { &FULL_LANES[..] } else { &LANES[..] };
+    let mut report = Report::default();
     std::thread::scope(|scope| {
-        let second = scope.spawn(|| run_lane(LANES[1]));
-        let mut report = run_lane(LANES[0]);
-        report.extend(second.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
-        report
-    })
+        let running: Vec<_> = lanes.iter().map(|lane| scope.spawn(|| run_lane(lane))).collect();
+        for lane in running {
+            report.extend(lane.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        }
+    });
+    if full {
+        report.extend(suites::run(ALONE.0, halo, &SuiteArgs::default().or_only(ALONE.1)));
+    }
+    report
 }
 
 fn fuzz() -> anyhow::Result<()> {
