@@ -1,7 +1,11 @@
 #!/usr/bin/env python3
-"""Runs every command block of docs/operations.md, in order, against a real cluster.
+"""Runs the command blocks of the guides, in order, against real clusters.
 
-  run.py --halo PATH --full [--page docs/operations.md]
+  run.py --halo PATH --full [--only CASE] [--docs FOLDER]
+
+  guide                       docs/operations.md
+  restic, rclone, pgbackrest  docs/backups.md
+  from_minio                  docs/from-minio.md
 
 How a block is written: `tests/kit/page.py`.
 """
@@ -18,6 +22,7 @@ sys.path.append(str(Path(__file__).resolve().parents[1]))
 from kit import page, runner  # noqa: E402
 
 ROOT = Path(__file__).resolve().parents[2]
+CASES = ("guide", "restic", "rclone", "pgbackrest", "from_minio")
 
 
 def stop_all(folder, environment):
@@ -30,25 +35,30 @@ def stop_all(folder, environment):
 
 
 def guide(options, folder):
-    found = page.blocks(options.page.read_text())
+    file = options.docs / "operations.md"
+    found = page.blocks(file.read_text())
     (folder / "bin").mkdir()
     shutil.copy2(options.halo, folder / "bin" / "halo")
     environment = {**os.environ, "PATH": f"{folder / 'bin'}:{os.environ['PATH']}", "NO_COLOR": "1"}
     environment = {name: value for name, value in environment.items() if not name.startswith("HALO_")}
     try:
-        problem, _ = page.run_all(options.page, found, folder, environment)
+        problem, _ = page.run_all(file, found, folder, environment)
     finally:
         stop_all(folder, environment)
     assert not problem, problem
     return {"command blocks": len(found)}
 
 
+def case(options, name, folder):
+    return guide(options, folder) if name == "guide" else runner.module(name)(runner.World(options, folder))
+
+
 def main():
-    frame = runner.Runner("operations", __doc__, ("guide",), ())
-    frame.flags.add_argument("--page", default=ROOT / "docs" / "operations.md", type=Path)
+    frame = runner.Runner("operations", __doc__, CASES, ())
+    frame.flags.add_argument("--docs", default=ROOT / "docs", type=Path, help="the folder of the pages")
     options = frame.options()
     with frame.folder(options) as folder:
-        return frame.run(options, folder, lambda _, own: guide(options, own))
+        return frame.run(options, folder, lambda name, own: case(options, name, own))
 
 
 if __name__ == "__main__":

@@ -60,7 +60,7 @@ enum Task {
     Monitoring(SuiteArgs),
     /// A cluster on several machines, by the commands of docs/cluster.md. Needs root.
     Hosts(SuiteArgs),
-    /// Every command block of docs/operations.md, against a real cluster.
+    /// Every command block of docs/operations.md, against a real cluster; with --full also the backup and MinIO guides.
     Operations(SuiteArgs),
     /// The Debian packages, installed, upgraded and removed in a copy of this system. Needs root.
     Package(SuiteArgs),

@@ -62,9 +62,9 @@ impl SuiteArgs {
         }
     }
 
-    /// Names a case, unless one is named: for a suite that `./dev test` leaves out altogether.
+    /// Names a case, unless one is named or all are asked for: for a suite that `./dev test` leaves out altogether.
     pub fn or_only(mut self, case: &str) -> Self {
-        if self.only.is_empty() {
+        if self.only.is_empty() && !self.full && !self.all {
             self.only.push(case.to_owned());
         }
         self
