@@ -23,8 +23,9 @@ pub const FULL_LANES: [&[&str]; 3] = [
     &["machines", "hosts", "package", "monitoring"],
     &["openstack", "acceptance", "swift"],
 ];
-/// Suite and case that check a latency, and therefore run after the lanes.
-pub const ALONE: (&str, &str) = ("openstack", "judging");
+/// The suite and its cases that need idle cores, and therefore run after the lanes: one checks a latency, and the other
+/// queues password hashes, which run at low priority.
+pub const ALONE: (&str, [&str; 2]) = ("openstack", ["judging", "logins"]);
 /// Its full sizes take hours and up to 64 GiB of disk, so `./dev test --full` runs all its cases in their small sizes.
 pub const HOURS_IN_FULL_SIZE: &str = "acceptance";
 /// The cases of `faults` that run an earlier release begin with these words.
@@ -53,11 +54,19 @@ pub struct SuiteArgs {
 impl SuiteArgs {
     /// The cases in the lanes of `./dev test`, or of `./dev test --full`.
     pub fn of_dev_test(suite: &str, full: bool) -> Self {
-        let without = (full && suite == ALONE.0).then_some(["--without", ALONE.1]);
+        let without = (full && suite == ALONE.0).then(|| ALONE.1.map(|case| ["--without", case]));
         Self {
             full: full && suite != HOURS_IN_FULL_SIZE,
             all: full && suite == HOURS_IN_FULL_SIZE,
-            options: without.into_iter().flatten().map(OsString::from).collect(),
+            options: without.into_iter().flatten().flatten().map(OsString::from).collect(),
+            ..Self::default()
+        }
+    }
+
+    /// The cases of [`ALONE`].
+    pub fn alone() -> Self {
+        Self {
+            only: ALONE.1.map(String::from).into(),
             ..Self::default()
         }
     }

@@ -96,7 +96,7 @@ fn end_to_end(halo: &Path, full: bool) -> Report {
         }
     });
     if full {
-        report.extend(suites::run(ALONE.0, halo, &SuiteArgs::default().or_only(ALONE.1)));
+        report.extend(suites::run(ALONE.0, halo, &SuiteArgs::alone()));
     }
     report
 }
