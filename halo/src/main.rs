@@ -23,9 +23,9 @@ use halo_admin::ring_live;
 use halo_cli::{sentence, small_runtime, terminal};
 use halo_deploy::{cluster, doctor, up};
 
-const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed (a sentence on standard error says why), 2 wrong usage.";
+const EXIT_CODES: &str = "Exit codes: 0 success, 1 failure (with the reason on standard error), 2 usage error.";
 
-/// Object storage, images and machines behind S3 and OpenStack's APIs.
+/// Object storage, images and VMs behind the S3 and OpenStack APIs.
 #[derive(Parser, Debug)]
 #[command(name = "halo", version, about, after_help = EXIT_CODES)]
 struct Halo {
@@ -40,8 +40,8 @@ enum HaloCommand {
     Server(serve::ServerArgs),
     Cluster(cluster::ClusterArgs),
     Admin(halo_admin::commands::AdminArgs),
-    /// Build and rebalance rings, the same as `ring-builder`; and `apply`, `status`, `pause`, `resume`, `throttle`, `abort`
-    /// on a running cluster.
+    /// Build and rebalance rings, like `ring-builder`. For a running cluster, use `apply`, `status`, `pause`, `resume`,
+    /// `throttle` and `abort`.
     Ring(ring::command::Args),
     Bench(Box<halo_bench::BenchArgs>),
     Doctor(doctor::DoctorArgs),

@@ -69,18 +69,19 @@ const OPEN_FILES: u64 = 65_536;
 /// Run one process of a cluster.
 #[derive(Args, Debug)]
 pub struct ServerArgs {
-    /// Its configuration, see docs/configuration.md.
+    /// Configuration file; see docs/configuration.md.
     #[arg(long)]
     config: PathBuf,
-    /// Only check the configuration and the files that it names; an unknown key is an error, an absent file a warning.
+    /// Validate the configuration and the files it names, then exit. An unknown key is an error; a missing file is a
+    /// warning.
     #[arg(long)]
     check_config: bool,
-    /// The first start of a node that joins a cluster that exists: the token that `halo admin node add` made there. Others on
-    /// this machine see it in the list of processes; in a file they do not.
+    /// Token from `halo admin node add`, for the first start of a node that joins an existing cluster. Other users of
+    /// this computer can see it in the process list, so prefer --join-file.
     #[arg(long, value_name = "TOKEN", env = "HALO_JOIN_TOKEN", hide_env_values = true)]
     join: Option<String>,
-    /// The file with that token, which is removed once the node has joined [default: `join-token` beside the configuration,
-    /// if it is there].
+    /// File with the join token, deleted once the node has joined. Defaults to `join-token` next to the configuration,
+    /// if that exists.
     #[arg(long, value_name = "FILE", conflicts_with = "join")]
     join_file: Option<PathBuf>,
 }

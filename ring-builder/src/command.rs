@@ -41,7 +41,8 @@ const MS_PER_HOUR: u64 = 3_600_000;
 const EXAMPLES: &str = "\
 Examples (a first ring for three nodes, then a fourth node):
   ring-builder blobs.builder create 12 3 1
-  ring-builder blobs.builder add r1z1-10.0.0.1:7000/d0 100 r1z2-10.0.0.2:7000/d0 100 r1z3-10.0.0.3:7000/d0 100
+  ring-builder blobs.builder add r1z1-10.0.0.1:7000/d0 100 r1z2-10.0.0.2:7000/d0 100
+  ring-builder blobs.builder add r1z3-10.0.0.3:7000/d0 100
   ring-builder blobs.builder rebalance
   ring-builder blobs.builder
 
@@ -50,20 +51,21 @@ Examples (a first ring for three nodes, then a fourth node):
   ring-builder blobs.builder rebalance
   ring-builder blobs.builder dispersion -v --json
 
-A device that failed:      ring-builder blobs.builder remove d2
-A device to be emptied:    ring-builder blobs.builder set_weight d2 0
-Each is followed by `rebalance`, which writes blobs.ring.gz beside the builder, and keeps both in backups/.
+Remove a failed device:    ring-builder blobs.builder remove d2
+Drain a working device:    ring-builder blobs.builder set_weight d2 0
+Then run `rebalance`. It writes blobs.ring.gz next to the builder and copies both to backups/.
 
-A search value names devices: d<id>r<region>z<zone>-<ip>:<port>R<replication ip>:<port>/<name>_<remark>, in which every
-part may be left out: d3, r1z2, z1-10.0.0.1, :7000, /d0, _remark.
+A search value selects devices:
+  d<id>r<region>z<zone>-<ip>:<port>R<replication ip>:<port>/<name>_<remark>
+Every part is optional: d3, r1z2, z1-10.0.0.1, :7000, /d0, _remark.
 
-Exit codes: 0 done, 1 done or left undone with a warning, 2 refused; nothing has changed then.";
+Exit codes: 0 success, 1 warning (the command may not have taken effect), 2 error (nothing changed).";
 
 /// Arguments of `ring-builder` and of `halo ring`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Args {
-    /// The builder file: devices, and the table of the last rebalance (of `analyze`: the scenario file)
+    /// Builder file, which holds the devices and the last partition assignment. For `analyze`, the scenario file
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
     /// What to do with it; without a command, devices and what they hold are shown
@@ -78,80 +80,80 @@ pub struct Args {
 #[derive(Clone, Debug, Subcommand)]
 #[command(rename_all = "snake_case")]
 pub enum Action {
-    /// Make a new builder file: `create PART_POWER REPLICAS MIN_PART_HOURS`
+    /// Create a builder file: `create PART_POWER REPLICAS MIN_PART_HOURS`
     Create(inspect::CreateArgs),
-    /// Add devices; takes effect with the next `rebalance`
+    /// Add devices. Takes effect at the next `rebalance`
     Add(AddArgs),
-    /// Remove failed devices: all they held is placed anew by the next `rebalance`, at once
+    /// Remove failed devices. The next `rebalance` reassigns all their partitions at once
     Remove(Which),
-    /// Change devices' share of the data; 0 drains them
+    /// Set the weight of devices, which determines their share of the data. 0 drains them
     #[command(alias = "set-weight")]
     SetWeight(SetArgs),
-    /// Say that nodes stand in another region
+    /// Assign nodes to another region
     #[command(alias = "set-region")]
     SetRegion(SetArgs),
-    /// Say that nodes stand in another zone
+    /// Assign nodes to another zone
     #[command(alias = "set-zone")]
     SetZone(SetArgs),
-    /// Change addresses, names and remarks; moves nothing
+    /// Change the addresses, names and remarks of devices. No data moves
     #[command(alias = "set-info")]
     SetInfo(InfoArgs),
-    /// Change a node's address, for all its devices; moves nothing
+    /// Change a node's address on all its devices. No data moves
     #[command(alias = "set-address")]
     SetAddress {
-        /// Number of the node
+        /// Node id
         node: u64,
-        /// Where it listens now, as host:port
+        /// New address, as host:port
         address: String,
     },
-    /// Change for how many hours a partition rests after a move
+    /// Set the number of hours before a moved partition may move again
     #[command(alias = "set-min-part-hours")]
     SetMinPartHours {
-        /// Longer than it takes to move all copies of one rebalance
+        /// Number of hours. Choose more than it takes to move the data of one rebalance
         hours: u32,
     },
-    /// Change by how much devices may exceed their share so that copies stand wider apart: 0.1 or 10%
+    /// Set how far devices may exceed their share in order to spread replicas further
     #[command(alias = "set-overload")]
     SetOverload {
-        /// 0.1 or 10%
+        /// A fraction or a percentage: 0.1 or 10%
         overload: String,
     },
-    /// Change the number of copies; with 2.5 one half of the partitions has three and the other two
+    /// Set the replica count. With 2.5, half of the partitions have three replicas and the rest have two
     #[command(alias = "set-replicas")]
     SetReplicas {
-        /// 1 or more, also a fraction
+        /// Replica count: at least 1, and may be fractional
         #[arg(allow_negative_numbers = true)]
         replicas: f64,
     },
-    /// Place all partitions as the devices ask for, moving at most one copy of each
+    /// Assign partitions to devices by weight, moving at most one replica of each partition
     Rebalance(RebalanceArgs),
-    /// Forget when partitions moved: only when all copies of the last move are in place
+    /// Let all partitions move again now. Use it only after the data of the last rebalance has finished moving
     #[command(alias = "pretend-min-part-hours-passed")]
     PretendMinPartHoursPassed,
-    /// Say how far copies of one partition stand from each other
+    /// Report how well replicas are spread across failure domains
     Dispersion(DispersionArgs),
-    /// Say whether the ring is sound, every device holds its share, and copies are spread
+    /// Check that the ring is valid, every device holds its share, and replicas are spread out
     Validate,
-    /// List the devices that match
+    /// List matching devices
     Search(Which),
-    /// List the partitions on the devices that match
+    /// List the partitions on matching devices
     #[command(alias = "list-parts")]
     ListParts(Which),
-    /// List devices and what they hold; the same as no command
+    /// List the devices and their partition counts. This is the default command
     Show,
-    /// Play a scenario file through, and measure every rebalance
+    /// Run a scenario file and measure every rebalance
     Analyze(AnalyzeArgs),
-    /// Write the ring of the last rebalance: beside the builder as <name>.ring.gz, or where told
+    /// Write the ring from the last rebalance, by default to `<name>.ring.gz` next to the builder
     #[command(alias = "write-ring")]
     WriteRing {
-        /// The ring file; in Swift's format when its name ends in .gz, else in our own
+        /// Output file. A name ending in .gz selects Swift's format, any other name Halo's
         #[arg(value_name = "RING")]
         ring: Option<PathBuf>,
     },
-    /// Make a builder file anew from a ring file, when all copies of it were lost
+    /// Recreate a lost builder file from a ring file
     #[command(alias = "write-builder")]
     WriteBuilder {
-        /// Hours for which a partition rests after a move; the ring does not tell
+        /// Hours before a moved partition may move again. Ring files do not store this setting
         #[arg(default_value_t = 24)]
         min_part_hours: u32,
     },
@@ -241,7 +243,7 @@ impl Outcome {
     }
 }
 
-/// Makes rings: which devices hold which partition
+/// Build rings, which map partitions to devices
 #[derive(Parser)]
 #[command(name = "ring-builder", version)]
 struct Tool {

@@ -36,17 +36,17 @@ const WORK_END_MAX: Duration = Duration::from_secs(10);
 const LIBVIRTD_LOOK_EVERY: Duration = Duration::from_secs(2);
 
 const EXAMPLES: &str = "Examples:
-  halo-agent run --config /etc/halo-agent/agent.toml     serve this host; SIGTERM ends the agent and leaves machines running
-  halo-agent stop --config /etc/halo-agent/agent.toml    end the agent and all machines; the next run starts them again
+  halo-agent run --config /etc/halo-agent/agent.toml     # SIGTERM stops the agent, not the VMs
+  halo-agent stop --config /etc/halo-agent/agent.toml    # stop the agent and VMs until the next run
 
-A configuration:
+Example configuration:
   cluster = \"0123456789abcdef0123456789abcdef\"
   host = \"rack1-7\"
   compute = [\"https://10.0.0.1:8774\"]
   key_file = \"/etc/halo-agent/key\"
   ca_file = \"/etc/halo-agent/ca.pem\"";
 
-/// Runs this host's machines as Halo's compute service wants them.
+/// Run this host's VMs for Halo's compute service.
 #[derive(Parser)]
 #[command(version, after_help = EXAMPLES)]
 struct Arguments {
@@ -56,27 +56,27 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Do {
-    /// Serve this host until SIGTERM or SIGINT; machines go on without the agent
+    /// Run the agent until SIGTERM or SIGINT. VMs keep running after it exits
     #[command(after_help = EXAMPLES)]
     Run {
-        /// The configuration, a TOML file
+        /// Configuration file (TOML)
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
-        /// Leave the terminal, print the agent's process id, and return
+        /// Run in the background and print the agent's process id
         #[arg(long)]
         detach: bool,
-        /// Fail if the system's libvirtd does not answer, instead of starting an own one, whose VMs run as root; a host
-        /// that has an own one keeps it
+        /// Fail if the system's libvirtd does not respond, instead of starting a private one, whose VMs run as root. A
+        /// host that already has a private libvirtd keeps it
         #[arg(long)]
         system_libvirt: bool,
     },
-    /// End the agent, then all machines: asked to shut down, ended after a while; disks stay
+    /// Stop the agent, then shut down all VMs, forcing them off after --patience. Their disks are kept
     #[command(after_help = EXAMPLES)]
     Stop {
-        /// The configuration, a TOML file
+        /// Configuration file (TOML)
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
-        /// How many seconds machines may take to shut down
+        /// Seconds to wait for VMs to shut down
         #[arg(long, value_name = "SECONDS", default_value_t = ending::SHUT_DOWN_MAX.as_secs())]
         patience: u64,
     },

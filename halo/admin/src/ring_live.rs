@@ -26,12 +26,12 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// The words after `halo ring` that are meant for a running cluster.
 const LIVE: [&str; 6] = ["apply", "status", "pause", "resume", "throttle", "abort"];
 
-/// Change the ring of a running cluster, and watch the copies follow.
+/// Change the ring of a running cluster and monitor the rebalance.
 #[derive(Args, Debug)]
 pub struct RingLiveArgs {
     #[command(flatten)]
     reach: Reach,
-    /// The storage policy whose ring is meant, see `halo admin policy list`; the default one without it.
+    /// Storage policy whose ring to use, from `halo admin policy list`. Defaults to the default policy.
     #[arg(long, global = true)]
     policy: Option<String>,
     /// Print one JSON object.
@@ -43,36 +43,38 @@ pub struct RingLiveArgs {
 
 #[derive(Subcommand, Debug)]
 enum Action {
-    /// Check a ring file and begin to move to it. Copies are added and verified before any is removed.
+    /// Validate a ring file and start rebalancing to it. New copies are written and verified before old ones are
+    /// removed.
     Apply {
-        /// The ring file, as `halo ring FILE write_ring` writes it.
+        /// Ring file, as written by `halo ring FILE write_ring`.
         file: PathBuf,
-        /// Partitions that moved within so many hours do not move again; failed devices are exempt.
+        /// Do not move partitions that moved within this many hours, except off failed devices.
         #[arg(long, default_value_t = 1)]
         min_part_hours: u32,
-        /// Let copies stand in fewer failure domains than now.
+        /// Allow copies to be spread over fewer failure domains than now.
         #[arg(long)]
         accept_fewer_domains: bool,
-        /// Only check, and say how much would move.
+        /// Validate the change and report how much would move, without applying it.
         #[arg(long)]
         dry_run: bool,
     },
-    /// How far the change is: partitions, bytes, rate, time left, each device.
+    /// Show the progress of a ring change: partitions, bytes, rate, remaining time and each device.
     Status {
-        /// Follow it with a progress bar until one ring is live; without --policy, until that holds for every policy.
+        /// Show a progress bar until the ring change is complete. Without --policy, wait for all policies.
         #[arg(long)]
         watch: bool,
     },
-    /// Have the copies rest; outlives restarts.
+    /// Pause the rebalance. It stays paused across restarts.
     Pause,
-    /// Have them go on.
+    /// Resume a paused rebalance.
     Resume,
-    /// Limit what each device receives.
+    /// Limit the rate at which each device receives data during a rebalance.
     Throttle {
-        /// Bytes a second, with K, M or G for powers of 1024; `off` for no limit, `default` for the nodes' own.
+        /// Bytes per second, with K, M or G for powers of 1024; `off` for no limit, or `default` for each node's own
+        /// setting.
         rate: String,
     },
-    /// Go back to the ring before. What was written meanwhile moves back.
+    /// Abort the ring change and return to the previous ring. Data written in the meantime moves back.
     Abort,
 }
 

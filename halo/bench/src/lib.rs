@@ -44,70 +44,70 @@ use self::workload::{Operation, Workload};
 /// How often the progress bar moves.
 const TICK: Duration = Duration::from_millis(100);
 
-/// Measure an S3 endpoint, or any HTTP server.
+/// Benchmark an S3 endpoint or any HTTP server.
 #[derive(Args, Debug)]
 pub struct BenchArgs {
-    /// What is measured; not needed with --plain.
+    /// Operation to measure. Not needed with --plain.
     #[arg(required_unless_present = "plain")]
     operation: Option<Operation>,
-    /// Endpoint, access key and server processes of the cluster in this folder.
+    /// Take the endpoint, access key and server process ids from the cluster in this folder.
     #[arg(long, env = "HALO_DATA")]
     data: Option<PathBuf>,
-    /// S3 endpoint; several share the connections.
+    /// S3 endpoint. With several, connections are spread across them.
     #[arg(long, env = "AWS_ENDPOINT_URL", value_delimiter = ',')]
     endpoint: Vec<Url>,
-    /// With --data: all endpoints of the cluster share the connections, instead of the first alone.
+    /// With --data, spread connections across all of the cluster's endpoints instead of using only the first.
     #[arg(long)]
     spread: bool,
-    /// Access key.
+    /// Access key id.
     #[arg(long, env = "AWS_ACCESS_KEY_ID", hide_env_values = true)]
     access_key: Option<String>,
-    /// Secret key; better given by the environment than on the command line, which others can read.
+    /// Secret key. Prefer the environment variable, because other users can read the command line.
     #[arg(long, env = "AWS_SECRET_ACCESS_KEY", hide_env_values = true)]
     secret_key: Option<String>,
-    /// Region to sign for.
+    /// Region used to sign requests.
     #[arg(long, env = "AWS_DEFAULT_REGION", default_value = "us-east-1")]
     region: String,
-    /// An existing bucket, instead of a new one that is removed in the end.
+    /// Use this existing bucket instead of a temporary one.
     #[arg(long)]
     bucket: Option<String>,
-    /// The storage policy of the new bucket.
+    /// Storage policy of the new bucket.
     #[arg(long, value_name = "POLICY", conflicts_with_all = ["bucket", "plain"], value_parser = policy_name)]
     storage_class: Option<String>,
-    /// Leave the objects (and the bucket) behind.
+    /// Keep the objects and the bucket after the run.
     #[arg(long)]
     keep: bool,
-    /// GET this URL, unsigned, from any HTTP server.
+    /// Send unsigned GET requests to this URL, on any HTTP server.
     #[arg(long, value_name = "URL", conflicts_with_all = ["operation", "data", "bucket"])]
     plain: Option<Url>,
-    /// Size of an object.
+    /// Object size.
     #[arg(long, default_value = "4KiB", value_parser = sizes::size)]
     size: u64,
-    /// Connections, each with one request in flight.
+    /// Number of connections, each with one request in flight.
     #[arg(long, short, default_value_t = 16, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     concurrency: u32,
-    /// Threads of the load generator.
+    /// Number of load generator threads.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
     threads: u32,
-    /// Length of the measurement.
+    /// Duration of the measurement.
     #[arg(long, short, default_value = "10s", value_parser = sizes::time, conflicts_with = "count")]
     duration: Duration,
-    /// Number of requests to measure, instead of a length.
+    /// Measure this many requests instead of a fixed duration.
     #[arg(long)]
     count: Option<u64>,
-    /// Load before the measurement that does not count; none for delete, whose objects are numbered.
+    /// Duration of unmeasured load before the measurement. Skipped for delete, which has a limited number of objects.
     #[arg(long, default_value = "2s", value_parser = sizes::time)]
     warm_up: Duration,
-    /// Objects prepared for get, list, delete and mixed.
+    /// Number of objects to create beforehand for get, list, delete and mixed.
     #[arg(long)]
     objects: Option<u64>,
-    /// Keys on a page of a listing.
+    /// Keys per listing page.
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=1000))]
     page: u32,
-    /// Process ids of the servers, whose CPU time is read from /proc.
+    /// Server process ids, for reading their CPU time from /proc.
     #[arg(long, value_delimiter = ',')]
     pids: Vec<i32>,
-    /// Certificates of authorities to trust, PEM; the system's without it.
+    /// PEM file of CA certificates to trust. Defaults to the system's CAs.
     #[arg(long, env = "AWS_CA_BUNDLE")]
     ca_file: Option<PathBuf>,
     /// Print one JSON object.

@@ -18,13 +18,13 @@ const MIXED_DELETE: u64 = 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum Operation {
-    /// New objects.
+    /// Upload new objects.
     Put,
-    /// Whole objects, chosen at random.
+    /// Download whole objects, chosen at random.
     Get,
-    /// Pages of a listing, from random places.
+    /// List pages, starting at random keys.
     List,
-    /// Objects prepared for it; ends when none is left.
+    /// Delete objects created beforehand, and stop when none is left.
     Delete,
     /// 55 % get, 30 % put, 10 % delete, 5 % list.
     Mixed,

@@ -23,13 +23,14 @@ const NODE_FILE: &str = "/etc/halo/node.toml";
 /// How a command reaches the cluster.
 #[derive(Args, Debug)]
 pub struct Reach {
-    /// Folder of a cluster started by `halo up`. Without it ./halo-data, or the node in /etc/halo when that is not there.
+    /// Folder of a cluster started by `halo up`. Defaults to ./halo-data or, if that does not exist, the node in
+    /// /etc/halo.
     #[arg(long, env = "HALO_DATA", global = true)]
     data: Option<PathBuf>,
-    /// Admin API of any process, instead of --data.
+    /// URL of any process's admin API, instead of --data.
     #[arg(long, env = "HALO_ADMIN_ENDPOINT", requires = "token_file", global = true)]
     endpoint: Option<Url>,
-    /// File with the bearer token, for --endpoint.
+    /// File with the bearer token for --endpoint.
     #[arg(long, env = "HALO_ADMIN_TOKEN_FILE", global = true)]
     token_file: Option<PathBuf>,
 }

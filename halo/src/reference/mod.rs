@@ -19,17 +19,17 @@ use crate::Halo;
 /// The shells whose completion is written.
 const SHELLS: [Shell; 3] = [Shell::Bash, Shell::Zsh, Shell::Fish];
 
-/// Write down what the programs say about their commands.
+/// Generate the command reference, man pages and shell completions.
 #[derive(Args, Debug)]
 #[group(required = true, multiple = true)]
 pub struct ReferenceArgs {
     /// Write all commands as a Markdown page to this file.
     #[arg(long, value_name = "FILE")]
     page: Option<PathBuf>,
-    /// Write manual pages into this folder.
+    /// Write man pages to this folder.
     #[arg(long, value_name = "FOLDER")]
     manuals: Option<PathBuf>,
-    /// Write the completion of bash, zsh and fish into this folder.
+    /// Write completions for bash, zsh and fish to this folder.
     #[arg(long, value_name = "FOLDER")]
     completion: Option<PathBuf>,
 }

@@ -11,16 +11,16 @@ use crate::device::{Device, join_address};
 /// Devices to add: `[r<region>]z<zone>-<ip>:<port>[R<ip>:<port>]/<name>_<remark> <weight>` in pairs, or options.
 #[derive(Clone, Debug, clap::Args)]
 pub struct AddArgs {
-    /// r1z2-10.0.0.1:7000/d0 and its weight, for each device
+    /// Pairs of a device and its weight, such as r1z2-10.0.0.1:7000/d0 100
     #[arg(value_name = "DEVICE WEIGHT")]
     pub pairs: Vec<String>,
     /// Or options.
     #[command(flatten)]
     pub filter: Filter,
-    /// Number of the node; without it, the number of the node at this address, or else the next free one
+    /// Node id. Defaults to the id of the node at this address, or else the next free id
     #[arg(long)]
     pub node: Option<u64>,
-    /// Where the node listens, as host:port, instead of --ip and --port
+    /// Address of the node as host:port, instead of --ip and --port
     #[arg(long)]
     pub address: Option<String>,
 }

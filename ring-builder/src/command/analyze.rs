@@ -29,10 +29,10 @@ const MAX_SCENARIO_BYTES: u64 = 64 << 20;
 /// What to do with the scenario.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct AnalyzeArgs {
-    /// Only say whether the scenario is well formed
+    /// Only check that the scenario is well formed
     #[arg(short = 'c', long)]
     pub check: bool,
-    /// Another seed than the scenario's
+    /// Override the scenario's random seed
     #[arg(short = 's', long)]
     pub seed: Option<u64>,
 }

@@ -28,13 +28,13 @@ impl Answer {
 /// Which devices: search values, or options.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Which {
-    /// Search values: d3, r1z2, z1-10.0.0.1:7000/d0, _remark
+    /// Search values, such as d3, r1z2, z1-10.0.0.1:7000/d0 or _remark
     #[arg(value_name = "SEARCH")]
     pub values: Vec<String>,
     /// Or options.
     #[command(flatten)]
     pub filter: Filter,
-    /// Ask no questions
+    /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     pub yes: bool,
 }
@@ -42,13 +42,13 @@ pub struct Which {
 /// Search values and what to set, in pairs; or options, and one value to set.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct SetArgs {
-    /// SEARCH VALUE for each, or with options only VALUE
+    /// Pairs of a search value and a new value, or only the new value if options select the devices
     #[arg(value_name = "SEARCH VALUE", allow_negative_numbers = true)]
     pub values: Vec<String>,
     /// Or options.
     #[command(flatten)]
     pub filter: Filter,
-    /// Ask no questions
+    /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     pub yes: bool,
 }

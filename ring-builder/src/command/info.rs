@@ -15,19 +15,19 @@ pub struct InfoArgs {
     /// Which devices, and for search values what to set.
     #[command(flatten)]
     pub set: SetArgs,
-    /// New host of the node
+    /// New IP address or host name of the node
     #[arg(short = 'I', long)]
     pub change_ip: Option<String>,
     /// New port of the node
     #[arg(short = 'P', long)]
     pub change_port: Option<u16>,
-    /// New host for traffic between nodes
+    /// New IP address or host name for traffic between nodes
     #[arg(short = 'J', long)]
     pub change_replication_ip: Option<String>,
     /// New port for traffic between nodes
     #[arg(short = 'Q', long)]
     pub change_replication_port: Option<u16>,
-    /// New folder name
+    /// New folder name of the device
     #[arg(short = 'D', long)]
     pub change_device: Option<String>,
     /// New remark

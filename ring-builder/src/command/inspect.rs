@@ -13,16 +13,16 @@ use crate::ring::Ring;
 /// The numbers of a new builder, by position or by name.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct CreateArgs {
-    /// PART_POWER REPLICAS MIN_PART_HOURS
+    /// Positional form of --part-power, --replicas and --min-part-hours
     #[arg(value_name = "PART_POWER REPLICAS MIN_PART_HOURS", num_args = 0..=3)]
     pub numbers: Vec<f64>,
-    /// Partitions as a power of two: aim at 100 and more partitions per device of the largest cluster to come
+    /// Number of partitions, as a power of two. Aim for at least 100 per device at the cluster's largest expected size
     #[arg(long, default_value_t = 12)]
     pub part_power: u8,
-    /// Copies of each partition, also a fraction
+    /// Replicas of each partition. May be fractional
     #[arg(long, default_value_t = 3.0)]
     pub replicas: f64,
-    /// Hours for which a partition rests after one of its copies was moved
+    /// Hours before a partition may move again after one of its replicas has moved
     #[arg(long, default_value_t = 1)]
     pub min_part_hours: u32,
 }
@@ -30,16 +30,16 @@ pub struct CreateArgs {
 /// Which part of the dispersion report.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct DispersionArgs {
-    /// Only domains whose names begin with this: r1, r1z2, r1z2-10.0.0.1
+    /// Show only failure domains whose names start with this prefix, such as r1, r1z2 or r1z2-10.0.0.1
     #[arg(value_name = "PREFIX")]
     pub prefix: Option<String>,
-    /// Only this level
+    /// Show only this level
     #[arg(short = 'l', long, value_parser = ["region", "zone", "node", "device"])]
     pub level: Option<String>,
-    /// List the domains
+    /// List each failure domain
     #[arg(short = 'v', long)]
     pub verbose: bool,
-    /// Taken for compatibility: the figures are always counted anew
+    /// Accepted for compatibility with Swift. The figures are always recalculated
     #[arg(long)]
     pub recalculate: bool,
 }

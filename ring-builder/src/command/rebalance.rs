@@ -15,19 +15,19 @@ const WORTH_SAVING: f64 = 1.0;
 /// How to rebalance.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct RebalanceArgs {
-    /// As --seed
+    /// Positional form of --seed
     #[arg(value_name = "SEED")]
     pub seed_value: Option<String>,
-    /// Decides between equally good tables: the same builder, hour and seed give the same one
+    /// Random seed that breaks ties. The same builder, hour and seed give the same assignment
     #[arg(short = 's', long)]
     pub seed: Option<String>,
-    /// Save also what changes less than 1 %
+    /// Save the result even if balance and dispersion change by less than 1 %
     #[arg(short = 'f', long)]
     pub force: bool,
-    /// Say what would be done, and save nothing
+    /// Report the result without saving it
     #[arg(short = 'n', long, alias = "dry_run")]
     pub dry_run: bool,
-    /// Taken for compatibility; there is nothing more to say
+    /// Accepted for compatibility with Swift, and ignored
     #[arg(long)]
     pub debug: bool,
 }

@@ -138,22 +138,22 @@ impl<'a> Text<'a> {
 /// Options instead of a search value.
 #[derive(Clone, Debug, Default, PartialEq, clap::Args)]
 pub struct Filter {
-    /// Id of the device
+    /// Device id
     #[arg(short = 'u', long)]
     pub id: Option<u32>,
-    /// Site
+    /// Region (site)
     #[arg(short = 'r', long)]
     pub region: Option<u32>,
-    /// Room or rack inside the site
+    /// Zone (room or rack) within the region
     #[arg(short = 'z', long)]
     pub zone: Option<u32>,
-    /// Host of the node
+    /// IP address or host name of the node
     #[arg(short = 'i', long)]
     pub ip: Option<String>,
     /// Port of the node
     #[arg(short = 'p', long)]
     pub port: Option<u16>,
-    /// Host for traffic between nodes
+    /// IP address or host name for traffic between nodes
     #[arg(short = 'j', long, alias = "replication_ip")]
     pub replication_ip: Option<String>,
     /// Port for traffic between nodes
@@ -162,10 +162,10 @@ pub struct Filter {
     /// Folder name of the device
     #[arg(short = 'd', long, alias = "name")]
     pub device: Option<String>,
-    /// Share of the data
+    /// Weight (share of the data)
     #[arg(short = 'w', long)]
     pub weight: Option<f64>,
-    /// Part of the remark
+    /// Remark on the device. A search matches any part of it
     #[arg(short = 'm', long)]
     pub meta: Option<String>,
 }

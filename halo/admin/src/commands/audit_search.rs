@@ -27,19 +27,20 @@ const WHO: [&str; 6] = [
 
 #[derive(Args, Debug)]
 pub(super) struct AuditArgs {
-    /// Only resources that contain this text, such as BUCKET/KEY, s3://BUCKET/KEY, an id, or the name of a VM, image or user.
+    /// Match resources that contain this text, such as BUCKET/KEY, s3://BUCKET/KEY, an id, or the name of a VM, image
+    /// or user.
     #[arg(long, value_name = "TEXT")]
     resource: Option<String>,
-    /// Only this user name, user id or access key.
+    /// Match this user name, user id or access key.
     #[arg(long)]
     user: Option<String>,
-    /// Only actions that contain this text, in any case: `delete` finds the deletions of all APIs.
+    /// Match actions that contain this text, ignoring case: `delete` finds deletions in all APIs.
     #[arg(long, value_name = "TEXT")]
     action: Option<String>,
-    /// Only from this time on, in UTC: 2027-01-05, "2027-01-05 09:30" or 2027-01-05T09:30:00.
+    /// Match entries from this time on, in UTC: 2027-01-05, "2027-01-05 09:30" or 2027-01-05T09:30:00.
     #[arg(long, value_name = "TIME", value_parser = time_prefix)]
     since: Option<String>,
-    /// How many of the newest matching lines to show.
+    /// Show only the newest N matches.
     #[arg(long, value_name = "N", default_value_t = 100)]
     last: usize,
 }

@@ -16,7 +16,7 @@ use crate::api::hosts::HostView;
 /// What to do with hosts.
 #[derive(Subcommand, Debug)]
 pub(super) enum ComputeAction {
-    /// Machines that are on a host and not on record. They are left alone.
+    /// List VMs that exist on a host but are unknown to the compute service. Halo does not touch them.
     Unknown,
 }
 

@@ -30,33 +30,33 @@ const LOST_KNOWN_WITHIN: Duration = Duration::from_secs(60);
 
 #[derive(Subcommand, Debug)]
 pub(super) enum NodeAction {
-    /// Make a token with which one machine may join the cluster once. Its disks get data by `halo admin device add`.
+    /// Create a single-use join token for a new node. Once it has joined, add its disks with `halo admin device add`.
     Add {
-        /// How long it may be used, in hours.
+        /// Hours until the token expires.
         #[arg(long, default_value_t = 24, value_parser = clap::value_parser!(u64).range(1..=24 * 365))]
         valid_hours: u64,
-        /// Write the token into this file, which only you can read, and do not show it. On the new machine it is the file
-        /// `join-token` beside `node.toml`.
+        /// Write the token to this file, readable only by you, instead of printing it. Copy it to the new node as
+        /// `join-token`, next to `node.toml`.
         #[arg(long, value_name = "FILE")]
         token_out: Option<PathBuf>,
     },
-    /// Whether a node can be stopped now without a write being refused. Exit code 0: yes; 1: no.
+    /// Check whether a node can be stopped now without failing writes. Exits with 0 if it can, 1 if not.
     MayStop {
-        /// Its id; without it this machine's node.
+        /// Node id. Defaults to the node on this computer.
         node: Option<u64>,
     },
-    /// Move everything off a node, alive or lost. `halo ring status` shows how far that is.
+    /// Move all data off a running or lost node. `halo ring status` shows the progress.
     Drain {
-        /// Its id.
+        /// Node id.
         node: u64,
         #[command(flatten)]
         how: How,
     },
-    /// Forget a node that was drained and stopped. Its id never comes back.
+    /// Remove a drained and stopped node from the cluster. Its id cannot be reused.
     Remove {
-        /// Its id.
+        /// Node id.
         node: u64,
-        /// Wait until its copies are made elsewhere and its seats in the shards have moved.
+        /// Wait until the node's data is re-replicated and other nodes have replaced it as a shard voter.
         #[arg(long)]
         wait: bool,
         #[command(flatten)]
@@ -66,16 +66,16 @@ pub(super) enum NodeAction {
 
 #[derive(Args, Debug)]
 pub(super) struct NewDevices {
-    /// Its number in the ring, as its node's configuration says. Several get data by one change of the ring.
+    /// Device ids, as in the nodes' configurations. Several devices are added in one ring change.
     #[arg(value_name = "DEVICE", required = true)]
     devices: Vec<u32>,
-    /// Its share of the data, or that of each; by its size, compared with the others, without this.
+    /// Weight of each device, which sets its share of the data. Defaults to a weight proportional to its size.
     #[arg(long)]
     weight: Option<f64>,
-    /// The zone of its node: a room or rack. Needed for a node's first device; then its node's id without this.
+    /// Zone of the node, such as a room or rack. Set it with the node's first device. Defaults to the node id.
     #[arg(long)]
     zone: Option<u32>,
-    /// The region of its node: a site.
+    /// Region (site) of the node. Set it with the node's first device. Defaults to 1.
     #[arg(long)]
     region: Option<u32>,
     #[command(flatten)]

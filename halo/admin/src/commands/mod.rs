@@ -30,7 +30,7 @@ use crate::api::ring_model::RepairStatus;
 /// How long it may take to add up all unfinished uploads: every one is looked at.
 const UPLOADS_MAX: Duration = Duration::from_secs(600);
 
-/// Look after a running cluster.
+/// Inspect and manage a running cluster.
 #[derive(Args, Debug)]
 pub struct AdminArgs {
     #[command(flatten)]
@@ -44,110 +44,113 @@ pub struct AdminArgs {
 
 #[derive(Subcommand, Debug)]
 enum Action {
-    /// Nodes, devices, shards, and how many chunks lack a copy. Exit code 1 when a majority cannot be reached.
+    /// Show nodes, devices, shards and the number of under-replicated chunks. Exits with 1 if a majority is
+    /// unreachable.
     Status,
-    /// S3 access keys.
+    /// Manage S3 access keys.
     #[command(subcommand)]
     Key(KeyAction),
-    /// Projects, which own buckets.
+    /// Manage projects, which own buckets.
     #[command(subcommand)]
     Project(ProjectAction),
-    /// Buckets.
+    /// List buckets and incomplete uploads.
     #[command(subcommand)]
     Bucket(BucketAction),
-    /// Objects.
+    /// Locate an object's data.
     #[command(subcommand)]
     Object(ObjectAction),
-    /// Devices.
+    /// Add, drain, fail and replace disks.
     #[command(subcommand)]
     Device(DeviceAction),
-    /// Storage policies: how many copies, on which devices.
+    /// Manage storage policies: replication or erasure coding, and the devices to use.
     #[command(subcommand)]
     Policy(policy::PolicyAction),
-    /// Whether everything has its copies, by the shards' log.
+    /// Show the state of repair, as recorded in the shards.
     #[command(subcommand)]
     Repair(RepairAction),
-    /// Count every copy of every version anew: metadata against devices. Exit code 1 unless all is well.
+    /// Check the metadata against the devices, for every copy of every object version. Exits with 1 if it finds a
+    /// problem.
     Verify(repair::VerifyArgs),
-    /// Nodes.
+    /// Add, drain and remove nodes.
     #[command(subcommand)]
     Node(membership::NodeAction),
-    /// Shards that have lost their majority.
+    /// Recover shards that have lost their majority.
     #[command(subcommand)]
     Shard(recovery::ShardAction),
-    /// Backups of the metadata.
+    /// Back up and restore the metadata.
     #[command(subcommand)]
     Metadata(recovery::MetadataAction),
-    /// The certificates of the process that answers: on a machine of several its own node.
+    /// Manage the certificates of the process that receives the command. In a cluster on several computers, that is the
+    /// local node.
     #[command(subcommand)]
     Certificate(CertificateAction),
-    /// Users and tokens; everything else about them is done with the openstack client.
+    /// Rotate token keys. Use the openstack client to manage users and tokens.
     #[command(subcommand)]
     Identity(IdentityAction),
-    /// Hosts of machines; machines themselves are looked after with the openstack client.
+    /// Inspect VM hosts. Use the openstack client to manage VMs.
     #[command(subcommand)]
     Compute(hosts::ComputeAction),
-    /// Search the audit log: who deleted or changed what. Reads the files of this computer's processes.
+    /// Search the audit log for changes and deletions. Reads only the log files on this computer.
     Audit(audit_search::AuditArgs),
 }
 
 #[derive(Subcommand, Debug)]
 enum KeyAction {
-    /// Make a key; its secret is shown once.
+    /// Create an access key. Its secret is shown only once.
     Create {
-        /// The project it acts for: its id, or its name when no other has it.
+        /// Project of the key: an id, or a name if it is unique.
         #[arg(long, default_value = "default")]
         project: String,
-        /// What it is for.
+        /// A note on the key's purpose.
         #[arg(long, default_value = "")]
         description: String,
     },
-    /// All keys, without their secrets.
+    /// List all access keys, without their secrets.
     List,
-    /// Take a key away; returns when no process accepts it any more.
+    /// Revoke an access key, and wait until every process rejects it.
     Revoke {
-        /// The access key.
+        /// Access key id.
         access_key: String,
     },
 }
 
 #[derive(Subcommand, Debug)]
 enum ProjectAction {
-    /// Make a project.
+    /// Create a project.
     Create {
-        /// Its name.
+        /// Project name.
         name: String,
-        /// Its id; drawn without it.
+        /// Project id. Defaults to a random one.
         #[arg(long)]
         id: Option<String>,
     },
-    /// All projects.
+    /// List all projects.
     List,
 }
 
 #[derive(Subcommand, Debug)]
 enum BucketAction {
-    /// All buckets with their shards and totals.
+    /// List all buckets with their shards and totals.
     List,
-    /// Uploads that nobody has finished yet, by bucket: how many, how many bytes, since when.
+    /// Show the number, size and age of incomplete uploads in each bucket.
     Uploads,
 }
 
 #[derive(Subcommand, Debug)]
 enum ObjectAction {
-    /// Where an object's bytes lie: every copy of every chunk, and its state.
+    /// Show the location and state of every copy of an object's chunks.
     Where {
-        /// The bucket.
+        /// Bucket name.
         bucket: String,
-        /// The key.
+        /// Object key.
         key: String,
-        /// A version id; the newest without it.
+        /// Version id. Defaults to the newest version.
         #[arg(long)]
         version: Option<String>,
-        /// Whose bucket it is, when its name is not global.
+        /// Project that owns the bucket, if the bucket's name is not global.
         #[arg(long)]
         project: Option<String>,
-        /// Read and verify every copy, instead of asking the devices what they believe to hold.
+        /// Read and verify every copy instead of trusting the devices' indexes.
         #[arg(long)]
         verify: bool,
     },
@@ -155,52 +158,54 @@ enum ObjectAction {
 
 #[derive(Subcommand, Debug)]
 enum RepairAction {
-    /// What lacks a copy, since when, and who is on it. Exit code 1 unless nothing does.
+    /// Show under-replicated chunks, their age and the progress of repair. Exits with 1 until the cluster is healed.
     Status,
 }
 
 #[derive(Subcommand, Debug)]
 enum CertificateAction {
-    /// Take what the files hold now, trusted CAs too, and not within a minute. Fails when others would refuse that.
+    /// Reload certificates and trusted CAs now, without waiting up to a minute for the automatic reload. Fails if peers
+    /// would reject them.
     Reload,
 }
 
 #[derive(Subcommand, Debug)]
 enum IdentityAction {
-    /// Make a new token key and forget the oldest of three. Twice within the life of a token ends tokens early.
+    /// Create a token key and keep only the newest three. A token survives two rotations; the third invalidates it.
     RotateKeys,
 }
 
 #[derive(Subcommand, Debug)]
 enum DeviceAction {
-    /// Throw a device's index away and build it anew from its segments.
+    /// Discard a device's index and rebuild it from the segments.
     RebuildIndex {
-        /// Its number in the ring.
+        /// Device id in the ring.
         device: u32,
     },
-    /// Give new disks their share of the data.
+    /// Add disks to the ring and move their share of the data to them.
     Add(membership::NewDevices),
-    /// Move everything off a disk that still works. `halo ring status` shows how far that is.
+    /// Move all data off a working disk. `halo ring status` shows the progress.
     Drain {
-        /// Its number in the ring.
+        /// Device id in the ring.
         device: u32,
         #[command(flatten)]
         how: ring_builders::How,
     },
-    /// A disk is lost: have others stand in for it and make its copies anew there.
+    /// Mark a disk as failed. Its partitions fail over to other disks, and its data is re-replicated there.
     Fail {
-        /// Its number in the ring.
+        /// Device id in the ring.
         device: u32,
     },
-    /// A disk that counted as failed is back, or an empty one is in its place: open it, and give it its partitions
-    /// again. Also takes a folder that was emptied on purpose and has no file system of its own.
+    /// Return a failed disk, or its empty replacement, to service and give it back its partitions. Also accepts a
+    /// deliberately emptied folder that has no file system of its own.
     Replace {
-        /// Its number in the ring.
+        /// Device id in the ring.
         device: u32,
     },
-    /// The collector found suspiciously many unreferenced blobs on a device and asks: let it remove them.
+    /// Allow the removal of a device's orphaned blobs. The garbage collector waits for this approval when it finds
+    /// suspiciously many.
     ApproveOrphans {
-        /// Its number in the ring.
+        /// Device id in the ring.
         device: u32,
     },
 }

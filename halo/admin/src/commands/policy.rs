@@ -14,31 +14,33 @@ use crate::api::policies::{NewPolicy, Policies, PolicyLine};
 /// What to do with policies.
 #[derive(Subcommand, Debug)]
 pub(super) enum PolicyAction {
-    /// Make a policy with a ring of its own. It never changes; its ring does, with `halo ring apply --policy NAME`.
+    /// Create a storage policy with its own ring. The policy is immutable; change its ring with
+    /// `halo ring apply --policy NAME`.
     Create {
-        /// Its name: letters, digits, dashes, underscores, dots. Clients use it to choose.
+        /// Name by which clients select the policy: letters, digits, dashes, underscores and dots.
         name: String,
-        /// Whole copies of each chunk; 3 unless said.
+        /// Number of full copies of each chunk. Defaults to 3.
         #[arg(long, conflicts_with_all = ["data_fragments", "parity"])]
         copies: Option<usize>,
-        /// Instead of copies: cut each chunk into so many data fragments …
+        /// Use erasure coding instead of replication, with this many data fragments per chunk.
         #[arg(long, requires = "parity")]
         data_fragments: Option<usize>,
-        /// … and add so many of parity: as many devices may be lost.
+        /// Parity fragments per chunk, which is the number of devices that can be lost.
         #[arg(long, requires = "data_fragments")]
         parity: Option<usize>,
-        /// Its first ring, as `halo ring FILE write_ring` writes it; without it the default policy's devices and weights.
+        /// Initial ring, as written by `halo ring FILE write_ring`. Defaults to the devices and weights of the default
+        /// policy.
         #[arg(long)]
         ring: Option<PathBuf>,
-        /// Let one failure take all copies.
+        /// Accept a ring with so few failure domains that a single failure can lose data.
         #[arg(long)]
         accept_fewer_domains: bool,
     },
-    /// All policies with their rings.
+    /// List all policies with their rings.
     List,
-    /// One policy.
+    /// Show one policy.
     Show {
-        /// Its name.
+        /// Policy name.
         name: String,
     },
 }

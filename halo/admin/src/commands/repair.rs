@@ -26,15 +26,15 @@ const NAMED_DEVICES_MAX: usize = 20;
 /// What to verify.
 #[derive(Args, Debug)]
 pub(super) struct VerifyArgs {
-    /// The bucket; all of them without it.
+    /// Bucket to verify. Defaults to all buckets.
     bucket: Option<String>,
-    /// Read and verify every copy, instead of asking the devices what they believe to hold.
+    /// Read and verify every copy instead of trusting the devices' indexes.
     #[arg(long)]
     read: bool,
-    /// Versions looked at in a second, at the most.
+    /// Maximum number of versions to check per second.
     #[arg(long, default_value_t = 2000)]
     rate: u32,
-    /// Remembers here how far it is, and goes on from there when it is started again.
+    /// Save progress to this file, and resume from it on the next run.
     #[arg(long)]
     resume: Option<PathBuf>,
 }

@@ -33,20 +33,20 @@ const SETTLE_LOOK: Duration = Duration::from_millis(500);
 /// How rings are made and applied.
 #[derive(Args, Debug, Default)]
 pub(super) struct How {
-    /// Only the ring of this storage policy. Without it `add` means the default policy's, and all else every ring that
-    /// names the device.
+    /// Change only this storage policy's ring. By default, `add` changes the default policy's ring, and other commands
+    /// change every ring that contains the device.
     #[arg(long, value_name = "NAME")]
     policy: Option<String>,
-    /// The builder file; the cluster folder's without this.
+    /// Builder file. Defaults to the one in the cluster's folder.
     #[arg(long, value_name = "FILE")]
     builder: Option<PathBuf>,
-    /// Partitions that moved within so many hours do not move again; the builder's own without this.
+    /// Do not move partitions that moved within this many hours. Defaults to the builder's setting.
     #[arg(long)]
     min_part_hours: Option<u32>,
-    /// Let copies stand in fewer failure domains than now.
+    /// Allow copies to be spread over fewer failure domains than now.
     #[arg(long)]
     accept_fewer_domains: bool,
-    /// Only check, and say how much would move.
+    /// Validate the change and report how much would move, without applying it.
     #[arg(long)]
     dry_run: bool,
 }

@@ -13,13 +13,13 @@ use halo_config::{Config, Role};
 use super::handover::{Account, give};
 use crate::doctor::{Finding, Verdict, before_start};
 
-/// Look whether a node can start on this machine: one sentence for each fault. Exit code 1 when it cannot.
+/// Check whether a node can start on this computer, and print each problem. Exits with 1 if it cannot.
 #[derive(Args, Debug)]
 pub(super) struct CheckArgs {
-    /// Its configuration.
+    /// The node's configuration file.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Who runs it. Root gives the node's files and its empty disks to this user, and looks at the rest with that user's eyes.
+    /// Service account. As root, chown the node's files and empty disks to it, then check as that user.
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
 }

@@ -27,12 +27,12 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// How long a node may take to open its port.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
 
-/// Make the administrator, the first S3 key and the catalog of a new cluster. On one of its machines, as root; doing it again
-/// changes nothing.
+/// Create a new cluster's administrator, first S3 key and service catalog. Run it as root on one of the nodes. Running
+/// it again changes nothing.
 #[derive(Args, Debug)]
 #[command(after_help = "Example:\n  ssh root@10.0.0.1 halo cluster init")]
 pub struct InitArgs {
-    /// This machine's configuration, as `halo cluster plan` wrote it; `first-admin.json` lies beside it.
+    /// This node's configuration, as written by `halo cluster plan`. `first-admin.json` must be in the same folder.
     #[arg(long, value_name = "FILE", default_value = "/etc/halo/node.toml")]
     config: PathBuf,
     /// Print one JSON object.

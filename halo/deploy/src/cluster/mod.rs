@@ -32,7 +32,7 @@ mod tolerance;
 
 use clap::{Args, Subcommand};
 
-/// Set up a cluster on several machines, and change it.
+/// Set up or change a cluster on several computers.
 #[derive(Args, Debug)]
 pub struct ClusterArgs {
     #[command(subcommand)]

@@ -26,41 +26,43 @@ const LOOKUPS_MAX: usize = 16;
 
 const EXAMPLES: &str = "Examples:
   halo cluster plan --example > hosts.toml
-  halo cluster plan hosts.toml                  # writes the folder cluster/ beside it, and says what to do with it
-  halo cluster plan hosts.toml --dry-run        # after a change of the file: what it means
-  halo cluster plan hosts.toml --replaced b     # the computer b has died, and a new one takes its name
-  halo cluster plan hosts.toml --new-ca         # the CA's key is lost, or somebody else has it";
+  halo cluster plan hosts.toml                  # write cluster/ and print the next steps
+  halo cluster plan hosts.toml --dry-run        # preview the effect of an edit
+  halo cluster plan hosts.toml --replaced b     # a new computer replaces the lost b
+  halo cluster plan hosts.toml --new-ca         # the CA's key is lost or leaked";
 
-/// Write what each machine of a cluster needs, from one file. After a change of the file, or to renew certificates, run it
-/// again.
+/// Generate every node's configuration and certificates from one file. Run it again after editing the file, or to renew
+/// certificates.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct PlanArgs {
-    /// The machines of the cluster; --example prints such a file.
+    /// File that lists the cluster's computers. --example prints a template.
     #[arg(value_name = "HOSTS.TOML", required_unless_present = "example")]
     hosts: Option<PathBuf>,
-    /// The folder that is written; `cluster` beside the file without this.
+    /// Output folder. Defaults to `cluster`, next to the input file.
     #[arg(long, value_name = "FOLDER")]
     out: Option<PathBuf>,
-    /// Only show what would change.
+    /// Show the changes without writing anything.
     #[arg(long)]
     dry_run: bool,
-    /// Make all certificates anew, not only those in the last third of their life.
+    /// Renew all certificates, not only those in the last third of their lifetime.
     #[arg(long)]
     renew: bool,
-    /// This machine is a new computer with empty disks under an old name: it joins as a new node. May be repeated.
+    /// Name of a computer that was replaced by a new one with empty disks, which joins as a new node. Can be repeated.
     #[arg(long, value_name = "MACHINE")]
     replaced: Vec<String>,
-    /// Begin to go over to a new CA: every machine trusts both. All clients need the new `ca.crt` before --retire-old-ca.
+    /// Start a CA rotation: every node trusts both the old and the new CA. All clients need the new `ca.crt` before
+    /// --retire-old-ca.
     #[arg(long, conflicts_with_all = ["replaced", "renew"])]
     new_ca: bool,
-    /// End what --new-ca began: the new CA signs every certificate, and nobody trusts the old one any more.
+    /// Continue the rotation after --new-ca: reissue every certificate from the new CA and stop trusting the old one.
     #[arg(long, conflicts_with_all = ["replaced", "renew", "new_ca"])]
     retire_old_ca: bool,
-    /// End the change of the CA, as the last command that --retire-old-ca prints: no machine uses the old one any more.
+    /// Complete the rotation by recording that no node uses the old CA. This is the last command that --retire-old-ca
+    /// prints.
     #[arg(long, conflicts_with_all = ["replaced", "renew", "new_ca", "retire_old_ca"])]
     old_ca_retired: bool,
-    /// Print a file to begin with.
+    /// Print an example `hosts.toml`.
     #[arg(long)]
     example: bool,
     /// Print one JSON object.

@@ -19,13 +19,14 @@ use serde::Serialize;
 
 use crate::reach::{DATA_DEFAULT, check_readable, local_node};
 
-/// Look for what this machine lacks. Exit code 1 when something will not work.
+/// Check that this computer meets Halo's requirements. Exits with 1 if something will not work.
 #[derive(Args, Debug)]
 pub struct DoctorArgs {
-    /// Where the data of a cluster of `halo up` would lie. Without it ./halo-data, or else this machine's node is looked at.
+    /// Folder that `halo up` would use. Defaults to ./halo-data; if that does not exist and this computer has a node in
+    /// /etc/halo, that node is checked.
     #[arg(long, env = "HALO_DATA")]
     data: Option<PathBuf>,
-    /// The first port it would use.
+    /// First port that `halo up` would use.
     #[arg(long, default_value_t = crate::up::plan::PORT_BASE_DEFAULT)]
     port_base: u16,
     /// Print one JSON object.

@@ -52,46 +52,48 @@ use self::summary::Summary;
 const WATCH: Duration = Duration::from_millis(500);
 const NODES_DEFAULT: u64 = 3;
 
-/// Start a whole cluster on this machine.
+/// Start a complete cluster on this computer.
 #[derive(Args, Debug)]
 pub struct UpArgs {
-    /// Folder of the cluster; created when absent, found again when not.
+    /// Folder of the cluster. It is created if missing and reused otherwise.
     #[arg(long, env = "HALO_DATA", default_value = "./halo-data")]
     data: PathBuf,
-    /// Storage-node processes (3 unless the folder says otherwise); 1 keeps a single copy.
+    /// Number of storage nodes. Defaults to 3 for a new cluster. With 1, data has a single copy.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=NODES_MAX))]
     nodes: Option<u64>,
-    /// Data folders of each node process.
+    /// Number of data folders per node. Defaults to 1 for a new cluster.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=i64::from(DEVICES_MAX)))]
     devices: Option<u32>,
-    /// First port (9000 unless the folder says otherwise): S3 there, the others at fixed distances; 0 chooses free ones.
-    /// They are kept in the folder.
+    /// S3 port; the other ports follow at fixed offsets. Defaults to 9000 for a new cluster, and 0 picks free ports.
+    /// The ports are saved in the folder.
     #[arg(long)]
     port_base: Option<u16>,
-    /// Every node process serves S3, Swift and identity at addresses of its own.
+    /// Serve S3, Swift and identity from every node, each at its own addresses.
     #[arg(long)]
     all_roles: bool,
-    /// Serve clients by a process of its own, which stores nothing. Without it every node process does everything, and stands in
-    /// for the others at the same addresses. Kept in the folder; `HALO_UP_PROXY=true` chooses it for every new one.
+    /// Serve clients from a separate proxy process that stores no data. Otherwise every node runs all roles, and the
+    /// nodes share the client addresses for failover. Saved in the folder; `HALO_UP_PROXY=true` makes it the default
+    /// for new clusters.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           conflicts_with = "all_roles")]
     proxy: Option<bool>,
-    /// Serve S3 over HTTPS, with a certificate generated for it.
+    /// Serve S3 over HTTPS with a generated certificate.
     #[arg(long)]
     tls: bool,
-    /// Run machines on this computer too: an agent starts them through libvirt, as root. Kept in the folder.
+    /// Also run VMs on this computer. An agent starts them through libvirt, as root. Saved in the folder.
     #[arg(long)]
     compute: bool,
-    /// The region clients sign for (us-east-1 unless the folder says otherwise).
+    /// Region that clients use to sign requests. Defaults to us-east-1 for a new cluster.
     #[arg(long)]
     region: Option<String>,
-    /// Return when the cluster serves, and leave it running; start again only what has died.
+    /// Return once the cluster is ready, and leave it running in the background. If it is already running, restart only
+    /// the processes that have exited.
     #[arg(long)]
     detach: bool,
-    /// Print one JSON object for scripts instead of the page for people.
+    /// Print one JSON object instead of the summary.
     #[arg(long)]
     json: bool,
-    /// Measurements only: every sync takes this many milliseconds longer, in processes started now.
+    /// For benchmarks only: delay every sync by this many milliseconds, in the processes that this command starts.
     #[arg(long, value_name = "MS")]
     sync_delay_ms: Option<u64>,
 }
@@ -114,7 +116,7 @@ pub struct DownArgs {
     /// Folder of the cluster.
     #[arg(long, env = "HALO_DATA", default_value = "./halo-data")]
     data: PathBuf,
-    /// Print one JSON object for scripts.
+    /// Print one JSON object.
     #[arg(long)]
     json: bool,
 }
