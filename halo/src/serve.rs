@@ -66,8 +66,13 @@ const WATCHERS_MAX: usize = 64;
 /// Open files a process asks the system for, as far as it is allowed to.
 const OPEN_FILES: u64 = 65_536;
 
+const EXAMPLES: &str = "Examples:
+  halo server --config /etc/halo/node.toml --check-config
+  halo server --config /etc/halo/node.toml";
+
 /// Run one process of a cluster.
 #[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
 pub struct ServerArgs {
     /// Configuration file; see docs/configuration.md.
     #[arg(long)]

@@ -78,9 +78,14 @@ enum Action {
     Abort,
 }
 
+const EXAMPLES: &str = "Examples:
+  halo ring apply halo-data/object.ring --dry-run
+  halo ring throttle 50M
+  halo ring status --watch";
+
 /// These commands as a command line of their own, because `halo ring` takes the name of a builder file in their place.
 #[derive(Parser, Debug)]
-#[command(name = "halo ring", bin_name = "halo ring")]
+#[command(name = "halo ring", bin_name = "halo ring", after_help = EXAMPLES)]
 struct RingLive {
     #[command(flatten)]
     args: RingLiveArgs,

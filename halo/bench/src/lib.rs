@@ -44,8 +44,13 @@ use self::workload::{Operation, Workload};
 /// How often the progress bar moves.
 const TICK: Duration = Duration::from_millis(100);
 
+const EXAMPLES: &str = "Examples:
+  halo bench put --data halo-data --size 64KiB --concurrency 8 --count 400
+  halo bench get --data halo-data --size 1MiB --duration 30s --json";
+
 /// Benchmark an S3 endpoint or any HTTP server.
 #[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
 pub struct BenchArgs {
     /// Operation to measure. Not needed with --plain.
     #[arg(required_unless_present = "plain")]

@@ -30,8 +30,15 @@ use crate::api::ring_model::RepairStatus;
 /// How long it may take to add up all unfinished uploads: every one is looked at.
 const UPLOADS_MAX: Duration = Duration::from_secs(600);
 
+const EXAMPLES: &str = "Examples:
+  halo admin status
+  halo admin key create --description backups
+  halo admin bucket list --json
+  halo admin audit --action delete --last 20";
+
 /// Inspect and manage a running cluster.
 #[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
 pub struct AdminArgs {
     #[command(flatten)]
     reach: Reach,

@@ -32,8 +32,13 @@ mod tolerance;
 
 use clap::{Args, Subcommand};
 
+const EXAMPLES: &str = "Examples:
+  halo cluster plan --example > hosts.toml    # then edit it to list your computers
+  halo cluster plan hosts.toml                # write cluster/ and print the next steps";
+
 /// Set up or change a cluster on several computers.
 #[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
 pub struct ClusterArgs {
     #[command(subcommand)]
     action: ClusterAction,

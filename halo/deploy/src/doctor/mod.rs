@@ -19,8 +19,13 @@ use serde::Serialize;
 
 use crate::reach::{DATA_DEFAULT, check_readable, local_node};
 
+const EXAMPLES: &str = "Examples:
+  halo doctor
+  halo doctor --data ./small --port-base 19000";
+
 /// Check that this computer meets Halo's requirements. Exits with 1 if something will not work.
 #[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
 pub struct DoctorArgs {
     /// Folder that `halo up` would use. Defaults to ./halo-data; if that does not exist and this computer has a node in
     /// /etc/halo, that node is checked.

@@ -52,8 +52,14 @@ use self::summary::Summary;
 const WATCH: Duration = Duration::from_millis(500);
 const NODES_DEFAULT: u64 = 3;
 
+const UP_EXAMPLES: &str = "Examples:
+  halo up                                           # three nodes in ./halo-data, until Ctrl-C
+  halo up --detach                                  # the same, in the background
+  halo up --data ./small --nodes 1 --port-base 0    # one node, on free ports";
+
 /// Start a complete cluster on this computer.
 #[derive(Args, Debug)]
+#[command(after_help = UP_EXAMPLES)]
 pub struct UpArgs {
     /// Folder of the cluster. It is created if missing and reused otherwise.
     #[arg(long, env = "HALO_DATA", default_value = "./halo-data")]
@@ -110,8 +116,13 @@ impl UpArgs {
     }
 }
 
+const DOWN_EXAMPLES: &str = "Examples:
+  halo down                   # stop the cluster in ./halo-data; its data is kept
+  halo down --data ./small    # stop the cluster in another folder";
+
 /// Stop a cluster started by `halo up`.
 #[derive(Args, Debug)]
+#[command(after_help = DOWN_EXAMPLES)]
 pub struct DownArgs {
     /// Folder of the cluster.
     #[arg(long, env = "HALO_DATA", default_value = "./halo-data")]
