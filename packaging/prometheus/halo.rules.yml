@@ -83,7 +83,7 @@ groups:
           severity: warning
         annotations:
           summary: Disk {{ $labels.device }} at {{ $labels.instance }} is {{ $value | humanizePercentage }} full
-          description: Add disks before it reaches 90 %, or delete objects. See docs/operations.md#growing-by-a-machine
+          description: Add disks before it reaches 90 %, or delete objects. See docs/operations.md#adding-a-node-on-another-computer
 
       - alert: HaloDiskFull
         expr: halo_device_full == 1
@@ -111,7 +111,7 @@ groups:
           severity: warning
         annotations:
           summary: The certificate "{{ $labels.certificate }}" at {{ $labels.instance }} ends in {{ $value | humanizeDuration }}
-          description: Put a new one in its place; it is read while the process runs. See docs/operations.md#a-certificate-ends
+          description: Put a new one in its place; it is read while the process runs. See docs/operations.md#a-certificate-expires
 
       - alert: HaloCertificateEnded
         expr: halo_certificate_remaining_seconds <= 0
@@ -119,7 +119,7 @@ groups:
           severity: critical
         annotations:
           summary: The certificate "{{ $labels.certificate }}" at {{ $labels.instance }} has ended
-          description: Put a new one in its place, since others refuse this one. See docs/operations.md#a-certificate-ends
+          description: Put a new one in its place, since others refuse this one. See docs/operations.md#a-certificate-expires
 
       - alert: HaloAuditLogFails
         expr: increase(halo_audit_write_errors_total[10m]) > 0 or sum without (reason) (increase(halo_audit_dropped_lines_total{reason="queue_full"}[10m])) > 0

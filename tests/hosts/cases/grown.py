@@ -10,10 +10,10 @@ def run(world):
     cluster = world.cluster()
     with Load(cluster, [a, c]) as load:
         d = world.add("d", bare=True)[0]
-        joined = world.paste("A machine more")
+        joined = world.paste("Add a node")
         b.move("10.0.0.12")
         world.name_all()
-        moved = world.paste("A machine gets a new address")
+        moved = world.paste("Change the address of a node")
         cluster.wait_well(WELL_SECONDS_MAX)
     figures = load.read_by(b)
     assert not load.refused, load.refused

@@ -14,7 +14,7 @@ def run(world):
     with Load(cluster, machines) as load:
         begun = world.paste("A new CA")
         assert old in cluster.ca.read_text()
-        ended = world.paste("The old CA goes")
+        ended = world.paste("Retire the old CA")
         world.type_in([Block(0, "the same after a stop", ended)])
         cluster.wait_well(WELL_SECONDS_MAX)
     figures = load.read_by(machines[0])

@@ -15,7 +15,7 @@ def run(world):
         before = stored(cluster)
         wait_for(lambda: stored(cluster) > before + 3, 60, "restic to go on")
         world.replace("b")
-        steps = world.paste("A machine is lost")
+        steps = world.paste("Replace a lost node")
         cluster = world.cluster()
         healed = cluster.wait_healed(HEALED_SECONDS_MAX)
     well = cluster.wait_well(HEALED_SECONDS_MAX)

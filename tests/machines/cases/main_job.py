@@ -12,7 +12,7 @@ from kit.cluster import own_environment
 NEEDED = ("# for every client", "# openstack", "# a machine")
 LAST = "openstack console log show "
 README = DEV.parent / "README.md"
-HEADING = "### The first machine"
+HEADING = "### The first VM"
 
 
 def run(world) -> dict:
