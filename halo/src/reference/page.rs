@@ -49,7 +49,7 @@ fn describe(command: &mut Command, heading: &str, known: &[Id], parts: &mut Vec<
 
 /// The line of an argument; none for those that every command has.
 fn row(argument: &Arg) -> Option<String> {
-    let of_all = ["help", "version"].contains(&argument.get_id().as_str());
+    let of_all = matches!(argument.get_action(), clap::ArgAction::Help | clap::ArgAction::Version);
     if of_all || argument.is_hide_set() {
         return None;
     }
