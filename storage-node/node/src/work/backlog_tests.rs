@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use client::{ApplyOptions, DataPlane};
 use futures::StreamExt;
 use ids::{DeviceId, PolicyId};
 use metadata::PAGE_MAX;
 use metadata::model::{ShortChunks, Stored, Stream};
 
-use super::test_bench::{Bench, CHUNK, Fragile};
+use super::test_bench::{Bench, CHUNK, DEADLINE, DEVICES, Fragile, ring_builder};
 use crate::start_tests::until;
 use crate::{WorkOptions, WorkSettings};
 
@@ -69,6 +70,39 @@ async fn space_is_freed_behind_more_entries_than_a_page_that_wait_for_a_device()
         bench.summary().await.reclaim_streams == waiting as u64
     })
     .await;
+    bench.end().await;
+}
+
+/// A drained device is no handoff any more, so such a copy stayed for a day, until it counted as an orphan.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn reclaim_removes_a_copy_that_failed_over_to_a_device_before_it_was_drained() {
+    let bench = Bench::start_with(rare()).await;
+    let mut blobs = std::iter::repeat_with(|| bench.blob());
+    let (mut stream, blob, _) = blobs.find(|(_, _, primaries)| !primaries.contains(&AWAY)).unwrap();
+    bench.store(&blob, &[AWAY]).await;
+    // So that nothing but reclaim removes it.
+    bench.disks[&AWAY].unreadable.lock().insert(blob.key);
+    let mut builder = ring_builder(DEVICES - 1);
+    builder.set_weight(AWAY, 0.0).unwrap();
+    builder.rebalance(1, 1).unwrap();
+    let options = ApplyOptions {
+        min_part_hours: 0,
+        accept_fewer_domains: false,
+        dry_run: false,
+    };
+    let (client, drained) = (bench.client(), builder.ring().unwrap());
+    client
+        .apply_ring(PolicyId(0), &drained, options, DEADLINE)
+        .await
+        .unwrap();
+    let live = || client.rings(PolicyId(0)).unwrap();
+    until("the first ring is retired", async || live().retired.is_some()).await;
+    stream.ring_version = live().current.epoch;
+    bench.overwrite(vec![stream]).await;
+    assert!(!bench.is_gone(AWAY, blob.key).await);
+    bench.overwrite(vec![bench.stream(false)]).await;
+    until("it is reclaimed", async || bench.summary().await.reclaim_streams == 0).await;
+    assert!(bench.is_gone(AWAY, blob.key).await);
     bench.end().await;
 }
 

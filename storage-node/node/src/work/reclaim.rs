@@ -19,6 +19,7 @@ use ids::{DeviceId, ShardId, WriteId};
 use metadata::command::{Command, ReclaimKey};
 use metadata::model::RefRow;
 use metadata::query::{Found, Query};
+use ring::Ring;
 use tokio::time::Instant;
 
 use super::{BLOB_DEADLINE, WorkContext, handoffs};
@@ -198,7 +199,6 @@ impl Reclaim {
             let Some(live) = self.context.rings_of(&row.stream) else {
                 continue;
             };
-            let ring = &live.current.ring;
             let first = before
                 .filter(|before| before.entry == *key)
                 .map_or(0, |before| before.next);
@@ -216,14 +216,12 @@ impl Reclaim {
                 // Those of the ring before as well: a change under way may have copies at both.
                 let mut primaries = live.primaries(blob);
                 primaries.extend(live.leaving(blob));
-                let mut extra = handoffs(ring, blob.placement, HANDOFFS_PER_REPLICA * ring.replicas());
-                // A surplus copy that nobody removes now would be nobody's, and wait for the collector of orphans.
-                extra.extend(
-                    live.left(blob)
-                        .into_iter()
-                        .filter(|device| !extra.contains(device))
-                        .collect::<Vec<_>>(),
-                );
+                // A surplus copy that nobody removes now would wait for the collector of orphans. A write may have failed
+                // over to a device that has been drained since.
+                let rings = [&live.current].into_iter().chain(&live.previous).chain(&live.retired);
+                let of_ring = |ring: &Ring| handoffs(ring, blob.placement, HANDOFFS_PER_REPLICA * ring.replicas());
+                let mut extra: BTreeSet<DeviceId> = rings.flat_map(|live| of_ring(&live.ring)).collect();
+                extra.extend(live.left(blob));
                 extra.retain(|device| !primaries.contains(device));
                 for device in primaries.iter().chain(&extra) {
                     removal.keys.entry(*device).or_default().push(blob);
