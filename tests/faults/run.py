@@ -11,7 +11,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 
-from cases import cuts, disks, filled, growth, kills, machines, membership, moved_machines, rebalance, refusals, rings, stores, unmounted, versions  # noqa: E402
+from cases import cuts, disks, filled, grown_stores, growth, kills, machines, membership, moved_machines, rebalance, refusals, rings, stores, unmounted, versions  # noqa: E402
 from kit import apart  # noqa: E402
 from kit.runner import Figures, OwnClusters, Runner, resolved  # noqa: E402
 
@@ -35,6 +35,10 @@ CASES = {
     "store_emptied": stores.emptied,
     "store_majority_lost": stores.majority_lost,
     "store_restored": stores.restored,
+    "store_majority_lost_of_4": grown_stores.majority_lost(4),
+    "store_majority_lost_of_5": grown_stores.majority_lost(5),
+    "store_restored_of_4": grown_stores.restored(4),
+    "store_restored_of_5": grown_stores.restored(5),
     "cut_leader": cuts.leader_alone,
     "cut_two": cuts.two_apart,
     "cut_one_way": cuts.one_way,

@@ -22,6 +22,7 @@ mod node_note;
 mod open_devices;
 mod open_files;
 mod private;
+mod recover;
 mod register;
 mod rejoin;
 mod service;
@@ -33,6 +34,7 @@ pub mod work;
 pub use before_start::{DiskOutlook, disk_outlook};
 pub use config::{CacheSettings, DeviceConfig, FolderRule, NodeConfig, WorkOptions, WorkSettings};
 pub use node_core::{Links, NodeCore, Serve};
+pub use recover::{RECOVERY_WITHIN, Recovery};
 pub use storage_node::{BoundNode, StartError, StorageNode};
 
 #[cfg(test)]

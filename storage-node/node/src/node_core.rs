@@ -18,6 +18,7 @@ use wire::{NodeAddress, Service, SharedCaller};
 use super::config::NodeConfig;
 use super::node_note::{self, NoteFile, Noted};
 use super::open_devices::OpenDevices;
+use super::recover::Coordinator;
 use super::register::{Entrant, Register};
 use super::rejoin::{self, StoreFolder};
 use super::service::NodeService;
@@ -82,6 +83,7 @@ impl NodeCore {
                 started_ms: clock.now_ms(),
                 shards: shards.clone(),
                 devices: Arc::clone(&devices),
+                recovery: Coordinator::new(config, shards.clone(), Arc::clone(&links.caller)),
                 watchers: Watchers::default(),
                 board: WorkBoard::default(),
                 approvals: Approvals::default(),

@@ -229,8 +229,7 @@ async fn leave(context: &WorkContext) -> Result<(), String> {
 fn led_without<'a>(lines: &[&'a ShardStatus], shard: ShardId) -> Result<&'a ShardStatus, String> {
     leader_line(lines, shard).ok_or_else(|| {
         format!(
-            "shard {shard} has no majority without this node: when it is lost, run `halo admin shard recover --from NODE \
-             --accept-data-loss` with the node whose metadata is newest"
+            "shard {shard} has no majority without this node: if it is lost, `halo admin shard recover` shows a plan"
         )
     })
 }

@@ -16,9 +16,10 @@ use wire::{CallKind, NodeAddress, Peer, Service};
 
 use super::node_note::NoteFile;
 use super::open_devices::OpenDevices;
+use super::recover::Coordinator;
 use super::watchers::Watchers;
 use super::work::{Approvals, WorkBoard};
-use crate::shard::{Recovered, Shards};
+use crate::shard::Shards;
 
 /// Answers what other processes ask of this node.
 pub(crate) struct NodeService {
@@ -27,6 +28,7 @@ pub(crate) struct NodeService {
     pub(crate) started_ms: u64,
     pub(crate) shards: Shards,
     pub(crate) devices: Arc<OpenDevices>,
+    pub(crate) recovery: Coordinator,
     pub(crate) watchers: Watchers,
     pub(crate) board: WorkBoard,
     pub(crate) approvals: Approvals,
@@ -104,11 +106,23 @@ impl NodeService {
             Ok(AdminCall::Admit { node }) => told(self.shards.admit(node).await, |count| {
                 format!("{count} shards led here have taken node {node} in")
             }),
-            Ok(AdminCall::RecoverShards) => {
-                told(self.shards.recover().await, |recovered| went_on(self.node, &recovered))
-            }
+            Ok(AdminCall::RecoverShards) => match self.recovery.recover(Some(self.node), true, None).await {
+                Ok(done) => AdminAnswer::Done(done.to_string()),
+                Err(why) => AdminAnswer::Failed(why),
+            },
+            Ok(AdminCall::Recover {
+                from,
+                accept_data_loss,
+                only,
+            }) => AdminAnswer::of_document(self.recovery.recover(from, accept_data_loss, only).await),
+            Ok(AdminCall::SurveyStore) => AdminAnswer::of_document(Ok(self.shards.survey().await)),
+            Ok(AdminCall::RecoverPlanned { plan }) => match serde_json::from_str(&plan) {
+                Ok(plan) => AdminAnswer::of_document(self.shards.recover(plan).await.map_err(|e| e.to_string())),
+                Err(error) => AdminAnswer::Failed(error.to_string()),
+            },
             Ok(AdminCall::BackupMetadata { folder }) => {
-                told(self.shards.backup(Path::new(&folder)).await, |done| done.to_string())
+                let backup = self.shards.backup(Path::new(&folder), &self.recovery.others()).await;
+                told(backup, |done| done.to_string())
             }
             Ok(AdminCall::Details) => AdminAnswer::Details(self.details().to_json()),
             Err(error) => AdminAnswer::Failed(error.to_string()),
@@ -126,25 +140,6 @@ impl NodeService {
             metadata_beside_disk: self.note.metadata_is_beside_its_disk(),
         }
     }
-}
-
-fn went_on(node: NodeId, recovered: &Recovered) -> String {
-    let shards: Vec<String> = recovered.shards.iter().map(ToString::to_string).collect();
-    let given_up: Vec<String> = recovered.given_up.iter().map(ToString::to_string).collect();
-    let done = format!(
-        "shards {} go on with node {node} alone; the metadata stores of nodes {} are given up, and those nodes join \
-         again by themselves with empty ones",
-        shards.join(", "),
-        given_up.join(", ")
-    );
-    if recovered.untold.is_empty() {
-        return done;
-    }
-    let untold: Vec<String> = recovered.untold.iter().map(ToString::to_string).collect();
-    format!(
-        "{done}; nodes {} have not confirmed that: start those that are given up only while node {node} runs",
-        untold.join(", ")
-    )
 }
 
 fn told<T>(outcome: Result<T, ShardFault>, sentence: impl FnOnce(T) -> String) -> AdminAnswer {

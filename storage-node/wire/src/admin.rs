@@ -77,7 +77,7 @@ pub enum AdminCall {
         /// The node.
         node: NodeId,
     },
-    /// Makes the asked node the only voter of every shard that has lost its majority. The operator accepts the loss.
+    /// [`Self::Recover`] from the asked node with the loss accepted, as releases up to 0.2 send it.
     RecoverShards,
     /// Writes a backup of the metadata into a folder of the asked node's machine.
     BackupMetadata {
@@ -92,6 +92,22 @@ pub enum AdminCall {
     /// What the node knows beside its status. A node of an earlier release answers [`AdminAnswer::Failed`]: it does not
     /// say.
     Details,
+    /// Plans the recovery of the shards that have lost their majority, and carries it out if the loss is accepted.
+    Recover {
+        /// The node that is preferred among equally new replicas.
+        from: Option<NodeId>,
+        /// The operator accepts the loss.
+        accept_data_loss: bool,
+        /// The nodes whose stores may be given up; any if absent.
+        only: Option<BTreeSet<NodeId>>,
+    },
+    /// What the node's metadata store holds, for such a plan.
+    SurveyStore,
+    /// Makes the asked node the only voter of the shards that a plan takes from it.
+    RecoverPlanned {
+        /// The plan, as JSON.
+        plan: String,
+    },
 }
 
 /// What the node answers.
@@ -103,6 +119,26 @@ pub enum AdminAnswer {
     Done(String),
     /// Not done; a sentence that says why.
     Failed(String),
-    /// To [`AdminCall::Details`]: [`NodeDetails`](crate::status::NodeDetails) as JSON, so that it can grow.
+    /// A JSON document, so that it can grow. To [`AdminCall::Details`] it is [`NodeDetails`](crate::status::NodeDetails).
     Details(String),
+}
+
+impl AdminAnswer {
+    /// The response with a document, or with the reason why there is none.
+    pub fn of_document<T: Serialize>(outcome: Result<T, String>) -> Self {
+        let json = outcome.and_then(|document| serde_json::to_string(&document).map_err(|e| e.to_string()));
+        json.map_or_else(Self::Failed, Self::Details)
+    }
+
+    /// Reads the document.
+    ///
+    /// # Errors
+    /// The node's reason, or that it sent something else.
+    pub fn document<T: serde::de::DeserializeOwned>(self) -> Result<T, String> {
+        match self {
+            Self::Details(json) => serde_json::from_str(&json).map_err(|e| e.to_string()),
+            Self::Failed(why) => Err(why),
+            Self::Done(_) | Self::WatchersApplied(_) => Err("the node's response is of another kind".to_owned()),
+        }
+    }
 }

@@ -1,6 +1,5 @@
 //! Requests for the worst days: recovering shards that have lost their majority, backups of the metadata.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,19 +9,16 @@ use http::StatusCode;
 use ids::{DeviceId, NodeId, RequestId, ShardId};
 use metadata::command::{Command, RecordCondition};
 use metadata::query::{Found, Query};
-use node::shard::{RESTORED_KEY, RESTORED_TABLE};
+use node::shard::{RESTORED_KEY, RESTORED_TABLE, RecoveryPlan};
+use node::{RECOVERY_WITHIN, Recovery};
 use serde::{Deserialize, Serialize};
-use wire::WireError;
-use wire::admin::AdminCall;
-use wire::status::{NodeStatus, ShardStatus};
+use wire::admin::{AdminAnswer, AdminCall};
 
 use super::AdminParts;
 use super::model::DoneLine;
 use super::refusal::{ApiError, Document};
 use crate::join::JoinTokens;
 
-/// How long recovering a node's shards may take.
-pub const RECOVER_MAX: Duration = Duration::from_secs(300);
 /// How long writing a backup may take.
 pub const BACKUP_MAX: Duration = Duration::from_secs(12 * 3600);
 /// How long the system shard may take to forget a restore.
@@ -31,15 +27,29 @@ const ACCEPT_MAX: Duration = Duration::from_secs(15);
 type Parts = State<Arc<AdminParts>>;
 type Answer = Result<Json<DoneLine>, ApiError>;
 
-/// `POST /v1/shards/recover`
+/// `POST /v1/shards/recover` and `POST /v1/shards/recovery-plan`
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Recover {
-    /// The node whose replicas go on alone.
-    pub node: u64,
+    /// The node that is preferred among equally new replicas.
+    #[serde(default)]
+    pub node: Option<u64>,
     /// Must be true: whatever only the lost stores held is gone for good. Otherwise nothing is done but to say what
     /// would be.
     #[serde(default)]
     pub accept_data_loss: bool,
+    /// The nodes whose stores may be given up, as a plan has listed them; any if absent.
+    #[serde(default)]
+    pub give_up: Option<Vec<NodeId>>,
+}
+
+/// The response to it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Recovered {
+    /// What was done, in a sentence.
+    pub done: String,
+    /// The same, shard by shard.
+    #[serde(default)]
+    pub plan: RecoveryPlan,
 }
 
 /// `POST /v1/metadata/backup`
@@ -101,67 +111,46 @@ pub(super) async fn join_token(
     Ok(Json(JoinToken { token }))
 }
 
-/// Without the operator's word the refusal says which nodes would be given up.
-pub(super) async fn recover(State(parts): Parts, Document(wanted): Document<Recover>) -> Answer {
-    let node = NodeId(wanted.node);
-    let shards = (0..=parts.planes.metadata.key_shards()).map(ShardId);
-    let lost = lost_beside(node, shards, &parts.operator.answers().await);
-    let lost = lost.map_err(|why| ApiError::new(StatusCode::CONFLICT, why))?;
-    if !wanted.accept_data_loss {
-        let lost: Vec<String> = lost.iter().map(ToString::to_string).collect();
-        let sentence = format!(
-            "node {node} would go on alone, and the metadata stores of nodes {} would be given up: what only they held \
-             is gone for good after that",
-            lost.join(", ")
-        );
-        return Err(ApiError::new(StatusCode::BAD_REQUEST, sentence));
-    }
-    tell(&parts, node, &AdminCall::RecoverShards, RECOVER_MAX).await
+pub(super) async fn recovery_plan(
+    State(parts): Parts,
+    Document(wanted): Document<Recover>,
+) -> Result<Json<RecoveryPlan>, ApiError> {
+    Ok(Json(recovery(&parts, &wanted, false).await?.plan))
 }
 
-/// The nodes that are given up when `node` goes on alone, or why nothing is to be recovered. Plain function.
-fn lost_beside(
-    node: NodeId,
-    shards: impl Iterator<Item = ShardId>,
-    answers: &BTreeMap<NodeId, Result<NodeStatus, WireError>>,
-) -> Result<Vec<NodeId>, String> {
-    let own = match answers.get(&node) {
-        Some(Ok(report)) => report,
-        Some(Err(why)) => return Err(why.to_string()),
-        None => return Err(format!("no node {node} is known")),
-    };
-    let lines = || answers.values().flatten().flat_map(|report| &report.shards.shards);
-    let undecided: Vec<ShardId> = shards
-        .filter(|shard| !lines().any(|line| line.shard == *shard && line.decides()))
-        .collect();
-    if undecided.is_empty() {
-        return Err("every shard has a majority: there is nothing to recover from a loss".to_owned());
+/// Without `accept_data_loss` the refusal says what would be done.
+pub(super) async fn recover(
+    State(parts): Parts,
+    Document(wanted): Document<Recover>,
+) -> Result<Json<Recovered>, ApiError> {
+    let recovery = recovery(&parts, &wanted, wanted.accept_data_loss).await?;
+    if !wanted.accept_data_loss {
+        let sentence = format!("with `accept_data_loss`, {}", recovery.plan.summary());
+        return Err(ApiError::new(StatusCode::BAD_REQUEST, sentence));
     }
-    // A quarantined node does not say who votes.
-    let seats: Vec<&ShardStatus> = match own.shards.shards.as_slice() {
-        [] => lines().collect(),
-        own => own.iter().collect(),
+    let done = recovery.to_string();
+    Ok(Json(Recovered {
+        done,
+        plan: recovery.plan,
+    }))
+}
+
+async fn recovery(parts: &AdminParts, wanted: &Recover, accept_data_loss: bool) -> Result<Recovery, ApiError> {
+    let (from, conflict) = (wanted.node.map(NodeId), |why| ApiError::new(StatusCode::CONFLICT, why));
+    let reports = parts.operator.reports().await;
+    if let Some(Err(why)) = from.and_then(|node| reports.get(&node)) {
+        return Err(conflict(why.clone()));
+    }
+    let running = reports.iter().find(|(_, report)| report.is_ok());
+    let (node, _) = running.ok_or_else(|| conflict("no node is reachable: start those that are left".to_owned()))?;
+    let only = wanted.give_up.as_ref().map(|nodes| nodes.iter().copied().collect());
+    let call = AdminCall::Recover {
+        from,
+        accept_data_loss,
+        only,
     };
-    let seats = seats.into_iter().filter(|line| undecided.contains(&line.shard));
-    let voters: BTreeSet<NodeId> = seats.flat_map(|line| line.voters.iter().copied()).collect();
-    let others = answers
-        .iter()
-        .filter(|(other, _)| **other != node && (voters.is_empty() || voters.contains(other)));
-    let (living, lost): (Vec<_>, Vec<_>) = others.partition(|(_, said)| match said {
-        Ok(said) => said.shards.quarantine.is_none(),
-        Err(why) => why.shows_life(),
-    });
-    let Some((living, said)) = living.first() else {
-        return Ok(lost.into_iter().map(|(other, _)| *other).collect());
-    };
-    let shown = match said {
-        Ok(_) => format!("node {living} answers"),
-        Err(why) => why.to_string(),
-    };
-    Err(format!(
-        "{shown}; its metadata store may hold what node {node} lacks: wait until the shards have leaders, or stop the \
-         process of node {living} when its store is to be given up"
-    ))
+    let response = super::cluster(parts)?.admin(*node, &call, RECOVERY_WITHIN).await;
+    response.and_then(AdminAnswer::document).map_err(conflict)
 }
 
 pub(super) async fn back_up(State(parts): Parts, Document(wanted): Document<BackUp>) -> Answer {
@@ -177,7 +166,7 @@ async fn whole_node(parts: &AdminParts) -> Result<NodeId, ApiError> {
     let reports = parts.operator.reports().await;
     let whole = reports.into_iter().find(|(_, report)| {
         let shards = report.as_ref().map(|report| &report.shards);
-        shards.is_ok_and(|shards| shards.quarantine.is_none() && !shards.shards.is_empty())
+        shards.is_ok_and(|shards| shards.takes_part() && !shards.shards.is_empty())
     });
     let none = || {
         ApiError::new(
@@ -219,7 +208,3 @@ pub(super) async fn accept_restored(State(parts): Parts) -> Answer {
         Err(refusal) => Err(ApiError::new(StatusCode::CONFLICT, refusal.to_string())),
     }
 }
-
-#[cfg(test)]
-#[path = "recovery_tests.rs"]
-mod tests;

@@ -71,7 +71,8 @@ routes! {
     get "/v1/nodes/{id}/may-stop" ClusterRead => stopping::may_stop; // whether the others take every write without it
     get "/v1/nodes/{id}/lost" ClusterRead => stopping::lost; // whether it is gone, and not merely restarting
     post "/v1/nodes/tokens" ClusterWrite => recovery::join_token; // a token to join with
-    post "/v1/shards/recover" ClusterWrite => recovery::recover; // go on with one node's metadata
+    post "/v1/shards/recovery-plan" ClusterWrite => recovery::recovery_plan; // opens quarantined stores
+    post "/v1/shards/recover" ClusterWrite => recovery::recover; // each shard continues from its newest replica
     post "/v1/metadata/backup" ClusterWrite => recovery::back_up;
     post "/v1/metadata/accept" ClusterWrite => recovery::accept_restored; // restored metadata is believed
     get "/v1/policies" ClusterRead => policies::list;

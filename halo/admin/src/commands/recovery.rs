@@ -6,28 +6,29 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use clap::Subcommand;
-use clock::SystemDice;
-use halo_cli::admin_client::{AdminClient, AdminError};
+use clock::{SystemClock, SystemDice, WallClock};
+use halo_cli::admin_client::AdminClient;
 use halo_cli::secret::write_private;
 use halo_cli::terminal;
 use halo_config::load::load;
-use http::StatusCode;
 use ids::{ClusterId, NodeId};
-use node::shard::{ShardOptions, restore};
+use node::RECOVERY_WITHIN;
+use node::health::first_clause;
+use node::shard::{RecoveryPlan, ShardOptions, restore};
 use serde::Serialize;
 
 use super::Shown;
 use crate::api::model::DoneLine;
-use crate::api::recovery::{BACKUP_MAX, BackUp, JoinToken, NewToken, RECOVER_MAX, Recover};
+use crate::api::recovery::{BACKUP_MAX, BackUp, JoinToken, NewToken, Recover, Recovered};
 
 #[derive(Subcommand, Debug)]
 pub(super) enum ShardAction {
-    /// After a majority of the metadata stores was lost for good: go on with what one node has.
+    /// Recover each shard that has lost its majority from its newest surviving replica. Prints the plan first.
     Recover {
-        /// The node whose metadata is newest.
+        /// Prefer this node among equally new replicas, and over the damaged stores of other nodes.
         #[arg(long, value_name = "NODE")]
-        from: u64,
-        /// What only the lost stores held is gone for good.
+        from: Option<u64>,
+        /// Carry out the plan. Changes that only the lost stores held are gone for good.
         #[arg(long)]
         accept_data_loss: bool,
     },
@@ -78,12 +79,12 @@ pub(super) async fn join_token(
 
 #[derive(Subcommand, Debug)]
 pub(super) enum MetadataAction {
-    /// Write the metadata of all shards, as of one moment, into a file.
+    /// Write the metadata of all shards to one file.
     Backup {
-        /// Folder for the file, on the machine of the node that writes it; made when it is absent.
+        /// Folder for the file, on the computer of the node that writes it. It is created if missing.
         #[arg(long, value_name = "FOLDER")]
         to: PathBuf,
-        /// Which node writes it; any without it.
+        /// Node that writes the file. Defaults to the first one with a sound store.
         #[arg(long)]
         node: Option<u64>,
     },
@@ -103,33 +104,52 @@ pub(super) enum MetadataAction {
 
 pub(super) async fn shard(client: &AdminClient, action: ShardAction, shown: &Shown) -> anyhow::Result<()> {
     let ShardAction::Recover { from, accept_data_loss } = action;
-    let loss = what_is_lost(client, from).await?;
-    if !accept_data_loss {
-        bail!("{loss}: bring the other nodes back if you can, or else add --accept-data-loss");
-    }
-    terminal::note(loss);
-    let wanted = Recover {
+    let mut wanted = Recover {
         node: from,
+        give_up: None,
         accept_data_loss,
     };
-    let done: DoneLine = client.post_within("/v1/shards/recover", &wanted, RECOVER_MAX).await?;
+    let plan: RecoveryPlan = client
+        .post_within("/v1/shards/recovery-plan", &wanted, RECOVERY_WITHIN)
+        .await?;
+    let described = describe(&plan, SystemClock.now_ms());
+    if !accept_data_loss {
+        shown.show(&plan, || terminal::line(&described))?;
+        bail!("nothing was changed: bring the lost nodes back if you can, or else add --accept-data-loss");
+    }
+    terminal::note(described);
+    wanted.give_up = Some(plan.given_up.into_keys().collect());
+    let done: Recovered = client
+        .post_within("/v1/shards/recover", &wanted, RECOVERY_WITHIN)
+        .await?;
     shown.show(&done, || terminal::line(&done.done))
 }
 
-/// What a recovery would give up. Asked without the operator's word, the cluster does nothing but say so.
-async fn what_is_lost(client: &AdminClient, from: u64) -> anyhow::Result<String> {
-    let asked = Recover {
-        node: from,
-        accept_data_loss: false,
-    };
-    match client.post::<DoneLine>("/v1/shards/recover", &asked).await {
-        Err(AdminError::Refused {
-            status: StatusCode::BAD_REQUEST,
-            message,
-        }) => Ok(message),
-        Err(error) => Err(error.into()),
-        Ok(done) => Ok(done.done),
+fn describe(plan: &RecoveryPlan, now_ms: u64) -> String {
+    let mut table = terminal::table(&["shard", "source", "as of", "age", "loss"]);
+    for one in &plan.shards {
+        let age = match now_ms.saturating_sub(one.as_of_ms) / 1000 {
+            seconds @ ..120 => format!("{seconds} s"),
+            seconds @ ..7200 => format!("{} min", seconds / 60),
+            seconds => format!("{} h", seconds / 3600),
+        };
+        let loss = if one.outdated {
+            "later changes ARE lost: the shard continued without this replica"
+        } else {
+            "later changes, if there were any"
+        };
+        let source = format!("node {}{}", one.source, if one.damaged { " (damaged)" } else { "" });
+        table.add_row([
+            one.shard.to_string(),
+            source,
+            terminal::date(one.as_of_ms),
+            age,
+            loss.to_owned(),
+        ]);
     }
+    let given_up = plan.given_up.iter();
+    let given_up = given_up.map(|(node, why)| format!("\nthe store of node {node} is given up: {}", first_clause(why)));
+    table.to_string() + &given_up.collect::<String>()
 }
 
 pub(super) async fn metadata(client: &AdminClient, action: MetadataAction, shown: &Shown) -> anyhow::Result<()> {

@@ -102,7 +102,7 @@ impl Kind {
 }
 
 /// What is left when the metadata of most nodes does not come back.
-const MAJORITY_LOST: &str = "where the metadata of most nodes is lost for good, `halo admin shard recover --from NODE` \
+const MAJORITY_LOST: &str = "where the metadata of most nodes is lost for good, `halo admin shard recover` \
                              says what going on without it costs";
 
 pub(super) type Problem = (Kind, String);

@@ -71,7 +71,7 @@ const CASES: &[Case] = &[
             (0..2).for_each(|at| report(a, at).shards.quarantine = Some(lost.into()));
         },
         "no_majority",
-        "mount its disk; where the metadata of most nodes is lost for good, `halo admin shard recover --from NODE`",
+        "mount its disk; where the metadata of most nodes is lost for good, `halo admin shard recover`",
     ),
     (
         |a| a.shards[0].1.as_mut().unwrap().lost_chunks = 4,

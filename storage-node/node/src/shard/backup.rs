@@ -1,27 +1,42 @@
-//! Backups of all shards of a cluster, taken from the replicas of one node.
+//! Backups of all shards of a cluster, each read from one of its voters (`export`) and written by one node.
 //!
-//! The node first learns every shard's read index and waits until it has applied it, so that everything acknowledged
-//! before the backup began is in it; then one view of its store shows all shards at one moment. Steps of one operation
-//! in two shards (a bucket's birth or end) are resumable, so any such moment is a state to go on from. Rows go straight
-//! from the view to a file beside the final name, which appears only when it is whole and synced.
+//! The views of all shards are opened before any is read, so they are moments apart, and each has everything that was
+//! acknowledged before the backup began. The system shard's comes last: it then names every bucket that a key shard has
+//! rows of, and a restored cluster never gives such a bucket's id to a new one. The file gets its final name only when it
+//! is complete and synced.
 //!
 //! Knows: views, frames. Must not know: who asked.
 
 use std::fmt;
 use std::fs::File;
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clock::threads;
-use ids::ShardId;
+use futures::future::{join_all, try_join_all};
+use ids::{NodeId, ShardId};
+use tokio::time::Instant;
+use wire::CallKind;
 use wire::calls::ShardFault;
 
 use super::backup_file::{Frame, write_frame, write_magic};
+use super::envelope::{RaftFault, UpkeepAnswer, UpkeepMessage};
+use super::export::ExportStep;
 use super::shards::Shards;
-use super::snapshot::{Part, read_view};
+use super::snapshot::Part;
 use crate::private;
-use crate::shard::ReadPurpose;
-use crate::shard::node_parts::Node;
+use crate::shard::node_parts::PeerFault;
+
+/// How long a node may take for one step.
+const STEP_WITHIN: Duration = Duration::from_secs(10);
+/// How long a shard may be without a leader.
+const LEADER_WITHIN: Duration = Duration::from_secs(20);
+const LEADER_PAUSE: Duration = Duration::from_millis(250);
+/// How often views that wait for their turn are kept open.
+const KEEP_OPEN_EVERY: Duration = Duration::from_secs(15);
+/// How often a backup starts, if nodes fail while they are read.
+const ATTEMPTS_MAX: usize = 3;
 
 /// A backup that is on the disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,81 +60,196 @@ impl fmt::Display for BackedUp {
     }
 }
 
+/// An open view of a shard.
+#[derive(Clone, Copy)]
+struct View {
+    shard: ShardId,
+    node: NodeId,
+    id: u128,
+}
+
+enum Failure {
+    /// Another attempt may read another voter.
+    Source(String),
+    Final(String),
+}
+
 impl Shards {
-    /// Writes a backup of all shards into `folder`.
+    /// Writes a backup of all shards into `folder`. Shards in which this node does not vote are read from `others`.
     ///
     /// # Errors
-    /// When a shard does not answer, or the folder cannot be written.
-    pub async fn backup(&self, folder: &Path) -> Result<BackedUp, ShardFault> {
-        let running = self.running()?;
-        for group in running.groups.values() {
-            group.catch_up().await?;
+    /// When a shard has no majority, or the folder cannot be written.
+    pub async fn backup(&self, folder: &Path, others: &[NodeId]) -> Result<BackedUp, ShardFault> {
+        let identity = self.running()?.node.identity;
+        let nodes: Vec<NodeId> = [identity.node].into_iter().chain(others.iter().copied()).collect();
+        let mut attempts = 1;
+        loop {
+            let (taken_ms, id) = (self.inner.clock.now_ms(), self.inner.dice.u128());
+            let head = Frame::Head {
+                cluster: identity.cluster,
+                node: identity.node,
+                taken_ms,
+                key_shards: self.inner.options.key_shards,
+            };
+            let file = folder.join(format!("metadata-{}-{taken_ms}.halo", identity.cluster));
+            let views = parking_lot::Mutex::default();
+            let failure = match self.attempt(&file, head, &nodes, id, &views).await {
+                Ok(done) => return Ok(done),
+                Err(failure) => failure,
+            };
+            let open = views.into_inner().into_iter();
+            join_all(open.map(|view| self.step(view, ExportStep::Abort))).await;
+            // It may never have been created.
+            drop(threads::blocking(move || std::fs::remove_file(file.with_extension("part"))).await);
+            match failure {
+                Failure::Source(why) if attempts < ATTEMPTS_MAX => tracing::warn!(why, "the backup starts again"),
+                Failure::Source(why) | Failure::Final(why) => return Err(ShardFault::Unavailable(why)),
+            }
+            attempts += 1;
         }
-        let states: Vec<_> = running
-            .groups
-            .values()
-            .map(|group| std::sync::Arc::clone(&group.state))
-            .collect();
-        let (node, place) = (std::sync::Arc::clone(&running.node), folder.to_path_buf());
-        drop(running);
-        let writing = threads::blocking(move || write(&node, &states, &place));
-        let written = writing.await.map_err(|e| ShardFault::Fatal(e.to_string()))?;
-        written.map_err(|e| {
-            ShardFault::Unavailable(format!(
-                "the backup was not written into {} on the node's machine: {e}",
-                folder.display()
-            ))
-        })
+    }
+
+    /// `open` lists the views that were opened.
+    async fn attempt(
+        &self,
+        file: &Path,
+        head: Frame,
+        nodes: &[NodeId],
+        id: u128,
+        open: &parking_lot::Mutex<Vec<View>>,
+    ) -> Result<BackedUp, Failure> {
+        let mut output = Output::create(file.to_owned()).await?.write(head).await?;
+        let begin = |shard| async move {
+            let (view, first) = self.open_view(shard, nodes, id).await?;
+            open.lock().push(view);
+            Ok::<_, Failure>((view, first))
+        };
+        let mut views = try_join_all((1..=self.inner.options.key_shards).map(ShardId).map(begin)).await?;
+        views.insert(0, begin(ShardId::SYSTEM).await?);
+        let shards = views.len() as u64;
+        let mut kept_open = Instant::now();
+        for (at, (view, first)) in views.iter().enumerate() {
+            let mut part = first.clone();
+            loop {
+                let is_last = matches!(part, Part::End { .. });
+                output = output.write(frame(view.shard, part)?).await?;
+                if is_last {
+                    break;
+                }
+                if kept_open.elapsed() >= KEEP_OPEN_EVERY {
+                    // A view that is gone fails when its turn comes.
+                    let waiting = views[at + 1..].iter();
+                    join_all(waiting.map(|(view, _)| self.step(*view, ExportStep::Wait))).await;
+                    kept_open = Instant::now();
+                }
+                let failed = |why| Failure::Source(format!("shard {} on node {}: {why}", view.shard, view.node));
+                part = self.part(*view, ExportStep::Next).await.map_err(failed)?;
+            }
+        }
+        let bytes = output.write(Frame::Tail { shards }).await?.finish().await?;
+        let file = file.to_owned();
+        Ok(BackedUp { file, bytes, shards })
+    }
+
+    /// Opens a view at the first node that can give one.
+    async fn open_view(&self, shard: ShardId, nodes: &[NodeId], id: u128) -> Result<(View, Part), Failure> {
+        let until = Instant::now() + LEADER_WITHIN;
+        loop {
+            let mut reasons = Vec::new();
+            for node in nodes.iter().copied() {
+                let view = View { shard, node, id };
+                match self.part(view, ExportStep::Begin).await {
+                    Ok(first) => return Ok((view, first)),
+                    Err(why) => reasons.push(format!("node {node}: {why}")),
+                }
+            }
+            if Instant::now() >= until {
+                return Err(Failure::Final(format!(
+                    "no node gave a current copy of shard {shard}: check `halo admin status` ({})",
+                    reasons.join("; ")
+                )));
+            }
+            tokio::time::sleep(LEADER_PAUSE).await;
+        }
+    }
+
+    async fn part(&self, view: View, step: ExportStep) -> Result<Part, String> {
+        self.step(view, step).await?.ok_or_else(|| "it sent no rows".to_owned())
+    }
+
+    async fn step(&self, view: View, step: ExportStep) -> Result<Option<Part>, String> {
+        let View { shard, node, id } = view;
+        let group = self.group(shard).map_err(|e| e.to_string())?;
+        if node == group.node.identity.node {
+            return group.export(id, step).await;
+        }
+        let (kind, message) = (CallKind::RaftUpkeep, UpkeepMessage::Export { id, step });
+        match group.node.call_peer(node, shard, kind, &message, STEP_WITHIN).await {
+            Ok(UpkeepAnswer::Export(part)) => Ok(part),
+            Ok(_) => Err("its response is of another kind".to_owned()),
+            Err(PeerFault::Refused(RaftFault::Stopped(why))) => Err(why),
+            Err(PeerFault::Refused(RaftFault::Malformed(_))) => Err("it needs an upgrade for this".to_owned()),
+            Err(why) => Err(why.to_string()),
+        }
     }
 }
 
-fn write(node: &Node, states: &[std::sync::Arc<super::state::ShardState>], folder: &Path) -> io::Result<BackedUp> {
-    private::make_folder(folder)?;
-    let taken_ms = node.clock.now_ms();
-    let file = folder.join(format!("metadata-{}-{taken_ms}.halo", node.identity.cluster));
-    let part = file.with_extension("part");
-    let mut to = BufWriter::new(private::create_file(&part)?);
-    write_magic(&mut to)?;
-    let head = Frame::Head {
-        cluster: node.identity.cluster,
-        node: node.identity.node,
-        taken_ms,
-        key_shards: node.options.key_shards,
-    };
-    write_frame(&mut to, &head)?;
-    let mut outcome = Ok(());
-    node.store.with_view(ReadPurpose::Bulk, &mut |view| {
-        for state in states {
-            let vote = openraft::Vote::default();
-            let read = read_view(state, view, vote, &mut |part| {
-                outcome = frame(state.shard, part).map_or(Ok(()), |frame| write_frame(&mut to, &frame));
-                outcome.is_ok()
-            });
-            if let Err(e) = read {
-                outcome = Err(io::Error::other(e));
-            }
-            if outcome.is_err() {
-                return;
-            }
-        }
-    });
-    outcome?;
-    let shards = states.len() as u64;
-    write_frame(&mut to, &Frame::Tail { shards })?;
-    to.flush()?;
-    let written = to.into_inner().map_err(io::IntoInnerError::into_error)?;
-    written.sync_all()?;
-    let bytes = written.metadata()?.len();
-    std::fs::rename(&part, &file)?;
-    File::open(folder)?.sync_all()?;
-    Ok(BackedUp { file, bytes, shards })
+/// The file while it is written, under a temporary name.
+struct Output {
+    file: PathBuf,
+    to: BufWriter<File>,
 }
 
-fn frame(shard: ShardId, part: Part) -> Option<Frame> {
-    Some(match part {
-        Part::NotFor0_1 => return None,
-        Part::Begin { applied, .. } => Frame::Shard { shard, applied },
-        Part::Rows { number, rows } => Frame::Rows { number, rows },
-        Part::End { parts, hash } => Frame::ShardEnd { parts, hash },
-    })
+impl Output {
+    async fn create(file: PathBuf) -> Result<Self, Failure> {
+        on_disk(file.clone(), move |folder| {
+            private::make_folder(folder)?;
+            let mut to = BufWriter::new(private::create_file(&file.with_extension("part"))?);
+            write_magic(&mut to)?;
+            Ok(Self { file, to })
+        })
+        .await
+    }
+
+    async fn write(mut self, frame: Frame) -> Result<Self, Failure> {
+        on_disk(self.file.clone(), move |_| {
+            write_frame(&mut self.to, &frame).map(|()| self)
+        })
+        .await
+    }
+
+    /// Returns the file's length.
+    async fn finish(self) -> Result<u64, Failure> {
+        on_disk(self.file.clone(), move |folder| {
+            let written = self.to.into_inner().map_err(io::IntoInnerError::into_error)?;
+            written.sync_all()?;
+            std::fs::rename(self.file.with_extension("part"), &self.file)?;
+            File::open(folder)?.sync_all()?;
+            Ok(written.metadata()?.len())
+        })
+        .await
+    }
+}
+
+/// Runs a job in the folder of `file`.
+async fn on_disk<T: Send + 'static>(
+    file: PathBuf,
+    job: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+) -> Result<T, Failure> {
+    let done = threads::blocking(move || {
+        let folder = file.parent().unwrap_or(&file);
+        let place = folder.display();
+        job(folder).map_err(|e| format!("the backup was not written into {place} on the node's computer: {e}"))
+    });
+    let done = done.await.unwrap_or_else(|e| Err(e.to_string()));
+    done.map_err(Failure::Final)
+}
+
+fn frame(shard: ShardId, part: Part) -> Result<Frame, Failure> {
+    match part {
+        Part::NotFor0_1 => Err(Failure::Source(format!("shard {shard} sent an unexpected part"))),
+        Part::Begin { applied, .. } => Ok(Frame::Shard { shard, applied }),
+        Part::Rows { number, rows } => Ok(Frame::Rows { number, rows }),
+        Part::End { parts, hash } => Ok(Frame::ShardEnd { parts, hash }),
+    }
 }

@@ -212,6 +212,10 @@ impl ShardGroup {
                 Err(e) => Err(RaftFault::Stopped(e.to_string())),
             },
             UpkeepMessage::Members => Ok(UpkeepAnswer::Members(self.members_now().await)),
+            UpkeepMessage::Export { id, step } => {
+                let exported = self.export(id, step).await;
+                exported.map(UpkeepAnswer::Export).map_err(RaftFault::Stopped)
+            }
         }
     }
 

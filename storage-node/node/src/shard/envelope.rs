@@ -24,6 +24,7 @@ use wire::calls::BadBody;
 
 use super::departure::Members;
 use super::divergence::Mark;
+use super::export::ExportStep;
 use super::room::Room;
 use super::snapshot::Part;
 use super::types::{LogId, ShardTypes, Vote};
@@ -137,6 +138,8 @@ pub(crate) enum UpkeepMessage {
     GiveUp { stores: BTreeMap<NodeId, Option<u128>> },
     /// Who belongs to the shard now?
     Members,
+    /// A step of a backup (see `export`).
+    Export { id: u128, step: ExportStep },
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -149,6 +152,8 @@ pub(crate) enum UpkeepAnswer {
     GivenUp(BTreeSet<NodeId>),
     /// Those that belong to the shard; none from who cannot prove it now.
     Members(Option<Members>),
+    /// What a step of a backup returns.
+    Export(Option<Part>),
 }
 
 /// Writes a message or an answer behind its header.

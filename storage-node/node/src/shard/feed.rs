@@ -29,7 +29,7 @@ pub(crate) const PAGE_BYTES_MAX: usize = 512 * 1024;
 pub(crate) const FAMILIES: [Family; 4] = [Family::Meta, Family::Buckets, Family::Names, Family::Records];
 
 /// How far a log jumps; more entries than are ever lost.
-const HISTORY_APART: u64 = 1 << 32;
+pub(super) const HISTORY_APART: u64 = 1 << 32;
 
 /// Where a log that ended at `last` goes on when what others have read behind that is given up.
 pub(super) fn in_new_history(last: LogId) -> LogId {

@@ -22,6 +22,7 @@ use wire::calls::{ENVELOPES_MAX, ReadFrom, ShardFault};
 use wire::status::{DISK_HANGS, QUORUM_AGE_MAX_MS, ShardRole, ShardStatus};
 
 use super::comparing::Comparison;
+use super::export::Exports;
 use super::feed::SystemFeed;
 use super::founding::Founding;
 use super::freshness::Freshness;
@@ -66,6 +67,7 @@ pub(crate) struct ShardGroup {
     pub(crate) stopped: OnceLock<String>,
     pub(crate) receiving: tokio::sync::Mutex<Option<super::incoming::Transfer>>,
     pub(crate) comparison: Comparison,
+    pub(crate) exports: Exports,
     pub(crate) time: Arc<ShardTime>,
     packer: Packer,
     leader_reads: ReadIndex,
@@ -133,6 +135,7 @@ impl ShardGroup {
             stopped: OnceLock::new(),
             receiving: tokio::sync::Mutex::new(None),
             comparison: Comparison::default(),
+            exports: Exports::default(),
             proposed: Mutex::new(Instant::now()),
             founding,
             node,
@@ -291,6 +294,7 @@ impl ShardGroup {
     pub(crate) async fn add_learner(&self, node: NodeId) -> Result<(), ShardFault> {
         self.check_leads()?;
         if self.node.peers.is_dismissed(node) {
+            self.node.tell_if_given_up(node).await;
             let reason = format!("the metadata store of node {node} is gone and no other one is known here yet");
             return Err(ShardFault::Unavailable(reason));
         }

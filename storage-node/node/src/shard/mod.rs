@@ -51,6 +51,7 @@ mod damage;
 mod departure;
 mod divergence;
 mod envelope;
+mod export;
 mod fail_stop;
 mod faulty;
 mod feed;
@@ -74,6 +75,7 @@ mod peers;
 mod pool;
 mod read_index;
 mod recovery;
+mod recovery_plan;
 mod renewal;
 mod reopening;
 mod restore;
@@ -106,7 +108,9 @@ pub use memory::MemoryStore;
 pub use opening::OpenError;
 pub(crate) use opening::space as metadata_space;
 pub use options::{Damage, OwnDisk, Packing, RaftTimers, ShardOptions, Upkeep};
-pub use recovery::Recovered;
+pub use recovery_plan::{
+    LogPosition, NoPlan, RecoveryPlan, Replica, ShardRecovery, StoreReport, StoreSurvey, plan_recovery,
+};
 pub use renewal::{Newcomer, VOTERS_WANTED};
 pub use restore::{RESTORED_KEY, RESTORED_TABLE, Restored, restore};
 pub use retention::LogLimits;

@@ -212,6 +212,19 @@ impl Peers {
         given_up.get(&node).is_some_and(|stores| stores.contains(&incarnation))
     }
 
+    /// All stores of other nodes that were replaced or given up.
+    pub(crate) fn former_stores(&self) -> Vec<(NodeId, u128)> {
+        let given_up = self.given_up.lock();
+        let of_node =
+            |(node, stores): (&NodeId, &Vec<u128>)| stores.iter().map(|store| (*node, *store)).collect::<Vec<_>>();
+        given_up.iter().flat_map(of_node).collect()
+    }
+
+    /// Whether a node's store was given up, and no new one is known.
+    pub(crate) fn awaits_new_store(&self, node: NodeId) -> bool {
+        self.incarnation(node) == Some(GIVEN_UP)
+    }
+
     /// Nodes whose stores are known here.
     pub(crate) fn known(&self) -> BTreeSet<NodeId> {
         let incarnations = self.incarnations.lock();

@@ -1,16 +1,14 @@
 //! Shards that go on with what one node has left, after an operator has accepted the loss (DUR-5).
 //!
-//! Each shard without a majority applies everything its log holds, and has this node for its only voter behind that. What
+//! Each shard that the plan (`recovery_plan`) takes from this node applies everything its log holds, and has this node for its only voter behind that. What
 //! was acknowledged and is in that log stays; what was only in the lost stores is gone, and copies of it are made anew
 //! (`feed`).
 //!
 //! The lost may come back with sound stores, and among themselves they are a majority still. So their stores are
 //! *given up* before the shards start again:
 //! ```text
-//! this node    asks the other voters            one whose store takes part is not lost, and nothing is done, nor is one
-//!                                               that refuses the connection; a damaged store neither votes nor counts
-//!                                               as whole while they are asked
-//!              refuses, synced, all that the silent ones say with the stores they have
+//! this node    checks that the plan still holds  a damaged store neither votes nor counts as whole meanwhile
+//!              refuses, synced, all that the lost ones say with the stores they have
 //!              GiveUp ──────────────────────>   every other node does the same, once it counts the lost as silent; those
 //!                                               that do not confirm it are named
 //!              is the only voter, and starts
@@ -22,26 +20,28 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use clock::threads;
 use ids::{NodeId, ShardId};
 use metadata::query::Query;
+use openraft::CommittedLeaderId;
 use tokio::time::Instant;
-use wire::calls::{self, ReadFrom, ReadIndexAnswer, ReadIndexCall, ShardFault};
-use wire::{CallKind, Channel, WireError};
+use wire::CallKind;
+use wire::calls::{ReadFrom, ShardFault};
 
 use super::departure::Members;
-use super::envelope::{UpkeepAnswer, UpkeepMessage};
+use super::envelope::{UpkeepAnswer, UpkeepMessage, VoteAnswer, VoteMessage};
 use super::feed::in_new_history;
-use super::group::ShardGroup;
+use super::group::{ShardGroup, time_of};
 use super::layout;
 use super::log::{READ_BYTES_MAX, read_entries};
 use super::options::Damage;
+use super::recovery_plan::{LogPosition, RecoveryPlan, Replica, StoreReport, StoreSurvey};
 use super::renewal::{ALIVE_WITHIN, fatal, refuse_living};
 use super::restore::sole_member;
 use super::shards::{Life, Running, Shards};
+use super::snapshot::read_parts;
 use super::state::ShardState;
-use super::types::{Vote, from_value, to_value};
+use super::types::{LogId, Vote, from_value, to_value};
 use super::writer::Durability;
 use crate::shard::node_parts::Node;
 use crate::shard::{Space, StoreFailed, WriteSet};
@@ -61,39 +61,60 @@ const LEADS_WITHIN: Duration = Duration::from_secs(10);
 /// The pause between two looks.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// What a recovery does.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Recovered {
-    /// The shards that go on with this node alone.
-    pub shards: Vec<ShardId>,
-    /// The nodes whose stores are given up.
-    pub given_up: BTreeSet<NodeId>,
-    /// The other nodes that have not confirmed that they refuse those stores.
-    pub untold: BTreeSet<NodeId>,
-}
-
 impl Shards {
-    /// Makes this node the only voter of every shard that has lost its majority, and gives up the stores of the other
-    /// voters; the loss is accepted.
+    /// What this node's store holds, also if it is quarantined.
+    pub async fn survey(&self) -> StoreReport {
+        let me = self.inner.options.node;
+        let _turn = self.inner.renewing.lock().await;
+        if let Some(why) = self.status().store_failed {
+            return StoreReport::Hidden(format!("the metadata store of node {me} has failed ({why})"));
+        }
+        let quarantine = self.status().quarantine;
+        let running = match self.examined().await {
+            Ok(running) => running,
+            Err(ShardFault::Quarantined(why)) => return StoreReport::Lost(quarantine.unwrap_or(why)),
+            Err(why) => return StoreReport::Hidden(format!("node {me}: {why}")),
+        };
+        let groups: Vec<_> = running.groups.values().cloned().collect();
+        let read = threads::blocking(move || groups.iter().filter_map(|group| replica(group)).collect()).await;
+        let report = match read {
+            Ok(replicas) => StoreReport::Read(StoreSurvey {
+                incarnation: running.node.identity.incarnation,
+                doubt: quarantine.or_else(|| running.node.quarantined()),
+                former_stores: running.node.peers.former_stores(),
+                replicas,
+            }),
+            Err(why) => StoreReport::Hidden(format!("node {me}: {why}")),
+        };
+        self.end_examination(running).await;
+        report
+    }
+
+    /// Makes this node the only voter of the shards that the plan takes from it, and gives up the plan's stores. Returns
+    /// the nodes that have not confirmed that they refuse those.
     ///
     /// # Errors
-    /// When no shard has lost it, another voter is alive, this node's store is empty or cannot be opened, or no leader
-    /// comes of it.
-    pub async fn recover(&self) -> Result<Recovered, ShardFault> {
+    /// When the plan no longer holds, this node's store is empty or cannot be read, or no leader comes of it.
+    pub async fn recover(&self, plan: RecoveryPlan) -> Result<BTreeSet<NodeId>, ShardFault> {
+        // A caller that goes away must not leave the shards stopped.
+        let shards = self.clone();
+        let recovering = tokio::spawn(async move { shards.carry_out(&plan).await });
+        recovering.await.map_err(|e| ShardFault::Fatal(e.to_string()))?
+    }
+
+    async fn carry_out(&self, plan: &RecoveryPlan) -> Result<BTreeSet<NodeId>, ShardFault> {
         let _turn = self.inner.renewing.lock().await;
         let running = self.examined().await?;
-        let Survey { lost, live } = survey(&running).await;
-        let given_up = match to_be_given_up(&running.node, &lost).await {
-            Ok(given_up) => given_up,
+        let notes = match check(&running, plan).await {
+            Ok(notes) => notes,
             Err(why) => {
-                if !matches!(self.life(), Life::Running(_)) {
-                    // It was opened for these questions alone.
-                    running.end().await;
-                }
+                self.end_examination(running).await;
                 return Err(why);
             }
         };
-        let shards: Vec<_> = lost.into_keys().collect();
+        let own = plan.shards.iter().filter(|one| one.source == self.inner.options.node);
+        let shards: Vec<_> = own.map(|one| one.shard).collect();
+        let given_up: BTreeSet<NodeId> = plan.given_up.keys().copied().collect();
         tracing::error!(
             ?shards,
             ?given_up,
@@ -106,8 +127,8 @@ impl Shards {
         drop(running);
         let stores = node.peers.stores_of(&given_up);
         node.peers.give_up(&stores).await.map_err(fatal)?;
-        let untold = tell_others(&node, stores).await;
-        for (shard, members) in live {
+        let untold = tell_others(&node, stores, plan).await;
+        for (shard, members) in notes {
             node.departures.note(shard, members).await.map_err(fatal)?;
         }
         for shard in &shards {
@@ -125,11 +146,16 @@ impl Shards {
         for shard in &shards {
             self.wait_for_leader(*shard, LEADS_WITHIN).await?;
         }
-        Ok(Recovered {
-            shards,
-            given_up,
-            untold,
-        })
+        Ok(untold)
+    }
+
+    /// Closes a store that was opened for questions alone.
+    async fn end_examination(&self, running: Arc<Running>) {
+        if !matches!(self.life(), Life::Running(_)) {
+            running.end().await;
+            drop(running);
+            self.is_closed().await;
+        }
     }
 
     /// The running shards. A store that takes no part is opened for questions alone, and takes none meanwhile either.
@@ -146,6 +172,15 @@ impl Shards {
 }
 
 impl Node {
+    /// A node without replicas sends no Raft message, so it learns only from one that its store was given up.
+    pub(super) async fn tell_if_given_up(&self, node: NodeId) {
+        if self.peers.awaits_new_store(node) {
+            let (kind, message) = (CallKind::RaftVote, VoteMessage::Room);
+            let told = self.exchange::<_, VoteAnswer>(node, ShardId::SYSTEM, kind, &message, ANSWER_WITHIN);
+            drop(told.await);
+        }
+    }
+
     /// Gives up the stores of those nodes that have said nothing of late, because another node has; returns them.
     pub(super) async fn give_up_silent(
         &self,
@@ -157,46 +192,70 @@ impl Node {
     }
 }
 
-/// What has become of this node's shards.
-#[derive(Default)]
-struct Survey {
-    /// Those that have members but no majority, with their voters.
-    lost: BTreeMap<ShardId, BTreeSet<NodeId>>,
-    /// Those that live on in other nodes while the store here is in doubt: it may lack what they have decided with it.
-    live: BTreeMap<ShardId, Members>,
-}
-
-async fn survey(running: &Running) -> Survey {
-    let in_doubt = running.node.quarantined().is_some();
-    let groups = running.groups.values().filter(|group| !voters(group).is_empty());
-    let asked = groups.map(|group| async move {
-        if answers(group).await {
-            return None;
-        }
-        Some((group, group.members_as_told().await))
-    });
-    let mut survey = Survey::default();
-    for (group, told) in futures::future::join_all(asked).await.into_iter().flatten() {
-        match told {
-            Some(members) if in_doubt => {
-                survey.live.insert(group.shard, members);
-            }
-            Some(_) => {}
-            None => {
-                // One that has gone on without this node may live on in those it went on with.
-                let went_on = running.node.departures.of(group.shard).map(|members| members.nodes);
-                let voters = &voters(group) | &went_on.unwrap_or_default();
-                survey.lost.insert(group.shard, voters);
-            }
-        }
+fn position(entry: LogId) -> LogPosition {
+    LogPosition {
+        term: entry.leader_id.term,
+        leader: entry.leader_id.node_id,
+        index: entry.index,
     }
-    survey
 }
 
-/// Who votes by the rows and by the log, which a Raft that has only just started may not have told yet.
-fn voters(group: &ShardGroup) -> BTreeSet<NodeId> {
-    let applied = group.state.applied().membership;
-    &group.voters() | &applied.voter_ids().map(NodeId).collect()
+/// `None` for one that is empty or unreadable. Blocks on the store.
+fn replica(group: &ShardGroup) -> Option<(ShardId, Replica)> {
+    let (applied, logged) = (group.state.applied(), group.metrics().membership_config);
+    // A Raft that has only just started may not show its members yet.
+    let membership = if group.is_initialized() {
+        &*logged
+    } else {
+        &applied.membership
+    };
+    let voters = membership.membership().get_joint_config().iter();
+    let replica = Replica {
+        last: position(group.log.last().max(applied.last)?),
+        time_ms: time_of(&group.state, group.shard).ok()?,
+        voters: voters.map(|set| set.iter().copied().map(NodeId).collect()).collect(),
+        behind: group
+            .node
+            .departures
+            .of(group.shard)
+            .map(|members| position(members.at)),
+        leads: group.leads(),
+        // Only a quarantined store is read whole: that takes long, and such a store serves nobody.
+        unreadable: group.node.quarantined().is_some()
+            && read_parts(&group.state, Vote::default(), &mut |_| true).is_err(),
+    };
+    Some((group.shard, replica))
+}
+
+/// Checks that the plan holds for this node. Returns the notes that keep a quarantined store from voting in the other
+/// shards until it has caught up: it may lack what they have decided with it.
+async fn check(running: &Running, plan: &RecoveryPlan) -> Result<BTreeMap<ShardId, Members>, ShardFault> {
+    let (me, in_doubt) = (running.node.identity.node, running.node.quarantined().is_some());
+    if !plan.shards.iter().any(|one| one.source == me) || plan.given_up.contains_key(&me) {
+        return Err(ShardFault::BadCall(format!("the plan takes no shard from node {me}")));
+    }
+    let checks = running.groups.values().map(|group| async move {
+        let (shard, last) = (group.shard, group.log.last().max(group.state.applied().last));
+        let changed = || ShardFault::Unavailable(format!("shard {shard} has changed since the recovery was planned"));
+        match plan.shards.iter().find(|one| one.shard == shard) {
+            Some(one) if one.source == me => {
+                let has_majority = answers(group).await || group.members_as_told().await.is_some();
+                if has_majority || last.map(position) != Some(one.last) {
+                    return Err(changed());
+                }
+                Ok(None)
+            }
+            _ if !in_doubt || last.is_none() => Ok(None),
+            Some(one) => {
+                let at = LogId::new(CommittedLeaderId::new(one.last.term, one.last.leader), one.last.index);
+                let (at, nodes) = (in_new_history(at), BTreeSet::from([one.source]));
+                Ok(Some((shard, Members { at, nodes })))
+            }
+            None => Ok(Some((shard, group.members_as_told().await.ok_or_else(changed)?))),
+        }
+    });
+    let notes = futures::future::try_join_all(checks).await?;
+    Ok(notes.into_iter().flatten().collect())
 }
 
 /// Whether a replica here proves that its shard has a majority.
@@ -205,72 +264,15 @@ async fn answers(group: &ShardGroup) -> bool {
     matches!(tokio::time::timeout(MAJORITY_WITHIN, asked).await, Ok(Ok(_)))
 }
 
-/// The nodes whose stores a recovery of the lost shards gives up.
-///
-/// # Errors
-/// When nothing is lost, or not for good.
-async fn to_be_given_up(
-    node: &Node,
-    lost: &BTreeMap<ShardId, BTreeSet<NodeId>>,
-) -> Result<BTreeSet<NodeId>, ShardFault> {
-    if lost.is_empty() {
-        let reason = "every shard of this node has a majority: there is nothing to recover from a loss";
-        return Err(ShardFault::BadCall(reason.into()));
-    }
-    silent_voters(node, lost).await
-}
-
-/// The other voters of the lost shards.
-///
-/// # Errors
-/// When the store of one of them takes part: then it may hold what this node lacks.
-async fn silent_voters(
-    node: &Node,
-    lost: &BTreeMap<ShardId, BTreeSet<NodeId>>,
-) -> Result<BTreeSet<NodeId>, ShardFault> {
-    let me = node.identity.node;
-    let mut seats: BTreeMap<NodeId, ShardId> = BTreeMap::new();
-    for (shard, voters) in lost {
-        seats.extend(
-            voters
-                .iter()
-                .filter(|voter| **voter != me)
-                .map(|voter| (*voter, *shard)),
-        );
-    }
-    let asked = seats.iter().map(|(voter, shard)| async move {
-        let body = calls::encode(&ReadIndexCall { shard: *shard });
-        let kind = CallKind::RaftReadIndex;
-        let answered = node.caller.call(*voter, Channel::Raft, kind, body, ANSWER_WITHIN).await;
-        Some((*voter, *shard, life_of(*voter, &answered)?))
-    });
-    let living = futures::future::join_all(asked).await.into_iter().flatten().next();
-    match living {
-        None => Ok(seats.into_keys().collect()),
-        Some((voter, shard, shown)) => Err(ShardFault::Unavailable(format!(
-            "{shown}; its metadata store may hold what this one lacks of shard {shard}: wait for a leader, or stop the \
-             process of node {voter} when its store is to be given up"
-        ))),
-    }
-}
-
-/// What shows that a node's store is not lost, if anything does. A quarantined one takes part in nothing. Plain function.
-fn life_of(node: NodeId, answered: &Result<Bytes, WireError>) -> Option<String> {
-    match answered {
-        Ok(body) => match calls::decode::<ReadIndexAnswer>(body) {
-            Ok(Err(ShardFault::Quarantined(_))) => None,
-            _ => Some(format!("node {node} answers")),
-        },
-        Err(why) => why.shows_life().then(|| why.to_string()),
-    }
-}
-
 /// Has every other node refuse the same stores; returns those that have not confirmed it in time. The lost ones learn from
 /// this node what they are, and from the others while it is away.
-async fn tell_others(node: &Node, stores: BTreeMap<NodeId, Option<u128>>) -> BTreeSet<NodeId> {
+async fn tell_others(node: &Node, stores: BTreeMap<NodeId, Option<u128>>, plan: &RecoveryPlan) -> BTreeSet<NodeId> {
     let given_up: &BTreeSet<NodeId> = &stores.keys().copied().collect();
     let (kind, message) = (CallKind::RaftUpkeep, &UpkeepMessage::GiveUp { stores });
-    let told = node.peers.known().into_iter().map(|other| async move {
+    let mut others = node.peers.known();
+    // A quarantined source takes no message, and refuses them when its own turn comes.
+    others.retain(|other| !plan.shards.iter().any(|one| one.source == *other && one.damaged));
+    let told = others.into_iter().map(|other| async move {
         let until = Instant::now() + REFUSED_WITHIN;
         loop {
             let told = node
@@ -332,23 +334,4 @@ fn sole_voter(node: &Node, shard: ShardId) -> Result<WriteSet, StoreFailed> {
     set.put(Space::State, layout::purged(shard), to_value(&last));
     set.remove(Space::State, layout::departure(shard));
     Ok(set)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn dur_5_a_node_that_refuses_the_connection_is_not_lost() {
-        let (node, reason) = (NodeId(2), "the certificate has expired".to_owned());
-        let refused = WireError::Refused {
-            node,
-            reason: reason.clone(),
-        };
-        let shown = life_of(node, &Err(refused)).unwrap_or_default();
-        assert!(shown.contains(&reason), "{shown}");
-        assert_eq!(life_of(node, &Err(WireError::Unreachable { node, reason })), None);
-        let quarantined: ReadIndexAnswer = Err(ShardFault::Quarantined("it is damaged".into()));
-        assert_eq!(life_of(node, &Ok(calls::encode(&quarantined))), None);
-    }
 }

@@ -443,6 +443,7 @@ impl Running {
     pub(super) async fn end(&self) {
         self.stop.cancel();
         for group in self.groups.values() {
+            group.exports.close_all();
             if let Err(e) = group.raft.shutdown().await {
                 tracing::warn!(shard = %group.shard, error = %e, "raft did not stop in good order");
             }

@@ -19,6 +19,7 @@ use super::types::RaftMetrics;
 impl ShardGroup {
     /// Purges what the limits let go, keeps the shard's time, and moves it forward when nothing else does.
     pub(crate) async fn upkeep(&self) {
+        self.exports.close_idle();
         if self.check_runs().is_err() {
             return;
         }

@@ -91,7 +91,7 @@ async fn con_2_a_copy_from_before_a_restore_is_made_anew() {
     let mut cluster = Cluster::start(1, |_| {}).await;
     let (node, folder) = (NodeId(1), tempfile::tempdir().unwrap());
     cluster.put("key", "before").await;
-    let backup = cluster.node(node).backup(folder.path()).await.unwrap();
+    let backup = cluster.node(node).backup(folder.path(), &[]).await.unwrap();
     let mode = backup.file.metadata().unwrap().permissions().mode();
     assert_eq!(
         mode & 0o077,
@@ -130,7 +130,7 @@ async fn con_2_a_copy_of_what_a_recovery_gave_up_is_made_anew() {
     }
     cluster.net.heal();
     let shards = cluster.node(kept);
-    shards.recover().await.unwrap();
+    cluster.recovered(None).await;
     write(&cluster, "after the recovery").await;
     assert!(copy.is_right(&shards).await);
 }

@@ -277,7 +277,7 @@ async fn dur_5_a_refused_recovery_leaves_a_closed_store_closed() {
         })
         .await;
     faults.set_full(false);
-    assert!(node.recover().await.is_err(), "the others have a majority");
+    assert!(cluster.recover(None).await.is_err(), "the others have a majority");
     assert!(is_closed(), "it takes part, with whatever it has lost");
     set_space(&cluster, NodeId(1), Some(DiskSpace::UNKNOWN));
     cluster

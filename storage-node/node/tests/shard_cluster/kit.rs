@@ -12,7 +12,7 @@ use ids::{ClusterId, NodeId, RequestId, ShardId};
 use metadata::command::{Command, Envelope, RecordCondition};
 use metadata::query::{Found, Query};
 use metadata::reply::{Done, Reply};
-use node::shard::{ShardOptions, Shards, StoreFaults};
+use node::shard::{NoPlan, RecoveryPlan, ShardOptions, Shards, StoreFaults, StoreReport, plan_recovery};
 use parking_lot::Mutex;
 use tempfile::TempDir;
 use wire::calls::{ReadFrom, ShardFault};
@@ -130,6 +130,7 @@ pub(crate) struct Cluster {
     clocks: BTreeMap<NodeId, Arc<NodeClock>>,
     adjust: Arc<dyn Fn(&mut ShardOptions) + Send + Sync>,
     members: BTreeSet<NodeId>,
+    key_shards: u64,
     requests: Mutex<u128>,
 }
 
@@ -144,6 +145,7 @@ impl Cluster {
             clocks: BTreeMap::new(),
             adjust: Arc::new(adjust),
             members: members.clone(),
+            key_shards: 0,
             requests: Mutex::new(1),
         };
         for node in &members {
@@ -173,6 +175,7 @@ impl Cluster {
         options.key_shards = 0;
         options.faults = Some(faults);
         (self.adjust)(&mut options);
+        self.key_shards = options.key_shards;
         let caller = Arc::new(NetCaller {
             net: Arc::clone(&self.net),
             from: node,
@@ -215,6 +218,35 @@ impl Cluster {
 
     pub(crate) fn running(&self) -> Vec<NodeId> {
         self.net.nodes.lock().keys().copied().collect()
+    }
+
+    /// Plans a recovery by what the running nodes report, and has every source carry it out.
+    pub(crate) async fn recover(&self, from: Option<NodeId>) -> Result<RecoveryPlan, NoPlan> {
+        let key_shards = self.key_shards;
+        let planned = || async {
+            let mut reports = BTreeMap::new();
+            for node in self.dirs.keys() {
+                let shards = self.net.nodes.lock().get(node).cloned();
+                let report = match shards {
+                    Some(shards) => shards.survey().await,
+                    None => StoreReport::Lost("stopped".into()),
+                };
+                reports.insert(*node, report);
+            }
+            Some(plan_recovery(key_shards, &reports, from)).filter(|plan| !matches!(plan, Err(NoPlan::Leaderless(_))))
+        };
+        let plan = self.until_async("the elections have ended", planned).await?;
+        let sources: BTreeSet<NodeId> = plan.shards.iter().map(|one| one.source).collect();
+        for source in sources {
+            assert_eq!(self.node(source).recover(plan.clone()).await, Ok(BTreeSet::new()));
+        }
+        Ok(plan)
+    }
+
+    /// As [`Self::recover`], once the last leader has noticed that its majority is gone.
+    pub(crate) async fn recovered(&self, from: Option<NodeId>) -> RecoveryPlan {
+        let recovered = || async { self.recover(from).await.ok() };
+        self.until_async("the shards are recovered", recovered).await
     }
 
     pub(crate) fn request(&self) -> RequestId {

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use ids::{NodeId, ShardId};
-use node::shard::{Newcomer, ShardOptions};
-use wire::calls::ShardFault;
+use node::shard::{Newcomer, NoPlan, RecoveryPlan, ShardOptions};
 use wire::status::ShardRole;
 
 use crate::kit::{Cluster, SYSTEM};
@@ -13,6 +12,10 @@ use crate::renewal::{destroy, one_has_left, rejoin, written_to};
 
 const KEPT: NodeId = NodeId(1);
 const LOST: [NodeId; 2] = [NodeId(2), NodeId(3)];
+
+fn sources(plan: &RecoveryPlan) -> Vec<(ShardId, NodeId)> {
+    plan.shards.iter().map(|one| (one.shard, one.source)).collect()
+}
 
 /// Overwrites everything, and waits for each write to be acknowledged.
 async fn overwrite(cluster: &Cluster, value: &str) {
@@ -45,9 +48,9 @@ async fn dur_5_nodes_given_up_by_a_recovery_come_back_and_take_nothing_away() {
     for node in LOST {
         cluster.stop(node).await;
     }
-    let recovered = cluster.node(KEPT).recover().await.unwrap();
-    assert_eq!(recovered.shards, [SYSTEM]);
-    assert_eq!(recovered.given_up, BTreeSet::from(LOST));
+    let recovered = cluster.recovered(None).await;
+    assert_eq!(sources(&recovered), [(SYSTEM, KEPT)]);
+    assert!(recovered.given_up.into_keys().eq(LOST));
     overwrite(&cluster, "after").await;
     for node in LOST {
         cluster.open(node).await;
@@ -88,7 +91,7 @@ async fn dur_5_a_node_that_had_joined_again_before_is_given_up_as_well() {
     for node in [joined, other] {
         cluster.stop(node).await;
     }
-    cluster.node(KEPT).recover().await.unwrap();
+    cluster.recovered(None).await;
     overwrite(&cluster, "after").await;
     let shards = cluster.open(joined).await;
     let reason = quarantined(&cluster, joined).await;
@@ -102,9 +105,9 @@ async fn dur_5_a_node_that_had_joined_again_before_is_given_up_as_well() {
     holds(&cluster, "after").await;
 }
 
-/// The answer is no, and while it is looked for the damaged store helps nobody to a majority. Nor is it whole afterwards.
+/// While it is surveyed, the damaged store helps nobody to a majority. Nor is it whole afterwards.
 #[tokio::test(flavor = "multi_thread")]
-async fn dur_5_a_recovery_that_is_refused_leaves_a_damaged_store_damaged() {
+async fn dur_5_a_survey_leaves_a_damaged_store_damaged() {
     let mut cluster = written_to().await;
     let damaged = cluster.leader(SYSTEM).await;
     let [follower, gone] = others(damaged);
@@ -117,11 +120,14 @@ async fn dur_5_a_recovery_that_is_refused_leaves_a_damaged_store_damaged() {
         let leads = || (follower.status().shards[0].role == ShardRole::Leader).then_some(());
         cluster.until("the other has a majority", leads).await;
     };
-    let refused = tokio::select! {
-        refused = shards.recover() => refused.unwrap_err().to_string(),
+    let report = tokio::select! {
+        report = shards.survey() => report,
         () = elected => panic!("the damaged store has voted"),
     };
-    assert!(refused.contains("stop the process of node"), "{refused}");
+    assert!(
+        matches!(&report, node::shard::StoreReport::Read(survey) if survey.doubt.is_some()),
+        "{report:?}"
+    );
     drop(shards);
     cluster.stop(damaged).await;
     let shards = cluster.open(damaged).await;
@@ -157,9 +163,8 @@ async fn dur_5_all_nodes_refuse_the_stores_that_a_recovery_gives_up() {
     for node in gone {
         cluster.stop(node).await;
     }
-    let recovered = cluster.node(SURVIVOR).recover().await.unwrap();
-    assert_eq!(recovered.given_up, BTreeSet::from(gone));
-    assert_eq!(recovered.untold, BTreeSet::new());
+    let recovered = cluster.recovered(None).await;
+    assert!(recovered.given_up.into_keys().eq(gone));
     for node in well {
         for (lost, store) in gone.into_iter().zip(stores) {
             let welcomed = cluster.node(node).welcome(lost, store, &BTreeSet::new()).await;
@@ -187,9 +192,9 @@ async fn dur_5_a_damaged_store_is_accepted_for_the_shards_that_are_lost() {
     shorten(&mut cluster, damaged);
     let shards = cluster.open(damaged).await;
     assert!(shards.status().quarantine.is_some());
-    let recovered = shards.recover().await.unwrap();
-    assert_eq!(recovered.shards, [APART]);
-    assert_eq!(recovered.given_up, BTreeSet::from(gone));
+    let recovered = cluster.recovered(Some(damaged)).await;
+    assert_eq!(sources(&recovered), [(APART, damaged)]);
+    assert!(recovered.given_up.into_keys().eq(gone));
     let incarnation = shards.identity().unwrap().incarnation;
     for node in well {
         let welcomed = || async {
@@ -215,8 +220,7 @@ async fn dur_5_a_damaged_store_is_not_accepted_while_the_others_have_a_majority(
     let [damaged, _] = LOST;
     destroy(&mut cluster, damaged).await;
     let shards = cluster.open(damaged).await;
-    let refused = shards.recover().await;
-    assert!(refused.is_err(), "{refused:?}");
+    assert_eq!(cluster.recover(Some(damaged)).await, Err(NoPlan::NotNeeded));
     assert!(shards.status().quarantine.is_some(), "it takes part");
     rejoin(&cluster, &shards, damaged).await;
 }
@@ -241,8 +245,14 @@ async fn dur_5_a_voter_that_answers_is_not_given_up() {
     cluster
         .until("its store has failed", || store.status().store_failed)
         .await;
-    let refused = cluster.node(KEPT).recover().await;
-    let said = refused.unwrap_err().to_string();
+    let refused = || async {
+        cluster
+            .recover(None)
+            .await
+            .err()
+            .filter(|why| *why != NoPlan::NotNeeded)
+    };
+    let said = cluster.until_async("the majority is gone", refused).await.to_string();
     assert!(said.contains("stop the process of node 2"), "{said}");
 }
 
@@ -251,11 +261,7 @@ async fn dur_5_a_voter_that_answers_is_not_given_up() {
 async fn dur_5_nothing_is_recovered_from_a_replica_that_was_left_behind() {
     let (cluster, left, leader) = one_has_left().await;
     let behind = cluster.node(left);
-    let refused = behind.recover().await;
-    assert!(
-        matches!(refused, Err(ShardFault::BadCall(_))),
-        "the others have a majority: {refused:?}"
-    );
+    assert_eq!(cluster.recover(Some(left)).await, Err(NoPlan::NotNeeded));
     let replica = |node| cluster.node(node).status().shards.remove(0);
     let stands = || (replica(left).role == ShardRole::Candidate).then_some(());
     cluster.until("it stands for election", stands).await;
@@ -263,6 +269,12 @@ async fn dur_5_nothing_is_recovered_from_a_replica_that_was_left_behind() {
     let term = replica(left).term;
     cluster.put("key-0", "after").await;
     let comes = NodeId(4);
+    let last = cluster
+        .running()
+        .into_iter()
+        .map(|node| cluster.applied_index(node, SYSTEM))
+        .max();
+    cluster.applied(comes, SYSTEM, last.flatten().unwrap()).await;
     for node in cluster.running() {
         if ![left, comes].contains(&node) {
             cluster.stop(node).await;
@@ -272,9 +284,8 @@ async fn dur_5_nothing_is_recovered_from_a_replica_that_was_left_behind() {
     let stood = || (replica(comes).term > before + 2).then_some(());
     cluster.until("the last member has stood for election", stood).await;
     assert_eq!(replica(left).term, term, "who is no member stands no more");
-    let said = behind.recover().await.unwrap_err().to_string();
-    assert!(said.contains("stop the process of node 4"), "{said}");
-    let recovered = cluster.node(comes).recover().await.unwrap();
-    assert!(recovered.given_up.contains(&leader));
+    let recovered = cluster.recovered(Some(left)).await;
+    assert_eq!(sources(&recovered), [(SYSTEM, comes)]);
+    assert!(recovered.given_up.contains_key(&leader));
     assert_eq!(cluster.get("key-0").await.as_deref(), Some("after"));
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use clock::SeededDice;
 use ids::{ClusterId, NodeId};
-use node::shard::{Newcomer, ShardOptions, Shards, restore};
+use node::shard::{Newcomer, NoPlan, ShardOptions, Shards, restore};
 use wire::calls::{ReadFrom, ShardFault};
 use wire::status::ShardStatus;
 
@@ -232,18 +232,10 @@ async fn an_operator_recovers_from_one_of_three() {
     for node in [NodeId(1), NodeId(2)] {
         destroy(&mut cluster, node).await;
     }
-    let survivor = cluster.node(NodeId(3));
-    let recovered = survivor.recover().await.unwrap();
-    assert_eq!(recovered.shards, [SYSTEM]);
+    cluster.recovered(None).await;
     cluster.put("key-0", "after").await;
     assert_eq!(cluster.get("key-29").await.as_deref(), Some("value"));
-    let refused = survivor.recover().await;
-    assert!(
-        refused
-            .as_ref()
-            .is_err_and(|fault| fault.to_string().contains("majority")),
-        "a shard that decides is not touched: {refused:?}"
-    );
+    assert_eq!(cluster.recover(None).await, Err(NoPlan::NotNeeded));
     for node in [NodeId(1), NodeId(2)] {
         let shards = cluster.open(node).await;
         rejoin(&cluster, &shards, node).await;
@@ -259,7 +251,7 @@ async fn a_store_is_made_from_a_backup() {
     let folder = tempfile::tempdir().unwrap();
     let leader = cluster.leader(SYSTEM).await;
     let other = cluster.running().into_iter().find(|node| *node != leader).unwrap();
-    let backup = cluster.node(other).backup(folder.path()).await.unwrap();
+    let backup = cluster.node(other).backup(folder.path(), &[]).await.unwrap();
     cluster.put("key-0", "after the backup").await;
     let bytes = std::fs::read(&backup.file).unwrap();
     for node in cluster.running() {

@@ -62,7 +62,12 @@ async fn dur_5_nodes_whose_disks_are_all_missing_found_nothing_and_have_everythi
 async fn metadata_that_turns_up_after_a_restore_stays_until_the_restore_is_accepted() {
     let mut cluster = Cluster::start(quick()).await;
     let folders: Vec<PathBuf> = (0..3).map(|number| cluster.data_dir(number).join("metadata")).collect();
-    let backup = cluster.node(0).shards().backup(&cluster.data_dir(0)).await.unwrap();
+    let backup = cluster
+        .node(0)
+        .shards()
+        .backup(&cluster.data_dir(0), &[])
+        .await
+        .unwrap();
     for number in 0..3 {
         cluster.stop(number).await;
     }

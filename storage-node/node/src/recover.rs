@@ -1,0 +1,218 @@
+//! Recovery of the shards that have lost their majority, across nodes: survey all stores, plan, and have each source
+//! continue with its shards (`shard::recovery`).
+//!
+//! The running node with the lowest id does it, and the others forward to it, so two recoveries never run at once. Nothing
+//! is stored in between: after an interruption the next plan has the shards that are left.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use ids::NodeId;
+use serde::{Deserialize, Serialize};
+use wire::admin::{AdminAnswer, AdminCall};
+use wire::calls::{decode, encode};
+use wire::{AddressBook, CallKind, Channel, SharedCaller, WireError};
+
+use crate::shard::{NoPlan, RecoveryPlan, Shards, StoreReport, plan_recovery};
+
+/// How long a node may take to show that it runs.
+const STATUS_WITHIN: Duration = Duration::from_secs(3);
+/// How long a node may take to open a quarantined store and read it.
+const SURVEY_WITHIN: Duration = Duration::from_secs(1200);
+/// How long one source may take.
+const SOURCE_WITHIN: Duration = Duration::from_secs(600);
+/// How long a whole recovery may take.
+pub const RECOVERY_WITHIN: Duration = Duration::from_secs(3600);
+/// How often the stores are surveyed while an election may be under way, and the pause in between.
+const SURVEYS_MAX: usize = 15;
+const SURVEY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The response to [`AdminCall::Recover`], as JSON.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Recovery {
+    /// What was done, or would be.
+    pub plan: RecoveryPlan,
+    /// The nodes that have not confirmed that they reject the stores that were given up.
+    pub unconfirmed: BTreeSet<NodeId>,
+}
+
+pub(crate) struct Coordinator {
+    node: NodeId,
+    key_shards: u64,
+    shards: Shards,
+    book: AddressBook,
+    caller: SharedCaller,
+    /// One recovery at a time.
+    turn: tokio::sync::Semaphore,
+}
+
+impl Coordinator {
+    pub(crate) fn new(config: &crate::NodeConfig, shards: Shards, caller: SharedCaller) -> Self {
+        Self {
+            node: config.node,
+            key_shards: config.shards.key_shards,
+            shards,
+            book: config.book.clone(),
+            caller,
+            turn: tokio::sync::Semaphore::new(1),
+        }
+    }
+
+    /// Plans a recovery, and carries it out if the loss is accepted. With `only`, no other nodes' stores are given up.
+    pub(crate) async fn recover(
+        &self,
+        from: Option<NodeId>,
+        accept_data_loss: bool,
+        only: Option<BTreeSet<NodeId>>,
+    ) -> Result<Recovery, String> {
+        if let Some(node) = from.filter(|node| *node != self.node && !self.book.nodes().contains(node)) {
+            return Err(format!("no node {node} is known"));
+        }
+        let lower = self.others().into_iter().filter(|node| *node < self.node);
+        let running = lower.map(|node| async move { self.status(node).await.ok().map(|()| node) });
+        if let Some(lowest) = futures::future::join_all(running).await.into_iter().flatten().min() {
+            let call = AdminCall::Recover {
+                from,
+                accept_data_loss,
+                only,
+            };
+            return self.ask(lowest, &call, RECOVERY_WITHIN).await;
+        }
+        let busy = |_| "another recovery is under way: wait for it, then run `halo admin status`".to_owned();
+        let _turn = self.turn.try_acquire().map_err(busy)?;
+        let plan = self.plan(from).await.map_err(|why| why.to_string())?;
+        if let Some(only) = &only {
+            plan.stays_within(only)
+                .map_err(|why| format!("{why}; nothing was changed: run the command again"))?;
+        }
+        if accept_data_loss {
+            return self.carry_out(plan, from).await;
+        }
+        let unconfirmed = BTreeSet::new();
+        Ok(Recovery { plan, unconfirmed })
+    }
+
+    /// One source at a time, sound stores first. Each restarts its shards, so the rest is planned again once that has settled.
+    async fn carry_out(&self, mut plan: RecoveryPlan, from: Option<NodeId>) -> Result<Recovery, String> {
+        let (mut done, accepted) = (Recovery::default(), plan.given_up.keys().copied().collect());
+        for _ in 0..=self.key_shards {
+            let first = plan.shards.iter().min_by_key(|one| (one.damaged, one.source));
+            let Some(source) = first.map(|one| one.source) else {
+                break;
+            };
+            let stopped = |why| format!("the recovery stopped: {why}; run the command again to continue");
+            done.unconfirmed
+                .extend(self.recover_at(source, &plan).await.map_err(stopped)?);
+            done.plan.given_up.append(&mut plan.given_up);
+            done.plan
+                .shards
+                .extend(plan.shards.extract_if(.., |one| one.source == source));
+            if !plan.shards.is_empty() {
+                plan = match self.plan(from).await {
+                    Err(NoPlan::NotNeeded) => break,
+                    next => next.map_err(|why| stopped(why.to_string()))?,
+                };
+                plan.stays_within(&accepted).map_err(stopped)?;
+            }
+        }
+        done.plan.shards.sort_by_key(|one| one.shard);
+        Ok(done)
+    }
+
+    async fn recover_at(&self, source: NodeId, plan: &RecoveryPlan) -> Result<BTreeSet<NodeId>, String> {
+        if source == self.node {
+            return self.shards.recover(plan.clone()).await.map_err(|e| e.to_string());
+        }
+        let plan = serde_json::to_string(plan).map_err(|e| e.to_string())?;
+        self.ask(source, &AdminCall::RecoverPlanned { plan }, SOURCE_WITHIN)
+            .await
+    }
+
+    async fn plan(&self, from: Option<NodeId>) -> Result<RecoveryPlan, NoPlan> {
+        let mut surveys = 1;
+        loop {
+            let others = self.others().into_iter();
+            let others = others.map(|node| async move { (node, self.survey(node).await) });
+            let (others, own) = futures::join!(futures::future::join_all(others), self.shards.survey());
+            let reports: BTreeMap<_, _> = others.into_iter().chain([(self.node, own)]).collect();
+            match plan_recovery(self.key_shards, &reports, from) {
+                Err(NoPlan::Leaderless(_)) if surveys < SURVEYS_MAX => tokio::time::sleep(SURVEY_PAUSE).await,
+                planned => return planned,
+            }
+            surveys += 1;
+        }
+    }
+
+    async fn survey(&self, node: NodeId) -> StoreReport {
+        if let Err(why) = self.status(node).await {
+            return unasked(&why);
+        }
+        let surveyed = self.ask(node, &AdminCall::SurveyStore, SURVEY_WITHIN).await;
+        surveyed.unwrap_or_else(|why| {
+            StoreReport::Hidden(format!(
+                "node {node} does not report its replicas, and may need an upgrade ({why})"
+            ))
+        })
+    }
+
+    async fn status(&self, node: NodeId) -> Result<(), WireError> {
+        let (kind, body) = (CallKind::NodeStatus, bytes::Bytes::new());
+        let called = self.caller.call(node, Channel::Metadata, kind, body, STATUS_WITHIN);
+        called.await.map(drop)
+    }
+
+    async fn ask<T>(&self, node: NodeId, call: &AdminCall, deadline: Duration) -> Result<T, String>
+    where
+        T: serde::de::DeserializeOwned,
+    {
+        let (kind, body) = (CallKind::Admin, encode(call));
+        let response = self.caller.call(node, Channel::Metadata, kind, body, deadline).await;
+        let response = decode::<AdminAnswer>(&response.map_err(|e| e.to_string())?);
+        response.map_err(|e| e.to_string())?.document()
+    }
+
+    /// All other nodes that this one knows.
+    pub(crate) fn others(&self) -> Vec<NodeId> {
+        let mut nodes = self.book.nodes();
+        nodes.retain(|node| *node != self.node);
+        nodes
+    }
+}
+
+fn unasked(why: &WireError) -> StoreReport {
+    if why.shows_life() {
+        StoreReport::Hidden(why.to_string())
+    } else {
+        StoreReport::Lost(why.to_string())
+    }
+}
+
+impl std::fmt::Display for Recovery {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}", self.plan.summary())?;
+        if !self.plan.given_up.is_empty() {
+            write!(f, "; those nodes rejoin automatically with empty stores")?;
+        }
+        for node in &self.unconfirmed {
+            write!(
+                f,
+                "; node {node} has not confirmed that: start the lost nodes only while the sources run"
+            )?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dur_5_a_node_that_refuses_the_connection_is_not_lost() {
+        let (node, reason) = (NodeId(2), || "the certificate has expired".to_owned());
+        let refused = unasked(&WireError::Refused { node, reason: reason() });
+        assert!(matches!(refused, StoreReport::Hidden(why) if why.contains(&reason())));
+        let unreachable = unasked(&WireError::Unreachable { node, reason: reason() });
+        assert!(matches!(unreachable, StoreReport::Lost(_)));
+    }
+}

@@ -1,0 +1,98 @@
+//! A replica's rows, read from one view of the store and handed out part by part for a backup.
+//!
+//! ```text
+//! Begin   ->   the replica applies all that is acknowledged, opens a view, and returns Part::Begin
+//! Wait    ->   the backup is busy with other shards: the view stays open
+//! Next    ->   Part::Rows ..., then Part::End, which closes the view
+//! Abort   ->   closes the view, as a minute without a request does
+//! ```
+//! Knows: one replica. Must not know: files.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clock::threads;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::group::ShardGroup;
+use super::snapshot::{Part, read_view};
+use super::types::Vote;
+use crate::shard::ReadPurpose;
+
+/// Views of one replica that may be open at once; each holds a thread.
+const OPEN_MAX: usize = 3;
+/// How long a view stays open without a request.
+const IDLE_MAX: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) enum ExportStep {
+    Begin,
+    Wait,
+    Next,
+    Abort,
+}
+
+/// The open views of one replica, each with the time of its last request. Dropping a receiver ends its thread.
+#[derive(Default)]
+pub(crate) struct Exports(Mutex<BTreeMap<u128, (mpsc::Receiver<Part>, Instant)>>);
+
+impl Exports {
+    pub(super) fn close_idle(&self) {
+        self.0.lock().retain(|_, (_, asked)| asked.elapsed() < IDLE_MAX);
+    }
+
+    pub(super) fn close_all(&self) {
+        self.0.lock().clear();
+    }
+
+    fn take(&self, id: u128) -> Result<mpsc::Receiver<Part>, String> {
+        let taken = self.0.lock().remove(&id).map(|(parts, _)| parts);
+        taken.ok_or_else(|| "the node has restarted, or waited too long".to_owned())
+    }
+}
+
+impl ShardGroup {
+    /// One step of the export `id`; `Begin` and `Next` return a part.
+    pub(super) async fn export(&self, id: u128, step: ExportStep) -> Result<Option<Part>, String> {
+        let mut parts = match step {
+            ExportStep::Begin => self.open_view().await?,
+            ExportStep::Wait | ExportStep::Next | ExportStep::Abort => self.exports.take(id)?,
+        };
+        let part = match step {
+            ExportStep::Begin | ExportStep::Next => Some(parts.recv().await.ok_or("its rows cannot be read")?),
+            ExportStep::Wait => None,
+            ExportStep::Abort => return Ok(None),
+        };
+        if !matches!(part, Some(Part::End { .. })) {
+            self.exports.0.lock().insert(id, (parts, Instant::now()));
+        }
+        Ok(part)
+    }
+
+    async fn open_view(&self) -> Result<mpsc::Receiver<Part>, String> {
+        let votes = self.voters().contains(&self.node.identity.node);
+        if !votes || self.node.departures.of(self.shard).is_some() {
+            return Err("the node is no voter".to_owned());
+        }
+        self.catch_up().await.map_err(|e| e.to_string())?;
+        if self.exports.0.lock().len() >= OPEN_MAX {
+            return Err(format!("{OPEN_MAX} other backups are under way"));
+        }
+        let (sender, parts) = mpsc::channel(threads::queue_bound(1));
+        let state = Arc::clone(&self.state);
+        // Not in the pool for snapshots: a view may wait for hours, and would block those.
+        drop(threads::blocking(move || {
+            state.store.with_view(ReadPurpose::Bulk, &mut |view| {
+                let read = read_view(&state, view, Vote::default(), &mut |part| threads::send(&sender, part));
+                if let Err(error) = read {
+                    tracing::warn!(shard = %state.shard, %error, "the rows cannot be read for a backup");
+                }
+            });
+        }));
+        Ok(parts)
+    }
+}

@@ -1,0 +1,289 @@
+//! Which replica each shard continues from after it has lost its majority: a plain function of what the nodes report.
+//!
+//! The newest log wins, by Raft's own order, so it has every committed entry that another survivor has. A replica that its
+//! node left earlier loses to every member that has heard of the shard since.
+//!
+//! All stores that cannot be used are given up, not only those of known voters: the survivors may have missed a change of
+//! members, and voters they never heard of could return as a majority.
+//!
+//! [`StoreSurvey`] and [`RecoveryPlan`] travel as JSON. Fields may be added, with defaults.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use ids::{NodeId, ShardId};
+use serde::{Deserialize, Serialize};
+
+use super::feed::HISTORY_APART;
+
+/// An entry of a log, in Raft's order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct LogPosition {
+    /// The term in which it was appended.
+    pub term: u64,
+    /// The leader of that term.
+    pub leader: u64,
+    /// Its index.
+    pub index: u64,
+}
+
+/// A node's replica of a shard.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replica {
+    /// The end of its log.
+    pub last: LogPosition,
+    /// Shard time of the last applied entry, in milliseconds since the Unix epoch.
+    pub time_ms: u64,
+    /// The voters by its log; two sets during a change.
+    pub voters: Vec<BTreeSet<NodeId>>,
+    /// A later entry that the shard is known to have reached without it.
+    pub behind: Option<LogPosition>,
+    /// It leads, and a majority follows.
+    pub leads: bool,
+    /// Some of its rows cannot be read.
+    pub unreadable: bool,
+}
+
+/// What a node's metadata store holds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoreSurvey {
+    /// The store's identity.
+    pub incarnation: u128,
+    /// Why the store is quarantined.
+    pub doubt: Option<String>,
+    /// Stores of other nodes that were replaced or given up.
+    pub former_stores: Vec<(NodeId, u128)>,
+    /// Its replicas that are not empty.
+    pub replicas: BTreeMap<ShardId, Replica>,
+}
+
+/// What is known of one node's store.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StoreReport {
+    /// It was read.
+    Read(StoreSurvey),
+    /// The node is down, or its store is empty or does not open; says which.
+    Lost(String),
+    /// The node runs, but its store cannot be read now; says why.
+    Hidden(String),
+}
+
+/// How one shard is recovered.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShardRecovery {
+    /// The shard.
+    pub shard: ShardId,
+    /// The node whose replica it continues from.
+    pub source: NodeId,
+    /// The end of that replica's log.
+    pub last: LogPosition,
+    /// Changes after this time may be lost, in milliseconds since the Unix epoch.
+    pub as_of_ms: u64,
+    /// The shard is known to have changed after that time.
+    pub outdated: bool,
+    /// The source's store is quarantined.
+    pub damaged: bool,
+}
+
+/// What a recovery does.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecoveryPlan {
+    /// The shards without a majority.
+    pub shards: Vec<ShardRecovery>,
+    /// The nodes whose stores are given up, each with the reason.
+    pub given_up: BTreeMap<NodeId, String>,
+}
+
+impl RecoveryPlan {
+    /// Refuses a plan that gives up a store beyond those that the operator has accepted to lose: it may be the best copy,
+    /// on a node that is only restarting.
+    ///
+    /// # Errors
+    /// Names the node.
+    pub fn stays_within(&self, accepted: &BTreeSet<NodeId>) -> Result<(), String> {
+        match self.given_up.iter().find(|(node, _)| !accepted.contains(node)) {
+            Some((node, why)) => Err(format!(
+                "the accepted plan keeps the store of node {node}, but now {why}"
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// The plan in one sentence.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let mut by_source: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
+        for one in &self.shards {
+            by_source.entry(one.source).or_default().push(one.shard.to_string());
+        }
+        let clause =
+            |(source, shards): (_, Vec<_>)| format!("shards {} continue from node {source}", shards.join(", "));
+        let mut clauses: Vec<String> = by_source.into_iter().map(clause).collect();
+        let nodes: Vec<String> = self.given_up.keys().map(ToString::to_string).collect();
+        if !nodes.is_empty() {
+            clauses.push(format!(
+                "the metadata stores of nodes {} are given up",
+                nodes.join(", ")
+            ));
+        }
+        clauses.join("; ")
+    }
+}
+
+/// Why there is no plan.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NoPlan {
+    /// Nothing is lost.
+    #[error("every shard has a majority: there is nothing to recover from a loss")]
+    NotNeeded,
+    /// An election may be under way.
+    #[error(
+        "most voters of shard {0} are running but have no leader: check the network between them, or stop the nodes whose \
+         stores are to be given up"
+    )]
+    Leaderless(ShardId),
+    /// A better replica may be there.
+    #[error(
+        "{why}; its metadata store may hold the newest copy: fix that, or stop the process of node {node} when its store \
+         is to be given up"
+    )]
+    Hidden {
+        /// The node.
+        node: NodeId,
+        /// Why its store cannot be read.
+        why: String,
+    },
+    /// Only a backup helps.
+    #[error(
+        "no running node has a replica of shard {0}, so nothing was changed: start a node that has one, or restore a \
+         backup with `halo admin metadata restore`"
+    )]
+    NoReplica(ShardId),
+}
+
+struct Candidate<'a> {
+    node: NodeId,
+    damaged: bool,
+    replica: &'a Replica,
+}
+
+impl Candidate<'_> {
+    fn is_member(&self) -> bool {
+        self.replica.behind.is_none() && self.replica.voters.iter().any(|set| set.contains(&self.node))
+    }
+}
+
+/// Plans the recovery of the shards up to `key_shards`. The node `from` wins among equally new replicas, and no other
+/// node's damaged store replaces a replica in which `from` votes.
+///
+/// # Errors
+/// [`NoPlan`].
+pub fn plan_recovery(
+    key_shards: u64,
+    reports: &BTreeMap<NodeId, StoreReport>,
+    from: Option<NodeId>,
+) -> Result<RecoveryPlan, NoPlan> {
+    let stores = usable_stores(reports);
+    let (mut plan, mut obstacle) = (RecoveryPlan::default(), None);
+    for shard in (0..=key_shards).map(ShardId) {
+        match plan_shard(shard, &stores, from) {
+            Ok(recovery) => plan.shards.extend(recovery),
+            Err(why) => obstacle = obstacle.or(Some(why)),
+        }
+    }
+    if plan.shards.is_empty() && obstacle.is_none() {
+        return Err(NoPlan::NotNeeded);
+    }
+    for (node, report) in reports {
+        let is_source = plan.shards.iter().any(|recovery| recovery.source == *node);
+        let why = match report {
+            StoreReport::Hidden(why) => {
+                let (node, why) = (*node, why.clone());
+                return Err(NoPlan::Hidden { node, why });
+            }
+            StoreReport::Lost(why) => Some(why.clone()),
+            StoreReport::Read(_) if !stores.contains_key(node) => Some("its store was replaced earlier".to_owned()),
+            StoreReport::Read(survey) => survey.doubt.clone().filter(|_| !is_source),
+        };
+        plan.given_up.extend(why.map(|why| (*node, why)));
+    }
+    for recovery in &plan.shards {
+        let voters = stores[&recovery.source].replicas[&recovery.shard]
+            .voters
+            .iter()
+            .flatten();
+        let unknown = voters.filter(|voter| !reports.contains_key(voter));
+        let unknown = unknown.map(|voter| (*voter, "its address is not known".to_owned()));
+        plan.given_up.extend(unknown);
+    }
+    obstacle.map_or(Ok(plan), Err)
+}
+
+/// The stores that were read, without those that a sound store knows to have been replaced.
+fn usable_stores(reports: &BTreeMap<NodeId, StoreReport>) -> BTreeMap<NodeId, &StoreSurvey> {
+    let read = reports.iter().filter_map(|(node, report)| match report {
+        StoreReport::Read(survey) => Some((*node, survey)),
+        StoreReport::Lost(_) | StoreReport::Hidden(_) => None,
+    });
+    let sound = read.clone().filter(|(_, survey)| survey.doubt.is_none());
+    let former: BTreeSet<_> = sound
+        .flat_map(|(_, survey)| survey.former_stores.iter().copied())
+        .collect();
+    read.filter(|(node, survey)| !former.contains(&(*node, survey.incarnation)))
+        .collect()
+}
+
+/// `None` for a shard that has a leader.
+fn plan_shard(
+    shard: ShardId,
+    stores: &BTreeMap<NodeId, &StoreSurvey>,
+    from: Option<NodeId>,
+) -> Result<Option<ShardRecovery>, NoPlan> {
+    let candidates = stores.iter().filter_map(|(node, survey)| {
+        Some(Candidate {
+            node: *node,
+            damaged: survey.doubt.is_some(),
+            replica: survey.replicas.get(&shard)?,
+        })
+    });
+    let mut candidates: Vec<Candidate> = candidates.collect();
+    if candidates.iter().any(|one| one.replica.leads) {
+        return Ok(None);
+    }
+    // A log from before a recovery or restore may have a higher term than the one that replaced it.
+    let rank = |last: LogPosition| (last.index / HISTORY_APART, last);
+    let reached = candidates
+        .iter()
+        .flat_map(|one| one.replica.behind.into_iter().chain([one.replica.last]));
+    let reached = reached.map(rank).max();
+    if candidates.iter().any(|one| one.is_member() && !one.replica.unreadable) {
+        candidates.retain(|one| !one.damaged || !one.replica.unreadable);
+    }
+    if candidates.iter().any(|one| Some(one.node) == from && one.is_member()) {
+        candidates.retain(|one| !one.damaged || Some(one.node) == from);
+    }
+    let best = candidates.iter().max_by_key(|one| {
+        let preference = (Some(one.node) == from, !one.damaged, one.is_member());
+        (rank(one.replica.last), preference, Reverse(one.node))
+    });
+    let best = best.ok_or(NoPlan::NoReplica(shard))?;
+    let last = best.replica.last;
+    let can_vote = |one: &&Candidate| !one.damaged && one.replica.behind <= Some(last);
+    let voting: BTreeSet<NodeId> = candidates.iter().filter(can_vote).map(|one| one.node).collect();
+    let has_majority = |set: &BTreeSet<NodeId>| set.intersection(&voting).count() * 2 > set.len();
+    if !best.damaged && best.replica.voters.iter().all(has_majority) {
+        return Err(NoPlan::Leaderless(shard));
+    }
+    Ok(Some(ShardRecovery {
+        shard,
+        source: best.node,
+        last,
+        as_of_ms: best.replica.time_ms,
+        outdated: reached > Some(rank(last)),
+        damaged: best.damaged,
+    }))
+}
+
+#[cfg(test)]
+#[path = "recovery_plan_tests.rs"]
+mod tests;

@@ -1,0 +1,158 @@
+use super::*;
+
+fn at(term: u64, index: u64) -> LogPosition {
+    LogPosition { term, leader: 1, index }
+}
+
+fn replica(index: u64, voters: [u64; 3]) -> Replica {
+    Replica {
+        last: at(1, index),
+        time_ms: index,
+        voters: vec![voters.map(NodeId).into()],
+        behind: None,
+        leads: false,
+        unreadable: false,
+    }
+}
+
+fn left(index: u64, voters: [u64; 3]) -> Replica {
+    let behind = Some(at(1, index + 5));
+    Replica {
+        behind,
+        ..replica(index, voters)
+    }
+}
+
+/// A store with replicas of the shards from 0 on.
+fn store<const N: usize>(replicas: [Replica; N]) -> StoreSurvey {
+    StoreSurvey {
+        replicas: (0..).map(ShardId).zip(replicas).collect(),
+        ..StoreSurvey::default()
+    }
+}
+
+fn sound<const N: usize>(replicas: [Replica; N]) -> StoreReport {
+    StoreReport::Read(store(replicas))
+}
+
+fn damaged(replica: Replica) -> StoreReport {
+    StoreReport::Read(StoreSurvey {
+        doubt: Some("damaged".into()),
+        ..store([replica])
+    })
+}
+
+fn down() -> StoreReport {
+    StoreReport::Lost("down".into())
+}
+
+/// The sources and the nodes given up, for nodes from 1 on.
+fn planned<const N: usize>(
+    key_shards: u64,
+    reports: [StoreReport; N],
+    from: Option<u64>,
+) -> Result<(Vec<u64>, Vec<u64>), NoPlan> {
+    let reports = (1..).map(NodeId).zip(reports).collect();
+    let plan = plan_recovery(key_shards, &reports, from.map(NodeId))?;
+    let sources = plan.shards.iter().map(|recovery| recovery.source.0);
+    Ok((sources.collect(), plan.given_up.keys().map(|node| node.0).collect()))
+}
+
+#[test]
+fn dur_5_each_shard_continues_from_its_newest_replica_whichever_node_is_named() {
+    for from in [None, Some(2), Some(3)] {
+        let second = sound([replica(90, [1, 2, 4]), left(20, [1, 2, 3])]);
+        let third = sound([left(10, [1, 2, 3]), replica(80, [1, 3, 4])]);
+        let plan = planned(1, [down(), second, third, down()], from);
+        assert_eq!(plan, Ok((vec![2, 3], vec![1, 4])));
+    }
+}
+
+#[test]
+fn dur_5_voters_that_the_survivor_never_heard_of_are_given_up_too() {
+    let reports = [sound([replica(9, [1, 2, 3])]), down(), down(), down(), down()];
+    assert_eq!(planned(0, reports, None), Ok((vec![1], vec![2, 3, 4, 5])));
+}
+
+#[test]
+fn a_replica_that_was_left_is_the_last_resort_and_is_called_outdated() {
+    let reports = [(NodeId(1), sound([left(9, [1, 2, 3])]))].into();
+    let plan = plan_recovery(0, &reports, None).unwrap();
+    assert_eq!((plan.shards[0].outdated, plan.shards[0].as_of_ms), (true, 9));
+    assert_eq!(plan.given_up.len(), 2);
+}
+
+#[test]
+fn a_damaged_store_is_used_if_it_is_newer_and_no_other_member_is_named() {
+    let voters = [1, 2, 3];
+    let reports = |index| [damaged(replica(index, voters)), sound([replica(9, voters)]), down()];
+    assert_eq!(planned(0, reports(10), None), Ok((vec![1], vec![3])));
+    assert_eq!(planned(0, reports(10), Some(2)), Ok((vec![2], vec![1, 3])));
+    assert_eq!(planned(0, reports(9), None), Ok((vec![2], vec![1, 3])));
+}
+
+#[test]
+fn dur_5_a_store_from_before_a_recovery_is_not_used_despite_its_higher_term() {
+    let voters = [1, 2, 3];
+    let old = || Replica {
+        last: at(7, 50),
+        ..replica(50, voters)
+    };
+    let recovered = sound([replica(HISTORY_APART + 9, [2, 4, 5])]);
+    assert_eq!(planned(0, [sound([old()]), recovered], None).unwrap().0, [2]);
+    let knows = StoreReport::Read(StoreSurvey {
+        former_stores: vec![(NodeId(1), 0)],
+        ..store([replica(9, voters)])
+    });
+    let plan = planned(0, [sound([old()]), knows, down()], None);
+    assert_eq!(plan, Ok((vec![2], vec![1, 3])));
+}
+
+#[test]
+fn dur_5_nothing_is_planned_while_a_majority_or_a_better_copy_may_exist() {
+    let voters = [1, 2, 3];
+    let member = || sound([replica(9, voters)]);
+    let leader = sound([Replica {
+        leads: true,
+        ..replica(9, voters)
+    }]);
+    assert_eq!(planned(0, [leader, member(), down()], None), Err(NoPlan::NotNeeded));
+    let electing = planned(0, [member(), member(), down()], None);
+    assert_eq!(electing, Err(NoPlan::Leaderless(ShardId(0))));
+    let hidden = planned(0, [member(), down(), StoreReport::Hidden("refused".into())], None);
+    assert!(matches!(hidden, Err(NoPlan::Hidden { node: NodeId(3), .. })));
+    let gone = planned(1, [member(), down(), down()], None);
+    assert_eq!(gone, Err(NoPlan::NoReplica(ShardId(1))));
+}
+
+#[test]
+fn a_newer_replica_that_is_passed_over_counts_as_a_loss() {
+    let voters = [1, 2, 3];
+    let newer = |unreadable| {
+        damaged(Replica {
+            unreadable,
+            ..replica(10, voters)
+        })
+    };
+    for (unreadable, from) in [(true, None), (false, Some(NodeId(2)))] {
+        let reports = (1..)
+            .map(NodeId)
+            .zip([newer(unreadable), sound([replica(9, voters)]), down()])
+            .collect();
+        let shard = plan_recovery(0, &reports, from).unwrap().shards.remove(0);
+        assert_eq!((shard.source, shard.outdated), (NodeId(2), true));
+    }
+    let only_member = planned(0, [newer(true), sound([left(3, voters)]), down()], None);
+    assert_eq!(only_member, Ok((vec![1], vec![3])));
+}
+
+#[test]
+fn dur_5_a_plan_that_gives_up_more_than_was_accepted_is_refused() {
+    let reports = (1..)
+        .map(NodeId)
+        .zip([sound([replica(9, [1, 2, 3])]), down(), down()])
+        .collect();
+    let plan = plan_recovery(0, &reports, None).unwrap();
+    assert_eq!(plan.stays_within(&[2, 3, 4].map(NodeId).into()), Ok(()));
+    assert!(plan.stays_within(&[NodeId(2)].into()).unwrap_err().contains("node 3"));
+}
