@@ -143,6 +143,8 @@ def holds(before: tuple[str, dict[str, str]], now: tuple[str, dict[str, str]]) -
 
 def takes(before: list[str], now: list[str]) -> bool:
     """Whether a command line that was whole before still is: no new word is demanded, and arguments stand in their places."""
+    # The value of a demanded option is no argument, so the option may become optional.
+    before, now = (re.sub(r"(--\S+) <\S+", r"\1", " ".join(words)).split() for words in (before, now))
     forms = [[re.sub(r"[^<>\[\].]", "", word) for word in words if word[0] in "<[" and word != "[OPTIONS]"] for words in (before, now)]
     flags = [{word for word in words if word.startswith("--")} for words in (before, now)]
     may_grow = all(form.startswith("[") for form in forms[1][len(forms[0]) :])
