@@ -4,7 +4,7 @@ import itertools
 import shutil
 
 from cases.rings import wait_settled
-from kit.waiting import kill, wait_for
+from kit.waiting import wait_for
 from load import Load
 
 BUCKETS = [f"bucket-{number}" for number in range(8)]
@@ -53,7 +53,7 @@ def restored(nodes):
                 grow(cluster, nodes)
                 wait_for(lambda: no_node_has_all(cluster), SECONDS_MAX, "the voters to move", cluster.status)
                 put_all(cluster, "before the backup")
-                kill(cluster.process(node=2))
+                cluster.kill(2)
                 cluster.admin("metadata", "backup", "--to", backups)
                 load.check()
             (backup,) = backups.iterdir()

@@ -1,9 +1,9 @@
 //! Backups of all shards of a cluster, each read from one of its voters (`export`) and written by one node.
 //!
 //! The views of all shards are opened before any is read, so they are moments apart, and each has everything that was
-//! acknowledged before the backup began. The system shard's comes last: it then names every bucket that a key shard has
-//! rows of, and a restored cluster never gives such a bucket's id to a new one. The file gets its final name only when it
-//! is complete and synced.
+//! acknowledged before the backup began. The system shard's comes last, so a restored cluster never gives a new bucket an
+//! id that a key shard has rows of. A bucket that is deleted between the views leaves such rows without a name. The file
+//! gets its final name only when it is complete and synced.
 //!
 //! Knows: views, frames. Must not know: who asked.
 

@@ -1,8 +1,8 @@
 //! Shards that go on with what one node has left, after an operator has accepted the loss (DUR-5).
 //!
-//! Each shard that the plan (`recovery_plan`) takes from this node applies everything its log holds, and has this node for its only voter behind that. What
-//! was acknowledged and is in that log stays; what was only in the lost stores is gone, and copies of it are made anew
-//! (`feed`).
+//! Each shard that the plan (`recovery_plan`) takes from this node applies everything its log holds, and then has this node
+//! as its only voter. What was acknowledged and is in that log stays; what was only in the lost stores is gone, and
+//! processes reload their copies (`feed`).
 //!
 //! The lost may come back with sound stores, and among themselves they are a majority still. So their stores are
 //! *given up* before the shards start again:
@@ -66,10 +66,11 @@ impl Shards {
     pub async fn survey(&self) -> StoreReport {
         let me = self.inner.options.node;
         let _turn = self.inner.renewing.lock().await;
-        if let Some(why) = self.status().store_failed {
+        let status = self.status();
+        if let Some(why) = status.store_failed {
             return StoreReport::Hidden(format!("the metadata store of node {me} has failed ({why})"));
         }
-        let quarantine = self.status().quarantine;
+        let quarantine = status.quarantine;
         let running = match self.examined().await {
             Ok(running) => running,
             Err(ShardFault::Quarantined(why)) => return StoreReport::Lost(quarantine.unwrap_or(why)),
