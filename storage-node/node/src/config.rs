@@ -115,6 +115,8 @@ pub struct WorkSettings {
     pub node_patience_s: u64,
     /// Bytes that scrub reads on each device in a second: 4 TB take eleven days.
     pub scrub_bytes_per_s: u64,
+    /// Scrub and the search for missing copies speed up as needed to finish a pass in this time, in seconds; 0: they do not.
+    pub check_pass_s: u64,
 }
 
 impl Default for WorkSettings {
@@ -124,6 +126,7 @@ impl Default for WorkSettings {
             device_patience_s: 300,
             node_patience_s: 3600,
             scrub_bytes_per_s: 4 * 1024 * 1024,
+            check_pass_s: 0,
         }
     }
 }
