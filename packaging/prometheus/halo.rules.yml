@@ -67,6 +67,25 @@ groups:
           summary: The metadata disk of the node at {{ $labels.instance }} is full
           description: Free space on the disk. New data is rejected once a majority of nodes are full. See docs/operations.md#a-disk-is-full
 
+      # Another node reports the age after each election, so the series are merged by job.
+      - alert: HaloMetadataBackupOld
+        expr: max by (job) (halo_metadata_backup_age_seconds) > max by (job) (halo_metadata_backup_age_limit_seconds)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The newest metadata backup is {{ $value | humanizeDuration }} old
+          description: Run "halo admin status" to see why backups fail. A restore would lose objects that were overwritten since. See docs/disaster-recovery.md#backups
+
+      - alert: HaloMetadataBackupMissing
+        expr: max by (job) (halo_metadata_backup_nodes) == 0 unless max by (job) (halo_metadata_backup_age_seconds) < 86400
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: No metadata backup is scheduled, and none was made in the last day
+          description: Set "metadata_backup_dir" to a folder on another disk. See docs/disaster-recovery.md#backups
+
       - alert: HaloDiskFailed
         expr: halo_device_state < 2
         for: 5m

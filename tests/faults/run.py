@@ -11,7 +11,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 
-from cases import cuts, disks, filled, grown_stores, growth, kills, machines, membership, moved_machines, rebalance, refusals, rings, stores, unmounted, versions  # noqa: E402
+from cases import backups, cuts, disks, filled, grown_stores, growth, kills, machines, membership, moved_machines, rebalance, refusals, rings, stores, unmounted, versions  # noqa: E402
 from kit import apart  # noqa: E402
 from kit.runner import Figures, OwnClusters, Runner, resolved  # noqa: E402
 
@@ -39,6 +39,10 @@ CASES = {
     "store_majority_lost_of_5": grown_stores.majority_lost(5),
     "store_restored_of_4": grown_stores.restored(4),
     "store_restored_of_5": grown_stores.restored(5),
+    "backups_scheduled": backups.scheduled,
+    "backups_bad_files": backups.bad_files,
+    "backup_during_ring_change": backups.during_ring_change,
+    "backup_of_earlier_release": backups.of_earlier_release,
     "cut_leader": cuts.leader_alone,
     "cut_two": cuts.two_apart,
     "cut_one_way": cuts.one_way,
@@ -66,7 +70,7 @@ SMALL = ("kill_leader", "store_majority_lost", "cut_leader")
 
 def main() -> int:
     runner = Runner("faults", __doc__, tuple(CASES), SMALL)
-    previous = "an earlier release's executable, for mixed_version and downgrade_*; may be repeated"
+    previous = "an earlier release's executable, for mixed_version, downgrade_* and backup_of_earlier_release; may be repeated"
     runner.flags.add_argument("--previous", type=resolved, action="append", default=[], help=previous)
     options = runner.options()
     apart.enter_mounts()

@@ -18,6 +18,11 @@ tests:
       - { series: 'halo_node_store_failed{job="halo", instance="a"}', values: "1x60" }
       - { series: 'halo_metadata_disk_hangs{job="halo", instance="b"}', values: "1x60" }
       - { series: 'halo_metadata_disk_full{job="halo", instance="a"}', values: "1x60" }
+      - { series: 'halo_metadata_backup_age_seconds{job="halo", instance="a"}', values: "90000+60x60" }
+      - { series: 'halo_metadata_backup_age_limit_seconds{job="halo", instance="a"}', values: "3600x60" }
+      - { series: 'halo_metadata_backup_nodes{job="halo-b", instance="x"}', values: "0x60" }
+      - { series: 'halo_metadata_backup_nodes{job="halo-c", instance="y"}', values: "0x60" }
+      - { series: 'halo_metadata_backup_age_seconds{job="halo-c", instance="y"}', values: "0+60x60" }
       - { series: 'halo_device_state{job="halo", instance="a", device="0"}', values: "0x60" }
       - { series: 'halo_device_state{job="halo", instance="a", device="1"}', values: "1x60" }
       - { series: 'halo_device_full{job="halo", instance="b", device="2"}', values: "1x60" }
@@ -42,6 +47,8 @@ tests:
           - { labels: '{alertname="HaloNodeQuarantined"}', value: 1 }
           - { labels: '{alertname="HaloMetadataDiskFailed"}', value: 2 }
           - { labels: '{alertname="HaloMetadataDiskFull"}', value: 1 }
+          - { labels: '{alertname="HaloMetadataBackupOld"}', value: 1 }
+          - { labels: '{alertname="HaloMetadataBackupMissing"}', value: 1 }
           - { labels: '{alertname="HaloDiskFailed"}', value: 2 }
           - { labels: '{alertname="HaloDiskFillsUp"}', value: 1 }
           - { labels: '{alertname="HaloDiskFull"}', value: 1 }

@@ -50,6 +50,7 @@ use compute::ComputeOptions;
 use glance::ImageSettings;
 use http_server::TrustedProxies;
 use identity::{IdentityOptions, LdapOptions};
+use node::backups::BackupSettings;
 use node::{CacheSettings, WorkSettings};
 use proxy::s3::S3Options;
 use proxy::swift::{SwiftOptions, SyncOptions};
@@ -178,8 +179,15 @@ pub struct NodeAddress {
 pub struct StorageSection {
     /// Which of `cluster.nodes` this process is.
     pub node: u64,
+    /// What the status calls this computer. Unset: its host name, unless the node is on loopback.
+    pub name: Option<String>,
     /// Folder of the shards' RocksDB.
     pub metadata_dir: FilePath,
+    /// Folder for scheduled backups of the metadata. Unset: an object disk that does not hold the metadata.
+    pub metadata_backup_dir: Option<FilePath>,
+    /// Their schedule.
+    #[serde(flatten)]
+    pub backups: BackupSettings,
     /// The disks.
     pub devices: Vec<DeviceSection>,
     /// Where Raft and metadata calls are taken, if not at the node's address in `cluster.nodes`.

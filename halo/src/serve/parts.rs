@@ -53,6 +53,12 @@ pub(super) fn node_config(
         wire: own.wire.clone(),
         blobs: own.blobs.clone(),
     });
+    settings.name = section.name.clone().or_else(|| {
+        let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        (!settings.listen_wire.ip().is_loopback()).then_some(host)
+    });
+    settings.backups = section.backups;
+    settings.backup_dir = section.metadata_backup_dir.as_ref().map(|dir| dir.to_path_buf());
     settings.book = book;
     settings.welcome = shared.open || first_nodes(shared).contains(&node);
     settings.tls = tls;

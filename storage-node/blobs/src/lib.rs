@@ -25,3 +25,6 @@ pub use error::DeviceError;
 pub use faulty_device::FaultyDevice;
 pub use memory_device::MemoryDevice;
 pub use payload_buffer::{ALIGNED_BYTES_MIN, ALIGNMENT_BYTES, ArrivingPayload, PayloadBuffer};
+
+/// The folder inside a device's folder in which its node keeps scheduled backups of the metadata.
+pub const BACKUPS_FOLDER: &str = "metadata-backups";

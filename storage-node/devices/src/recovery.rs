@@ -39,7 +39,7 @@ use super::writer::{Writer, removed};
 /// The lock file's name.
 const LOCK: &str = "lock";
 /// Names beside segments that belong into a device's folder.
-const KNOWN_NAMES: [&str; 4] = [LOCK, "index", "index.old", "lost+found"];
+const KNOWN_NAMES: [&str; 5] = [LOCK, "index", "index.old", "lost+found", blobs::BACKUPS_FOLDER];
 /// Bytes read at once while looking for the end of what was written.
 const READ_BYTES: usize = 1 << 20;
 /// Records replayed per index batch.

@@ -14,6 +14,7 @@ use wire::{AddressBook, Credentials, NodeAddress, Role, Secret, Tls};
 
 use super::first_start;
 use crate::backends::{self, Folders, OwnFileSystem, has_own_file_system};
+use crate::backups::BackupSettings;
 use crate::shard::ShardOptions;
 
 /// The settings of one storage node. [`NodeConfig::new`] gives defaults for all that is not named there.
@@ -23,6 +24,8 @@ pub struct NodeConfig {
     pub cluster: ClusterId,
     /// This node.
     pub node: NodeId,
+    /// What operators call its computer; the status shows it beside the id.
+    pub name: Option<String>,
     /// Where raft and metadata calls are taken; port 0 picks one.
     pub listen_wire: SocketAddr,
     /// Where blob bodies are taken; port 0 picks one.
@@ -55,6 +58,10 @@ pub struct NodeConfig {
     pub admission: Admission,
     /// Background work.
     pub work: WorkOptions,
+    /// The schedule of metadata backups.
+    pub backups: BackupSettings,
+    /// Their folder. Unset: an object disk that does not hold the metadata.
+    pub backup_dir: Option<PathBuf>,
     /// Every sync, of shards and of devices, takes this much longer (fault injection); zero in production.
     pub sync_delay: Duration,
 }
@@ -213,6 +220,7 @@ impl NodeConfig {
         Self {
             cluster,
             node,
+            name: None,
             listen_wire: loopback,
             listen_blobs: loopback,
             advertise: None,
@@ -228,6 +236,8 @@ impl NodeConfig {
             caches: CacheSettings::default(),
             admission: Admission::default(),
             work: WorkOptions::default(),
+            backups: BackupSettings::default(),
+            backup_dir: None,
             sync_delay: Duration::ZERO,
         }
     }

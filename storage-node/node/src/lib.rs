@@ -10,6 +10,7 @@
 //! Knows: everything of this crate, in order to wire it. Must not know: objects, users, HTTP of the edges.
 
 pub mod backends;
+pub mod backups;
 mod before_start;
 mod config;
 mod device_care;
@@ -18,6 +19,7 @@ mod device_opening;
 mod first_start;
 pub mod health;
 mod node_core;
+mod node_names;
 mod node_note;
 mod open_devices;
 mod open_files;

@@ -25,7 +25,8 @@ use super::service::NodeService;
 use super::storage_node::{STOP_EACH, StartError};
 use super::watchers::Watchers;
 use super::work::{self, Approvals, WorkBoard, WorkContext};
-use super::{device_care, first_start};
+use super::{device_care, first_start, node_names};
+use crate::backups::Scheduler;
 use crate::shard::{RocksMemory, ShardOptions, Shards};
 
 /// How long a start waits for the devices, so that a node that says it has started serves them. What takes longer goes
@@ -116,6 +117,18 @@ impl NodeCore {
             core.look_after_itself(config, address, &note);
             core.devices.decided(DEVICES_WITHIN).await;
             core.tasks.extend(work::start(&context, &core.stop));
+            // A simulation has no file systems.
+            if config.shards.backends.is_none() {
+                let WorkContext {
+                    client,
+                    shards,
+                    devices,
+                    clock,
+                    ..
+                } = context;
+                let scheduler = Scheduler::new(config, client, shards, devices, clock);
+                core.tasks.push(tokio::spawn(scheduler.run(core.stop.clone())));
+            }
             Ok(core)
         })
     }
@@ -150,6 +163,10 @@ impl NodeCore {
         };
         let keeping = register.clone().keep(me, Arc::clone(devices), stop.clone());
         self.tasks.push(tokio::spawn(keeping));
+        if let Some(name) = config.name.clone() {
+            let naming = node_names::record(self.client.clone(), self.node, name);
+            self.tasks.push(tokio::spawn(naming));
+        }
         let caring = device_care::run(Arc::clone(devices), register, stop.clone());
         self.tasks.push(tokio::spawn(caring));
         let noting = node_note::keep(Arc::clone(note), self.shards.clone(), Arc::clone(devices), stop.clone());

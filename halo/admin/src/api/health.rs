@@ -10,6 +10,7 @@ use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use ids::ShardId;
 use metadata::query::Summary;
+use node::backups::backup_state;
 use wire::status::NodeStatus;
 
 use super::AdminParts;
@@ -41,7 +42,18 @@ pub(super) async fn metrics(State(parts): State<Arc<AdminParts>>) -> impl IntoRe
         None => Vec::new(),
     };
     let now_ms = parts.clock.now_ms();
-    match parts.monitoring.text(Asked { node, led, now_ms }).await {
+    let leads_system = led.iter().any(|(shard, _)| *shard == ShardId::SYSTEM);
+    let backups = match parts.operator.cluster().filter(|_| leads_system) {
+        Some(cluster) => backup_state(cluster, now_ms).await,
+        None => None,
+    };
+    let asked = Asked {
+        node,
+        led,
+        backups,
+        now_ms,
+    };
+    match parts.monitoring.text(asked).await {
         Some(text) => Ok(([(CONTENT_TYPE, PROMETHEUS)], text)),
         None => Err(StatusCode::INTERNAL_SERVER_ERROR),
     }

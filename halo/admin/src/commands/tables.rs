@@ -1,6 +1,7 @@
 //! Answers of the admin API as tables.
 
 use halo_cli::terminal::{self, Colour, coloured};
+use node::backups::BackupState;
 use node::health::first_clause;
 
 use crate::api::model::{
@@ -17,6 +18,11 @@ pub(super) fn status(status: &Status) {
     for problem in status.problems.iter().skip(1).take(PROBLEMS_MAX) {
         terminal::line(format!("also: {}", problem.sentence));
     }
+    status
+        .metadata_backup
+        .iter()
+        .map(|state| backups(status, state))
+        .for_each(terminal::line);
     let mut nodes = terminal::table(&["node", "state", "leads", "syncs", "problem"]);
     for node in &status.nodes {
         let state = if node.up {
@@ -26,7 +32,7 @@ pub(super) fn status(status: &Status) {
         };
         let problem = cell(node.problem.as_deref());
         nodes.add_row([
-            node.node.to_string(),
+            label(status, node.node),
             state,
             node.leads.to_string(),
             node.syncs.to_string(),
@@ -86,6 +92,42 @@ fn verdict(status: &Status) -> String {
     )
 }
 
+/// `3`, or `3 (c)`.
+fn label(status: &Status, node: u64) -> String {
+    let line = status.nodes.iter().find(|line| line.node == node);
+    let name = line.and_then(|line| line.name.as_ref());
+    name.map_or_else(|| node.to_string(), |name| format!("{node} ({name})"))
+}
+
+fn backups(status: &Status, state: &BackupState) -> String {
+    let mut text = match state.newest.as_ref().zip(state.age_s) {
+        Some((backup, age_s)) => format!(
+            "metadata backup: {} old, on node {}: {}",
+            age(age_s),
+            label(status, backup.node),
+            backup.path
+        ),
+        None => "metadata backup: none yet".to_owned(),
+    };
+    if state.newest.as_ref().is_some_and(|backup| backup.on_metadata_disk) {
+        text += "; it shares a disk with the metadata, so check `metadata_backup_dir`";
+    }
+    if state.scheduled_on.is_empty() {
+        text += "; none is scheduled, see docs/disaster-recovery.md";
+    }
+    let failed = |(node, why): (&u64, &String)| format!("\nlast attempt on node {}: {why}", label(status, *node));
+    text + &state.errors.iter().take(PROBLEMS_MAX).map(failed).collect::<String>()
+}
+
+fn age(seconds: u64) -> String {
+    match seconds {
+        ..120 => format!("{seconds} s"),
+        120..7200 => format!("{} min", seconds / 60),
+        7200..172_800 => format!("{} h", seconds / 3600),
+        _ => format!("{} days", seconds / 86_400),
+    }
+}
+
 /// A problem as a table shows it; `--json` has it whole.
 fn cell(problem: Option<&str>) -> String {
     let problem = first_clause(problem.unwrap_or_default());
@@ -123,7 +165,7 @@ fn devices(status: &Status) {
         };
         devices.add_row([
             device.device.to_string(),
-            device.node.to_string(),
+            label(status, device.node),
             coloured(&device.state, colour),
             terminal::bytes(device.used_bytes),
             terminal::bytes(device.live_bytes),

@@ -23,6 +23,7 @@ use ids::ShardId;
 use metadata::query::Summary;
 use metrics::gauge;
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+use node::backups::BackupState;
 use wire::status::NodeStatus;
 
 pub use self::certificates::CertificateEnds;
@@ -42,6 +43,8 @@ pub struct Asked {
     pub node: Option<NodeStatus>,
     /// The shards that it leads, as far as they answered.
     pub led: Vec<(ShardId, Summary)>,
+    /// The backups of the metadata, if it leads the system shard.
+    pub backups: Option<BackupState>,
     /// The time, in milliseconds since the Unix epoch.
     pub now_ms: u64,
 }
@@ -77,6 +80,7 @@ impl Monitoring {
                 node_metrics::record(status);
             }
             node_metrics::record_led(&asked.led);
+            asked.backups.iter().for_each(node_metrics::record_backups);
         });
         self.counted.render() + &read.handle().render()
     }

@@ -4,6 +4,7 @@ use blobs::DeviceState;
 use ids::ShardId;
 use metadata::query::Summary;
 use metrics::{counter, gauge};
+use node::backups::BackupState;
 use node::health::{metadata_disk_hangs, metadata_disk_is_full};
 use wire::status::{DeviceStatus, NodeStatus, ShardRole, ShardStatus};
 
@@ -33,6 +34,17 @@ pub(super) fn record_led(led: &[(ShardId, Summary)]) {
         let name = shard.0.to_string();
         gauge!("halo_shard_short_chunks", "shard" => name.clone()).set(summary.short_chunks as f64);
         gauge!("halo_shard_lost_chunks", "shard" => name).set(summary.lost_chunks as f64);
+    }
+}
+
+pub(super) fn record_backups(state: &BackupState) {
+    gauge!("halo_metadata_backup_nodes").set(state.scheduled_on.len() as f64);
+    gauge!("halo_metadata_backup_failing_nodes").set(state.errors.len() as f64);
+    if let Some(age_s) = state.age_s {
+        gauge!("halo_metadata_backup_age_seconds").set(age_s as f64);
+    }
+    if let Some(limit_s) = state.limit_s {
+        gauge!("halo_metadata_backup_age_limit_seconds").set(limit_s as f64);
     }
 }
 

@@ -42,11 +42,15 @@ pub fn text(plan: &PlannedCluster, machine: &Machine) -> Result<String, String> 
     }
 }
 
-/// What the process has to be started again for: all but the list of nodes, which processes learn while they run.
+/// What the process has to be started again for: all but the list of nodes, which processes learn while they run,
+/// and the node's name, which can wait for the next start.
 pub fn fixed(plan: &PlannedCluster, machine: &Machine) -> Option<Table> {
     let mut table: Table = toml::from_str(&text(plan, machine).ok()?).ok()?;
     if let Some(Value::Table(cluster)) = table.get_mut("cluster") {
         cluster.remove("nodes");
+    }
+    if let Some(Value::Table(storage)) = table.get_mut("storage") {
+        storage.remove("name");
     }
     Some(table)
 }
@@ -116,6 +120,7 @@ fn planned(plan: &PlannedCluster, machine: &Machine) -> Table {
             .map(|path| json!({ "id": member.disks[path], "path": path, "mounted": hosts.mounted }));
         config["storage"] = json!({
             "node": node,
+            "name": machine.name,
             "metadata_dir": hosts.metadata_of(machine),
             "devices": devices.collect::<Vec<_>>(),
         });
@@ -200,6 +205,7 @@ mod tests {
         let first = read(&plan, "a");
         let storage = first.storage.expect("a node");
         assert_eq!((storage.node, storage.listen_wire), (1, None));
+        assert_eq!(storage.name.as_deref(), Some("a"));
         assert_eq!(&*storage.devices[0].path, std::path::Path::new("/it's \"one\""));
         let wires: Vec<_> = first.cluster.nodes.iter().map(|node| node.wire.as_str()).collect();
         assert_eq!(wires, ["10.0.0.1:7000", "b.example.org:7000", "[fd00::3]:7000"]);

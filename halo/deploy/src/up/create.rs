@@ -20,6 +20,7 @@ use halo_config::{
 };
 use identity::IdentityOptions;
 use ids::DeviceId;
+use node::backups::BackupSettings;
 use node::{CacheSettings, WorkSettings};
 use proxy::s3::S3Options;
 use proxy::swift::SwiftOptions;
@@ -235,7 +236,10 @@ pub fn config_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) 
     });
     let storage = process.node.map(|node| StorageSection {
         node,
+        name: None,
         metadata_dir: PathBuf::from("metadata").into(),
+        metadata_backup_dir: None,
+        backups: BackupSettings::default(),
         devices: (0..)
             .zip(&process.devices)
             .map(|(index, id)| DeviceSection {

@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use client::{ClusterClient, DataPlane, LiveRings, MetadataPlane, Phase, summary_of};
 use clock::WallClock;
+use futures::future::OptionFuture;
 use ids::{DeviceId, NodeId, ShardId};
 use metadata::query::{Found, Query, Summary};
 use wire::status::{NodeDetails, NodeStatus};
 
 use super::lines::DELETED_COUNTED_MAX;
 use super::summary::{Answers, MadeAnew};
+use crate::backups::backup_state;
+use crate::node_names;
 use crate::work::compare_partitions::{OpenJobs, REPAIR_JOBS_TABLE};
 use crate::work::moving::{Progress, RING_PROGRESS_TABLE, progress_prefix, receivers};
 
@@ -28,13 +31,15 @@ pub async fn ask(
     let asked_ms = clock.now_ms();
     let shards = (0..=metadata.key_shards()).map(ShardId);
     let asked = shards.map(|shard| async move { (shard, summary_of(metadata, shard, SHARD_ANSWER_MAX).await) });
-    let (mut nodes, details, shards, members, open_partitions, made_anew) = tokio::join!(
+    let (mut nodes, details, shards, members, open_partitions, made_anew, names, backups) = tokio::join!(
         reports,
         details,
         futures::future::join_all(asked),
         members(cluster),
         open_partitions(cluster),
         made_anew(cluster),
+        OptionFuture::from(cluster.map(node_names::all)),
+        OptionFuture::from(cluster.map(|cluster| backup_state(cluster, asked_ms))),
     );
     let deleted_bytes = deleted_bytes(metadata, &shards).await;
     let members_unknown = match members {
@@ -48,6 +53,11 @@ pub async fn ask(
         Err(why) => Some(why),
     };
     Answers {
+        names: names.unwrap_or_default(),
+        drained: cluster
+            .map(|cluster| drained(cluster, nodes.keys()))
+            .unwrap_or_default(),
+        backups: backups.flatten(),
         cluster: String::new(),
         asked_ms,
         taken_ms: clock.now_ms(),
@@ -154,6 +164,17 @@ fn named_devices(cluster: &ClusterClient) -> Option<BTreeMap<DeviceId, NodeId>> 
         .filter_map(|policy| cluster.rings(policy))
         .collect();
     (!rings.is_empty()).then(|| rings.iter().flat_map(|live| named_by(live)).collect())
+}
+
+/// Those of `nodes` whose disks have no weight in any ring; none while no ring is known.
+fn drained<'a>(cluster: &ClusterClient, nodes: impl Iterator<Item = &'a NodeId>) -> BTreeSet<NodeId> {
+    let mut weighted = BTreeSet::new();
+    for live in cluster.placed_policies().into_iter().filter_map(|id| cluster.rings(id)) {
+        let devices = live.current.whole.devices().filter(|device| device.weight > 0.0);
+        weighted.extend(devices.map(|device| NodeId(device.node)));
+    }
+    let drained = nodes.filter(|node| !weighted.is_empty() && !weighted.contains(node));
+    drained.copied().collect()
 }
 
 /// Others stand in for failed devices, so these have no partitions in the current ring. What they had is asked for by

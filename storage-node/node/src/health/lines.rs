@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::backups::BackupState;
+
 /// Deleted bodies of one shard whose bytes the status adds up at most; the others are taken for average ones.
 pub const DELETED_COUNTED_MAX: usize = 500;
 
@@ -35,6 +37,9 @@ pub struct Status {
     /// [`DELETED_COUNTED_MAX`] of them. Null as above.
     #[serde(default)]
     pub deleted_bytes: Option<u64>,
+    /// The backups of the metadata. Null when the system shard could not be asked.
+    #[serde(default)]
+    pub metadata_backup: Option<BackupState>,
 }
 
 /// Something that is wrong.
@@ -51,6 +56,9 @@ pub struct ProblemLine {
 pub struct NodeLine {
     /// Its id.
     pub node: u64,
+    /// The name of its computer; null when that is not known.
+    #[serde(default)]
+    pub name: Option<String>,
     /// Whether it answers.
     pub up: bool,
     /// How many shards it leads.

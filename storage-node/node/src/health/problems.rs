@@ -17,6 +17,8 @@ use crate::shard::CLOCK_SKEW_MAX_MS;
 /// A leader that no majority has answered for longer than this is a problem to tell of, in milliseconds. It decides nothing
 /// after less ([`ShardStatus::decides`](wire::status::ShardStatus::decides)), but a short gap passes by itself.
 const SILENCE_TOLD_MS: u64 = 5_000;
+/// A younger backup is no problem, however short `reclaim_delay_s` is.
+const BACKUP_AGE_TOLD_S: u64 = 600;
 /// Numbers named in one sentence.
 const NAMED_MAX: usize = 6;
 
@@ -46,6 +48,7 @@ pub(super) enum Kind {
     Restored,
     ShardFault,
     ShardBehind,
+    BackupOld,
     NotCompared,
     ShortChunks,
 }
@@ -76,6 +79,7 @@ impl Kind {
             Self::Restored => "restored",
             Self::ShardFault => "shard_fault",
             Self::ShardBehind => "shard_behind",
+            Self::BackupOld => "backup_old",
             Self::NotCompared => "not_compared",
             Self::ShortChunks => "short_chunks",
         }
@@ -95,6 +99,18 @@ impl Kind {
         )
     }
 
+    /// What repair waits for while a problem of this kind lasts.
+    fn repair_waits_for(self) -> Option<&'static str> {
+        match self {
+            Self::NoRoom | Self::DeviceFull => Some("the full disks have free space"),
+            Self::NodeAway | Self::AnotherSecret => Some("the unreachable nodes are back or drained"),
+            Self::DiskNotMounted | Self::DeviceOut | Self::DeviceReadOnly | Self::DeviceMissing => {
+                Some("the disks named above work again or are replaced")
+            }
+            _ => None,
+        }
+    }
+
     /// True when a node's metadata may be lost.
     fn may_be_for_good(self) -> bool {
         matches!(self, Self::StoreFailed | Self::Quarantined | Self::NodeAway)
@@ -112,9 +128,9 @@ pub(super) fn problems(answers: &Answers, shards: &[ShardLine]) -> Vec<ProblemLi
     let mut found: Vec<Problem> = answers
         .nodes
         .iter()
-        .filter_map(|(node, said)| of_node(*node, said))
+        .filter_map(|(node, said)| of_node(answers, *node, said))
         .collect();
-    let odd_clocks = clocks(&answers.nodes);
+    let odd_clocks = clocks(answers);
     let agree = odd_clocks.is_empty();
     found.extend(odd_clocks);
     found.extend(another_time(answers).filter(|_| agree));
@@ -129,7 +145,9 @@ pub(super) fn problems(answers: &Answers, shards: &[ShardLine]) -> Vec<ProblemLi
     found.extend(devices(answers));
     found.extend(metadata_beside_disks(answers));
     found.extend(members(answers, shards));
-    found.extend(chunks(answers, shards));
+    found.extend(old_backup(answers));
+    let obstacle = found.iter().find_map(|(kind, _)| kind.repair_waits_for());
+    found.extend(chunks(answers, shards, obstacle));
     found.sort_by_key(|(kind, _)| *kind);
     let line = |(kind, sentence): Problem| ProblemLine {
         kind: kind.name().to_owned(),
@@ -138,7 +156,8 @@ pub(super) fn problems(answers: &Answers, shards: &[ShardLine]) -> Vec<ProblemLi
     found.into_iter().map(line).collect()
 }
 
-pub(super) fn of_node(node: NodeId, said: &Result<NodeStatus, String>) -> Option<Problem> {
+pub(super) fn of_node(answers: &Answers, id: NodeId, said: &Result<NodeStatus, String>) -> Option<Problem> {
+    let node = answers.label(id);
     let report = match said {
         Ok(report) => report,
         // The wire names what the handshake stumbled over.
@@ -147,6 +166,13 @@ pub(super) fn of_node(node: NodeId, said: &Result<NodeStatus, String>) -> Option
                 "node {node} has another cluster secret than this process: compare the files of `cluster.secret_file`"
             );
             return Some((Kind::AnotherSecret, sentence));
+        }
+        Err(why) if answers.drained.contains(&id) => {
+            let sentence = format!(
+                "node {node} does not answer, and no ring gives it data: if it is gone for good, run `halo admin node \
+                 remove {id} --wait`; if not, start it ({why})"
+            );
+            return Some((Kind::NodeAway, sentence));
         }
         Err(why) => {
             let sentence = format!(
@@ -206,9 +232,10 @@ fn faults(shards: &ShardsStatus) -> impl Iterator<Item = &String> {
 }
 
 /// Nodes whose clock is off from most of the others they were compared with.
-fn clocks(nodes: &[(NodeId, Result<NodeStatus, String>)]) -> Vec<Problem> {
+fn clocks(answers: &Answers) -> Vec<Problem> {
     let mut ahead_ms: BTreeMap<NodeId, Vec<i64>> = BTreeMap::new();
-    for (node, report) in nodes
+    for (node, report) in answers
+        .nodes
         .iter()
         .filter_map(|(node, said)| Some((*node, said.as_ref().ok()?)))
     {
@@ -226,6 +253,7 @@ fn clocks(nodes: &[(NodeId, Result<NodeStatus, String>)]) -> Vec<Problem> {
         let median = offsets[offsets.len() / 2];
         (far * 2 > offsets.len()).then(|| {
             let seconds = median.unsigned_abs().div_ceil(1000);
+            let node = answers.label(node);
             let way = if median < 0 { "behind" } else { "ahead of" };
             let sentence =
                 format!("the clock of node {node} is {seconds} s {way} the others: set it, and have NTP keep it");
@@ -251,7 +279,7 @@ fn another_time(answers: &Answers) -> Option<Problem> {
     let (least_ms, _) = off.iter().min().filter(|_| off.len() * 2 > shown.len())?;
     let sentence = format!(
         "the clocks of this process and of {} are {} s apart: set those that are wrong, and have NTP keep them",
-        named("node", "nodes", off.iter().map(|(_, node)| *node)),
+        nodes(answers, off.iter().map(|(_, node)| *node)),
         least_ms.div_ceil(1000)
     );
     Some((Kind::ClockOff, sentence))
@@ -344,7 +372,7 @@ fn devices(answers: &Answers) -> Vec<Problem> {
             let sentence = "every disk is full, so no new objects are taken: add disks, or delete objects";
             (Kind::NoRoom, sentence.to_owned())
         }
-        _ => (kind, of_devices(kind, &why, &devices)),
+        _ => (kind, of_devices(answers, kind, &why, &devices)),
     });
     told.collect()
 }
@@ -354,7 +382,7 @@ fn missing(answers: &Answers, device: DeviceId) -> Problem {
     let has = |report: &NodeStatus| report.devices.iter().any(|status| status.device == device);
     let mut said = answers.nodes.iter();
     match said.find(|(_, said)| said.as_ref().is_ok_and(has)) {
-        Some((other, _)) => (Kind::DeviceElsewhere, other.to_string()),
+        Some((other, _)) => (Kind::DeviceElsewhere, answers.label(*other)),
         None => (Kind::DeviceMissing, String::new()),
     }
 }
@@ -370,13 +398,13 @@ fn restored(taken: &str) -> Problem {
 /// Nodes that joined again without the disk that their metadata was on.
 fn metadata_beside_disks(answers: &Answers) -> Option<Problem> {
     let beside = |details: &Option<NodeDetails>| details.as_ref().is_some_and(|details| details.metadata_beside_disk);
-    let nodes = answers.details.iter().filter(|(_, details)| beside(details));
-    let nodes: Vec<u64> = nodes.map(|(node, _)| node.0).collect();
-    (!nodes.is_empty()).then(|| {
+    let found = answers.details.iter().filter(|(_, details)| beside(details));
+    let found: Vec<u64> = found.map(|(node, _)| node.0).collect();
+    (!found.is_empty()).then(|| {
         let sentence = format!(
             "the metadata of {} lies beside its disk, which was not mounted at the start: when all other nodes \
              are well, stop the node, mount the disk, start the node",
-            named("node", "nodes", nodes.into_iter())
+            nodes(answers, found.into_iter())
         );
         (Kind::MetadataBesideDisk, sentence)
     })
@@ -410,16 +438,19 @@ fn is_compared(answers: &Answers, device: DeviceId, home: NodeId) -> bool {
     }
 }
 
-fn of_devices(kind: Kind, why: &str, devices: &BTreeSet<(DeviceId, NodeId)>) -> String {
-    let nodes: BTreeSet<u64> = devices.iter().map(|(_, node)| node.0).collect();
+fn of_devices(answers: &Answers, kind: Kind, why: &str, devices: &BTreeSet<(DeviceId, NodeId)>) -> String {
+    let homes: BTreeSet<u64> = devices.iter().map(|(_, node)| node.0).collect();
     let which = named(
         "device",
         "devices",
         devices.iter().map(|(device, _)| u64::from(device.0)),
     );
-    let which = format!("{which} on {}", named("node", "nodes", nodes.into_iter()));
+    let which = format!("{which} on {}", nodes(answers, homes.into_iter()));
     match kind {
         Kind::DiskNotMounted => format!("not mounted: {which}; mount the disk, and it is opened by itself"),
+        Kind::DeviceReadOnly | Kind::DeviceOut if lacks_room(why) => {
+            format!("no space is left on {which}: delete objects, or other files on the disk ({why})")
+        }
         Kind::DeviceReadOnly => format!("no write works on {which}: look at the disk, or replace it ({why})"),
         Kind::DeviceReadsFail => {
             format!(
@@ -471,7 +502,7 @@ fn members(answers: &Answers, shards: &[ShardLine]) -> Vec<Problem> {
         };
         (
             Kind::ShardFault,
-            format!("node {node} does not do its part in {which}: {why}"),
+            format!("node {} does not do its part in {which}: {why}", answers.label(node)),
         )
     });
     let behind = shards
@@ -492,7 +523,22 @@ fn keeps_up(shard: &ShardLine) -> bool {
     shard.health == ShardHealth::Ok && shard.leader.is_some() && confirmed
 }
 
-fn chunks(answers: &Answers, shards: &[ShardLine]) -> Vec<Problem> {
+fn old_backup(answers: &Answers) -> Option<Problem> {
+    let backups = answers.backups.as_ref()?;
+    let (age_s, limit_s) = (backups.age_s?, backups.limit_s?);
+    let what = match backups.newest {
+        Some(_) => format!("the newest backup of the metadata is {} min old", age_s / 60),
+        None => format!("no backup of the metadata has succeeded in {} min", age_s / 60),
+    };
+    let fix = match backups.errors.first_key_value() {
+        Some((node, why)) => format!("on node {}, {why}", answers.label(NodeId(*node))),
+        None => "if a backup takes that long, raise the delay; otherwise the next one starts shortly".to_owned(),
+    };
+    let sentence = format!("{what}, which is more than `reclaim_delay_s`: {fix}");
+    (age_s > limit_s.max(BACKUP_AGE_TOLD_S)).then_some((Kind::BackupOld, sentence))
+}
+
+fn chunks(answers: &Answers, shards: &[ShardLine], obstacle: Option<&str>) -> Vec<Problem> {
     let sum = |count: fn(&ShardLine) -> Option<u64>| shards.iter().filter_map(count).sum::<u64>();
     let (short, lost) = (sum(|shard| shard.short_chunks), sum(|shard| shard.lost_chunks));
     let mut found = Vec::new();
@@ -503,9 +549,12 @@ fn chunks(answers: &Answers, shards: &[ShardLine]) -> Vec<Problem> {
         found.push((Kind::LostChunks, sentence));
     }
     found.extend(made_anew(&answers.made_anew));
-    if short > 0 || answers.open_partitions.is_some_and(|open| open > 0) {
-        let sentence = "copies are being made anew: wait; `halo admin repair status` shows how far that is";
-        found.push((Kind::ShortChunks, sentence.to_owned()));
+    if short > lost || answers.open_partitions.is_some_and(|open| open > 0) {
+        let sentence = match obstacle {
+            Some(obstacle) => format!("chunks are under-replicated, and repair may not finish until {obstacle}"),
+            None => "copies are being made anew: wait; `halo admin repair status` shows how far that is".to_owned(),
+        };
+        found.push((Kind::ShortChunks, sentence));
     }
     found
 }
@@ -523,8 +572,12 @@ pub(super) fn made_anew(copies: &MadeAnew) -> Option<Problem> {
     (!copies.devices.is_empty()).then_some((Kind::ShortChunks, sentence))
 }
 
+fn nodes(answers: &Answers, ids: impl Iterator<Item = u64>) -> String {
+    named("node", "nodes", ids.map(|id| answers.label(NodeId(id))))
+}
+
 /// "shard 3", "shards 1, 2", or the first of many.
-pub(super) fn named(one: &str, many: &str, numbers: impl Iterator<Item = u64>) -> String {
+pub(super) fn named(one: &str, many: &str, numbers: impl Iterator<Item = impl ToString>) -> String {
     let numbers: Vec<String> = numbers.map(|number| number.to_string()).collect();
     let word = if numbers.len() == 1 { one } else { many };
     let shown = numbers

@@ -346,3 +346,49 @@ fn heal_1_a_device_is_proven_only_while_it_serves_and_was_compared() {
     answers.nodes[2] = away(3);
     assert_eq!(unproven(&answers), [2, 3]);
 }
+
+fn sentences(answers: &Answers) -> Vec<String> {
+    let found = status(answers).problems.into_iter();
+    found.map(|problem| problem.sentence).collect()
+}
+
+#[test]
+fn a_drained_node_that_is_down_is_named_and_is_to_be_removed() {
+    let mut nodes = three();
+    nodes.push(away(4));
+    let mut asked = answers(nodes, Ok(Summary::default()));
+    asked.names.insert(NodeId(4), "d".into());
+    assert!(sentences(&asked)[0].starts_with("node 4 (d) does not answer: start"));
+    asked.drained.insert(NodeId(4));
+    assert!(sentences(&asked)[0].contains("`halo admin node remove 4 --wait`"));
+    assert_eq!(status(&asked).nodes[3].name.as_deref(), Some("d"));
+}
+
+#[test]
+fn the_status_does_not_say_wait_while_repair_has_no_space() {
+    let short = Summary {
+        short_chunks: 23,
+        ..Summary::default()
+    };
+    let mut asked = answers(three(), Ok(short));
+    assert!(sentences(&asked)[0].contains("wait"));
+    let usage = asked.nodes[0].1.as_mut().unwrap().devices[0].usage.as_mut().unwrap();
+    usage.used_bytes = usage.capacity_bytes;
+    assert!(sentences(&asked)[1].ends_with("until the full disks have free space"));
+}
+
+#[test]
+fn a_backup_older_than_the_reclaim_delay_is_a_problem_with_its_cause() {
+    let with = |age_s, limit_s| {
+        let mut asked = answers(three(), Ok(Summary::default()));
+        asked.backups = Some(crate::backups::BackupState {
+            age_s: Some(age_s),
+            limit_s,
+            errors: [(2, "the disk is nearly full".to_owned())].into(),
+            ..Default::default()
+        });
+        sentences(&asked)
+    };
+    assert!(with(3600, Some(3600)).is_empty() && with(99_999, None).is_empty());
+    assert!(with(3601, Some(3600))[0].ends_with("on node 2, the disk is nearly full"));
+}

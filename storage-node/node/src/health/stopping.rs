@@ -17,7 +17,7 @@ use super::summary::{Answers, keeps_up, status};
 #[must_use]
 pub fn against_stopping(node: NodeId, answers: &Answers, rings: &[Arc<LiveRings>]) -> Vec<String> {
     let others = answers.nodes.iter().filter(|(other, _)| *other != node);
-    let away = others.filter_map(|(other, said)| of_node(*other, said));
+    let away = others.filter_map(|(other, said)| of_node(answers, *other, said));
     let mut found: Vec<String> = unknown(answers).into_iter().map(|(_, why)| why).collect();
     let state = status(answers);
     let refused: Vec<String> = majorities(node, answers, &state.shards)

@@ -9,6 +9,7 @@ use wire::status::{DISK_HANGS, DeviceStatus, NodeDetails, NodeStatus, ShardRole,
 
 use super::lines::{DeviceLine, MemberLine, NodeLine, ShardHealth, ShardLine, Status};
 use super::problems::problems;
+use crate::backups::BackupState;
 
 /// How many entries a member may be behind before its shard counts as degraded: more than a busy second of entries.
 const BEHIND_MAX: u64 = 2_000;
@@ -42,6 +43,20 @@ pub struct Answers {
     pub directories: Vec<String>,
     /// The date of the backup that the metadata was restored from, until an operator has accepted that.
     pub restored: Option<String>,
+    /// What operators call the nodes' computers, as far as that is known.
+    pub names: BTreeMap<NodeId, String>,
+    /// Members whose disks have no weight in any ring.
+    pub drained: BTreeSet<NodeId>,
+    /// The backups of the metadata; unset when the system shard does not respond.
+    pub backups: Option<BackupState>,
+}
+
+impl Answers {
+    /// A node as sentences name it: `3`, or `3 (c)`.
+    pub(super) fn label(&self, node: NodeId) -> String {
+        let name = self.names.get(&node);
+        name.map_or_else(|| node.to_string(), |name| format!("{node} ({name})"))
+    }
 }
 
 /// How far others are with the copies that failed devices had.
@@ -70,7 +85,7 @@ pub fn status(answers: &Answers) -> Status {
     let nodes: Vec<NodeLine> = answers
         .nodes
         .iter()
-        .map(|(id, said)| node_line(*id, said, &shards))
+        .map(|(id, said)| node_line(*id, answers.names.get(id).cloned(), said, &shards))
         .collect();
     let devices: Vec<DeviceLine> = answers
         .nodes
@@ -92,14 +107,16 @@ pub fn status(answers: &Answers) -> Status {
         deleted_bytes: answers.deleted_bytes,
         shards,
         problems,
+        metadata_backup: answers.backups.clone(),
     }
 }
 
-fn node_line(id: NodeId, said: &Result<NodeStatus, String>, shards: &[ShardLine]) -> NodeLine {
+fn node_line(id: NodeId, name: Option<String>, said: &Result<NodeStatus, String>, shards: &[ShardLine]) -> NodeLine {
     let leads = shards.iter().filter(|shard| shard.leader == Some(id.0)).count() as u64;
     match said {
         Err(why) => NodeLine {
             node: id.0,
+            name,
             up: false,
             leads,
             syncs: 0,
@@ -107,6 +124,7 @@ fn node_line(id: NodeId, said: &Result<NodeStatus, String>, shards: &[ShardLine]
         },
         Ok(report) => NodeLine {
             node: id.0,
+            name,
             up: true,
             leads,
             syncs: report.shards.syncs + device_syncs(report),

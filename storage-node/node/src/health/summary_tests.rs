@@ -86,6 +86,9 @@ pub(crate) fn answers(nodes: Vec<(NodeId, Result<NodeStatus, String>)>, summary:
         made_anew: MadeAnew::default(),
         directories: Vec::new(),
         restored: None,
+        names: BTreeMap::new(),
+        drained: BTreeSet::new(),
+        backups: None,
     }
 }
 

@@ -7,25 +7,25 @@
 //!
 //! Knows: views, frames. Must not know: who asked.
 
+mod output;
+
 use std::fmt;
-use std::fs::File;
-use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
-use clock::threads;
 use futures::future::{join_all, try_join_all};
 use ids::{NodeId, ShardId};
 use tokio::time::Instant;
 use wire::CallKind;
 use wire::calls::ShardFault;
 
-use super::backup_file::{Frame, write_frame, write_magic};
+use self::output::{NotWritten, Output};
+use super::backup_file::Frame;
 use super::envelope::{RaftFault, UpkeepAnswer, UpkeepMessage};
 use super::export::ExportStep;
 use super::shards::Shards;
 use super::snapshot::Part;
-use crate::private;
 use crate::shard::node_parts::PeerFault;
 
 /// How long a node may take for one step.
@@ -43,6 +43,8 @@ const ATTEMPTS_MAX: usize = 3;
 pub struct BackedUp {
     /// The file.
     pub file: PathBuf,
+    /// When it began, in milliseconds since the Unix epoch.
+    pub taken_ms: u64,
     /// Its length in bytes.
     pub bytes: u64,
     /// How many shards it holds.
@@ -51,7 +53,9 @@ pub struct BackedUp {
 
 impl fmt::Display for BackedUp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { file, bytes, shards } = self;
+        let Self {
+            file, bytes, shards, ..
+        } = self;
         write!(
             f,
             "{} holds the metadata of {shards} shards in {bytes} bytes",
@@ -74,12 +78,41 @@ enum Failure {
     Final(String),
 }
 
+impl From<NotWritten> for Failure {
+    fn from(NotWritten(why): NotWritten) -> Self {
+        Self::Final(why)
+    }
+}
+
 impl Shards {
     /// Writes a backup of all shards into `folder`. Shards in which this node does not vote are read from `others`.
     ///
     /// # Errors
     /// When a shard has no majority, or the folder cannot be written.
     pub async fn backup(&self, folder: &Path, others: &[NodeId]) -> Result<BackedUp, ShardFault> {
+        self.backup_as(folder, ".halo", None, others).await
+    }
+
+    /// The same for the schedule: the file's name has this `ending`, the disk's reserve stays free, and `in_use` is held while
+    /// any thread works on the folder.
+    pub(crate) async fn scheduled_backup(
+        &self,
+        folder: &Path,
+        ending: &str,
+        in_use: Arc<()>,
+        others: &[NodeId],
+    ) -> Result<BackedUp, String> {
+        let done = self.backup_as(folder, ending, Some(in_use), others).await;
+        done.map_err(|e| e.to_string())
+    }
+
+    async fn backup_as(
+        &self,
+        folder: &Path,
+        ending: &str,
+        scheduled: Option<Arc<()>>,
+        others: &[NodeId],
+    ) -> Result<BackedUp, ShardFault> {
         let identity = self.running()?.node.identity;
         let nodes: Vec<NodeId> = [identity.node].into_iter().chain(others.iter().copied()).collect();
         let mut attempts = 1;
@@ -91,16 +124,26 @@ impl Shards {
                 taken_ms,
                 key_shards: self.inner.options.key_shards,
             };
-            let file = folder.join(format!("metadata-{}-{taken_ms}.halo", identity.cluster));
+            let file = folder.join(format!("metadata-{}-{taken_ms}{ending}", identity.cluster));
             let views = parking_lot::Mutex::default();
-            let failure = match self.attempt(&file, head, &nodes, id, &views).await {
-                Ok(done) => return Ok(done),
+            let written = async {
+                let output = Output::create(file.clone(), scheduled.clone()).await?;
+                self.attempt(output.write(head).await?, &nodes, id, &views).await
+            };
+            let failure = match written.await {
+                Ok((bytes, shards)) => {
+                    return Ok(BackedUp {
+                        file,
+                        taken_ms,
+                        bytes,
+                        shards,
+                    });
+                }
                 Err(failure) => failure,
             };
             let open = views.into_inner().into_iter();
             join_all(open.map(|view| self.step(view, ExportStep::Abort))).await;
-            // It may never have been created.
-            drop(threads::blocking(move || std::fs::remove_file(file.with_extension("part"))).await);
+            Output::discard(&file, scheduled.clone()).await;
             match failure {
                 Failure::Source(why) if attempts < ATTEMPTS_MAX => tracing::warn!(why, "the backup starts again"),
                 Failure::Source(why) | Failure::Final(why) => return Err(ShardFault::Unavailable(why)),
@@ -109,16 +152,14 @@ impl Shards {
         }
     }
 
-    /// `open` lists the views that were opened.
+    /// Returns the file's length and the number of shards. `open` lists the views that were opened.
     async fn attempt(
         &self,
-        file: &Path,
-        head: Frame,
+        mut output: Output,
         nodes: &[NodeId],
         id: u128,
         open: &parking_lot::Mutex<Vec<View>>,
-    ) -> Result<BackedUp, Failure> {
-        let mut output = Output::create(file.to_owned()).await?.write(head).await?;
+    ) -> Result<(u64, u64), Failure> {
         let begin = |shard| async move {
             let (view, first) = self.open_view(shard, nodes, id).await?;
             open.lock().push(view);
@@ -147,8 +188,7 @@ impl Shards {
             }
         }
         let bytes = output.write(Frame::Tail { shards }).await?.finish().await?;
-        let file = file.to_owned();
-        Ok(BackedUp { file, bytes, shards })
+        Ok((bytes, shards))
     }
 
     /// Opens a view at the first node that can give one.
@@ -192,57 +232,6 @@ impl Shards {
             Err(why) => Err(why.to_string()),
         }
     }
-}
-
-/// The file while it is written, under a temporary name.
-struct Output {
-    file: PathBuf,
-    to: BufWriter<File>,
-}
-
-impl Output {
-    async fn create(file: PathBuf) -> Result<Self, Failure> {
-        on_disk(file.clone(), move |folder| {
-            private::make_folder(folder)?;
-            let mut to = BufWriter::new(private::create_file(&file.with_extension("part"))?);
-            write_magic(&mut to)?;
-            Ok(Self { file, to })
-        })
-        .await
-    }
-
-    async fn write(mut self, frame: Frame) -> Result<Self, Failure> {
-        on_disk(self.file.clone(), move |_| {
-            write_frame(&mut self.to, &frame).map(|()| self)
-        })
-        .await
-    }
-
-    /// Returns the file's length.
-    async fn finish(self) -> Result<u64, Failure> {
-        on_disk(self.file.clone(), move |folder| {
-            let written = self.to.into_inner().map_err(io::IntoInnerError::into_error)?;
-            written.sync_all()?;
-            std::fs::rename(self.file.with_extension("part"), &self.file)?;
-            File::open(folder)?.sync_all()?;
-            Ok(written.metadata()?.len())
-        })
-        .await
-    }
-}
-
-/// Runs a job in the folder of `file`.
-async fn on_disk<T: Send + 'static>(
-    file: PathBuf,
-    job: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
-) -> Result<T, Failure> {
-    let done = threads::blocking(move || {
-        let folder = file.parent().unwrap_or(&file);
-        let place = folder.display();
-        job(folder).map_err(|e| format!("the backup was not written into {place} on the node's computer: {e}"))
-    });
-    let done = done.await.unwrap_or_else(|e| Err(e.to_string()));
-    done.map_err(Failure::Final)
 }
 
 fn frame(shard: ShardId, part: Part) -> Result<Frame, Failure> {

@@ -1,0 +1,71 @@
+//! Scheduled backups of the metadata. Nodes take turns, so consecutive backups are on different computers.
+//!
+//! Each node keeps a record of its attempts in the system shard (`record`), and decides from all records whether it is next
+//! (`turn`). It writes to the configured folder, or else to an object disk that does not hold its metadata (`folder`).
+//!
+//! A backup refers to data that is reclaimed `reclaim_delay_s` after its deletion, so backups start at least three times in
+//! that delay. Reclaim never waits for them.
+
+mod folder;
+mod record;
+mod scheduler;
+mod turn;
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+pub use self::record::{Backup, BackupState, backup_state, note_manual_backup};
+pub(crate) use self::scheduler::Scheduler;
+
+/// The shortest interval, however short `reclaim_delay_s` is.
+const INTERVAL_MIN_S: u64 = 5;
+
+/// The schedule, as operators set it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BackupSettings {
+    /// The time between two backups of the cluster, in seconds; at most a third of `reclaim_delay_s` is used. 0: this node
+    /// makes none.
+    pub metadata_backup_interval_s: u64,
+    /// How many of its newest backups a node keeps, beside the first ones of today and yesterday.
+    pub metadata_backups_kept: usize,
+}
+
+impl Default for BackupSettings {
+    fn default() -> Self {
+        Self {
+            metadata_backup_interval_s: 1200,
+            metadata_backups_kept: 3,
+        }
+    }
+}
+
+impl BackupSettings {
+    fn interval(self, reclaim_delay_s: u64) -> Option<Duration> {
+        let wanted = self.metadata_backup_interval_s;
+        (wanted > 0).then(|| Duration::from_secs(wanted.min(reclaim_delay_s / 3).max(INTERVAL_MIN_S)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn three_backups_start_within_the_reclaim_delay() {
+        for (wanted, delay, used) in [
+            (1200, 3600, Some(1200)),
+            (86_400, 3600, Some(1200)),
+            (1200, 86_400, Some(1200)),
+            (1200, 0, Some(5)),
+            (0, 3600, None),
+        ] {
+            let settings = BackupSettings {
+                metadata_backup_interval_s: wanted,
+                ..BackupSettings::default()
+            };
+            assert_eq!(settings.interval(delay), used.map(Duration::from_secs));
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! One node's part in the schedule: waits for its turn, writes a backup, records the outcome, and deletes old files.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use blobs::{BACKUPS_FOLDER, DeviceState};
+use client::ClusterClient;
+use clock::{WallClock, threads};
+use futures::future::join_all;
+use ids::{ClusterId, NodeId};
+use tokio_util::sync::CancellationToken;
+use wire::AddressBook;
+
+use super::folder::{self, Candidate};
+use super::record::{self, Attempts, Backup, Records};
+use super::turn::{STEPS, steps_to_wait};
+use crate::config::NodeConfig;
+use crate::open_devices::OpenDevices;
+use crate::shard::{RESTORED_KEY, RESTORED_TABLE, Shards};
+
+const STEP_MIN: Duration = Duration::from_secs(1);
+const STEP_MAX: Duration = Duration::from_secs(20);
+/// How long a disk may take to list a folder or delete a file.
+const DISK_WITHIN: Duration = Duration::from_secs(30);
+const RECORD_WITHIN: Duration = Duration::from_secs(5);
+
+pub(crate) struct Scheduler {
+    cluster: ClusterId,
+    node: NodeId,
+    interval: Option<Duration>,
+    kept: usize,
+    reclaim_delay_s: u64,
+    metadata_dir: PathBuf,
+    configured: Option<PathBuf>,
+    book: AddressBook,
+    client: ClusterClient,
+    shards: Shards,
+    devices: Arc<OpenDevices>,
+    clock: Arc<dyn WallClock>,
+    /// Each job on a folder holds a clone until it returns, so a disk that hangs blocks only one thread.
+    in_use: parking_lot::Mutex<BTreeMap<PathBuf, Arc<()>>>,
+}
+
+impl Scheduler {
+    pub(crate) fn new(
+        config: &NodeConfig,
+        client: ClusterClient,
+        shards: Shards,
+        devices: Arc<OpenDevices>,
+        clock: Arc<dyn WallClock>,
+    ) -> Self {
+        let reclaim_delay_s = config.work.settings.reclaim_delay_s;
+        Self {
+            cluster: config.cluster,
+            node: config.node,
+            interval: config.backups.interval(reclaim_delay_s),
+            kept: config.backups.metadata_backups_kept,
+            reclaim_delay_s,
+            metadata_dir: config.shards.dir.clone(),
+            configured: config.backup_dir.clone(),
+            book: config.book.clone(),
+            client,
+            shards,
+            devices,
+            clock,
+            in_use: parking_lot::Mutex::default(),
+        }
+    }
+
+    pub(crate) async fn run(self, stop: CancellationToken) {
+        let step = self
+            .interval
+            .map_or(STEP_MAX, |interval| Duration::from_secs(interval.as_secs() / STEPS));
+        let step = step.clamp(STEP_MIN, STEP_MAX);
+        let mut waited = 0;
+        let looping = async {
+            loop {
+                // A new cluster has no leaders yet, and should not wait a whole step for its first backup.
+                let failed = self.step(step, &mut waited).await.inspect_err(|error| {
+                    tracing::debug!(error, "the backup schedule is not known");
+                });
+                tokio::time::sleep(if failed.is_ok() { step } else { STEP_MIN }).await;
+            }
+        };
+        let _: Option<()> = stop.run_until_cancelled(looping).await;
+    }
+
+    async fn step(&self, step: Duration, waited: &mut u64) -> Result<(), String> {
+        let records = Records::read(&self.client).await?.nodes;
+        let own = records.get(&self.node).cloned();
+        let folders = self.folders().await;
+        let (Some(interval), Some(folders)) = (self.interval, folders) else {
+            return match own {
+                Some(_) => record::remove(&self.client, self.node).await,
+                None => Ok(()),
+            };
+        };
+        let now_ms = self.clock.now_ms();
+        let own = match own {
+            Some(own) if own.limit_s == self.reclaim_delay_s => own,
+            // Whether a node without a working disk belongs to the schedule is not known.
+            None if folders.is_err() && self.configured.is_none() => return Ok(()),
+            own => {
+                let joined = Attempts {
+                    limit_s: self.reclaim_delay_s,
+                    since_ms: now_ms,
+                    ..own.unwrap_or_default()
+                };
+                return self.record(&joined).await;
+            }
+        };
+        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        match steps_to_wait(self.node, &records, now_ms, ms(interval), ms(step)) {
+            Some(wait) if *waited < wait => *waited += 1,
+            Some(_) => {
+                *waited = 0;
+                self.attempt(own, folders, step).await?;
+            }
+            None => *waited = 0,
+        }
+        Ok(())
+    }
+
+    /// The folders that can take a backup, or why there is none. `None`: all disks share the metadata's file system.
+    async fn folders(&self) -> Option<Result<Vec<Candidate>, String>> {
+        if let Some(path) = &self.configured {
+            let found = self.look(path.clone(), path.clone()).await;
+            return Some(
+                found
+                    .map(|one| vec![one])
+                    .map_err(|why| format!("`metadata_backup_dir`: {why}")),
+            );
+        }
+        let devices = self.devices.report();
+        let working = devices
+            .iter()
+            .filter(|(_, _, usage)| usage.as_ref().is_ok_and(|usage| usage.state == DeviceState::Ok));
+        let looks = working.map(|(_, path, _)| self.look(path.into(), Path::new(path).join(BACKUPS_FOLDER)));
+        let found = join_all(looks).await.into_iter().flatten();
+        let (shared, apart): (Vec<_>, Vec<_>) = found.partition(|one| one.on_metadata_disk);
+        match (apart.is_empty(), shared.len() == devices.len()) {
+            (true, true) => None,
+            (true, false) => Some(Err(
+                "the node has no working disk beside that of its metadata".to_owned()
+            )),
+            (false, _) => Some(Ok(apart)),
+        }
+    }
+
+    async fn look(&self, disk: PathBuf, path: PathBuf) -> Result<Candidate, String> {
+        let metadata_dir = self.metadata_dir.clone();
+        let job = move |path: &Path| folder::look(&disk, path.to_owned(), &metadata_dir);
+        self.on_disk(&path, job).await
+    }
+
+    async fn attempt(
+        &self,
+        mut own: Attempts,
+        folders: Result<Vec<Candidate>, String>,
+        step: Duration,
+    ) -> Result<(), String> {
+        own.attempt_ms = self.clock.now_ms();
+        let outcome = match &folders {
+            Ok(folders) => tokio::select! {
+                outcome = self.write(folders, own.error.is_some()) => outcome,
+                never = self.renew_lease(own.clone(), step) => match never {},
+            },
+            Err(why) => Err(why.clone()),
+        };
+        own.running_ms = None;
+        own.error = outcome.as_ref().err().cloned();
+        match outcome {
+            Ok(backup) => {
+                tracing::info!(file = backup.path, "the metadata is backed up");
+                self.prune(&folders.unwrap_or_default(), backup.taken_ms).await;
+                own.newest = Some(backup);
+            }
+            Err(error) => tracing::warn!(error, "the scheduled backup of the metadata failed"),
+        }
+        self.record(&own).await
+    }
+
+    async fn renew_lease(&self, mut own: Attempts, step: Duration) -> std::convert::Infallible {
+        loop {
+            own.running_ms = Some(self.clock.now_ms());
+            // Without it another node may make a second backup.
+            drop(self.record(&own).await);
+            tokio::time::sleep(step).await;
+        }
+    }
+
+    /// Writes to the disk with the most free space. After a failure it is any of them, in case that one is broken.
+    async fn write(&self, folders: &[Candidate], has_failed: bool) -> Result<Backup, String> {
+        let any = usize::try_from(self.clock.now_ms() / 1000).unwrap_or_default() % folders.len().max(1);
+        let emptiest = folders.iter().max_by_key(|one| one.free_bytes);
+        let to = if has_failed { folders.get(any) } else { emptiest };
+        let to = to.ok_or("the node has no folder for backups")?;
+        let mut others = self.book.nodes();
+        others.retain(|node| *node != self.node);
+        let (ending, in_use) = (folder::ending(self.node), self.claim(&to.path)?);
+        let done = self.shards.scheduled_backup(&to.path, &ending, in_use, &others).await?;
+        Ok(Backup {
+            node: self.node.0,
+            path: done.file.display().to_string(),
+            taken_ms: done.taken_ms,
+            on_metadata_disk: to.on_metadata_disk,
+        })
+    }
+
+    /// Until a restore is accepted nothing is deleted: the operator may need another of the earlier backups.
+    async fn prune(&self, folders: &[Candidate], now_ms: u64) {
+        let restored = self.client.record(RESTORED_TABLE, RESTORED_KEY, RECORD_WITHIN).await;
+        if !matches!(restored, Ok(None)) {
+            return;
+        }
+        let (cluster, node) = (self.cluster, self.node);
+        let list = move |path: &Path| folder::list(path, cluster, node);
+        let lists = join_all(folders.iter().map(|one| self.on_disk(&one.path, list))).await;
+        for file in folder::expired(lists.into_iter().flatten().flatten().collect(), now_ms, self.kept) {
+            let folder = file.parent().unwrap_or(&file).to_owned();
+            if let Err(error) = self.on_disk(&folder, move |_| std::fs::remove_file(file)).await {
+                tracing::warn!(error, "an old backup of the metadata was not deleted");
+            }
+        }
+    }
+
+    async fn record(&self, own: &Attempts) -> Result<(), String> {
+        record::write(&self.client, &self.node.to_string(), own.clone()).await
+    }
+
+    fn claim(&self, folder: &Path) -> Result<Arc<()>, String> {
+        let mut in_use = self.in_use.lock();
+        let token = in_use.entry(folder.to_owned()).or_default();
+        match Arc::strong_count(token) {
+            1 => Ok(Arc::clone(token)),
+            _ => Err(format!("{} does not respond", folder.display())),
+        }
+    }
+
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        folder: &Path,
+        job: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, String> {
+        let (in_use, path) = (self.claim(folder)?, folder.to_owned());
+        let done = threads::blocking(move || {
+            let _in_use = in_use;
+            job(&path)
+        });
+        match tokio::time::timeout(DISK_WITHIN, done).await {
+            Ok(Ok(done)) => done.map_err(|error| format!("{}: {error}", folder.display())),
+            Ok(Err(_)) | Err(_) => Err(format!("{} does not respond", folder.display())),
+        }
+    }
+}

@@ -1,0 +1,154 @@
+"""Backups of the metadata: their schedule, and restores from unusual files."""
+
+import shutil
+import subprocess
+import urllib.request
+
+import mounts
+from cases.grown_stores import BUCKETS, SECONDS_MAX, check_all, put_all, wait_whole
+from cases.rings import wait_settled
+from kit.cluster import Cluster, variables
+from kit.runner import Skipped
+from kit.waiting import wait_for
+
+KEPT = 2
+
+
+def scheduled(world):
+    """Four nodes take turns and delete old files; the status and the metrics show the age, also while the backup disk is full."""
+    mounts.needed()
+    with mounts.Tmpfs(world.folder / "backup-disk") as disk:
+        settings = {"METADATA_BACKUP_DIR": disk.folder, "METADATA_BACKUPS_KEPT": KEPT, "METADATA_BACKUP_INTERVAL_S": 5}
+        own = variables({f"HALO_STORAGE__{key}": str(value) for key, value in settings.items()})
+        with own, world.cluster("scheduled", nodes=4, all_roles=True) as cluster:
+            fill(cluster)
+            cluster.admin("metadata", "backup", "--to", disk.folder)
+            (manual,) = (file for file in disk.folder.glob("*.halo") if ".node-" not in file.name)
+            seen = set()
+
+            def each_made(count):
+                seen.update(disk.folder.glob("*.node-*.halo"))
+                return all(sum(f".node-{node}." in file.name for file in seen) >= count for node in cluster.storage_nodes())
+
+            # One more than is kept with the first of today and of yesterday.
+            wait_for(lambda: each_made(KEPT + 2) and not all(file.exists() for file in seen), SECONDS_MAX, "old backups to be deleted", lambda: seen)
+            assert manual.exists()
+            assert state(cluster)["scheduled_on"] == [1, 2, 3, 4] and not state(cluster)["newest"]["on_metadata_disk"]
+            wait_for(lambda: "\nhalo_metadata_backup_age_seconds " in metrics(cluster), 60, "the metric", lambda: metrics(cluster))
+
+            subprocess.run(["dd", "if=/dev/zero", f"of={disk.folder / 'filler'}", "bs=1M"], capture_output=True)
+            assert "No space left" in cluster.admin_refused("metadata", "backup", "--to", disk.folder)
+            wait_for(lambda: len(state(cluster)["errors"]) == 4, SECONDS_MAX, "every node to report the full disk", lambda: state(cluster))
+            failing = state(cluster)
+            assert all("nearly full" in why for why in failing["errors"].values()), failing
+            (disk.folder / "filler").unlink()
+            cluster.kill(1)
+
+            def is_newer():
+                newest = (cluster.admin_loose("status").get("metadata_backup") or failing)["newest"]
+                return newest["taken_ms"] > failing["newest"]["taken_ms"] and newest
+
+            wait_for(is_newer, SECONDS_MAX, "a backup with a node down", cluster.problems)
+            newest = shutil.copy(is_newer()["path"], world.folder)
+            restore(cluster, newest)
+            check_all(cluster, "before the backup")
+            return {"backups seen": len(seen)}
+
+
+def bad_files(world):
+    """A restore refuses damaged, foreign and newer files and stores nothing; a killed one can be repeated."""
+    with world.cluster("other", nodes=1) as other:
+        foreign = backup(other, world.folder / "foreign")
+    with world.cluster("bad-files", nodes=1) as cluster:
+        fill(cluster)
+        good = backup(cluster, world.folder / "good")
+        data = good.read_bytes()
+        cluster.down()
+        store = cluster.data / "node-1" / "metadata"
+        shutil.rmtree(store)
+        words = ("metadata", "restore", "--config", cluster.data / "node-1" / "node.toml", "--from")
+        middle = len(data) // 2
+        for content, wanted in (
+            (b"", "not a metadata backup"),
+            (data[:middle], "ends too early"),
+            (data[:-1], "ends too early"),
+            (data[:middle] + bytes([data[middle] ^ 1]) + data[middle + 1 :], "cannot be used"),
+            (data[:8] + b"\x02\x00" + data[10:], "newer release"),
+            (foreign.read_bytes(), "is of cluster"),
+        ):
+            (world.folder / "bad").write_bytes(content)
+            refused = cluster.admin_refused(*words, world.folder / "bad")
+            assert wanted in refused and not (store / "db").exists(), refused
+        shutil.rmtree(store)
+        with subprocess.Popen([cluster.halo, "admin", *map(str, words), "/dev/stdin"], stdin=subprocess.PIPE) as killed:
+            killed.stdin.write(data[:middle])
+            killed.stdin.flush()
+            wait_for((store / "restoring" / "CURRENT").exists, 60, "the restore to begin")
+            killed.kill()
+        cluster.admin(*words, good)
+        cluster.up()
+        check_all(cluster, "before the backup")
+    return {}
+
+
+def during_ring_change(world):
+    """A backup is made while data moves to a fourth node; after the restore the ring change completes."""
+    with world.cluster("moving") as cluster:
+        fill(cluster)
+        cluster.nodes = 4
+        cluster.up()
+        cluster.ring("apply", cluster.data / "object.ring", "--min-part-hours", "0")
+        cluster.ring("pause")
+        file = backup(cluster, world.folder / "backups")
+        cluster.ring("resume")
+        wait_settled(cluster)
+        restore(cluster, file)
+        assert cluster.ring("status")["paused"], "the backup has the change"
+        check_all(cluster, "before the backup")
+        cluster.ring("resume")
+        wait_settled(cluster)
+        check_all(cluster, "before the backup")
+    return {}
+
+
+def of_earlier_release(world):
+    """A backup that an earlier release wrote is restored by this one."""
+    if not world.options.previous:
+        raise Skipped("no earlier release is given (`cargo xtask faults --full` builds them, --previous names one)")
+    for halo in world.options.previous:
+        with Cluster(halo, world.data(halo.name)) as cluster:
+            fill(cluster)
+            file = backup(cluster, world.folder / f"backups-{halo.name}")
+            cluster.halo = str(world.halo)
+            restore(cluster, file)
+            check_all(cluster, "before the backup")
+    return {"releases": len(world.options.previous)}
+
+
+def fill(cluster):
+    for bucket in BUCKETS:
+        cluster.boto().create_bucket(Bucket=bucket)
+    put_all(cluster, "before the backup")
+
+
+def backup(cluster, folder):
+    cluster.admin("metadata", "backup", "--to", folder)
+    (file,) = folder.iterdir()
+    return file
+
+
+def restore(cluster, file):
+    cluster.down()
+    for node in cluster.storage_nodes():
+        shutil.rmtree(cluster.data / f"node-{node}" / "metadata")
+    cluster.admin("metadata", "restore", "--from", file, "--config", cluster.data / "node-2" / "node.toml")
+    cluster.spawn_up()
+    wait_whole(cluster)
+
+
+def state(cluster):
+    return cluster.status()["metadata_backup"]
+
+
+def metrics(cluster):
+    return "".join(urllib.request.urlopen(f"{address}/metrics").read().decode() for address in cluster.info["admin"]["endpoints"])
