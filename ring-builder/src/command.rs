@@ -191,7 +191,7 @@ pub enum CommandError {
     #[error("no device matches: `ring-builder FILE` lists those that exist")]
     NoMatch,
     /// The operator was asked and did not agree.
-    #[error("nothing was changed")]
+    #[error("nothing was changed: answer y, or pass --yes to change all devices that match")]
     NotAgreed,
     /// The file is there and would be overwritten.
     #[error("{} exists already: choose another name, or remove it first", .0.display())]

@@ -81,7 +81,8 @@ impl fmt::Display for Thinner {
         write!(
             f,
             "{partitions} partition(s) would have their copies in fewer {level}s than now, first partition {first} in \
-             {after} instead of {before}: give the {level}s more equal weights or raise the overload, and rebalance again"
+             {after} instead of {before}: give the {level}s more equal weights or raise the overload, and rebalance again; \
+             or pass --accept-fewer-domains"
         )
     }
 }

@@ -92,7 +92,7 @@ pub enum ChangeRefused {
     /// A partition that moved a short time ago would move again.
     #[error(
         "{partitions} partition(s) moved {hours_ago} hour(s) ago and would move again, first partition {first}: \
-         wait {hours_left} more hour(s), or make the ring without `pretend_min_part_hours_passed`"
+         wait {hours_left} more hour(s), or pass --min-part-hours 0"
     )]
     TooSoon {
         /// How many.
@@ -138,7 +138,8 @@ pub enum ChangeRefused {
     /// One node would hold more fragments of a chunk than the policy can lose.
     #[error(
         "partition {partition} has {count} fragments on node {node}, and the policy bears the loss of {per_node_max}: \
-         add nodes, give the nodes more equal weights, or make the policy with more parity"
+         add nodes, give the nodes more equal weights, or make the policy with more parity; \
+         --accept-fewer-domains accepts that one failure can lose data"
     )]
     Crowded {
         /// The first such partition.

@@ -220,6 +220,7 @@ fn copies_that_would_stand_closer_are_refused() {
         (Level::Zone, 3, 2, 1)
     );
     assert!(refused.to_string().contains("fewer zones than now"), "{refused}");
+    assert!(refused.to_string().contains("--accept-fewer-domains"), "{refused}");
 }
 
 /// DUR-1.

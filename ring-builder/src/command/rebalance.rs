@@ -121,7 +121,8 @@ impl Before {
 fn nothing_moved(builder: &Builder, hours_left: u32) -> String {
     if hours_left > 0 {
         format!(
-            "no partition could be moved: at least {} hours have to pass between moves, {hours_left} are left",
+            "no partition could be moved: at least {} hours have to pass between moves, {hours_left} are left; \
+             `pretend_min_part_hours_passed` skips the wait",
             builder.min_part_hours()
         )
     } else {

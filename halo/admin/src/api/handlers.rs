@@ -77,7 +77,13 @@ pub(super) async fn create_key(State(parts): Parts, Document(wanted): Document<N
         let sentence = "give both access_key and secret_key, or neither";
         return Err(ApiError::new(StatusCode::BAD_REQUEST, sentence));
     }
-    let project = parts.directory.project_meant(&project).await?;
+    let project = match parts.directory.project_meant(&project).await {
+        Err(error @ identity::IdentityError::NoSuchProject) => {
+            let sentence = format!("{error}: pass --project with an id from `halo admin project list`");
+            return Err(ApiError::new(StatusCode::NOT_FOUND, sentence));
+        }
+        found => found?,
+    };
     let (access_key, secret_key) = match access_key.zip(secret_key) {
         Some((access_key, secret_key)) => {
             parts
@@ -174,7 +180,13 @@ pub(super) async fn locate(State(parts): Parts, Document(wanted): Document<Where
         Some(text) => VersionSelector::Id(parse_version(text)?),
     };
     let cx = context(&parts, wanted.project.as_deref().unwrap_or_default());
-    let bucket = parts.store.bucket(&cx, &wanted.bucket).await?;
+    let bucket = match parts.store.bucket(&cx, &wanted.bucket).await {
+        Err(store::StoreError::NoSuchBucket) if wanted.project.is_none() => {
+            let sentence = "no such bucket: pass --project with its project's id if its name is not global";
+            return Err(ApiError::new(StatusCode::NOT_FOUND, sentence));
+        }
+        found => found?,
+    };
     let depth = if wanted.verify {
         LocateDepth::Bytes
     } else {
