@@ -14,8 +14,10 @@ use halo_cli::sigv4::{Slash, encode};
 use halo_cli::terminal;
 use halo_deploy::reach::Reach;
 use indicatif::{ProgressBar, ProgressStyle};
+use ring::Ring;
 
 use crate::api::model::DoneLine;
+use crate::api::nodes::LiveRingFile;
 use crate::api::policies::Policies;
 use crate::api::ring_model::{NewRate, NewRing, RingApplied, RingStatus};
 
@@ -145,30 +147,25 @@ pub async fn run(args: RingLiveArgs) -> anyhow::Result<()> {
         } => {
             let bytes = std::fs::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
             let wanted = NewRing {
-                ring: hex::encode(bytes),
+                ring: hex::encode(&bytes),
                 min_part_hours,
                 accept_fewer_domains,
                 dry_run,
             };
-            let applied: RingApplied = client.post(&path("/apply"), &wanted).await?;
+            let live: LiveRingFile = client.get(&path("/file")).await?;
+            // The cluster says what is wrong with a file that is no ring.
+            let (applied, done) = if Ring::from_bytes(&bytes).ok() == Some(live.parse()?) {
+                applied_already(live.version)
+            } else {
+                let applied: RingApplied = client.post(&path("/apply"), &wanted).await?;
+                let done = move_told(&applied);
+                (applied, done)
+            };
             if args.json {
                 terminal::json(&applied)?;
                 return Ok(());
             }
-            let verb = if applied.begun { "begun" } else { "possible" };
-            let RingApplied {
-                version,
-                replicas_moved,
-                bytes_moved_estimate,
-                ..
-            } = applied;
-            let bytes = terminal::bytes(bytes_moved_estimate);
-            DoneLine {
-                done: format!(
-                    "the move to ring version {version} is {verb}: {replicas_moved} copies of partitions, about {bytes}; \
-                     see `halo ring status`"
-                ),
-            }
+            DoneLine { done }
         }
         Action::Pause => client.post(&path("/pause"), &nothing).await?,
         Action::Resume => client.post(&path("/resume"), &nothing).await?,
@@ -184,6 +181,27 @@ pub async fn run(args: RingLiveArgs) -> anyhow::Result<()> {
         terminal::line(&done.done);
     }
     Ok(())
+}
+
+fn applied_already(version: u64) -> (RingApplied, String) {
+    let applied = RingApplied {
+        begun: false,
+        version,
+        replicas_moved: 0,
+        bytes_moved_estimate: 0,
+    };
+    let done = format!("ring version {version} is applied already; see `halo ring status`");
+    (applied, done)
+}
+
+fn move_told(applied: &RingApplied) -> String {
+    format!(
+        "the move to ring version {} is {}: {} copies of partitions, about {}; see `halo ring status`",
+        applied.version,
+        if applied.begun { "begun" } else { "possible" },
+        applied.replicas_moved,
+        terminal::bytes(applied.bytes_moved_estimate)
+    )
 }
 
 /// Asks again and again until one ring is live. A process that is being started or stopped may not answer for a while.

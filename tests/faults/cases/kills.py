@@ -12,8 +12,11 @@ from kit.waiting import wait_for
 from load import BUCKET, Load
 
 
-def follower_of(cluster, leader):
-    return next(node for node in cluster.storage_nodes() if node != leader)
+def follower(cluster):
+    """A node that follows in the bucket's shard. From four nodes on, not every node does."""
+    number = next(row["shard"] for row in cluster.admin("bucket", "list")["buckets"] if row["name"] == BUCKET)
+    shard = next(shard for shard in cluster.status()["shards"] if shard["shard"] == number)
+    return next(member["node"] for member in shard["members"] if member["node"] != shard["leader"])
 
 
 def killed(world, name, victim_of, away, proxy=False):
@@ -38,9 +41,7 @@ def kill_leader(world):
 
 def kill_follower(world):
     """kill -9 of a node that follows."""
-    return killed(
-        world, "kill-follower", lambda cluster: follower_of(cluster, cluster.leader_of(BUCKET)), world.pick(4, 10)
-    )
+    return killed(world, "kill-follower", follower, world.pick(4, 10))
 
 
 def kill_proxy(world):

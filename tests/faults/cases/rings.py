@@ -23,7 +23,8 @@ def ring_refusals(world):
         said["damaged"] = refuse(cluster, damaged)
         (cluster.data / "words.ring").write_text("not a ring")
         said["no ring"] = refuse(cluster, cluster.data / "words.ring")
-        said["older"] = refuse(cluster, cluster.data / "object.ring")
+        assert not cluster.ring("apply", cluster.data / "object.ring")["begun"], "it is the live one"
+        said["not newer"] = refuse(cluster, other.data / "object.ring")
         said["another cluster's"] = refuse(cluster, changed(other, "theirs", ("set_weight", "d0", "50")))
         with world.cluster("twin") as twin:
             said["of a cluster of the same shape"] = refuse(cluster, changed(twin, "twins", ("set_weight", "d0", "50")))
@@ -33,7 +34,7 @@ def ring_refusals(world):
         said["another partition count"] = refuse(cluster, fresh(cluster))
         thinner = changed(other, "thinner", ("set_weight", "d4", "10"), ("set_weight", "d5", "10"))
         said["a failure domain less"] = refuse(other, thinner)
-        assert "fewer" in said["a failure domain less"], said["a failure domain less"]
+        assert "--accept-fewer-domains" in said["a failure domain less"], said["a failure domain less"]
         twice = ("set_weight", "d0", "50"), ("rebalance", "--force"), ("set_weight", "d2", "50")
         said["two copies of a partition at once"] = refuse(other, changed(other, "twice", *twice))
     return said

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use bytes::Bytes;
@@ -57,6 +58,13 @@ pub struct LiveRingFile {
     pub version: u64,
     /// True while a change is under way.
     pub moving: bool,
+}
+
+impl LiveRingFile {
+    pub(crate) fn parse(&self) -> anyhow::Result<Ring> {
+        let bytes = hex::decode(&self.ring).context("the live ring is not in hex")?;
+        Ok(Ring::from_bytes(&bytes)?)
+    }
 }
 
 /// `POST /v1/nodes/{id}/remove`
@@ -170,7 +178,7 @@ fn check_removal(node: NodeId, ring: &Ring, moving: bool, reports: &[NodeStatus]
         ));
     }
     if moving {
-        return Err("a change of the ring is under way: wait until `halo ring status` says it is settled".to_owned());
+        return Err("a change of the ring is under way: pass --wait, or see `halo ring status`".to_owned());
     }
     let leaders = reports
         .iter()
@@ -183,8 +191,8 @@ fn check_removal(node: NodeId, ring: &Ring, moving: bool, reports: &[NodeStatus]
     match seat {
         None => Ok(()),
         Some(shard) => Err(format!(
-            "node {node} votes in shard {shard}: its seats move to other nodes by themselves as long as there are three; \
-             wait, and look at `halo admin status`"
+            "node {node} votes in shard {shard}: another node with weight takes its place by itself, so add one if fewer than \
+             three remain; pass --wait to wait for that"
         )),
     }
 }
@@ -216,7 +224,8 @@ mod tests {
         let holds = check_removal(NodeId(4), &ring_with_weight(1.0), false, &[]);
         assert!(holds.expect_err("refused").contains("halo admin node drain 4"));
         let drained = ring_with_weight(0.0);
-        assert!(check_removal(NodeId(4), &drained, true, &[]).is_err());
+        let moving = check_removal(NodeId(4), &drained, true, &[]);
+        assert!(moving.expect_err("refused").contains("--wait"));
         assert_eq!(check_removal(NodeId(4), &drained, false, &[]), Ok(()));
     }
 }

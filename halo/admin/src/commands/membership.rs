@@ -1,5 +1,7 @@
 //! `halo admin node add | may-stop | drain | remove` and `halo admin device add | drain`: what an operator means, as changes
 //! of the rings of all policies that it concerns.
+//!
+//! A request that the live rings already fulfil succeeds, so that a list of commands can be run again after an interruption.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -15,7 +17,7 @@ use ids::DeviceId;
 use ring::{Builder, Device};
 
 use super::removal::remove;
-use super::ring_builders::{How, RingBuilders};
+use super::ring_builders::{How, RingBuilders, live_rings};
 use super::{Shown, recovery};
 use crate::api::model::{DoneLine, Status};
 use crate::api::nodes::{KnownNode, Nodes};
@@ -148,14 +150,22 @@ fn by_status(node: u64, state: &Status) -> Option<MayStop> {
 /// gained by letting these rest.
 async fn drain_node(client: &AdminClient, data: Option<&Path>, node: u64, how: &How) -> anyhow::Result<DoneLine> {
     let of_node = |device: &Device| device.node == node;
-    let none = format!("no ring has a device of node {node} with a weight above 0");
-    if !is_lost(client, node).await? {
-        return drain(client, data, how, of_node, &format!("node {node}"), &none).await;
-    }
-    let mut rings = RingBuilders::open_where(client, data, how, of_node).await?;
+    let rings = RingBuilders::open_undrained(client, data, how, of_node).await?;
     if rings.is_empty() {
-        bail!("{none}");
+        let nodes: Nodes = client.get("/v1/nodes").await?;
+        let known = nodes.nodes.iter().find(|known| known.node == node);
+        let known = known.with_context(|| format!("no node {node} is known: `halo admin status` lists them"))?;
+        if known.removed {
+            let done = format!("node {node} was removed already");
+            return Ok(DoneLine { done });
+        }
+        return Ok(drained_already(&format!("node {node}")));
     }
+    if !is_lost(client, node).await? {
+        return drain(rings, of_node, &format!("node {node}")).await;
+    }
+    // The rings may have changed during that wait.
+    let mut rings = RingBuilders::open_where(client, data, how, of_node).await?;
     rings
         .forget(of_node, &format!("node {node}, which is lost, is drained"))
         .await
@@ -189,11 +199,22 @@ pub(super) async fn add_devices(
     wanted: NewDevices,
     shown: &Shown,
 ) -> anyhow::Result<()> {
-    let mut rings = RingBuilders::open_one(client, data, &wanted.how).await?;
-    let numbers: BTreeSet<u32> = wanted.devices.iter().copied().collect();
+    let rings = RingBuilders::open_one(client, data, &wanted.how).await?;
+    let mut numbers = BTreeSet::new();
+    for number in &wanted.devices {
+        if !is_added(rings.live_device(DeviceId(*number)), &wanted)? {
+            numbers.insert(*number);
+        }
+    }
+    if numbers.is_empty() {
+        let done = "nothing to add: the ring has these devices already".to_owned();
+        let done = DoneLine { done };
+        return shown.show(&done, || terminal::line(&done.done));
+    }
+    let mut rings = rings.at_rest()?;
     let (nodes, status) = known_with(client, &numbers).await?;
     if leave_former_nodes(client, data, &numbers, &wanted.how, &nodes.nodes).await? {
-        rings = RingBuilders::open_one(client, data, &wanted.how).await?;
+        rings = RingBuilders::open_one(client, data, &wanted.how).await?.at_rest()?;
     }
     for number in &numbers {
         rings.check_applied(DeviceId(*number))?;
@@ -209,6 +230,41 @@ pub(super) async fn add_devices(
     }
     let done = rings.apply(&get_shares(&numbers)).await?;
     shown.show(&done, || terminal::line(&done.done))
+}
+
+/// Whether the live ring has the device as it is wanted. Refuses when it has it otherwise.
+fn is_added(live: Option<&Device>, wanted: &NewDevices) -> anyhow::Result<bool> {
+    let Some(device) = live.filter(|device| device.weight > 0.0) else {
+        return Ok(false);
+    };
+    check_place(device, wanted)?;
+    if wanted
+        .weight
+        .is_some_and(|weight| (weight - device.weight).abs() > f64::EPSILON)
+    {
+        bail!(
+            "device {} is in the ring already, with weight {}: leave --weight out, or change it with `halo ring FILE set_weight`",
+            device.id,
+            device.weight
+        );
+    }
+    Ok(true)
+}
+
+/// Refuses another zone or region than the node of `known` has.
+fn check_place(known: &Device, wanted: &NewDevices) -> anyhow::Result<()> {
+    for (level, has, given) in [
+        ("zone", known.zone, wanted.zone),
+        ("region", known.region, wanted.region),
+    ] {
+        if let Some(given) = given.filter(|given| *given != has) {
+            bail!(
+                "node {} is in {level} {has} already, not in {given}: leave --{level} out",
+                known.node
+            );
+        }
+    }
+    Ok(())
 }
 
 fn get_shares(numbers: &BTreeSet<u32>) -> String {
@@ -272,25 +328,36 @@ pub(super) async fn drain_device(
     shown: &Shown,
 ) -> anyhow::Result<()> {
     let this = |one: &Device| one.id.0 == device;
-    let none = format!("no ring has a device {device} with a weight above 0");
-    let done = drain(client, data, how, this, &format!("device {device}"), &none).await?;
+    let who = format!("device {device}");
+    let rings = RingBuilders::open_undrained(client, data, how, this).await?;
+    let done = if !rings.is_empty() {
+        drain(rings, this, &who).await?
+    } else if is_known(client, device).await? {
+        drained_already(&who)
+    } else {
+        bail!("no ring and no node has device {device}: `halo admin status` lists the devices");
+    };
     shown.show(&done, || terminal::line(&done.done))
 }
 
-/// Takes the weight of some devices in every ring that names them.
-async fn drain(
-    client: &AdminClient,
-    data: Option<&Path>,
-    how: &How,
-    leaves: impl Fn(&Device) -> bool,
-    who: &str,
-    none: &str,
-) -> anyhow::Result<DoneLine> {
-    let leaves = |device: &Device| leaves(device) && device.weight > 0.0;
-    let mut rings = RingBuilders::open_where(client, data, how, leaves).await?;
-    if rings.is_empty() {
-        bail!("{none}");
+/// Whether a node or a live ring has the device.
+async fn is_known(client: &AdminClient, device: u32) -> anyhow::Result<bool> {
+    let nodes: Nodes = client.get("/v1/nodes").await?;
+    if nodes.nodes.iter().any(|node| node.devices.contains(&device)) {
+        return Ok(true);
     }
+    let rings = live_rings(client).await?;
+    Ok(rings.iter().any(|ring| ring.device(DeviceId(device)).is_some()))
+}
+
+fn drained_already(who: &str) -> DoneLine {
+    let done =
+        format!("{who} has no weight left to drain; `halo ring status` shows whether its copies are still moving");
+    DoneLine { done }
+}
+
+/// Takes the weight of some devices in these rings.
+async fn drain(mut rings: RingBuilders<'_>, leaves: impl Fn(&Device) -> bool, who: &str) -> anyhow::Result<DoneLine> {
     for builder in rings.builders() {
         let leaving: Vec<DeviceId> = builder.devices().filter(|one| leaves(one)).map(|one| one.id).collect();
         for device in leaving {
@@ -316,8 +383,15 @@ fn describe(
         bail!("device {number} does not serve: {problem}");
     }
     let home = nodes.iter().find(|node| node.devices.contains(&number));
-    let home = home.with_context(|| {
-        format!("no node has device {number}: write it into [[storage.devices]] of its node, and start that node again")
+    let home = home.with_context(|| match line.filter(|line| nodes.iter().all(|known| known.node != line.node)) {
+        Some(line) => format!(
+            "device {number} is on node {}, which has not joined the cluster: write a token from `halo admin node add` into \
+             `join-token` next to its node.toml, and restart it",
+            line.node
+        ),
+        None => format!(
+            "no node has device {number}: write it into [[storage.devices]] of its node, and start that node again"
+        ),
     })?;
     let line = line.with_context(|| format!("node {} does not answer: start it first", home.node))?;
     let sibling = builder.devices().find(|device| device.node == home.node);
@@ -329,12 +403,7 @@ fn describe(
             wanted.zone.unwrap_or(u32::try_from(home.node).unwrap_or(u32::MAX)),
         ),
     };
-    if let Some(zone) = wanted.zone.filter(|wanted| *wanted != zone) {
-        bail!(
-            "node {} stands in another zone than {zone} already: leave --zone out",
-            home.node
-        );
-    }
+    sibling.map_or(Ok(()), |sibling| check_place(sibling, wanted))?;
     Ok(Device {
         id: DeviceId(number),
         region,
@@ -462,7 +531,35 @@ mod tests {
         let said = |number, zone| described(number, zone).expect_err("refused").to_string();
         assert!(said(9, None).contains("[[storage.devices]]"));
         assert!(said(0, None).contains("in the ring already"));
-        assert!(said(2, Some(7)).contains("another zone"));
+        assert!(said(2, Some(7)).contains("leave --zone out"));
+        let uninvited = describe(3, &wanted(None), &nodes[..2], &status, &builder()).expect_err("refused");
+        assert!(uninvited.to_string().contains("node 3, which has not joined"));
+    }
+
+    #[test]
+    fn the_same_request_again_is_done_and_another_one_is_refused() {
+        let live = builder().devices().next().cloned().expect("a device");
+        let asked = |zone, region, weight| {
+            let wanted = NewDevices {
+                weight,
+                region,
+                ..wanted(zone)
+            };
+            is_added(Some(&live), &wanted).map_err(|error| error.to_string())
+        };
+        assert_eq!(asked(None, None, None), Ok(true));
+        assert_eq!(asked(Some(10), Some(1), Some(100.0)), Ok(true));
+        for (refused, option) in [
+            (asked(Some(11), None, None), "--zone"),
+            (asked(None, Some(2), None), "--region"),
+            (asked(None, None, Some(50.0)), "--weight"),
+        ] {
+            assert!(refused.expect_err("refused").contains(option));
+        }
+        let drained = Device { weight: 0.0, ..live };
+        for absent in [None, Some(&drained)] {
+            assert!(!is_added(absent, &wanted(None)).expect("not refused here"));
+        }
     }
 
     #[test]

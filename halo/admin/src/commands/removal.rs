@@ -37,7 +37,12 @@ pub(super) async fn remove(
             bail!("the change of the ring does not go on: see `halo ring status`");
         }
     }
-    let mut rings = RingBuilders::open_where(client, data, how, of_node).await?;
+    let mut rings = match RingBuilders::open_where(client, data, how, of_node).await {
+        Err(error) if change_under_way(client).await?.is_some() => {
+            bail!("{error:#}; with --wait this command waits for the change")
+        }
+        opened => opened?,
+    };
     let held = rings.copies_on(of_node);
     if held > 0 {
         bail!("{held} copies of partitions belong on node {node}: drain it first with `halo admin node drain {node}`");

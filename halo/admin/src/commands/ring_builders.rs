@@ -3,6 +3,7 @@
 //! A builder is the cluster folder's, or `--builder FILE`. When there is none, or it is older than the live ring, one is
 //! made from the live ring; the file is written anew afterwards, so that `halo ring FILE` goes on from there.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -75,7 +76,7 @@ struct RingBuilder {
 }
 
 impl<'a> RingBuilders<'a> {
-    /// The policy that was named, else the default one.
+    /// The policy that was named, else the default one, also while its ring changes: see [`Self::at_rest`].
     pub(super) async fn open_one(
         client: &'a AdminClient,
         data: Option<&Path>,
@@ -91,25 +92,48 @@ impl<'a> RingBuilders<'a> {
             bail!("there is no policy `{name}`: see `halo admin policy list`");
         };
         let rings = vec![RingBuilder::open(client, data, how, policy).await?];
-        Self { client, how, rings }.at_rest()
+        Ok(Self { client, how, rings })
     }
 
-    /// Every policy whose ring has such a device; of those the one that was named.
+    /// Every policy whose builder or live ring has such a device; of those the one that was named.
     pub(super) async fn open_where(
         client: &'a AdminClient,
         data: Option<&Path>,
         how: &'a How,
         wanted: impl Fn(&Device) -> bool,
     ) -> anyhow::Result<RingBuilders<'a>> {
+        let names = |ring: &RingBuilder| ring.builder.devices().chain(ring.live.devices()).any(&wanted);
+        Self::open_if(client, data, how, names).await
+    }
+
+    /// The same, but only the policies in which such a device still has to be drained.
+    pub(super) async fn open_undrained(
+        client: &'a AdminClient,
+        data: Option<&Path>,
+        how: &'a How,
+        leaves: impl Fn(&Device) -> bool,
+    ) -> anyhow::Result<RingBuilders<'a>> {
+        Self::open_if(client, data, how, |ring| {
+            is_undrained(&ring.builder, &ring.live, ring.moving, &leaves)
+        })
+        .await
+    }
+
+    async fn open_if(
+        client: &'a AdminClient,
+        data: Option<&Path>,
+        how: &'a How,
+        wanted: impl Fn(&RingBuilder) -> bool,
+    ) -> anyhow::Result<RingBuilders<'a>> {
         if how.policy.is_some() {
             let mut one = Self::open_one(client, data, how).await?;
-            one.rings.retain(|ring| ring.builder.devices().any(&wanted));
-            return Ok(one);
+            one.rings.retain(wanted);
+            return one.at_rest();
         }
         let mut rings = Vec::new();
         for policy in policies(client).await? {
             let ring = RingBuilder::open(client, data, how, policy).await?;
-            if ring.builder.devices().any(&wanted) {
+            if wanted(&ring) {
                 rings.push(ring);
             }
         }
@@ -123,12 +147,13 @@ impl<'a> RingBuilders<'a> {
     }
 
     /// Refuses while a ring changes.
-    fn at_rest(self) -> anyhow::Result<Self> {
+    pub(super) fn at_rest(self) -> anyhow::Result<Self> {
         match self.rings.iter().find(|ring| ring.moving) {
             Some(ring) if !self.how.dry_run => {
                 let option = ring.option();
                 bail!(
-                    "a change of the ring is under way: wait until `halo ring status{option}` says it is settled, or abort it"
+                    "a change of the ring is under way: wait for it with `halo ring status --watch{option}`, or undo it with \
+                     `halo ring abort{option}`"
                 )
             }
             _ => Ok(self),
@@ -143,6 +168,11 @@ impl<'a> RingBuilders<'a> {
         self.rings.iter_mut().map(|ring| &mut ring.builder)
     }
 
+    /// The device as the first live ring that names it has it.
+    pub(super) fn live_device(&self, device: DeviceId) -> Option<&Device> {
+        self.rings.iter().find_map(|ring| ring.live.device(device))
+    }
+
     /// Refuses when a builder has the device and the live ring has not.
     pub(super) fn check_applied(&self, device: DeviceId) -> anyhow::Result<()> {
         let waits = |ring: &&RingBuilder| {
@@ -150,7 +180,8 @@ impl<'a> RingBuilders<'a> {
         };
         if let Some((_, ring)) = self.rings.iter().find(waits).and_then(|ring| ring.files.as_ref()) {
             bail!(
-                "the builder has device {device} already, and the ring it made is not applied yet: `halo ring apply {}`",
+                "the builder has device {device} already, and the ring it made is not applied yet: run \
+                 `halo ring apply {}`, or pass --builder with a new file name to start from the live ring",
                 ring.display()
             );
         }
@@ -245,8 +276,7 @@ impl<'a> RingBuilders<'a> {
 impl RingBuilder {
     async fn open(client: &AdminClient, data: Option<&Path>, how: &How, policy: PolicyLine) -> anyhow::Result<Self> {
         let live = live_ring(client, &policy).await?;
-        let bytes = hex::decode(&live.ring).context("the live ring is not in hex")?;
-        let ring = Ring::from_bytes(&bytes)?;
+        let ring = live.parse()?;
         let file = match (&how.builder, data) {
             (Some(file), _) => Some(file.clone()),
             (None, Some(data)) => Some(Cluster::find(data)?.folder.builder_of_policy(policy.id)),
@@ -350,12 +380,34 @@ pub(super) async fn policies(client: &AdminClient) -> anyhow::Result<Vec<PolicyL
     Ok(placed)
 }
 
+/// The live rings of all policies.
+pub(super) async fn live_rings(client: &AdminClient) -> anyhow::Result<Vec<Ring>> {
+    let mut rings = Vec::new();
+    for policy in policies(client).await? {
+        rings.push(live_ring(client, &policy).await?.parse()?);
+    }
+    Ok(rings)
+}
+
 async fn live_ring(client: &AdminClient, policy: &PolicyLine) -> anyhow::Result<LiveRingFile> {
     Ok(client.get(&policy_path("/v1/ring/file", policy)).await?)
 }
 
 pub(super) fn policy_path(path: &str, policy: &PolicyLine) -> String {
     format!("{path}?policy={}", encode(&policy.name, Slash::Encoded))
+}
+
+/// Whether a drain has something left to do. A rebalance may leave copies on a device without weight; they are the next
+/// one's, which cannot begin while the ring changes.
+fn is_undrained(builder: &Builder, live: &Ring, moving: bool, leaves: impl Fn(&Device) -> bool) -> bool {
+    let mut named = builder.devices().chain(live.devices());
+    if named.any(|device| leaves(device) && device.weight > 0.0) {
+        return true;
+    }
+    let leaving = live.devices().filter(|device| leaves(device));
+    let leaving: BTreeSet<DeviceId> = leaving.map(|device| device.id).collect();
+    let mut copies = live.partition_ids().flat_map(|partition| live.primaries(partition));
+    !moving && copies.any(|device| leaving.contains(device))
 }
 
 /// Copies that a ring still gives to drained devices: a rebalance moves one copy of a partition at a time.
@@ -365,4 +417,45 @@ fn waiting(ring: &Ring) -> usize {
         .partition_ids()
         .flat_map(|partition| ring.primaries(partition).iter());
     copies.filter(drained).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_drain_is_repeated_until_the_device_holds_nothing() {
+        let mut builder = Builder::new(4, 2, 1).expect("a builder");
+        for node in 1..=3 {
+            let device = Device {
+                node,
+                address: format!("10.0.0.{node}:7000"),
+                name: "d0".into(),
+                weight: 1.0,
+                ..Device::default()
+            };
+            builder.add(device).expect("added");
+        }
+        let undrained =
+            |builder: &Builder, live: &Ring, moving| is_undrained(builder, live, moving, |one| one.node == 3);
+        let rebalanced = |builder: &mut Builder, hour| {
+            builder.rebalance(hour, 1).expect("balanced");
+            builder.ring().expect("a ring")
+        };
+        let first = rebalanced(&mut builder, 10);
+        assert!(undrained(&builder, &first, true));
+        builder.set_weight(DeviceId(2), 0.0).expect("known");
+        let resting = rebalanced(&mut builder, 10);
+        assert!(
+            undrained(&builder, &resting, false),
+            "its partitions could not move yet"
+        );
+        assert!(!undrained(&builder, &resting, true));
+        let empty = rebalanced(&mut builder, 12);
+        assert!(!undrained(&builder, &empty, false));
+        assert!(
+            undrained(&builder, &first, false),
+            "the builder is ahead of the live ring"
+        );
+    }
 }
