@@ -8,6 +8,7 @@
 //!
 //! Knows: records. Must not know: how a node starts.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -50,6 +51,18 @@ enum Membership {
     Removed,
 }
 
+/// A token that admits nobody; another one would.
+#[derive(Debug)]
+pub struct BadToken(String);
+
+impl fmt::Display for BadToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for BadToken {}
+
 /// Makes tokens, and takes them back.
 pub struct JoinTokens {
     /// The system shard.
@@ -84,8 +97,8 @@ impl JoinTokens {
     /// and is a member.
     ///
     /// # Errors
-    /// With a sentence that says what to do: the token is wrong, used or too old, or the node id is taken. A [`PlaneError`]
-    /// when the cluster does not answer.
+    /// [`BadToken`] when the token is wrong, used or too old; a [`PlaneError`] when the cluster does not answer; else a
+    /// sentence that says why the node id cannot be used.
     ///
     /// [`PlaneError`]: client::PlaneError
     pub async fn join(&self, token: &str, node: NodeId, is_back: bool) -> anyhow::Result<bool> {
@@ -104,10 +117,12 @@ impl JoinTokens {
         // People copy more than the digits.
         let key = key_of(token.trim_matches(|c: char| !c.is_ascii_hexdigit()));
         let Some(found) = self.record(TOKENS_TABLE, &key).await? else {
-            bail!("the token is not one of this cluster: make one with `halo admin node add`, and copy it whole");
+            let why = "the token is not one of this cluster: make one with `halo admin node add`, and copy it whole";
+            bail!(BadToken(why.to_owned()));
         };
         let record: TokenRecord = serde_json::from_slice(&found.value)?;
-        refuse(&record, node, self.metadata.time_ms(ShardId::SYSTEM).await?)?;
+        let now_ms = self.metadata.time_ms(ShardId::SYSTEM).await?;
+        refuse(&record, node, now_ms).map_err(|why| BadToken(why.to_string()))?;
         let used = TokenRecord {
             used_by: Some(node.0),
             ..record

@@ -157,6 +157,14 @@ async fn a_node_joins_with_its_own_certificate_and_a_file_that_is_gone_then() {
     assert!(refused.to_string().contains("is not one of this cluster"), "{refused}");
     assert!(file.exists(), "a start that fails leaves it");
 
+    // It has run, and the cluster does not know it: so it is after a restore of older metadata.
+    let note = folder.join("node.member");
+    let noted = format!(r#"{{"version":1,"cluster":"{CLUSTER}","node":{NEWCOMER}}}"#);
+    std::fs::write(&note, noted).expect("written");
+    let (settings, _) = joining(folder, &config, &[], &parts).await.expect("it starts");
+    assert!(!settings.welcome, "a bad token admits nobody");
+    std::fs::remove_file(&note).expect("removed");
+
     std::fs::write(&file, format!("\u{feff}{}\r\n", token.reveal())).expect("written");
     let (settings, admission) = joining(folder, &config, &[], &parts).await.expect("good");
     let wanted = Admission {

@@ -5,8 +5,8 @@
 //! --join-file FILE                 a file, removed once the cluster has the node on record
 //! neither                          the file `join-token` beside the configuration, if it is there
 //! ```
-//! So a start that fails may be repeated as it was. A file beside a node that has joined already, because removing it failed
-//! or somebody copied it there again, stops nothing.
+//! So a start that fails may be repeated as it was. A file beside a node that has run before, because removing it failed or
+//! somebody copied it there again, stops nothing, also when restored metadata knows neither the node nor the token.
 //!
 //! Knows: one node's token. Must not know: how tokens are kept (`halo_admin::join`).
 
@@ -16,7 +16,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use client::{ClusterClient, PlaneError};
 use clock::threads;
-use halo_admin::join::JoinTokens;
+use halo_admin::join::{BadToken, JoinTokens};
 use halo_admin::waiting;
 use halo_cli::secret::{Secret, read_secret};
 use halo_config::ClusterSection;
@@ -125,6 +125,10 @@ pub(super) async fn join(
         }
         Err(error) if is_back && error.is::<PlaneError>() => {
             tracing::warn!(%error, "the cluster does not say yet whether this node has joined it: it goes on as a member");
+            Ok(Admission { is_new: false, file })
+        }
+        Err(error) if is_back && error.is::<BadToken>() => {
+            tracing::warn!(%error, "this node starts without its join token");
             Ok(Admission { is_new: false, file })
         }
         Err(error) if error.is::<PlaneError>() => Err(unanswered(&client, error).await),
