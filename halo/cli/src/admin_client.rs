@@ -48,7 +48,10 @@ pub enum AdminError {
     #[error("the token file holds something else: a token is one line of text")]
     NoToken,
     /// The node is down, and somebody else has opened its port.
-    #[error("another user's program listens on {0} in place of the node: end it, `ss -ltnp` names it")]
+    #[error(
+        "the program that listens on {0} runs as a user who does not own the node's files; `ss -ltnp` names it. If it is the \
+         node, give its user the files with `halo cluster check --config /etc/halo/node.toml --user halo`; otherwise stop it"
+    )]
     Stranger(String),
     /// The cluster refuses; the message is its own.
     #[error("{message}")]

@@ -16,9 +16,12 @@ use url::Url;
 
 /// A socket that listens, in the table's words.
 const LISTENS: &str = "0A";
+const ROOT: u32 = 0;
+/// The endings of the files that a node writes beside its configuration.
+const NOTES: [&str; 2] = ["member", "addresses"];
 
-/// Where this machine's node takes administration. Only root, the caller and the owner of the node's configuration are told
-/// the secrets in it.
+/// Where this machine's node takes administration. Only root, the caller and the user that runs the node are told the secrets
+/// of its configuration.
 #[derive(Clone, Copy, Debug)]
 pub struct NodePort {
     address: SocketAddr,
@@ -39,14 +42,16 @@ impl NodePort {
     /// That of the node whose configuration lies in `node_file`.
     ///
     /// # Errors
-    /// When the secret in `token_file` is none of that file's owner.
+    /// When the owner of that file names somebody else's secret as `token_file`.
     pub fn of(address: SocketAddr, node_file: &Path, token_file: &Path) -> anyhow::Result<Self> {
-        let owner_of =
-            |file: &Path| Ok::<_, anyhow::Error>(file.metadata().with_context(|| file.display().to_string())?.uid());
-        let owner = owner_of(node_file)?;
+        let look = |file: &Path| file.metadata().with_context(|| file.display().to_string());
+        let (author, token) = (look(node_file)?.uid(), look(token_file)?);
+        let is_roots = token.uid() == ROOT && token.nlink() == 1;
+        let service = service_account(node_file, author, token_file).filter(|_| is_roots);
+        let owner = service.unwrap_or(token.uid());
         // That user may have written another path there, for root to read.
         ensure!(
-            owner_of(token_file)? == owner,
+            [ROOT, owner].contains(&author),
             "{} does not belong to the owner of {}, which names it",
             token_file.display(),
             node_file.display()
@@ -72,9 +77,30 @@ impl NodePort {
             return Holder::Trusted;
         };
         let six = std::fs::read_to_string("/proc/net/tcp6").unwrap_or_default();
-        let trusted = [0, rustix::process::geteuid().as_raw(), self.owner];
+        let trusted = [ROOT, rustix::process::geteuid().as_raw(), self.owner];
         holder(&[four, six].concat(), self.address, &trusted)
     }
+}
+
+/// Who runs a node whose files root has replaced: the owner of their folder, or else of the notes that the node wrote there.
+/// Its next start gives that user the files anyway, but only those that really lie in the folder.
+fn service_account(node_file: &Path, author: u32, token_file: &Path) -> Option<u32> {
+    let folder = std::path::absolute(node_file).ok()?.parent()?.canonicalize().ok()?;
+    if !token_file.canonicalize().ok()?.starts_with(&folder) {
+        return None;
+    }
+    let folder = folder.metadata().ok()?;
+    if folder.uid() != ROOT {
+        return Some(folder.uid());
+    }
+    // Anybody may leave a note in a folder that others can write to.
+    if author != ROOT || folder.mode() & 0o022 != 0 {
+        return None;
+    }
+    let notes = NOTES
+        .iter()
+        .filter_map(|ending| node_file.with_extension(ending).symlink_metadata().ok());
+    notes.map(|note| note.uid()).find(|owner| *owner != ROOT)
 }
 
 /// Who takes connections to an address, by the tables. The socket that names it most exactly gets them.
@@ -167,6 +193,50 @@ mod tests {
         let beside = [line("127.0.0.1", 107), line("::", 1000)].concat();
         assert_eq!(found(&beside, "127.0.0.1:7080"), Holder::Trusted);
         assert_eq!(found(&beside, "127.0.0.1:7081"), Holder::Nobody);
+    }
+
+    #[test]
+    fn the_nodes_user_is_trusted_when_root_has_replaced_its_files() {
+        const HALO: u32 = 107;
+        if !rustix::process::geteuid().is_root() {
+            eprintln!("skipped: only root can make files of other users");
+            return;
+        }
+        let (dir, elsewhere) = (
+            tempfile::tempdir().expect("a folder"),
+            tempfile::NamedTempFile::new().expect("a file"),
+        );
+        let [node, token, note] = ["node.toml", "token", "node.member"].map(|name| dir.path().join(name));
+        for file in [&node, &token, &note] {
+            std::fs::write(file, "").expect("written");
+        }
+        // The owners of the folder, the configuration, the token and the note.
+        let trusted = |owners: [u32; 4]| {
+            for (path, owner) in [dir.path(), &node, &token, &note].into_iter().zip(owners) {
+                std::os::unix::fs::lchown(path, Some(owner), None).expect("root may");
+            }
+            let port = NodePort::of(SocketAddr::from(([127, 0, 0, 1], 1)), &node, &token);
+            port.ok().map(|port| port.owner)
+        };
+        for owners in [
+            [HALO, ROOT, ROOT, ROOT],
+            [HALO, HALO, ROOT, HALO],
+            [HALO, ROOT, HALO, HALO],
+            [ROOT, ROOT, ROOT, HALO],
+        ] {
+            assert_eq!(trusted(owners), Some(HALO), "{owners:?}");
+        }
+        assert_eq!(trusted([ROOT; 4]), Some(ROOT));
+        assert_eq!(trusted([ROOT, HALO, ROOT, HALO]), None);
+
+        std::fs::remove_file(&token).expect("removed");
+        std::os::unix::fs::symlink(elsewhere.path(), &token).expect("linked");
+        assert_eq!(
+            trusted([HALO, ROOT, HALO, HALO]),
+            Some(ROOT),
+            "a file outside the folder"
+        );
+        assert_eq!(trusted([HALO; 4]), None);
     }
 
     #[test]
