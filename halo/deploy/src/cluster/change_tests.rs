@@ -216,6 +216,44 @@ fn a_machine_that_moves_is_started_again_when_another_allows_it() {
 }
 
 #[test]
+fn a_cluster_that_cannot_spare_a_node_is_not_asked_whether_it_can() {
+    for (nodes, copies, asks) in [
+        (1, 1, false),
+        (2, 1, false),
+        (2, 2, false),
+        (3, 1, true),
+        (4, 3, true),
+        (5, 3, true),
+    ] {
+        let plan = |disks: &str| {
+            let table = |number| {
+                let disks = if number == 1 { disks } else { "'/d1'" };
+                format!("[[machine]]\nname = 'm{number}'\naddress = '10.0.0.{number}'\ndisks = [{disks}]\n")
+            };
+            let text = format!("copies = {copies}\n{}", (1..=nodes).map(table).collect::<String>());
+            Hosts::read(text.as_bytes()).expect("good")
+        };
+        let first = PlannedCluster::first("0f".repeat(16), plan("'/d1'"));
+        let next = first.next(plan("'/d1', '/d2'"), &BTreeSet::new()).expect("planned");
+        let steps = steps(&Difference::new(Some(&first), &next), Path::new("cluster"));
+        let commands: Vec<String> = steps.into_iter().flat_map(|step| step.commands).collect();
+        assert_eq!(
+            commands.iter().any(|line| line.contains("may-stop")),
+            asks,
+            "{commands:#?}"
+        );
+        if !asks {
+            let order = [
+                "systemctl restart",
+                "until ssh root@10.0.0.1 halo admin status",
+                "device add",
+            ];
+            assert_order(&commands, &order);
+        }
+    }
+}
+
+#[test]
 fn certificates_are_renewed_in_the_last_third_of_their_life() {
     let first = PlannedFolder::first();
     let next = first.next(

@@ -24,6 +24,8 @@ const BESIDE: [&str; 2] = ["first-admin.json", "join-token"];
 const NOTES: [&str; 2] = ["addresses", "member"];
 /// What `mkfs` makes on an empty disk.
 const MADE_BY_MKFS: &str = "lost+found";
+/// Where a node keeps scheduled backups of the metadata, in each device's folder.
+const BACKUPS: &str = "metadata-backups";
 
 /// Where file systems are mounted that are no disks.
 const OF_THE_SYSTEM: [&str; 4] = ["/dev", "/proc", "/run", "/sys"];
@@ -171,9 +173,12 @@ fn give_empty(folder: &Path, to: &Account) -> std::io::Result<()> {
         return Ok(());
     }
     let is_disk = own.st_dev != above.st_dev;
-    let is_empty = names(&opened)?.iter().all(|name| name == MADE_BY_MKFS);
+    let is_empty = names(&opened)?
+        .iter()
+        .all(|name| name == MADE_BY_MKFS || name == BACKUPS);
     if is_empty && (is_disk || to.owns(&above)) {
         hand(&opened, to)?;
+        give_below(&opened, Path::new(BACKUPS), to)?;
     }
     Ok(())
 }
@@ -221,6 +226,28 @@ mod tests {
     use halo_config::load::load;
 
     use super::*;
+
+    #[test]
+    fn a_folder_with_only_backups_is_given_and_one_with_other_files_is_not() {
+        if !rustix::process::geteuid().is_root() {
+            eprintln!("skipped: only root can give files away");
+            return;
+        }
+        let to = Account {
+            user: Uid::from_raw(107),
+            groups: vec![Gid::from_raw(107)],
+        };
+        let dir = tempfile::tempdir().expect("a temporary folder");
+        std::os::unix::fs::chown(dir.path(), Some(107), None).expect("root may");
+        for (inside, is_given) in [(BACKUPS, true), ("other", false)] {
+            let disk = dir.path().join(format!("with-{inside}"));
+            std::fs::create_dir_all(disk.join(inside)).expect("made");
+            give_empty(&disk, &to).expect("looked at");
+            for folder in [disk.join(inside), disk] {
+                assert_eq!(to.owns(&rustix::fs::stat(&folder).expect("there")), is_given);
+            }
+        }
+    }
 
     #[test]
     fn only_files_of_the_configurations_folder_are_its_own() {

@@ -29,6 +29,7 @@ mod planned;
 mod released_tests;
 mod steps;
 mod tolerance;
+mod zone_names;
 
 use clap::{Args, Subcommand};
 

@@ -19,7 +19,7 @@ use super::folder;
 use super::hosts::{Hosts, Https};
 use super::planned::PlannedCluster;
 use super::steps::{Step, steps};
-use super::tolerance;
+use super::{tolerance, zone_names};
 
 /// How many host names are looked up at once.
 const LOOKUPS_MAX: usize = 16;
@@ -106,6 +106,8 @@ pub fn run(args: &PlanArgs) -> anyhow::Result<()> {
     let folder = std::path::absolute(&shown)?;
 
     let found = folder::read(&folder)?;
+    let warnings = zone_names::check(found.as_ref().map(|found| &found.plan.hosts), &hosts)?;
+    warnings.iter().for_each(terminal::note);
     let mut plan = match &found {
         Some(found) => next(&found.plan, hosts, args)?,
         None => first(hosts, args, &shown)?,

@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
+use node::shard::VOTERS_WANTED;
 use serde::{Deserialize, Serialize};
 
 use super::ca_change::CaStage;
@@ -102,6 +103,7 @@ impl PlannedCluster {
     /// When the file cannot be one of this cluster, or asks for what only the cluster itself can change.
     pub fn next(&self, hosts: Hosts, replaced: &BTreeSet<String>) -> anyhow::Result<Self> {
         self.check_same_cluster(&hosts)?;
+        self.check_remaining(&hosts, replaced)?;
         for name in replaced {
             if self.node_of(name).is_none() || hosts.machine(name).is_none() {
                 bail!("--replaced {name}: no machine with disks had that name before and has it now");
@@ -169,6 +171,28 @@ impl PlannedCluster {
                 "the cluster was made with key_shards = {} and expected_disks = {}, which stay: write that again",
                 before.key_shards,
                 before.expected_disks
+            );
+        }
+        Ok(())
+    }
+
+    /// Refuses changes whose commands could never finish.
+    fn check_remaining(&self, hosts: &Hosts, replaced: &BTreeSet<String>) -> anyhow::Result<()> {
+        let stays = |machine: &Machine| self.members.contains_key(&machine.name) && !replaced.contains(&machine.name);
+        if !hosts.machines.iter().any(stays) {
+            bail!(
+                "--replaced names every computer, so none is left for the new ones to join. If their data disks survived, \
+                 leave --replaced out, copy their folders again and restore a metadata backup"
+            );
+        }
+        let nodes = hosts.machines.iter().filter(|machine| machine.is_storage()).count();
+        let mut before = self.nodes().map(|(_, machine)| &machine.name);
+        if let Some(name) = before.find(|name| hosts.machine(name).is_none())
+            && nodes < VOTERS_WANTED
+        {
+            bail!(
+                "{name} cannot leave: its metadata replicas need a successor, so {VOTERS_WANTED} computers with disks must \
+                 remain, and the file has {nodes}. Add one, or keep its name and pass --replaced {name} if it is lost"
             );
         }
         Ok(())
@@ -307,6 +331,19 @@ mod tests {
             .next(three(), &BTreeSet::from(["x".to_owned()]))
             .expect_err("refused");
         assert!(refused.to_string().contains("--replaced x"));
+    }
+
+    #[test]
+    fn a_change_whose_commands_could_not_finish_is_refused() {
+        let pairs = Hosts { copies: 2, ..three() };
+        let first = PlannedCluster::first("id".into(), pairs.clone());
+        let mut two = pairs.clone();
+        two.machines.pop();
+        let refused = first.next(two, &BTreeSet::new()).expect_err("refused");
+        assert!(refused.to_string().starts_with("c cannot leave"), "{refused}");
+        let all = BTreeSet::from(["a", "b", "c"].map(str::to_owned));
+        let refused = first.next(pairs, &all).expect_err("refused");
+        assert!(refused.to_string().contains("leave --replaced out"), "{refused}");
     }
 
     #[test]

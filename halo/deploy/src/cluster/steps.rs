@@ -6,6 +6,8 @@
 //!               -> drain and remove what leaves -> copy what only knows better
 //! a new CA      trust both everywhere -> (clients do) -> trust both -> new certificates everywhere -> trust the new one alone
 //! ```
+//! After an interruption the list is run again from its top, so every command succeeds where its work is done.
+//!
 //! Knows: the commands. Must not know: whether somebody runs them.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +22,7 @@ use super::difference::{Difference, Leaving, MachineChange};
 use super::files::endpoints;
 use super::hosts::Machine;
 use super::planned::PlannedCluster;
+use super::tolerance::can_spare;
 
 /// Some commands and what they are for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -151,6 +154,12 @@ fn changing(difference: &Difference, folder: &Path) -> Vec<Step> {
     for change in known().filter(|change| change.restarts) {
         steps.push(restart(difference, change, folder));
     }
+    if calm.is_some_and(|change| change.restarts) && !difference.leaving.is_empty() {
+        steps.push(step(
+            &format!("wait until {} serves again", through.name),
+            [serves(through)],
+        ));
+    }
     steps.extend(difference.leaving.iter().map(|leaving| leave(leaving, through)));
     let before = difference.before.iter().flat_map(|plan| &plan.hosts.machines);
     let gone =
@@ -203,20 +212,31 @@ fn data<'a>(disks: impl IntoIterator<Item = &'a u32>, zone: u32, through: &Machi
 fn restart(difference: &Difference, change: &MachineChange, folder: &Path) -> Step {
     let machine = change.machine;
     let others = difference.machines.iter().filter(|other| !other.joins);
+    // A cluster of one or two nodes stops with each of them: nobody would ever agree.
     let other = others
         .map(|other| other.machine)
-        .find(|other| other.name != machine.name);
+        .find(|other| other.name != machine.name)
+        .filter(|_| can_spare(&difference.after.hosts, machine));
     let mut commands = vec![copy(folder, machine)];
     if let (Some(node), Some(other)) = (change.member.node, other) {
         let ask = on(other, &format!("halo admin node may-stop {node}"));
         commands.push(format!("until {ask}; do sleep 5; done"));
     }
     commands.push(on(machine, "systemctl restart halo"));
-    if change.member.node.is_some() {
+    if !change.new_disks.is_empty() {
+        commands.extend(other.is_none().then(|| serves(machine)));
         let zone = difference.after.zone_of(machine);
         commands.extend(data(&change.new_disks, zone, other.unwrap_or(machine)));
     }
     step(&format!("start {} again with what is new", machine.name), commands)
+}
+
+/// `systemctl restart` returns before the process answers.
+fn serves(machine: &Machine) -> String {
+    format!(
+        "until {} > /dev/null; do sleep 2; done",
+        on(machine, "halo admin status")
+    )
 }
 
 fn leave(leaving: &Leaving, through: &Machine) -> Step {

@@ -38,25 +38,38 @@ pub fn sentence(hosts: &Hosts) -> String {
     }
 }
 
+/// Whether writes go on while a machine is stopped. Where they do not, `halo admin node may-stop` never agrees.
+pub fn can_spare(hosts: &Hosts, machine: &Machine) -> bool {
+    let storage: Vec<&Machine> = hosts.machines.iter().filter(|machine| machine.is_storage()).collect();
+    takes_writes(hosts, &storage, &[machine])
+}
+
 /// Whether nothing is lost and writes go on without `gone`.
 fn survives(hosts: &Hosts, storage: &[&Machine], gone: &[&Machine]) -> bool {
+    takes_writes(hosts, storage, gone) && domains(hosts.copies, storage, gone) <= hosts.copies / 2
+}
+
+fn takes_writes(hosts: &Hosts, storage: &[&Machine], gone: &[&Machine]) -> bool {
     let voters = VOTERS_WANTED.min(storage.len());
-    if gone.len() > (voters - 1) / 2 {
-        return false;
-    }
-    let zones: BTreeSet<&str> = storage.iter().map(|machine| machine.zone()).collect();
-    let domain = |machine: &&Machine| {
-        if zones.len() >= hosts.copies {
-            machine.zone().to_owned()
-        } else {
-            machine.name.clone()
-        }
+    let stays = |machine: &&Machine| gone.iter().all(|other| other.name != machine.name);
+    let left: Vec<&Machine> = storage.iter().copied().filter(stays).collect();
+    gone.len() <= (voters - 1) / 2 && domains(hosts.copies, storage, &left) > hosts.copies / 2
+}
+
+/// How many failure domains `some` machines are in, for so many replicas.
+fn domains(replicas: usize, storage: &[&Machine], some: &[&Machine]) -> usize {
+    let zones = |machines: &[&Machine]| {
+        machines
+            .iter()
+            .map(|machine| machine.zone())
+            .collect::<BTreeSet<_>>()
+            .len()
     };
-    let is_gone = |machine: &&&Machine| gone.iter().any(|other| other.name == machine.name);
-    let touched: BTreeSet<String> = gone.iter().map(domain).collect();
-    let left: BTreeSet<String> = storage.iter().filter(|machine| !is_gone(machine)).map(domain).collect();
-    let required = hosts.copies / 2 + 1;
-    touched.len() < required && left.len() >= required
+    if zones(storage) >= replicas {
+        zones(some)
+    } else {
+        some.len()
+    }
 }
 
 #[cfg(test)]

@@ -43,7 +43,7 @@ pub fn findings(config: &Config, file: &Path) -> Vec<Finding> {
     if let Some(section) = config.storage.as_ref().filter(|_| config.has(Role::Storage)) {
         let seen = outlook(config, section, file);
         found.extend(own_name(config, section, seen.is_member, addresses_of));
-        found.extend(disks(&seen));
+        found.extend(disks(section, &seen));
         found.extend(metadata(section, seen.is_member));
         found.extend(others(section).into_iter().filter(|_| running.is_none()));
         found.extend(full_disks(section));
@@ -133,13 +133,18 @@ fn outlook(config: &Config, section: &StorageSection, file: &Path) -> DiskOutloo
     node::disk_outlook(&note, (cluster, NodeId(section.node)), &devices, has_own_file_system)
 }
 
-fn disks(seen: &DiskOutlook) -> Vec<Finding> {
+fn disks(section: &StorageSection, seen: &DiskOutlook) -> Vec<Finding> {
     const SUBJECT: &str = "disks";
     if seen.out.is_empty() {
         let good = "all are mounted as they should be, and take writes";
         return vec![Finding::good(SUBJECT, good)];
     }
     let finding = |(id, why): &(DeviceId, String)| {
+        let device = section.devices.iter().find(|device| device.id == id.0);
+        if let Some(remedy) = device.and_then(|device| former_owner(&device.path)) {
+            let verdict = if seen.is_member { Verdict::Poor } else { Verdict::Bad };
+            return Finding::told(SUBJECT, verdict, format!("{why}: {remedy}"));
+        }
         if seen.is_member {
             let why = format!("{why}: the node starts without device {id}");
             let remedy = "mount its disk, writable for the user that runs the node, and it is taken by itself";
@@ -152,6 +157,21 @@ fn disks(seen: &DiskOutlook) -> Vec<Finding> {
         Finding::bad(SUBJECT, why, remedy)
     };
     seen.out.iter().map(finding).collect()
+}
+
+/// What to do with a mounted disk of another user: a reinstalled system may give the service account another number, and
+/// nothing that holds data is given to it unasked.
+fn former_owner(folder: &Path) -> Option<String> {
+    let (owner, user) = (folder.metadata().ok()?.uid(), rustix::process::geteuid());
+    let is_foreign = !user.is_root() && owner != user.as_raw() && has_own_file_system(folder).ok()?;
+    is_foreign.then(|| {
+        format!(
+            "its disk belongs to user {owner}; if it is this node's, from an earlier installation, keep its data and run \
+             `chown -R {} {}`",
+            user.as_raw(),
+            terminal::pasted(folder)
+        )
+    })
 }
 
 /// Whether metadata can be written. A member waits for the disk that has it.

@@ -24,8 +24,8 @@ use super::plan::{
 pub enum GrowError {
     /// Fewer nodes than it has.
     #[error(
-        "the folder holds a cluster of {has} nodes; --nodes {wanted} cannot make it smaller: drain a node with a ring \
-         that does not name it"
+        "the folder holds a cluster of {has} nodes; --nodes {wanted} cannot make it smaller: use \
+         `halo admin node drain` and `halo admin node remove`"
     )]
     Smaller { has: u64, wanted: u64 },
     /// Its ring keeps fewer copies than a larger cluster should.

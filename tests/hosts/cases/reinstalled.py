@@ -1,0 +1,120 @@
+"""A plan's commands are interrupted after each change. Then all computers are reinstalled, and a backup from before that plan is restored."""
+
+import json
+
+from kit.waiting import wait_for
+from machines import PLAN
+
+BUCKET = "kept"
+OBJECTS = 40
+SECONDS_MAX = 300
+TWO_DISKS = '["/srv/halo/disk1", "/srv/halo/disk2"]'
+#: Another service takes the number that the account had.
+WIPE = """
+systemctl disable --now halo
+dpkg --purge halo
+rm -rf /etc/halo /var/lib/halo /var/log/halo
+number=$(id -u halo)
+userdel halo
+useradd --system --uid "$number" other
+"""
+COPY = """
+for host in a b d; do
+  scp -r cluster/machines/$host/* root@$host:/etc/halo/
+  ssh root@$host 'chown -R halo: /srv/halo/disk* && halo cluster check --config /etc/halo/node.toml --user halo'
+done
+"""
+RESTORE = """
+scp backup.halo root@a:/var/lib/halo/
+ssh root@a chown halo: /var/lib/halo/backup.halo
+ssh root@a runuser -u halo -- halo admin metadata restore --from /var/lib/halo/backup.halo --config /etc/halo/node.toml
+for host in a b d; do ssh root@$host systemctl enable --now halo; done
+until ssh root@a halo admin status > /dev/null; do sleep 2; done
+"""
+JOIN = """
+ssh root@a halo admin node add | ssh root@d 'umask 077 && cat > /etc/halo/join-token'
+ssh root@d systemctl restart halo
+ssh root@a halo admin device add 7 8 --zone 4 --min-part-hours 0
+ssh root@a halo ring status --watch
+"""
+ADD_DISK = "ssh root@a halo admin device add 6 --min-part-hours 0; ssh root@a halo ring status --watch"
+REMOVE_NODE = "ssh root@a halo admin node drain 3 --min-part-hours 0; ssh root@a halo admin node remove 3 --wait"
+REMOVE_DISK = "ssh root@a halo admin device drain 3 --min-part-hours 0; ssh root@a halo ring status --watch"
+
+
+def run(world):
+    a, b, c = world.found("a", "b", "c", settings="key_shards = 1\n")
+    s3 = world.cluster().boto()
+    s3.create_bucket(Bucket=BUCKET)
+    for number in range(OBJECTS):
+        s3.put_object(Bucket=BUCKET, Key=str(number), Body=body(number))
+    back_up(world)
+
+    (d,) = world.add("d")
+    a.mount(a.path("/srv/halo/disk3"))
+    third_disk = (TWO_DISKS, TWO_DISKS.replace("]", ', "/srv/halo/disk3"]'))
+    commands = plan(world, third_disk, ('"c"', '"d"'), ("10.0.0.3", "10.0.0.4"), ("rack-3", "rack-4"))
+    for count, command in enumerate(commands, 1):
+        if count == len(commands) or not command.startswith(("scp", "until")) and "--watch" not in command:
+            world.say(f"up to {command}")
+            shell(world, " &&\n".join(commands[:count]))
+    c.off()
+    left_over = d.must("cat", "/etc/halo/join-token")
+    b.must("sh", "-ec", "chown root: /etc/halo /etc/halo/node.toml /etc/halo/secrets/*; halo admin status")
+
+    for machine in (a, b, d):
+        machine.must("sh", "-ec", WIPE)
+        machine.install(world.package)
+    world.operator.copy("a")
+    refused = a.refused("halo", "cluster", "check", "--config", "/etc/halo/node.toml", "--user", "halo")
+    assert "chown -R" in refused, refused
+    shell(world, COPY)
+    d.put("/etc/halo/join-token", left_over)
+    mark = d.mark()
+    shell(world, RESTORE)
+    d.hears(mark, "is no member of the cluster", SECONDS_MAX)
+    uninvited = a.refused("halo", "admin", "device", "add", 7, 8)
+    assert "has not joined" in uninvited, uninvited
+    for script in (JOIN, ADD_DISK, REMOVE_NODE):
+        world.say(script.strip())
+        shell(world, script)
+    check(world)
+
+    back_up(world)
+    shell(world, " &&\n".join(plan(world, (TWO_DISKS, '["/srv/halo/disk1"]'))))
+    for machine in (a, b, d):
+        machine.must("sh", "-ec", "systemctl stop halo; mkdir /root/aside; mv /var/lib/halo/metadata/* /root/aside")
+    shell(world, RESTORE + REMOVE_DISK)
+    check(world)
+    return {"with the disks of another user": refused.splitlines()[0], "before the node has a token": uninvited}
+
+
+def body(number):
+    return f"{number:05}".encode() * 10_000
+
+
+def shell(world, script):
+    return world.operator.must("sh", "-ec", script)
+
+
+def back_up(world):
+    shell(world, "ssh root@a 'rm -rf /tmp/backups; halo admin metadata backup --to /tmp/backups'; scp 'root@a:/tmp/backups/*.halo' backup.halo")
+
+
+def plan(world, *edits):
+    """The commands for these edits of hosts.toml."""
+    hosts = world.operator.path(PLAN / "hosts.toml")
+    for old, new in edits:
+        hosts.write_text(hosts.read_text().replace(old, new, 1))
+    steps = json.loads(shell(world, "halo cluster plan hosts.toml --json"))["steps"]
+    return [command for step in steps for command in step["commands"]]
+
+
+def check(world):
+    cluster = world.cluster(["a", "b", "d"])
+    wait_for(lambda: cluster.admin_loose("verify", "--read").get("whole"), SECONDS_MAX, "every copy to be in its place", cluster.problems)
+    wait_for(lambda: cluster.run("admin", "metadata", "accept").returncode == 0, SECONDS_MAX, "the restore to be accepted", cluster.problems)
+    cluster.wait_well(SECONDS_MAX)
+    assert [node["node"] for node in cluster.status()["nodes"]] == [1, 2, 4]
+    for number in range(OBJECTS):
+        assert cluster.boto().get_object(Bucket=BUCKET, Key=str(number))["Body"].read() == body(number), number
