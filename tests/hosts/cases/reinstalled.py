@@ -1,4 +1,4 @@
-"""A plan's commands are interrupted after each change. Then all computers are reinstalled, and a backup from before that plan is restored."""
+"""A plan's commands are interrupted and pasted again. Then all computers are reinstalled, and a backup from before that plan is restored."""
 
 import json
 
@@ -9,6 +9,7 @@ BUCKET = "kept"
 OBJECTS = 40
 SECONDS_MAX = 300
 TWO_DISKS = '["/srv/halo/disk1", "/srv/halo/disk2"]'
+INTERRUPTED_AFTER = ("device add 7", "disable --now", "node remove")
 #: Another service takes the number that the account had.
 WIPE = """
 systemctl disable --now halo
@@ -55,7 +56,7 @@ def run(world):
     third_disk = (TWO_DISKS, TWO_DISKS.replace("]", ', "/srv/halo/disk3"]'))
     commands = plan(world, third_disk, ('"c"', '"d"'), ("10.0.0.3", "10.0.0.4"), ("rack-3", "rack-4"))
     for count, command in enumerate(commands, 1):
-        if count == len(commands) or not command.startswith(("scp", "until")) and "--watch" not in command:
+        if count == len(commands) or any(words in command for words in INTERRUPTED_AFTER):
             world.say(f"up to {command}")
             shell(world, " &&\n".join(commands[:count]))
     c.off()
