@@ -1,6 +1,6 @@
 //! What a planned cluster survives: which machines and zones may be lost without a refused write or a lost object.
 //!
-//! Three machines vote in each shard of the metadata, whatever their zones, so two of them may be in any zone of two. An
+//! Three machines vote in each shard of the metadata, in different zones where there are three or more. An
 //! acknowledged object is on a majority of its copies in different zones, or machines where there are fewer zones (DUR-1).
 //! That is the rule of `client::Domains`, said again for machines that have no ring yet: the two change together.
 
@@ -29,6 +29,7 @@ pub fn sentence(hosts: &Hosts) -> String {
         .map(|(zone, _)| *zone)
         .collect();
     match fatal.as_slice() {
+        [] if zones.len() < storage.len() => "it survives the loss of any one machine or zone".to_owned(),
         [] => "it survives the loss of any one machine".to_owned(),
         [zone] => format!("it survives the loss of any one machine; not of zone {zone}"),
         zones => format!(
@@ -53,7 +54,7 @@ fn takes_writes(hosts: &Hosts, storage: &[&Machine], gone: &[&Machine]) -> bool 
     let voters = VOTERS_WANTED.min(storage.len());
     let stays = |machine: &&Machine| gone.iter().all(|other| other.name != machine.name);
     let left: Vec<&Machine> = storage.iter().copied().filter(stays).collect();
-    gone.len() <= (voters - 1) / 2 && domains(hosts.copies, storage, &left) > hosts.copies / 2
+    domains(voters, storage, gone) <= (voters - 1) / 2 && domains(hosts.copies, storage, &left) > hosts.copies / 2
 }
 
 /// How many failure domains `some` machines are in, for so many replicas.
@@ -93,7 +94,8 @@ mod tests {
             said(3, &["a", "b", "b"]),
             "it survives the loss of any one machine; not of zone b"
         );
-        assert!(said(3, &["a", "a", "b", "b", "c"]).ends_with("not of the whole of a zone with several (a, b)"));
+        assert!(said(3, &["a", "a", "b", "b", "c"]).ends_with("any one machine or zone"));
+        assert!(said(3, &["a", "a", "b", "b"]).ends_with("not of the whole of a zone with several (a, b)"));
         assert!(said(2, &["a", "b"]).starts_with("no machine may be down for writes"));
         assert!(said(1, &["a"]).starts_with("there is ONE copy"));
     }
