@@ -40,7 +40,6 @@ def inspect(world, cluster):
 
         wait_for(is_right, SECONDS_MAX, f"may-stop to judge node {node}", cluster.problems)
     assert "--project" in cluster.admin_refused("object", "where", "absent", "key")
-    assert "--project" in cluster.admin_refused("key", "create", "--project", "absent")
     assert "no ring and no node" in cluster.admin_refused("device", "drain", 77)
     assert "no node 77" in cluster.admin_refused("node", "drain", 77)
 

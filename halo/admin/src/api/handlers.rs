@@ -77,13 +77,7 @@ pub(super) async fn create_key(State(parts): Parts, Document(wanted): Document<N
         let sentence = "give both access_key and secret_key, or neither";
         return Err(ApiError::new(StatusCode::BAD_REQUEST, sentence));
     }
-    let project = match parts.directory.project_meant(&project).await {
-        Err(error @ identity::IdentityError::NoSuchProject) => {
-            let sentence = format!("{error}: pass --project with an id from `halo admin project list`");
-            return Err(ApiError::new(StatusCode::NOT_FOUND, sentence));
-        }
-        found => found?,
-    };
+    let project = parts.directory.project_meant(&project).await?;
     let (access_key, secret_key) = match access_key.zip(secret_key) {
         Some((access_key, secret_key)) => {
             parts

@@ -24,7 +24,7 @@ use crate::api::nodes::{KnownNode, Nodes};
 use crate::api::stopping::{Lost, MayStop};
 
 /// How long a node that was started a moment ago may take to be heard of.
-const START_MAX: Duration = Duration::from_secs(10);
+const START_MAX: Duration = Duration::from_secs(60);
 /// The pause between two looks.
 const START_LOOK: Duration = Duration::from_millis(500);
 /// How long it may take to learn whether a silent node is lost.
@@ -305,6 +305,7 @@ async fn leave_former_nodes(
 /// The cluster's nodes and status; a node that was started a moment ago may still be opening the devices.
 async fn known_with(client: &AdminClient, devices: &BTreeSet<u32>) -> anyhow::Result<(Nodes, Status)> {
     let begun = Instant::now();
+    let mut is_told = false;
     loop {
         let nodes: Nodes = client.get("/v1/nodes").await?;
         let status: Status = client.get("/v1/status").await?;
@@ -315,6 +316,10 @@ async fn known_with(client: &AdminClient, devices: &BTreeSet<u32>) -> anyhow::Re
         };
         if devices.iter().all(is_ready) || begun.elapsed() > START_MAX {
             return Ok((nodes, status));
+        }
+        if !std::mem::replace(&mut is_told, true) {
+            let seconds = START_MAX.as_secs();
+            terminal::note(format!("waiting up to {seconds} s for a node to open the devices"));
         }
         tokio::time::sleep(START_LOOK).await;
     }

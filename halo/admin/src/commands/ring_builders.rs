@@ -445,7 +445,8 @@ mod tests {
         let first = rebalanced(&mut builder, 10);
         assert!(undrained(&builder, &first, true));
         builder.set_weight(DeviceId(2), 0.0).expect("known");
-        let resting = rebalanced(&mut builder, 10);
+        builder.refill(10, 1).expect("nothing moves");
+        let resting = builder.ring().expect("a ring");
         assert!(
             undrained(&builder, &resting, false),
             "its partitions could not move yet"
