@@ -10,9 +10,11 @@ OBJECTS = 40
 SECONDS_MAX = 300
 TWO_DISKS = '["/srv/halo/disk1", "/srv/halo/disk2"]'
 INTERRUPTED_AFTER = ("device add 7", "disable --now", "node remove")
-#: Another service takes the number that the account had.
+#: Another service takes the number that the account had. The disks here are open to all, unlike real ones.
 WIPE = """
 systemctl disable --now halo
+chown halo: /srv/halo/disk*
+chmod 750 /srv/halo/disk*
 dpkg --purge halo
 rm -rf /etc/halo /var/lib/halo /var/log/halo
 number=$(id -u halo)
@@ -65,7 +67,8 @@ def run(world):
 
     for machine in (a, b, d):
         machine.must("sh", "-ec", WIPE)
-        machine.install(world.package)
+        world.operator.must("scp", "halo.deb", f"root@{machine.name}:")
+        machine.must("dpkg", "--force-depends", "--install", "halo.deb")
     world.operator.copy("a")
     refused = a.refused("halo", "cluster", "check", "--config", "/etc/halo/node.toml", "--user", "halo")
     assert "chown -R" in refused, refused
