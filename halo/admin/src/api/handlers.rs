@@ -174,7 +174,13 @@ pub(super) async fn locate(State(parts): Parts, Document(wanted): Document<Where
         Some(text) => VersionSelector::Id(parse_version(text)?),
     };
     let cx = context(&parts, wanted.project.as_deref().unwrap_or_default());
-    let bucket = parts.store.bucket(&cx, &wanted.bucket).await?;
+    let bucket = match parts.store.bucket(&cx, &wanted.bucket).await {
+        Err(store::StoreError::NoSuchBucket) if wanted.project.is_none() => {
+            let sentence = "no such bucket: pass --project with its project's id if its name is not global";
+            return Err(ApiError::new(StatusCode::NOT_FOUND, sentence));
+        }
+        found => found?,
+    };
     let depth = if wanted.verify {
         LocateDepth::Bytes
     } else {

@@ -1,6 +1,6 @@
 //! What a planned cluster survives: which machines and zones may be lost without a refused write or a lost object.
 //!
-//! Three machines vote in each shard of the metadata, whatever their zones, so two of them may be in any zone of two. An
+//! Three machines vote in each shard of the metadata, in different zones where there are three or more. An
 //! acknowledged object is on a majority of its copies in different zones, or machines where there are fewer zones (DUR-1).
 //! That is the rule of `client::Domains`, said again for machines that have no ring yet: the two change together.
 
@@ -29,6 +29,7 @@ pub fn sentence(hosts: &Hosts) -> String {
         .map(|(zone, _)| *zone)
         .collect();
     match fatal.as_slice() {
+        [] if zones.len() < storage.len() => "it survives the loss of any one machine or zone".to_owned(),
         [] => "it survives the loss of any one machine".to_owned(),
         [zone] => format!("it survives the loss of any one machine; not of zone {zone}"),
         zones => format!(
@@ -38,25 +39,38 @@ pub fn sentence(hosts: &Hosts) -> String {
     }
 }
 
+/// Whether writes go on while a machine is stopped. Where they do not, `halo admin node may-stop` never agrees.
+pub fn can_spare(hosts: &Hosts, machine: &Machine) -> bool {
+    let storage: Vec<&Machine> = hosts.machines.iter().filter(|machine| machine.is_storage()).collect();
+    takes_writes(hosts, &storage, &[machine])
+}
+
 /// Whether nothing is lost and writes go on without `gone`.
 fn survives(hosts: &Hosts, storage: &[&Machine], gone: &[&Machine]) -> bool {
+    takes_writes(hosts, storage, gone) && domains(hosts.copies, storage, gone) <= hosts.copies / 2
+}
+
+fn takes_writes(hosts: &Hosts, storage: &[&Machine], gone: &[&Machine]) -> bool {
     let voters = VOTERS_WANTED.min(storage.len());
-    if gone.len() > (voters - 1) / 2 {
-        return false;
-    }
-    let zones: BTreeSet<&str> = storage.iter().map(|machine| machine.zone()).collect();
-    let domain = |machine: &&Machine| {
-        if zones.len() >= hosts.copies {
-            machine.zone().to_owned()
-        } else {
-            machine.name.clone()
-        }
+    let stays = |machine: &&Machine| gone.iter().all(|other| other.name != machine.name);
+    let left: Vec<&Machine> = storage.iter().copied().filter(stays).collect();
+    domains(voters, storage, gone) <= (voters - 1) / 2 && domains(hosts.copies, storage, &left) > hosts.copies / 2
+}
+
+/// How many failure domains `some` machines are in, for so many replicas.
+fn domains(replicas: usize, storage: &[&Machine], some: &[&Machine]) -> usize {
+    let zones = |machines: &[&Machine]| {
+        machines
+            .iter()
+            .map(|machine| machine.zone())
+            .collect::<BTreeSet<_>>()
+            .len()
     };
-    let is_gone = |machine: &&&Machine| gone.iter().any(|other| other.name == machine.name);
-    let touched: BTreeSet<String> = gone.iter().map(domain).collect();
-    let left: BTreeSet<String> = storage.iter().filter(|machine| !is_gone(machine)).map(domain).collect();
-    let required = hosts.copies / 2 + 1;
-    touched.len() < required && left.len() >= required
+    if zones(storage) >= replicas {
+        zones(some)
+    } else {
+        some.len()
+    }
 }
 
 #[cfg(test)]
@@ -80,7 +94,8 @@ mod tests {
             said(3, &["a", "b", "b"]),
             "it survives the loss of any one machine; not of zone b"
         );
-        assert!(said(3, &["a", "a", "b", "b", "c"]).ends_with("not of the whole of a zone with several (a, b)"));
+        assert!(said(3, &["a", "a", "b", "b", "c"]).ends_with("any one machine or zone"));
+        assert!(said(3, &["a", "a", "b", "b"]).ends_with("not of the whole of a zone with several (a, b)"));
         assert!(said(2, &["a", "b"]).starts_with("no machine may be down for writes"));
         assert!(said(1, &["a"]).starts_with("there is ONE copy"));
     }
