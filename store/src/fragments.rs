@@ -79,11 +79,12 @@ impl Parts {
     }
 
     fn joined(self) -> Bytes {
+        let len = self.have.values().map(Bytes::len).sum();
         let mut have = self.have.into_values();
         match (have.next(), self.wanted.len()) {
             (Some(one), 1) => one,
             (first, _) => {
-                let mut bytes = BytesMut::new();
+                let mut bytes = BytesMut::with_capacity(len);
                 first
                     .into_iter()
                     .chain(have)

@@ -45,6 +45,7 @@ mod pool;
 mod quorum;
 mod quota;
 mod read;
+mod read_buffer;
 mod recent;
 mod records;
 mod request;

@@ -64,6 +64,8 @@ pub struct StoreOptions {
     pub read_slice_bytes: u32,
     /// Slices read ahead of the one that is being sent, memory allowing.
     pub read_ahead: usize,
+    /// How long a client may take for one slice before it loses its read-ahead, if memory is scarce.
+    pub read_idle: Duration,
     /// How long one device may take to answer a read.
     pub read_deadline: Duration,
     /// After this time without an answer the next copy is asked too.
@@ -100,6 +102,7 @@ impl StoreOptions {
             laggard_grace: Duration::from_secs(1),
             read_slice_bytes: 1024 * 1024,
             read_ahead: 3,
+            read_idle: Duration::from_secs(1),
             read_deadline: Duration::from_secs(10),
             hedge_delay: Duration::from_millis(100),
             staleness_bound: Duration::from_secs(2),

@@ -58,11 +58,13 @@ impl State {
 
     /// Whether a project may have `bytes` more now.
     fn may_take(&self, project: &str, bytes: usize) -> bool {
-        let held = self.held(project);
-        let Some(left) = self.free.checked_sub(bytes) else {
-            return false;
-        };
-        held == 0 || held + bytes <= left.saturating_mul(TIMES_OF_FREE)
+        (self.held(project) == 0 && bytes <= self.free) || self.leaves_room(project, bytes, TIMES_OF_FREE)
+    }
+
+    /// Whether a project with `bytes` more would hold at most `times_of_free` times what is left.
+    fn leaves_room(&self, project: &str, bytes: usize, times_of_free: usize) -> bool {
+        let left = self.free.checked_sub(bytes);
+        left.is_some_and(|left| self.held(project) + bytes <= left.saturating_mul(times_of_free))
     }
 
     /// Whether somebody who waits comes before a project that asks now: one who lacks room, or who waits for the same project.
@@ -158,8 +160,18 @@ impl BytePool {
 
     /// A share of `bytes` if so much is free now and nobody comes before.
     pub(crate) fn try_acquire(&self, project: &str, bytes: usize) -> Option<Share> {
+        self.take_if(project, bytes, |state| state.may_take(project, bytes))
+    }
+
+    /// As [`Self::try_acquire`], for what a request can do without: the project then holds at most `times_of_free` times
+    /// what is left, so that there stays room for what its other requests need.
+    pub(crate) fn try_acquire_spare(&self, project: &str, bytes: usize, times_of_free: usize) -> Option<Share> {
+        self.take_if(project, bytes, |state| state.leaves_room(project, bytes, times_of_free))
+    }
+
+    fn take_if(&self, project: &str, bytes: usize, fits: impl FnOnce(&State) -> bool) -> Option<Share> {
         let mut state = self.state.lock();
-        if !state.may_take(project, bytes) || state.is_behind(project) {
+        if !fits(&state) || state.is_behind(project) {
             return None;
         }
         state.take(project, bytes);
@@ -172,6 +184,11 @@ impl BytePool {
     /// A share without any bytes, to [grow](Share::grow).
     pub(crate) fn empty_share(&self, project: &str) -> Share {
         self.share(project.to_owned(), 0)
+    }
+
+    /// The pool's size.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Bytes in use now.
@@ -224,6 +241,17 @@ impl Share {
         Ok(())
     }
 
+    /// Gives back what it holds beyond `bytes`.
+    pub(crate) fn shrink_to(&mut self, bytes: usize) {
+        let held = self.bytes.get_mut();
+        let surplus = held.saturating_sub(bytes);
+        *held -= surplus;
+        if surplus > 0 {
+            self.pool.state.lock().give_back(&self.project, surplus);
+            self.pool.serve();
+        }
+    }
+
     /// The same bytes, which give the share back when the last reference to them is dropped.
     #[must_use]
     pub fn attach(self, bytes: Bytes) -> Bytes {
@@ -233,11 +261,7 @@ impl Share {
 
 impl Drop for Share {
     fn drop(&mut self) {
-        let bytes = std::mem::take(self.bytes.get_mut());
-        if bytes > 0 {
-            self.pool.state.lock().give_back(&self.project, bytes);
-            self.pool.serve();
-        }
+        self.shrink_to(0);
     }
 }
 

@@ -1,9 +1,9 @@
 //! From an opened object to a stream of verified bytes.
 //!
-//! A range is cut into slices; a few are fetched ahead of the one that is sent, as long as the readers' pool has memory
-//! that nobody waits for. Only the slice that is next waits for memory, and becomes a short one when none comes in time: so
-//! slow clients hold little each, and a full pool delays readers but seldom stops them. Bytes on their way to the client keep
-//! their share of the pool.
+//! A range is cut into slices; a few are fetched ahead of the one that is sent. Read-ahead and long slices take only spare memory
+//! of the readers' pool and never wait for it, since stalled clients may hold it for hours. Without any, a download goes on at
+//! once in short slices, and only those wait. Bytes on their way to the client keep their share of the pool; `read_buffer` takes
+//! the rest back from clients that stall.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -20,16 +20,18 @@ use crate::context::RequestContext;
 use crate::error::StoreError;
 use crate::fetch::Slice;
 use crate::object::ObjectReader;
-use crate::options::SMALL_CHUNK_BYTES;
 use crate::pool::Share;
+use crate::read_buffer::{ReadBuffer, SHORT_BYTES};
 use crate::request::BodyStream;
 use crate::store::Store;
 use crate::wanted_parts::WantedParts;
 
 /// Part rows of a multipart object fetched at once.
 const PARTS_PAGE: usize = 64;
-/// Bytes of a slice for which there was no memory in time.
-const SHORT_SLICE_BYTES: u32 = SMALL_CHUNK_BYTES;
+/// With read-ahead or a whole erasure coded chunk, a project holds at most so many times what is free: two thirds of the pool.
+const AHEAD_TIMES_OF_FREE: usize = 2;
+/// The same with a slice of `read_slice_bytes` that its client waits for: four fifths. The rest is for short slices.
+const NEXT_TIMES_OF_FREE: usize = 4;
 
 /// Bytes of a stream that are still to be read.
 #[derive(Clone, Debug)]
@@ -60,8 +62,12 @@ struct Reading {
     bucket: Bucket,
     source: Source,
     current: Option<Segment>,
-    next: Option<Slice>,
-    fetching: VecDeque<AbortOnDropHandle<Result<Bytes, StoreError>>>,
+    /// Slices that come after those in `buffer` and before `current`.
+    unread: VecDeque<Slice>,
+    buffer: ReadBuffer,
+    /// Bytes to send in short slices and without read-ahead: as many as were released, so that a client that stalls again and
+    /// again at most doubles its reads.
+    short_bytes_due: usize,
 }
 
 impl ObjectReader {
@@ -109,8 +115,9 @@ fn body_stream(store: Store, cx: RequestContext, bucket: Bucket, source: Source)
         bucket,
         source,
         current: None,
-        next: None,
-        fetching: VecDeque::new(),
+        unread: VecDeque::new(),
+        buffer: ReadBuffer::default(),
+        short_bytes_due: 0,
     };
     Box::pin(futures::stream::unfold(Some(reading), |reading| async {
         let mut reading = reading?;
@@ -133,62 +140,86 @@ fn inline(bytes: Option<Bytes>, range: &Range<u64>, size: u64) -> BodyStream {
 impl Reading {
     /// The next bytes of the body.
     async fn advance(&mut self) -> Result<Option<Bytes>, StoreError> {
-        self.fetch_ahead().await?;
-        let Some(first) = self.fetching.pop_front() else {
-            return Ok(None);
-        };
-        let bytes = first
-            .await
-            .map_err(|_| StoreError::Internal("a reading task stopped".into()))??;
-        Ok(Some(bytes))
+        // A slice is released only once here: it comes again as short ones, which go out whole.
+        loop {
+            if let Some(copy) = self.buffer.next_copy(&self.store.inner.read_pool, &self.cx.project) {
+                return Ok(Some(copy));
+            }
+            for slice in self.buffer.resume().into_iter().rev() {
+                self.short_bytes_due += slice.range.len();
+                self.unread.push_front(slice);
+            }
+            self.fetch_ahead().await?;
+            let Some((slice, fetch)) = self.buffer.pop() else {
+                return Ok(None);
+            };
+            let bytes = fetch
+                .await
+                .map_err(|_| StoreError::Internal("a reading task stopped".into()))??;
+            self.short_bytes_due = self.short_bytes_due.saturating_sub(bytes.len());
+            if let Some(whole) = self.buffer.send(&self.store, slice, bytes) {
+                return Ok(Some(whole));
+            }
+        }
     }
 
     async fn fetch_ahead(&mut self) -> Result<(), StoreError> {
-        while self.fetching.len() <= self.store.inner.options.read_ahead {
-            let mut slice = match self.next.take() {
-                Some(slice) => slice,
-                None => match self.next_slice().await? {
-                    Some(slice) => slice,
-                    None => return Ok(()),
-                },
+        while self.buffer.slices() <= self.store.inner.options.read_ahead {
+            let Some(mut slice) = self.next_slice().await? else {
+                return Ok(());
             };
-            let memory = if self.fetching.is_empty() {
-                self.wait_for_memory(&mut slice).await?
-            } else {
-                let pool = &self.store.inner.read_pool;
-                let Some(memory) = pool.try_acquire(&self.cx.project, self.held_bytes(&slice)) else {
-                    self.next = Some(slice);
+            let mut memory = match self.spare_memory(&slice, AHEAD_TIMES_OF_FREE) {
+                Some(memory) => memory,
+                None if self.buffer.slices() == 0 => self.memory_for_less(&mut slice).await?,
+                None => {
+                    self.unread.push_front(slice);
                     return Ok(());
-                };
-                memory
+                }
             };
             let (store, cx, bucket) = (self.store.clone(), self.cx.clone(), self.bucket.clone());
-            self.fetching.push_back(AbortOnDropHandle::new(tokio::spawn(async move {
-                let bytes = store.fetch(&cx, &bucket, &slice).await?;
+            let wanted = slice.clone();
+            let fetch = tokio::spawn(async move {
+                let bytes = store.fetch(&cx, &bucket, &wanted).await?;
+                // The fragments are gone once they are joined.
+                memory.shrink_to(bytes.len() + FRAME_BYTES);
                 Ok(memory.attach(bytes))
-            })));
+            });
+            self.buffer.push(slice, AbortOnDropHandle::new(fetch));
         }
         Ok(())
     }
 
-    /// Memory for the slice that is next. When none comes in time the slice is cut short, and its rest is the next one.
-    async fn wait_for_memory(&mut self, slice: &mut Slice) -> Result<Share, StoreError> {
-        let pool = self.store.inner.read_pool.clone();
-        let options = &self.store.inner.options;
-        let (soon, late) = (options.seat_wait, options.pool_wait_begun);
-        if let Some((first, rest)) = halves(slice) {
-            let bytes = self.held_bytes(slice);
-            if let Ok(memory) = pool.acquire(&self.cx.project, bytes, soon).await {
-                return Ok(memory);
-            }
-            *slice = first;
-            self.next = Some(rest);
+    fn spare_memory(&self, slice: &Slice, times_of_free: usize) -> Option<Share> {
+        if self.short_bytes_due > 0 {
+            return None;
         }
-        let bytes = self.held_bytes(slice);
-        pool.acquire(&self.cx.project, bytes, late).await
+        let pool = &self.store.inner.read_pool;
+        pool.try_acquire_spare(&self.cx.project, self.held_bytes(slice), times_of_free)
     }
 
-    /// What a slice holds in memory.
+    /// Cuts the slice that the client waits for down to what there is memory for.
+    async fn memory_for_less(&mut self, slice: &mut Slice) -> Result<Share, StoreError> {
+        self.shorten(slice, self.store.inner.options.read_slice_bytes);
+        if let Some(memory) = self.spare_memory(slice, NEXT_TIMES_OF_FREE) {
+            return Ok(memory);
+        }
+        self.shorten(slice, SHORT_BYTES);
+        let (inner, bytes) = (&self.store.inner, self.held_bytes(slice));
+        let wait = inner.options.pool_wait_begun;
+        inner.read_pool.acquire(&self.cx.project, bytes, wait).await
+    }
+
+    /// Ends a slice at the next multiple of `bytes`; its rest is read next.
+    fn shorten(&mut self, slice: &mut Slice, bytes: u32) {
+        let end = (slice.range.start / bytes + 1).saturating_mul(bytes);
+        if end < slice.range.end {
+            let mut rest = slice.clone();
+            (slice.range.end, rest.range.start) = (end, end);
+            self.unread.push_front(rest);
+        }
+    }
+
+    /// What a slice holds in memory while it is read.
     fn held_bytes(&self, slice: &Slice) -> usize {
         match self.store.inner.code(slice.policy) {
             // Whole frames are read.
@@ -199,6 +230,9 @@ impl Reading {
     }
 
     async fn next_slice(&mut self) -> Result<Option<Slice>, StoreError> {
+        if let Some(slice) = self.unread.pop_front() {
+            return Ok(Some(slice));
+        }
         loop {
             if let Some(segment) = &mut self.current
                 && let Some(slice) = segment.cut(self.store.slice_bytes(&segment.stream))
@@ -240,18 +274,6 @@ impl Reading {
             _ => Err(StoreError::NoSuchKey),
         }
     }
-}
-
-/// A long slice as a short one and its rest.
-fn halves(slice: &Slice) -> Option<(Slice, Slice)> {
-    let end = (slice.range.start / SHORT_SLICE_BYTES + 1).saturating_mul(SHORT_SLICE_BYTES);
-    if end >= slice.range.end {
-        return None;
-    }
-    let (mut first, mut rest) = (slice.clone(), slice.clone());
-    first.range.end = end;
-    rest.range.start = end;
-    Some((first, rest))
 }
 
 impl Store {

@@ -21,6 +21,7 @@ use crate::hashing::HashThreads;
 use crate::options::StoreOptions;
 use crate::placement::Placement;
 use crate::pool::{BytePool, Share};
+use crate::read_buffer::SentWhole;
 use crate::seats::Seats;
 use crate::sums::Sums;
 use crate::suspects::Suspects;
@@ -40,6 +41,7 @@ pub(crate) struct Inner {
     pub(crate) seats: Seats,
     pub(crate) laggard_pool: BytePool,
     pub(crate) read_pool: BytePool,
+    pub(crate) sent_whole: SentWhole,
     document_pool: BytePool,
     pub(crate) hash_threads: HashThreads,
     pub(crate) removals: Removals,
@@ -61,6 +63,7 @@ impl Store {
             seats: Seats::new(&options),
             laggard_pool: BytePool::new("laggard", options.laggard_pool_bytes),
             read_pool: BytePool::new("read", options.read_pool_bytes),
+            sent_whole: SentWhole::new(options.read_pool_bytes),
             document_pool: BytePool::new("document", options.document_pool_bytes),
             hash_threads: HashThreads::new(),
             removals: Removals::new(),

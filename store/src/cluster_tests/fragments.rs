@@ -276,7 +276,7 @@ async fn dur_3_a_broken_off_body_of_fragments_is_taken_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn mem_1_a_client_reads_on_in_short_slices_while_slow_ones_hold_whole_chunks() {
+async fn mem_1_a_client_reads_on_in_short_slices_while_slow_ones_hold_the_pool() {
     let mut shape = Shape {
         nodes: 6,
         ..Shape::default()
@@ -289,7 +289,6 @@ async fn mem_1_a_client_reads_on_in_short_slices_while_slow_ones_hold_whole_chun
     cluster.settle().await;
     let mut slow = cluster.open(&bucket, "k").await.unwrap().read(0..u64::MAX);
     let held = slow.next().await.unwrap().unwrap();
-    assert_eq!(held.len(), bytes.len());
     for lost in 0..6 {
         cluster.data.set_health(device(lost), Health::Down);
         let mut reading = cluster.open(&bucket, "k").await.unwrap().read(0..u64::MAX);

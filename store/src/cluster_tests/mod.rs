@@ -10,6 +10,7 @@ mod policies;
 mod quotas;
 mod reads;
 mod records;
+mod stalled;
 mod taps;
 mod verify;
 mod writes;

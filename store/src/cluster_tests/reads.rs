@@ -294,7 +294,6 @@ async fn mem_1_a_client_reads_on_in_short_slices_while_slow_ones_hold_the_pool()
     cluster.put(&bucket, "k", &bytes).await.unwrap();
     let mut slow = cluster.open(&bucket, "k").await.unwrap().read(0..u64::MAX);
     let held = slow.next().await.unwrap().unwrap();
-    assert_eq!(held.len(), bytes.len());
     let mut reading = cluster.open(&bucket, "k").await.unwrap().read(5..u64::MAX);
     let mut read = Vec::new();
     while let Some(piece) = reading.next().await {

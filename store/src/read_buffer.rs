@@ -1,0 +1,162 @@
+//! What a download has read and not yet sent, and how that memory comes back when its client stalls (MEM-1).
+//!
+//! A client that needs more than `read_idle` for one slice gains nothing from read-ahead. If the pool is scarce, its buffer is
+//! released and read again later. Bytes that the connection already has cannot be taken back. So long slices go out whole only
+//! within a budget for the process; beyond it they go out as short copies, and the rest stays here.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::{Buf, Bytes};
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::error::StoreError;
+use crate::fetch::Slice;
+use crate::options::SMALL_CHUNK_BYTES;
+use crate::pool::BytePool;
+use crate::store::Store;
+
+/// Bytes of a short slice, and of a short copy.
+pub(crate) const SHORT_BYTES: u32 = SMALL_CHUNK_BYTES;
+/// Long slices that connections hold take at most one part in so many of the readers' pool.
+const SENT_WHOLE_PART: usize = 4;
+/// The pool is scarce when more than one part in so many is used.
+const SCARCE_PART: usize = 3;
+
+/// The task that reads a slice.
+pub(crate) type Fetch = AbortOnDropHandle<Result<Bytes, StoreError>>;
+
+/// The budget of a process for long slices that go out whole.
+pub(crate) struct SentWhole(Arc<Semaphore>);
+
+impl SentWhole {
+    pub(crate) fn new(read_pool_bytes: usize) -> Self {
+        let bytes = (read_pool_bytes / SENT_WHOLE_PART).min(Semaphore::MAX_PERMITS);
+        Self(Arc::new(Semaphore::new(bytes)))
+    }
+
+    /// The same bytes, counted until they are dropped; `None` beyond the budget.
+    fn admit(&self, bytes: &Bytes) -> Option<Bytes> {
+        let len = u32::try_from(bytes.len()).ok()?;
+        Some(Bytes::from_owner(Counted {
+            _permit: self.0.clone().try_acquire_many_owned(len).ok()?,
+            bytes: bytes.clone(),
+        }))
+    }
+}
+
+struct Counted {
+    bytes: Bytes,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for Counted {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// One download's slices between the disks and its client, in the order of the body.
+#[derive(Default)]
+pub(crate) struct ReadBuffer {
+    state: Arc<Mutex<State>>,
+    watcher: Option<AbortOnDropHandle<()>>,
+}
+
+#[derive(Default)]
+struct State {
+    /// What is left of the slice that goes out as copies.
+    sending: Option<(Slice, Bytes)>,
+    fetching: VecDeque<(Slice, Fetch)>,
+    /// Slices whose memory was given back.
+    released: Vec<Slice>,
+    /// When the client got its current slice; `None` while it waits for the next.
+    since: Option<Instant>,
+}
+
+impl State {
+    fn release(&mut self) {
+        let sending = self.sending.take().map(|(slice, _)| slice);
+        let fetching = self.fetching.drain(..).map(|(slice, _)| slice);
+        self.released.extend(sending.into_iter().chain(fetching));
+    }
+}
+
+impl ReadBuffer {
+    /// The slices that are being read or wait for their turn.
+    pub(crate) fn slices(&self) -> usize {
+        self.state.lock().fetching.len()
+    }
+
+    pub(crate) fn push(&self, slice: Slice, fetch: Fetch) {
+        self.state.lock().fetching.push_back((slice, fetch));
+    }
+
+    pub(crate) fn pop(&self) -> Option<(Slice, Fetch)> {
+        self.state.lock().fetching.pop_front()
+    }
+
+    /// The client wants another slice. Returns those that must be read again; no more are released until [`Self::send`].
+    pub(crate) fn resume(&self) -> Vec<Slice> {
+        let mut state = self.state.lock();
+        state.since = None;
+        std::mem::take(&mut state.released)
+    }
+
+    /// Begins to send a slice. Returns it if it may go out whole; otherwise it comes from [`Self::next_copy`].
+    pub(crate) fn send(&mut self, store: &Store, slice: Slice, bytes: Bytes) -> Option<Bytes> {
+        let inner = &store.inner;
+        let mut state = self.state.lock();
+        state.since = Some(Instant::now());
+        let whole = if bytes.len() <= SHORT_BYTES as usize {
+            Some(bytes.clone())
+        } else {
+            inner.sent_whole.admit(&bytes)
+        };
+        if whole.is_none() {
+            state.sending = Some((slice, bytes));
+        }
+        if self.watcher.is_none() && (whole.is_none() || !state.fetching.is_empty()) {
+            let (state, pool) = (Arc::downgrade(&self.state), inner.read_pool.clone());
+            let watcher = tokio::spawn(release_when_idle(state, pool, inner.options.read_idle));
+            self.watcher = Some(AbortOnDropHandle::new(watcher));
+        }
+        whole
+    }
+
+    /// The next short copy of the slice that is being sent, if any is left.
+    pub(crate) fn next_copy(&self, pool: &BytePool, project: &str) -> Option<Bytes> {
+        let mut state = self.state.lock();
+        let (slice, bytes) = state.sending.as_mut()?;
+        let len = bytes.len().min(SHORT_BYTES as usize);
+        let Some(memory) = pool.try_acquire(project, len) else {
+            // Downloads that wait for memory while they hold some could block each other for ever.
+            state.release();
+            return None;
+        };
+        let copy = Bytes::copy_from_slice(&bytes[..len]);
+        bytes.advance(len);
+        slice.range.start += len as u32;
+        if bytes.is_empty() {
+            state.sending = None;
+        }
+        Some(memory.attach(copy))
+    }
+}
+
+/// Runs until its download ends.
+async fn release_when_idle(state: Weak<Mutex<State>>, pool: BytePool, idle: Duration) {
+    loop {
+        tokio::time::sleep(idle).await;
+        let Some(state) = state.upgrade() else { return };
+        let mut state = state.lock();
+        let is_idle = state.since.is_some_and(|since| since.elapsed() >= idle);
+        if is_idle && pool.used_bytes() > pool.bytes() / SCARCE_PART {
+            state.release();
+        }
+    }
+}
