@@ -1,287 +1,208 @@
-//! Which nodes vote in which shard: the shards follow the ring. A node with weight in the live ring may hold
-//! votes, one whose devices are all drained or gone gives its votes up. Done by the leader of the system shard, one
-//! change of members at a time.
+//! Moves the shards' voters to where `placement` wants them. Done by the leader of the system shard, one change at a time; a new
+//! voter receives the shard before the old one leaves. Nodes and zones are those of the live ring of policy 0.
 //!
-//! A node that is merely down keeps its votes until others stand in for all its devices: it comes back with what it has, and
-//! moving a vote copies a whole shard.
+//! Moving a voter copies a whole shard. So a node that is merely down keeps its votes until all its disks have failed over, and
+//! only urgent changes follow each other without a pause.
+
+mod placement;
+#[cfg(test)]
+mod round_tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use client::DataPlane;
+use client::{DataPlane, LiveRings, MetadataPlane};
 use ids::{NodeId, PolicyId, ShardId};
+use tokio::time::Instant;
 use wire::admin::{AdminAnswer, AdminCall};
-use wire::status::{ClusterStatus, ShardRole, ShardStatus};
+use wire::status::{NodeStatus, ShardRole, ShardStatus};
 
-use super::WorkContext;
-use crate::shard::VOTERS_WANTED;
+use self::placement::{Change, Members, Topology, View, decide};
+use super::{WorkBoard, WorkContext};
 
 const NAME: &str = "seats of shards";
-/// How long the nodes may take to say something of themselves.
+/// How long the nodes may take to report.
 const LOOK_DEADLINE: Duration = Duration::from_secs(3);
 /// How long a new member may take to receive its shard.
 const JOIN_DEADLINE: Duration = Duration::from_secs(600);
 /// How long a change of members may take.
 const CHANGE_DEADLINE: Duration = Duration::from_secs(60);
+/// No voters are changed on older reports.
+const VIEW_AGE_MAX: Duration = Duration::from_secs(2);
+/// Changes between two pauses.
+const CHANGES_MAX: usize = 64;
+/// Shards whose change may fail between two pauses.
+const FAILURES_MAX: usize = 4;
 
-/// Looks again and again while this node leads the system shard.
+/// The shards whose majority is in one zone or region, although the ring of policy 0 has enough others. Voters move by
+/// themselves until there is none. Plain function over the nodes' reports.
+#[must_use]
+pub fn concentrated_shards<'a>(
+    rings: &LiveRings,
+    reports: impl Iterator<Item = (NodeId, &'a NodeStatus)>,
+) -> Vec<ShardId> {
+    topology(rings).concentrated(&members(reports))
+}
+
+fn topology(rings: &LiveRings) -> Topology {
+    Topology::of(rings.current.ring.devices(), &rings.state.current.failed)
+}
+
+/// What the leaders say; a shard without one is left out.
+fn members<'a>(reports: impl Iterator<Item = (NodeId, &'a NodeStatus)>) -> Vec<Members> {
+    let mut leaders: BTreeMap<ShardId, (NodeId, &ShardStatus)> = BTreeMap::new();
+    for (node, report) in reports {
+        for led in report.shards.shards.iter().filter(|one| one.role == ShardRole::Leader) {
+            if leaders.get(&led.shard).is_none_or(|(_, other)| other.term < led.term) {
+                leaders.insert(led.shard, (node, led));
+            }
+        }
+    }
+    let members = |(shard, (leader, led)): (ShardId, (NodeId, &ShardStatus))| Members {
+        shard,
+        leader,
+        voters: led.voters.iter().copied().collect(),
+    };
+    leaders.into_iter().map(members).collect()
+}
+
+/// The cluster, as a round needs it.
+trait Cluster {
+    /// `None` when this node is not in charge, or knows no ring yet.
+    async fn view(&self) -> Option<View>;
+    async fn call(&self, node: NodeId, call: AdminCall, deadline: Duration) -> Result<(), String>;
+}
+
+impl Cluster for WorkContext {
+    async fn view(&self) -> Option<View> {
+        if !self.leads(ShardId::SYSTEM) {
+            return None;
+        }
+        let reports = self.client.node_reports(LOOK_DEADLINE).await;
+        let rings = self.client.rings(PolicyId::default())?;
+        let reports = reports.iter();
+        let reports = reports.filter_map(|(node, report)| Some((*node, report.as_ref().ok()?)));
+        let sound = reports.clone().filter(|(_, report)| report.shards.takes_part());
+        let shards = members(reports);
+        Some(View {
+            topology: topology(&rings),
+            up: sound.map(|(node, _)| node).collect(),
+            complete: shards.len() as u64 > self.client.key_shards(),
+            shards,
+        })
+    }
+
+    async fn call(&self, node: NodeId, call: AdminCall, deadline: Duration) -> Result<(), String> {
+        match self.client.admin(node, &call, deadline).await? {
+            AdminAnswer::Failed(why) => Err(why),
+            AdminAnswer::Done(_) | AdminAnswer::WatchersApplied(_) | AdminAnswer::Details(_) => Ok(()),
+        }
+    }
+}
+
 pub(super) async fn run(context: WorkContext) {
     loop {
         tokio::time::sleep(context.options.seats_pause).await;
-        if !context.leads(ShardId::SYSTEM) {
-            continue;
-        }
-        match look(&context).await {
-            Ok(true) => context.board.done(NAME, 1),
-            Ok(false) => {}
-            Err(why) => context.board.failed(NAME, why),
-        }
+        round(&context, &context.board).await;
     }
 }
 
-/// One shard as its leader sees it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Seats {
-    shard: ShardId,
-    leader: NodeId,
-    voters: BTreeSet<NodeId>,
-}
-
-/// One change of members.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Change {
-    shard: ShardId,
-    leader: NodeId,
-    /// Who joins.
-    joins: NodeId,
-    /// Who leaves; nobody when the shard has too few.
-    leaves: Option<NodeId>,
-}
-
-/// Decides the next change: first a seat of a node that may hold none, then a shard with too few, then the balance.
-/// `eligible` nodes may hold seats, `up` ones answer. Plain function.
-fn decide(shards: &[Seats], eligible: &BTreeSet<NodeId>, up: &BTreeSet<NodeId>) -> Option<Change> {
-    let mut held: BTreeMap<NodeId, usize> = eligible.iter().map(|node| (*node, 0)).collect();
-    for voter in shards.iter().flat_map(|shard| &shard.voters) {
-        if let Some(count) = held.get_mut(voter) {
-            *count += 1;
-        }
-    }
-    // The old members must be able to decide, whoever leaves.
-    let able = |shard: &&Seats| shard.voters.intersection(up).count() * 2 > shard.voters.len();
-    let newcomer = |shard: &Seats| {
-        let fits = |node: &&NodeId| up.contains(node) && !shard.voters.contains(node);
-        eligible.iter().filter(fits).min_by_key(|node| held[node]).copied()
+/// Makes the urgent changes and one other. A shard whose change fails does not hold up the rest.
+async fn round(cluster: &impl Cluster, board: &WorkBoard) {
+    let Some(view) = cluster.view().await else { return };
+    let mut known = Known {
+        view,
+        since: Instant::now(),
     };
-    let change = |shard: &Seats, joins, leaves| Change {
-        shard: shard.shard,
-        leader: shard.leader,
-        joins,
-        leaves,
-    };
-    for shard in shards.iter().filter(able) {
-        let guest = shard.voters.iter().find(|voter| !eligible.contains(voter));
-        if let (Some(guest), Some(joins)) = (guest, newcomer(shard)) {
-            return Some(change(shard, joins, Some(*guest)));
-        }
-    }
-    let wanted = VOTERS_WANTED.min(eligible.len());
-    for shard in shards.iter().filter(able).filter(|shard| shard.voters.len() < wanted) {
-        if let Some(joins) = newcomer(shard) {
-            return Some(change(shard, joins, None));
-        }
-    }
-    // Only whole shards are moved for the sake of balance.
-    let whole = shards.iter().filter(|shard| shard.voters.is_subset(up));
-    let best = whole.filter_map(|shard| {
-        let joins = newcomer(shard)?;
-        let voters = shard.voters.iter().filter(|voter| eligible.contains(voter));
-        let leaves = voters.max_by_key(|voter| held[voter]).copied()?;
-        (held[&leaves] >= held[&joins] + 2).then(|| (held[&leaves] - held[&joins], change(shard, joins, Some(leaves))))
-    });
-    best.max_by_key(|(difference, change)| (*difference, std::cmp::Reverse(change.shard)))
-        .map(|(_, change)| change)
-}
-
-async fn look(context: &WorkContext) -> Result<bool, String> {
-    let Some(live) = context.client.rings(PolicyId::default()) else {
-        return Ok(false);
-    };
-    let devices = live.current.ring.devices().filter(|device| device.weight > 0.0);
-    let failed = &live.state.current.failed;
-    let devices = devices.filter(|device| !failed.contains(&device.id.0));
-    let eligible: BTreeSet<NodeId> = devices.map(|device| NodeId(device.node)).collect();
-    let status = context.client.cluster_status(LOOK_DEADLINE).await;
-    let up: BTreeSet<NodeId> = answering(&status);
-    let seats = seats(&status);
-    let Some(change) = decide(&seats, &eligible, &up) else {
-        context.board.state(
-            NAME,
-            format!("{} shards on {} nodes are in their places", seats.len(), eligible.len()),
-        );
-        return Ok(false);
-    };
-    let leaves = change.leaves.map_or("nobody".to_owned(), |node| format!("node {node}"));
-    let line = format!("shard {}: node {} joins, {leaves} leaves", change.shard, change.joins);
-    tracing::info!("{line}");
-    context.board.state(NAME, line);
-    carry_out(context, &seats, change).await.map(|()| true)
-}
-
-/// Nodes that answer and whose stores are sound.
-fn answering(status: &ClusterStatus) -> BTreeSet<NodeId> {
-    let sound = status
-        .nodes
-        .iter()
-        .filter_map(|(node, said)| Some((*node, said.as_ref().ok()?)));
-    sound
-        .filter(|(_, said)| said.shards.takes_part())
-        .map(|(node, _)| node)
-        .collect()
-}
-
-/// What the leaders say; a shard without one is left alone.
-fn seats(status: &ClusterStatus) -> Vec<Seats> {
-    let mut leaders: BTreeMap<ShardId, (NodeId, &ShardStatus)> = BTreeMap::new();
-    for (node, said) in &status.nodes {
-        let Ok(said) = said else { continue };
-        for shard in said
-            .shards
-            .shards
-            .iter()
-            .filter(|shard| shard.role == ShardRole::Leader)
-        {
-            let newer = leaders
-                .get(&shard.shard)
-                .is_none_or(|(_, other)| other.term < shard.term);
-            if newer {
-                leaders.insert(shard.shard, (*node, shard));
+    let mut failed = BTreeSet::new();
+    for _ in 0..CHANGES_MAX {
+        let Some(change) = decide(&known.view, &failed) else {
+            if failed.is_empty() {
+                board.state(NAME, resting(&known.view));
             }
-        }
-    }
-    leaders
-        .into_iter()
-        .map(|(shard, (leader, said))| Seats {
-            shard,
-            leader,
-            voters: said.voters.iter().copied().collect(),
-        })
-        .collect()
-}
-
-async fn carry_out(context: &WorkContext, seats: &[Seats], change: Change) -> Result<(), String> {
-    let Change {
-        shard,
-        leader,
-        joins,
-        leaves,
-    } = change;
-    ask(
-        context,
-        leader,
-        AdminCall::AddLearner { shard, node: joins },
-        JOIN_DEADLINE,
-    )
-    .await?;
-    let now = seats
-        .iter()
-        .find(|seats| seats.shard == shard)
-        .ok_or("the shard is gone")?;
-    let mut voters = now.voters.clone();
-    voters.insert(joins);
-    if let Some(leaves) = leaves {
-        voters.remove(&leaves);
-    }
-    if leaves == Some(leader) {
-        // A leader that leaves first hands the lead over, so that nobody waits for an election. The new one carries the
-        // change out with the next look.
-        let target = voters
-            .iter()
-            .find(|voter| now.voters.contains(voter))
-            .copied()
-            .unwrap_or(joins);
-        return ask(context, leader, AdminCall::HandOver { shard, target }, CHANGE_DEADLINE).await;
-    }
-    ask(
-        context,
-        leader,
-        AdminCall::ChangeVoters { shard, voters },
-        CHANGE_DEADLINE,
-    )
-    .await
-}
-
-async fn ask(context: &WorkContext, node: NodeId, call: AdminCall, deadline: Duration) -> Result<(), String> {
-    match context.client.admin(node, &call, deadline).await? {
-        AdminAnswer::Failed(why) => Err(why),
-        AdminAnswer::Done(_) | AdminAnswer::WatchersApplied(_) | AdminAnswer::Details(_) => Ok(()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn nodes(ids: &[u64]) -> BTreeSet<NodeId> {
-        ids.iter().copied().map(NodeId).collect()
-    }
-
-    fn shard(number: u64, voters: &[u64]) -> Seats {
-        Seats {
-            shard: ShardId(number),
-            leader: NodeId(voters[0]),
-            voters: nodes(voters),
-        }
-    }
-
-    /// Carries changes out until there are none; answers how many there were.
-    fn settle(shards: &mut [Seats], eligible: &BTreeSet<NodeId>, up: &BTreeSet<NodeId>) -> usize {
-        for count in 0..100 {
-            let Some(change) = decide(shards, eligible, up) else {
-                return count;
-            };
-            let seats = shards.iter_mut().find(|seats| seats.shard == change.shard).unwrap();
-            assert!(seats.voters.insert(change.joins) && up.contains(&change.joins));
-            if let Some(leaves) = change.leaves {
-                assert!(seats.voters.remove(&leaves));
-            }
-            seats.leader = *seats.voters.first().unwrap();
-        }
-        panic!("the seats never come to rest");
-    }
-
-    #[test]
-    fn a_new_node_gets_its_share_of_seats_and_then_nothing_moves() {
-        let all = nodes(&[1, 2, 3, 4]);
-        let mut shards: Vec<Seats> = (0..9).map(|number| shard(number, &[1, 2, 3])).collect();
-        assert_eq!(settle(&mut shards, &all, &all), 6);
-        let held = |node| {
-            shards
-                .iter()
-                .filter(|seats| seats.voters.contains(&NodeId(node)))
-                .count()
+            return;
         };
-        assert!((1..=4).all(|node| (6..=7).contains(&held(node))));
-        assert!(shards.iter().all(|seats| seats.voters.len() == 3));
+        let name = |node: Option<NodeId>| node.map_or("nobody".to_owned(), |node| format!("node {node}"));
+        let (shard, joins, leaves) = (change.shard, name(change.joins), name(change.leaves));
+        let line = format!("shard {shard}: {joins} joins, {leaves} leaves");
+        tracing::info!(reason = ?change.reason, "{line}");
+        board.state(NAME, line);
+        match carry_out(cluster, &mut known, change).await {
+            Ok(()) if change.reason.is_urgent() => board.done(NAME, 1),
+            Ok(()) => return board.done(NAME, 1),
+            Err(why) => {
+                board.failed(NAME, format!("shard {shard}: {why}"));
+                failed.insert(shard);
+            }
+        }
+        if failed.len() >= FAILURES_MAX || !known.refresh(cluster).await {
+            return;
+        }
+    }
+}
+
+/// The status line when nothing can be changed.
+fn resting(view: &View) -> String {
+    match view.topology.misplaced(&view.shards) {
+        0 => format!("{} shards are in their places", view.shards.len()),
+        count => format!("the voters of {count} shards cannot move until another node is up or added"),
+    }
+}
+
+/// The nodes' last reports, with the changes made since. Asking for every change would cost [`LOOK_DEADLINE`] each time just
+/// when a node is lost.
+struct Known {
+    view: View,
+    since: Instant,
+}
+
+impl Known {
+    /// Asks again if the reports are old. False when this node is no longer in charge.
+    async fn refresh(&mut self, cluster: &impl Cluster) -> bool {
+        if self.since.elapsed() > VIEW_AGE_MAX {
+            let Some(view) = cluster.view().await else { return false };
+            (self.view, self.since) = (view, Instant::now());
+        }
+        true
     }
 
-    #[test]
-    fn a_drained_node_gives_all_its_seats_up_and_a_dead_one_keeps_them() {
-        let up = nodes(&[1, 2, 3, 4]);
-        let mut shards: Vec<Seats> = (0..4).map(|number| shard(number, &[1, 2, 4])).collect();
-        settle(&mut shards, &nodes(&[1, 2, 3]), &up);
-        assert!(shards.iter().all(|seats| seats.voters == nodes(&[1, 2, 3])));
-        // Node 3 is down: nobody takes its seats, and nothing is moved for balance onto or off it.
-        assert_eq!(decide(&shards, &up, &nodes(&[1, 2, 4])), None);
+    fn members(&mut self, shard: ShardId) -> Result<&mut Members, String> {
+        let found = self.view.shards.iter_mut().find(|members| members.shard == shard);
+        found.ok_or_else(|| "it has no leader".to_owned())
     }
+}
 
-    #[test]
-    fn dur_5_a_shard_without_a_majority_is_left_alone_and_a_small_one_is_filled() {
-        let all = nodes(&[1, 2, 3]);
-        assert_eq!(decide(&[shard(1, &[1, 4])], &all, &nodes(&[1, 2, 3])), None);
-        let filled = decide(&[shard(1, &[1])], &all, &nodes(&[1, 3])).unwrap();
-        assert_eq!((filled.joins, filled.leaves), (NodeId(3), None));
-        // Two nodes are all there is: two voters, no more.
-        assert_eq!(decide(&[shard(1, &[1, 2])], &nodes(&[1, 2]), &nodes(&[1, 2])), None);
+async fn carry_out(cluster: &impl Cluster, known: &mut Known, change: Change) -> Result<(), String> {
+    let shard = change.shard;
+    let before = known.members(shard)?.clone();
+    let voters = change.applied_to(&before.voters);
+    let live = |view: &View| &voters & &view.up;
+    let counted_on = live(&known.view);
+    if let Some(node) = change.joins {
+        let learn = AdminCall::AddLearner { shard, node };
+        cluster.call(before.leader, learn, JOIN_DEADLINE).await?;
+        // The copy may have taken minutes.
+        let holds = known.refresh(cluster).await
+            && known.members(shard)?.voters == before.voters
+            && counted_on.is_subset(&live(&known.view));
+        if !holds {
+            return Err(format!("its voters changed or failed while node {node} received it"));
+        }
     }
+    let members = known.members(shard)?;
+    let successor = counted_on.intersection(&before.voters).next();
+    if let Some(&target) = successor.filter(|_| change.leaves == Some(members.leader)) {
+        // Without a handover, clients would wait for an election. The voters change right after it, or the leaders' own
+        // balancing would hand the shard back.
+        let hand_over = AdminCall::HandOver { shard, target };
+        cluster.call(members.leader, hand_over, CHANGE_DEADLINE).await?;
+        members.leader = target;
+    }
+    let replace = AdminCall::ChangeVoters {
+        shard,
+        voters: voters.clone(),
+    };
+    cluster.call(members.leader, replace, CHANGE_DEADLINE).await?;
+    members.voters = voters;
+    Ok(())
 }
