@@ -13,6 +13,8 @@ mod fragments;
 #[path = "three_nodes/missing_disks.rs"]
 mod missing_disks;
 mod node_kit;
+#[path = "three_nodes/passes.rs"]
+mod passes;
 #[path = "three_nodes/policies.rs"]
 mod policies;
 #[path = "three_nodes/ring_change.rs"]

@@ -1,11 +1,22 @@
 """Metadata stores that lose bytes, or are lost altogether (DUR-5)."""
 
+import contextlib
+import itertools
+import json
 import shutil
 import time
+from concurrent.futures import ThreadPoolExecutor
 
+from cases.refusals import newcomer, start
+from cases.rings import wait_settled
+from kit.cluster import SEPARATE, create_bucket, variables
+from kit.waiting import wait_for
 from load import Load
 
 REJOIN_SECONDS_MAX = 90
+SOON_RECLAIMED = {"HALO_STORAGE__RECLAIM_DELAY_S": "1"}
+#: The smallest part but the last of a multipart upload.
+PART_BYTES = 5 << 20
 
 
 def damaged(world):
@@ -102,9 +113,190 @@ def restored(world):
         with Load(cluster, world.folder / "store-restored-again", seed=2, rclone=False) as again:
             again.run(world.pick(2, 5))
         again.verify()
+        assert "metadata check" in said["done"] and cluster.admin("metadata", "check")["check"]["state"] == "ended", said
         cluster.admin("metadata", "accept")
         size = f"{backup.stat().st_size} bytes in {took:.1f} s"
         return {**figures, "backup": size, "it said": said["done"]}
+
+
+def restored_after_reclaim(world):
+    """Objects are overwritten and reclaimed after the backup: the restored cluster finds and lists them by itself."""
+    odd = "clear \x1b[2J\nscreen"
+    with variables(SOON_RECLAIMED), world.cluster("store-reclaimed") as cluster:
+        s3 = cluster.boto()
+        cluster.admin("policy", "create", "ec-2-1", "--data-fragments", "2", "--parity", "1")
+        create_bucket(s3, "copies")
+        create_bucket(s3, "coded", "ec-2-1")
+        create_bucket(s3, "versions")
+        s3.put_bucket_versioning(Bucket="versions", VersioningConfiguration={"Status": "Enabled"})
+        gone = {(bucket, key, "null", None) for bucket in ("copies", "coded") for key in ("single", "parts", odd)}
+        for bucket in ("copies", "coded"):
+            for key in ("single", odd, "kept"):
+                s3.put_object(Bucket=bucket, Key=key, Body=body(key))
+            put_parts(s3, bucket, "parts")
+            put_parts(s3, bucket, "kept parts")
+        # The lost objects of this bucket come after a full page of the listing.
+        with ThreadPoolExecutor(16) as pool:
+            list(pool.map(lambda number: s3.put_object(Bucket="copies", Key=f"a{number}", Body=b""), range(1000)))
+        old, _ = (s3.put_object(Bucket="versions", Key="key", Body=body("key"))["VersionId"] for _ in range(2))
+        upload = s3.create_multipart_upload(Bucket="copies", Key="open")["UploadId"]
+        s3.upload_part(Bucket="copies", Key="open", UploadId=upload, PartNumber=1, Body=body("open"))
+        s3.put_object(Bucket="copies", Key="deleted", Body=body("deleted"))
+        assert cluster.admin("metadata", "check")["check"]["state"] == "none"
+        # The backup's reclaim queue holds this object, whose data is gone by the time of the restore.
+        s3.delete_object(Bucket="copies", Key="deleted")
+        backup = back_up(cluster, world.folder / "backups")
+        for bucket, key, _, _ in gone:
+            s3.put_object(Bucket=bucket, Key=key, Body=body("newer"))
+        s3.delete_object(Bucket="versions", Key="key", VersionId=old)
+        s3.abort_multipart_upload(Bucket="copies", Key="open", UploadId=upload)
+        gone |= {("versions", "key", old, None), ("copies", "open", None, upload)}
+        wait_for(lambda: cluster.status()["deleted_streams"] == 0, 60, "the old data to be reclaimed", cluster.status)
+
+        restore(cluster, backup)
+        cluster.up()
+        wait_for(lambda: cluster.admin_loose("status").get("lost_chunks"), 60, "chunks to count as lost", cluster.problems)
+        assert lost_objects(cluster) == gone
+        text = cluster.run("admin", "metadata", "check", *cluster.place)
+        assert text.returncode == 1 and "\tcoded\tclear \\u{1b}[2J\\nscreen\tnull\n" in text.stdout, text
+        said = cluster.admin("metadata", "accept")["done"]
+        assert "chunks are lost" in said, said
+        for bucket in ("copies", "coded"):
+            assert cluster.boto().get_object(Bucket=bucket, Key="kept")["Body"].read() == body("kept")
+
+        # This backup says that a check has ended. A disk is missing when it is restored.
+        later = back_up(cluster, world.folder / "later")
+        cluster.boto().delete_object(Bucket="coded", Key="kept")
+        gone.add(("coded", "kept", "null", None))
+        wait_for(lambda: cluster.status()["deleted_streams"] == 0, 60, "the old data to be reclaimed", cluster.status)
+        restore(cluster, later)
+        disk = cluster.data / "node-3" / "device-0"
+        unmounted = disk.rename(disk.with_name("unmounted"))
+        cluster.spawn_up()
+
+        def state():
+            return cluster.admin_loose("metadata", "check", "--no-wait").get("check", {})
+
+        wait_for(lambda: "from device 2," in (state().get("waits_for") or ""), 120, "the check to wait for the disk", state)
+        early = cluster.admin("metadata", "accept")["done"]
+        assert "has not ended" in early, early
+        unmounted.rename(disk)
+        cluster.wait_up()
+        assert lost_objects(cluster) == gone
+
+        s3 = cluster.boto()
+        for bucket, key, version, upload in gone:
+            if upload:
+                s3.abort_multipart_upload(Bucket=bucket, Key=key, UploadId=upload)
+            else:
+                s3.delete_object(Bucket=bucket, Key=key, VersionId=version)
+        assert cluster.admin("metadata", "check")["lost"] == 0
+        return {"check": "\n" + text.stdout, "accept": said, "accept before the end": early}
+
+
+def restored_with_older_ring(world):
+    """Data moved to a node that joined after the backup: it is readable again once that node has joined again."""
+    keys = [f"key-{number}" for number in range(24)]
+    policies = ("single", "ec-2-1")
+    with world.cluster("store-older-ring", extra=SEPARATE) as cluster:
+        cluster.admin("policy", "create", "single", "--copies", "1")
+        cluster.admin("policy", "create", "ec-2-1", "--data-fragments", "2", "--parity", "1")
+        s3 = cluster.boto()
+        for policy in policies:
+            create_bucket(s3, policy, policy)
+            for key in keys:
+                s3.put_object(Bucket=policy, Key=key, Body=body(key))
+        backup = back_up(cluster, world.folder / "backups")
+
+        def blobs():
+            return {device["device"]: device["blobs"] for device in cluster.status()["devices"]}
+
+        def add_disk():
+            for policy in policies:
+                builder = world.folder / "new.builder"
+                cluster.admin("device", "add", "90", "--policy", policy, "--builder", builder, "--min-part-hours", "0")
+                builder.unlink()
+            wait_settled(cluster)
+            wait_for(lambda: sum(blobs().values()) == 4 * len(keys), 120, "surplus copies to be removed", blobs)
+
+        def read_all():
+            s3 = cluster.boto()
+            for policy, key in itertools.product(policies, keys):
+                assert s3.get_object(Bucket=policy, Key=key)["Body"].read() == body(key), (policy, key)
+
+        config = newcomer(cluster, 9, 90)
+        with running(cluster, config):
+            add_disk()
+            moved = blobs()[90]
+        shutil.rmtree(config.with_name("metadata"))
+        restore(cluster, backup)
+        cluster.up()
+        lost = lost_objects(cluster)
+        assert lost, "nothing has moved"
+
+        config.write_text(config.read_text().replace("open = true", "open = false"))
+        cluster.admin("node", "add", "--token-out", config.with_name("join-token"))
+        with running(cluster, config):
+            assert lost_objects(cluster) == set()
+            read_all()
+            wait_for(lambda: cluster.status()["short_chunks"] == 0, 120, "repair", cluster.problems)
+            assert blobs()[90] == moved, "the disk lost blobs before it was in a ring"
+            add_disk()
+            cluster.admin("metadata", "accept")
+            read_all()
+            assert cluster.admin("verify")["whole"]
+        return {"blobs on the later disk": moved, "objects listed without it": len(lost)}
+
+
+@contextlib.contextmanager
+def running(cluster, config):
+    """A node that `halo up` does not know, from the moment when its disk serves."""
+    with config.with_name("halo.log").open("a") as log:
+        process = start(cluster, config, stderr=log)
+
+    def serves():
+        return any(one["device"] == 90 and not one["problem"] for one in cluster.admin_loose("status")["devices"])
+
+    try:
+        wait_for(serves, REJOIN_SECONDS_MAX, "the new node's disk to serve", cluster.problems)
+        yield
+    finally:
+        process.terminate()
+        process.wait(60)
+
+
+def body(key):
+    return key.encode() * 5000
+
+
+def put_parts(s3, bucket, key):
+    which = {"Bucket": bucket, "Key": key, "UploadId": s3.create_multipart_upload(Bucket=bucket, Key=key)["UploadId"]}
+    bodies = enumerate((b"p" * PART_BYTES, body(key)), 1)
+    parts = [{"PartNumber": n, "ETag": s3.upload_part(**which, PartNumber=n, Body=part)["ETag"]} for n, part in bodies]
+    s3.complete_multipart_upload(**which, MultipartUpload={"Parts": parts})
+
+
+def back_up(cluster, folder):
+    cluster.admin("metadata", "backup", "--to", folder)
+    return next(folder.glob("*.halo"))
+
+
+def restore(cluster, backup):
+    """Stops the cluster, destroys all metadata stores and restores the first."""
+    cluster.down()
+    for node in cluster.storage_nodes():
+        shutil.rmtree(cluster.data / f"node-{node}" / "metadata")
+    cluster.admin("metadata", "restore", "--from", backup, "--config", cluster.data / "node-1" / "node.toml")
+
+
+def lost_objects(cluster):
+    """Bucket, key, version and upload of all that `metadata check` lists."""
+    done = cluster.run("admin", "metadata", "check", "--json", *cluster.place)
+    assert done.stdout, done
+    report = json.loads(done.stdout)
+    assert report["check"]["state"] == "ended" and report["lost"] == len(report["objects"]), report
+    assert done.returncode == (1 if report["lost"] else 0), done
+    return {(one["bucket"], one["key"], one["version"], one["upload"]) for one in report["objects"]}
 
 
 def cut_log(folder):

@@ -219,3 +219,97 @@ pub struct CopyLine {
     /// `ok`, `absent`, `corrupt` or `unreachable`.
     pub state: String,
 }
+
+/// `GET /v1/metadata/check`
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct MetadataCheck {
+    /// Of the check after the latest restore.
+    pub state: CheckState,
+    /// When the restored backup was taken, in milliseconds since the Unix epoch.
+    pub backup_ms: Option<u64>,
+    /// When the check ended.
+    pub ended_ms: Option<u64>,
+    /// While it runs: the streams checked so far.
+    pub checked_streams: Option<u64>,
+    /// While it runs: the streams to check.
+    pub streams: Option<u64>,
+    /// What holds it up, and what to do about that.
+    pub waits_for: Option<String>,
+    /// Chunks without a copy, whatever the cause; null when a shard did not respond.
+    pub lost_chunks: Option<u64>,
+    /// The shards that have such chunks or did not respond.
+    pub shards: Vec<u64>,
+}
+
+/// How far the check of restored metadata is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CheckState {
+    /// The metadata was never restored.
+    #[default]
+    None,
+    /// More chunks may be lost than are counted.
+    Running,
+    /// All lost chunks are counted.
+    Ended,
+}
+
+/// The response to `POST /v1/metadata/accept`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Accepted {
+    /// What was done, and what is known of lost data.
+    pub done: String,
+    /// Null when it could not be read.
+    #[serde(default)]
+    pub check: Option<MetadataCheck>,
+}
+
+/// `POST /v1/metadata/lost`
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LostCall {
+    /// The bucket's id.
+    pub bucket_id: u64,
+    /// List incomplete multipart uploads instead of object versions.
+    #[serde(default)]
+    pub uploads: bool,
+    /// The `next` of the previous page.
+    #[serde(default)]
+    pub after: Option<LostPlace>,
+}
+
+/// A place in a bucket.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LostPlace {
+    /// The key, in hex.
+    pub key: String,
+    /// The version or upload, in hex.
+    pub id: String,
+}
+
+/// The response to `POST /v1/metadata/lost`: one page.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct LostPage {
+    /// Versions or uploads checked.
+    pub checked: u64,
+    /// Those of them that have a lost chunk.
+    pub objects: Vec<LostObject>,
+    /// Where the next page begins; null at the end.
+    pub next: Option<LostPlace>,
+}
+
+/// An object version or incomplete upload that has a lost chunk.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LostObject {
+    /// The id of the project that owns the bucket.
+    pub project: String,
+    /// The bucket.
+    pub bucket: String,
+    /// The key, with bytes that are not UTF-8 replaced.
+    pub key: String,
+    /// The exact key, in hex.
+    pub key_hex: String,
+    /// The version id, which may be `null`; unset for an upload.
+    pub version: Option<String>,
+    /// The upload id; unset for an object.
+    pub upload: Option<String>,
+}

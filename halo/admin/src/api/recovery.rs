@@ -1,21 +1,22 @@
 //! Requests for the worst days: recovering shards that have lost their majority, backups of the metadata.
 
+pub(super) mod check;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
 use axum::extract::{Path, State};
 use http::StatusCode;
-use ids::{DeviceId, NodeId, RequestId, ShardId};
-use metadata::command::{Command, RecordCondition};
-use metadata::query::{Found, Query};
+use ids::{DeviceId, NodeId};
 use node::shard::{RESTORED_KEY, RESTORED_TABLE, RecoveryPlan};
+use node::work::restore_check;
 use node::{RECOVERY_WITHIN, Recovery};
 use serde::{Deserialize, Serialize};
 use wire::admin::{AdminAnswer, AdminCall};
 
 use super::AdminParts;
-use super::model::DoneLine;
+use super::model::{Accepted, CheckState, DoneLine, MetadataCheck};
 use super::refusal::{ApiError, Document};
 use crate::join::JoinTokens;
 
@@ -185,26 +186,52 @@ async fn tell(parts: &AdminParts, node: NodeId, call: &AdminCall, longest: Durat
 }
 
 /// The operator has seen that the restored metadata is whole and newest: orphans may be collected again (DUR-3).
-pub(super) async fn accept_restored(State(parts): Parts) -> Answer {
-    let (table, key) = (RESTORED_TABLE.to_owned(), RESTORED_KEY.to_owned());
-    let metadata = &parts.planes.metadata;
-    let query = Query::GetRecord {
-        table: table.clone(),
-        key: key.clone(),
+pub(super) async fn accept_restored(State(parts): Parts) -> Result<Json<Accepted>, ApiError> {
+    let client = super::cluster(&parts)?;
+    let done = if client.record(RESTORED_TABLE, RESTORED_KEY, ACCEPT_MAX).await?.is_some() {
+        restore_check::begin(client, ACCEPT_MAX).await?;
+        client.delete_record(RESTORED_TABLE, RESTORED_KEY, ACCEPT_MAX).await?;
+        "the restored metadata is accepted: blobs that it does not know may be collected"
+    } else {
+        "there is nothing to accept: no metadata was restored, or that was accepted before"
     };
-    let found = metadata.query(ShardId::SYSTEM, query, ACCEPT_MAX).await;
-    if let Ok(Found::Record(None)) = found.map_err(store::StoreError::from)? {
-        let done = "there is nothing to accept: no metadata was restored, or that was accepted before".to_owned();
-        return Ok(Json(DoneLine { done }));
-    }
-    let expect = RecordCondition::Any;
-    let command = Command::DeleteRecord { table, key, expect };
-    let made_ms = metadata.date_ms(ShardId::SYSTEM, parts.clock.now_ms());
-    let request = RequestId::new(made_ms, parts.dice.u128());
-    let answer = metadata.propose(ShardId::SYSTEM, request, command, ACCEPT_MAX).await;
-    let done = "the restored metadata is accepted: blobs that it does not know may be collected";
-    match answer.map_err(store::StoreError::from)? {
-        Ok(_) => Ok(Json(DoneLine { done: done.to_owned() })),
-        Err(refusal) => Err(ApiError::new(StatusCode::CONFLICT, refusal.to_string())),
+    let check = check::read_state(&parts).await.ok();
+    let done = format!("{done}{}", caveat(check.as_ref()));
+    Ok(Json(Accepted { done, check }))
+}
+
+/// What an operator who accepts a restore must know about its check. Plain function.
+fn caveat(check: Option<&MetadataCheck>) -> String {
+    let state = match check.map(|check| (check.state, check.lost_chunks)) {
+        Some((CheckState::None, _) | (CheckState::Ended, Some(0))) => return String::new(),
+        Some((CheckState::Ended, Some(lost))) => format!("{lost} chunks are lost"),
+        Some((CheckState::Running, Some(lost @ 1..))) => {
+            format!("the check against the disks has not ended, and {lost} chunks are lost so far")
+        }
+        Some((CheckState::Running, _)) => "the check against the disks has not ended".to_owned(),
+        Some((CheckState::Ended, None)) | None => "whether data is lost is not known just now".to_owned(),
+    };
+    format!("; {state}: `halo admin metadata check` lists the objects whose data is gone")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn heal_1_accepting_a_restore_says_so_unless_the_check_has_ended_without_a_loss() {
+        let said = |state, lost_chunks| {
+            caveat(Some(&MetadataCheck {
+                state,
+                lost_chunks,
+                ..MetadataCheck::default()
+            }))
+        };
+        assert_eq!(said(CheckState::Ended, Some(0)), "");
+        assert_eq!(said(CheckState::None, Some(3)), "");
+        assert!(said(CheckState::Ended, Some(3)).contains("3 chunks are lost"));
+        assert!(said(CheckState::Running, Some(0)).contains("has not ended"));
+        assert!(said(CheckState::Running, Some(3)).contains("has not ended, and 3 chunks"));
+        assert!(said(CheckState::Ended, None).contains("not known") && caveat(None).contains("not known"));
     }
 }

@@ -74,6 +74,8 @@ routes! {
     post "/v1/shards/recovery-plan" ClusterWrite => recovery::recovery_plan; // opens quarantined stores
     post "/v1/shards/recover" ClusterWrite => recovery::recover; // each shard continues from its newest replica
     post "/v1/metadata/backup" ClusterWrite => recovery::back_up;
+    get "/v1/metadata/check" ClusterRead => recovery::check::state; // of restored metadata against the disks
+    post "/v1/metadata/lost" ClusterWrite => recovery::check::lost; // one page of the objects whose data is gone
     post "/v1/metadata/accept" ClusterWrite => recovery::accept_restored; // restored metadata is believed
     get "/v1/policies" ClusterRead => policies::list;
     post "/v1/policies" ClusterWrite => policies::create, body up to RING_BYTES_MAX;

@@ -379,6 +379,18 @@ async fn heal_1_a_silent_cluster_is_not_called_healthy() {
 }
 
 #[tokio::test]
+async fn heal_1_a_silent_cluster_is_not_said_to_have_lost_nothing() {
+    let client = client(start().await, TOKEN);
+    let state = client.get::<serde_json::Value>("/v1/metadata/check").await;
+    assert_eq!(refused(state).0, StatusCode::SERVICE_UNAVAILABLE);
+    for (key, status) in [("00", StatusCode::SERVICE_UNAVAILABLE), ("?", StatusCode::BAD_REQUEST)] {
+        let call = serde_json::json!({ "bucket_id": 1, "after": { "key": key, "id": "1" } });
+        let page = client.post::<serde_json::Value>("/v1/metadata/lost", &call).await;
+        assert_eq!(refused(page).0, status);
+    }
+}
+
+#[tokio::test]
 async fn refusals_are_sentences() {
     let address = start().await;
     let client = client(address, TOKEN);

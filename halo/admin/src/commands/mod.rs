@@ -4,6 +4,7 @@
 //! Knows: the API's paths and answers, and how to show them. Must not know: the cluster's inside.
 
 mod audit_search;
+mod check;
 mod hosts;
 mod membership;
 mod policy;
@@ -84,7 +85,7 @@ enum Action {
     /// Recover shards that have lost their majority.
     #[command(subcommand)]
     Shard(recovery::ShardAction),
-    /// Back up and restore the metadata.
+    /// Back up, restore and check the metadata.
     #[command(subcommand)]
     Metadata(recovery::MetadataAction),
     /// Manage the certificates of the process that receives the command. In a cluster on several computers, that is the
@@ -241,7 +242,7 @@ pub async fn run(args: AdminArgs) -> anyhow::Result<bool> {
         }
         Action::Node(action) => return membership::node(&client, &args.reach, action, &shown).await,
         Action::Shard(action) => recovery::shard(&client, action, &shown).await?,
-        Action::Metadata(action) => recovery::metadata(&client, action, &shown).await?,
+        Action::Metadata(action) => return recovery::metadata(&client, action, &shown).await,
         Action::Key(action) => key(&client, action, &shown).await?,
         Action::Project(ProjectAction::Create { name, id }) => {
             let made: ProjectLine = client.post("/v1/projects", &NewProject { name, id }).await?;

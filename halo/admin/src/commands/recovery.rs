@@ -18,7 +18,7 @@ use node::shard::{RecoveryPlan, ShardOptions, restore};
 use serde::Serialize;
 
 use super::Shown;
-use crate::api::model::DoneLine;
+use crate::api::model::{Accepted, DoneLine};
 use crate::api::recovery::{BACKUP_MAX, BackUp, JoinToken, NewToken, Recover, Recovered};
 
 #[derive(Subcommand, Debug)]
@@ -98,6 +98,13 @@ pub(super) enum MetadataAction {
         #[arg(long, value_name = "NODE.TOML")]
         config: PathBuf,
     },
+    /// List the objects whose data is gone. After a restore, first waits until the metadata has been checked against the
+    /// disks. Exits with 1 if objects are lost.
+    Check {
+        /// List what is known so far, and exit with 1 if the check has not ended.
+        #[arg(long)]
+        no_wait: bool,
+    },
     /// After a restore: the metadata is whole and newest, and blobs it does not know may be collected again.
     Accept,
 }
@@ -152,7 +159,8 @@ fn describe(plan: &RecoveryPlan, now_ms: u64) -> String {
     table.to_string() + &given_up.collect::<String>()
 }
 
-pub(super) async fn metadata(client: &AdminClient, action: MetadataAction, shown: &Shown) -> anyhow::Result<()> {
+/// False when objects are lost.
+pub(super) async fn metadata(client: &AdminClient, action: MetadataAction, shown: &Shown) -> anyhow::Result<bool> {
     let done: DoneLine = match action {
         MetadataAction::Backup { to, node } => {
             let folder = std::path::absolute(&to).context("--to")?.display().to_string();
@@ -160,10 +168,14 @@ pub(super) async fn metadata(client: &AdminClient, action: MetadataAction, shown
                 .post_within("/v1/metadata/backup", &BackUp { folder, node }, BACKUP_MAX)
                 .await?
         }
-        MetadataAction::Accept => client.post("/v1/metadata/accept", &serde_json::json!({})).await?,
+        MetadataAction::Check { no_wait } => return super::check::run(client, !no_wait, shown).await,
+        MetadataAction::Accept => {
+            let accepted: Accepted = client.post("/v1/metadata/accept", &serde_json::json!({})).await?;
+            return shown.show(&accepted, || terminal::line(&accepted.done)).map(|()| true);
+        }
         MetadataAction::Restore { from, config } => restored(&from, &config)?,
     };
-    shown.show(&done, || terminal::line(&done.done))
+    shown.show(&done, || terminal::line(&done.done)).map(|()| true)
 }
 
 /// Restores without the cluster: nobody runs.
@@ -177,8 +189,8 @@ pub(super) fn restored(from: &Path, config: &Path) -> anyhow::Result<DoneLine> {
     let restored = restore(&options, &mut BufReader::new(file), &SystemDice)?;
     Ok(DoneLine {
         done: format!(
-            "node {} has the metadata of {} shards as of {}; start the cluster, and when everything is there, run \
-             `halo admin metadata accept`",
+            "node {} has the metadata of {} shards as of {}; start the cluster, run `halo admin metadata check` to \
+             list the objects whose data is gone, then run `halo admin metadata accept`",
             section.node,
             restored.shards,
             terminal::date(restored.taken_ms)

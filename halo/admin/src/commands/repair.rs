@@ -151,7 +151,7 @@ pub(super) async fn verify(client: &AdminClient, args: &VerifyArgs) -> anyhow::R
     }
     let mut verified = args.resume.as_deref().map_or_else(|| Ok(Verified::default()), load)?;
     let total = wanted.iter().filter_map(|bucket| bucket.objects).sum();
-    let bar = progress_bar(total);
+    let bar = progress_bar(total, "versions");
     bar.set_position(verified.versions);
     for bucket in wanted {
         if verified.done.contains(&bucket.name) {
@@ -214,8 +214,8 @@ pub(super) fn show(verified: &Verified) {
     let mut table = terminal::table(&["bucket", "key", "version", "state", "chunks"]);
     for problem in &verified.problems {
         table.add_row([
-            problem.bucket.clone(),
-            problem.key.clone(),
+            printable(problem.bucket.as_bytes()),
+            printable(problem.key.as_bytes()),
             problem.version.clone(),
             problem.kind.clone(),
             problem.chunks.to_string(),
@@ -248,9 +248,20 @@ impl Verified {
     }
 }
 
-fn progress_bar(total: u64) -> ProgressBar {
-    let style = ProgressStyle::with_template("{bar:40} {pos}/{len} versions, {per_sec}, {eta} left");
-    ProgressBar::new(total).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
+pub(super) fn progress_bar(total: u64, unit: &'static str) -> ProgressBar {
+    let style = ProgressStyle::with_template("{bar:40} {pos}/{len} {msg}, {per_sec}, {eta} left");
+    let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
+    ProgressBar::new(total).with_style(style).with_message(unit)
+}
+
+/// A name that a client chose, safe for a terminal: backslashes, unprintable characters and invalid bytes are escaped.
+pub(super) fn printable(name: &[u8]) -> String {
+    let pieces = name.utf8_chunks().map(|piece| {
+        let text = piece.valid().escape_debug().to_string();
+        let text = text.replace("\\'", "'").replace("\\\"", "\"");
+        format!("{text}{}", piece.invalid().escape_ascii())
+    });
+    pieces.collect()
 }
 
 fn load(path: &Path) -> anyhow::Result<Verified> {
@@ -309,6 +320,16 @@ mod tests {
                 .count(),
             1
         );
+    }
+
+    #[test]
+    fn a_key_cannot_control_the_terminal() {
+        assert_eq!(printable("日本/it's \"é\"".as_bytes()), "日本/it's \"é\"");
+        assert_eq!(
+            printable("\x1b[2J\n\t\u{9b}\u{202e}".as_bytes()),
+            r"\u{1b}[2J\n\t\u{9b}\u{202e}"
+        );
+        assert_eq!(printable(b"a\xff\\'b"), r"a\xff\\'b");
     }
 
     #[test]

@@ -5,6 +5,9 @@
 //! against the log: a chunk that is neither here nor at its other places goes to its shard's `short` queue, where repair
 //! asks everybody before it says "lost".
 //!
+//! One walk serves all of a node's devices and policies. It goes round the shards: a device that opens meanwhile joins
+//! where the walk is, and is done when the walk passes that place again.
+//!
 //! ```text
 //! table "emptied_devices", key = policy "/" device, 10 digits:   there until the search has ended
 //! ```
@@ -14,247 +17,248 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use blobs::{BlobKey, BlobStore};
-use client::{DataPlane, LiveRings, MetadataPlane, Slot, chunk_key};
-use ids::{DeviceId, PolicyId, ShardId, WriteId};
-use metadata::command::{Command, RecordCondition};
-use metadata::model::ShortChunks;
-use metadata::query::{Found, Query};
+use client::{DataPlane, LiveRings, MetadataPlane};
+use ids::{DeviceId, PolicyId, ShardId};
+use metadata::command::RecordCondition;
 
-use super::copies::{Held, Seen};
-use super::missing::look;
 use super::moving::{Span, line_name};
-use super::{SHARD_DEADLINE, WorkContext, is_queued, per_device};
+use super::walk::{Position, STREAMS_PER_PAGE};
+use super::{SHARD_DEADLINE, WorkContext, is_queued};
 
 const TABLE: &str = "emptied_devices";
-/// Streams looked at in one step.
-const STREAMS_PER_STEP: usize = 1000;
-/// Chunks that other devices are asked for at once.
-const CHUNKS_AT_ONCE: usize = 1000;
-/// While more chunks than this are known to be short, the search rests. Lost ones are no work.
-const SHORT_MAX: u64 = 10_000;
+/// The status line of the walk; it counts streams.
+pub(super) const NAME: &str = "search for what was on emptied devices";
 
-/// Looks after this node's devices, each for each policy in a task of its own.
-pub(super) async fn run(context: WorkContext) {
-    per_device(&context, look_after).await;
+/// A place of the walk, in the order in which it gets there.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Place {
+    lap: u64,
+    /// How many key shards this lap has finished.
+    shards: u64,
+    at: Position,
 }
 
-/// Searches when the device has opened, until it is closed.
-async fn look_after(context: WorkContext, device: DeviceId, policy: PolicyId) {
-    let name = line_name("search for what was on", device, policy);
-    let mut search: Option<Search> = None;
-    while let Some(store) = context.devices.set().get(device) {
-        let opened = Arc::downgrade(&store);
-        let mut at = match search.take() {
-            Some(search) if search.store.ptr_eq(&opened) => search,
-            _ => Search::new(opened),
-        };
-        if let Some(live) = context.client.rings(policy).filter(|_| !at.ended) {
-            let emptied = Emptied {
-                context: &context,
-                device,
-                policy,
-                store: &store,
-                name: &name,
-            };
-            match emptied.search(live, &mut at).await {
-                Ok(()) => context.board.comparisons().searched(device, policy, &store),
-                Err(why) => context.board.failed(&name, why),
-            }
+impl Place {
+    /// The place behind a page that names `next` as its successor.
+    fn behind(self, next: Option<Position>, key_shards: u64) -> Self {
+        let shards = self.shards + u64::from(next.is_none());
+        Self {
+            lap: self.lap + shards / key_shards.max(1),
+            shards: shards % key_shards.max(1),
+            at: next.unwrap_or_default(),
         }
-        search = Some(at);
-        // A device that is closed meanwhile must not be held open by a pause.
-        drop(store);
-        tokio::time::sleep(context.options.idle_pause).await;
+    }
+
+    fn a_lap_later(self) -> Self {
+        let lap = self.lap + 1;
+        Self { lap, ..self }
     }
 }
 
-/// How far the search for one device is since it was opened.
-struct Search {
-    /// The device as it was opened.
+/// One device under one policy, since the device was opened.
+struct Opened {
+    /// A device that is closed must not be held open by the walk.
     store: Weak<dyn BlobStore>,
-    /// Up to where the shards' streams were looked at.
-    after: BTreeMap<ShardId, WriteId>,
-    ended: bool,
+    /// Where its search ends; unset when it has ended or is not needed.
+    until: Option<Place>,
+}
+
+struct Search {
+    context: WorkContext,
+    place: Place,
+    opened: BTreeMap<(DeviceId, PolicyId), Opened>,
+}
+
+/// Searches whenever devices of this node have opened empty.
+pub(super) async fn run(context: WorkContext) {
+    let mut search = Search {
+        context: context.clone(),
+        place: Place::default(),
+        opened: BTreeMap::new(),
+    };
+    loop {
+        let walks = search.turn().await.unwrap_or_else(|why| {
+            context.board.failed(NAME, why);
+            false
+        });
+        let options = &context.options;
+        tokio::time::sleep(if walks {
+            options.repair_pause
+        } else {
+            options.idle_pause
+        })
+        .await;
+    }
 }
 
 impl Search {
-    fn new(store: Weak<dyn BlobStore>) -> Self {
-        Self {
-            store,
-            after: BTreeMap::new(),
-            ended: false,
-        }
-    }
-}
-
-/// A device that may have come back empty.
-struct Emptied<'a> {
-    context: &'a WorkContext,
-    device: DeviceId,
-    policy: PolicyId,
-    store: &'a Arc<dyn BlobStore>,
-    /// Of its status line.
-    name: &'a str,
-}
-
-impl Emptied<'_> {
-    /// Goes on with the search, or finds that none is needed.
-    async fn search(&self, live: Arc<LiveRings>, search: &mut Search) -> Result<(), String> {
-        let Self { context, policy, .. } = *self;
-        let client = &context.client;
-        let key = format!("{}/{:010}", policy.0, self.device.0);
-        let noted = client.record(TABLE, &key, SHARD_DEADLINE).await;
-        if noted.map_err(|e| e.to_string())?.is_none() {
-            if !context.devices.opened_empty(self.device) || !self.keeps_something(live).await? {
-                search.ended = true;
-                return Ok(());
-            }
-            let noted = client.put_record(TABLE, &key, RecordCondition::Any, "{}".into(), SHARD_DEADLINE);
-            noted.await.map_err(|e| e.to_string())?;
-        }
-        for shard in (1..=client.key_shards()).map(ShardId) {
-            while self.step(shard, search).await? {
-                tokio::time::sleep(context.options.repair_pause).await;
-            }
-        }
-        let ended = client.delete_record(TABLE, &key, SHARD_DEADLINE).await;
-        ended.map_err(|e| e.to_string())?;
-        context.board.state(self.name, "all streams were looked at");
-        search.ended = true;
-        Ok(())
-    }
-
-    /// Whether a live ring has the device keep anything: a new disk that waits for its share has lost nothing.
-    async fn keeps_something(&self, live: Arc<LiveRings>) -> Result<bool, String> {
-        let device = self.device;
-        let named = move || {
-            let ring = &live.current.ring;
-            let mut spans = ring.partition_ids().map(|id| Span::of(id.0, ring.part_power()));
-            spans.any(|span| slot(&live, device, span.first).is_some())
-        };
-        clock::threads::blocking(named).await.map_err(|e| e.to_string())
-    }
-
-    /// Looks at the next streams of a shard; false when there are no more.
-    async fn step(&self, shard: ShardId, search: &mut Search) -> Result<bool, String> {
-        let context = self.context;
-        let Found::Summary(summary) = context.ask(shard, Query::Summary).await? else {
-            return Err(format!("shard {shard} gave an answer of another kind"));
-        };
-        if summary.short_chunks.saturating_sub(summary.lost_chunks) >= SHORT_MAX {
-            return Err(format!("resting while repair of shard {shard} is busy"));
-        }
-        let after = search.after.get(&shard).copied();
-        let limit = STREAMS_PER_STEP;
-        let Found::Refs(streams) = context.ask(shard, Query::Refs { after, limit }).await? else {
-            return Err(format!("shard {shard} gave an answer of another kind"));
-        };
-        let Some(last) = streams.last() else { return Ok(false) };
-        let live = context.client.rings(self.policy).ok_or("its ring is not known")?;
-        let mut lacking = Vec::new();
-        for row in streams.iter().filter(|row| row.stream.policy == self.policy) {
-            for chunk in 0..row.stream.chunks() {
-                let chunk = chunk_key(&row.stream, chunk);
-                if self.lacks(&live, chunk).await? {
-                    lacking.push(chunk);
-                }
-                if lacking.len() >= CHUNKS_AT_ONCE {
-                    self.mark_lost(&live, shard, std::mem::take(&mut lacking)).await?;
-                }
-            }
-        }
-        self.mark_lost(&live, shard, lacking).await?;
-        search.after.insert(shard, last.stream.write);
-        let state = format!("shard {shard}: up to stream {}", last.stream.write);
-        context.board.state(self.name, state);
-        // Uploads go on meanwhile; what is written after the device has opened lacks nothing there.
-        Ok(streams.len() == limit)
-    }
-
-    /// Whether the device should have a chunk or a fragment of it, and has not.
-    async fn lacks(&self, live: &LiveRings, chunk: BlobKey) -> Result<bool, String> {
-        let Some(slot) = slot(live, self.device, chunk.placement) else {
+    /// Checks one page; false when no device needs that.
+    async fn turn(&mut self) -> Result<bool, String> {
+        self.admit().await?;
+        self.finish().await?;
+        let searched = self.opened.iter().filter(|(_, opened)| opened.until.is_some());
+        let searched: Vec<(DeviceId, PolicyId)> = searched.map(|(which, _)| *which).collect();
+        if searched.is_empty() {
             return Ok(false);
-        };
-        let own = slot.fragment().map_or(chunk, |number| chunk.piece(number));
-        let here = self.store.stat(own).await.map_err(|e| e.to_string())?;
-        Ok(here.is_none())
+        }
+        let (context, shard) = (&self.context, ShardId(self.place.shards + 1));
+        context.summary_unless_busy(shard).await?;
+        let page = context.page(shard, self.place.at, STREAMS_PER_PAGE).await?;
+        mark_unreadable(context, shard, page.chunks, &searched).await?;
+        context.board.done(NAME, page.streams);
+        context.board.state(NAME, format!("has reached shard {shard}"));
+        self.place = self.place.behind(page.next, context.client.key_shards());
+        Ok(true)
     }
 
-    /// Hands those chunks to repair that are at none of their places.
-    async fn mark_lost(&self, live: &LiveRings, shard: ShardId, chunks: Vec<BlobKey>) -> Result<(), String> {
-        let pieces: Vec<BlobKey> = chunks.iter().flat_map(|chunk| live.pieces(*chunk)).collect();
-        if pieces.is_empty() {
-            return Ok(());
+    /// Forgets the devices that were closed, and decides for those that have opened whether they need the search.
+    async fn admit(&mut self) -> Result<(), String> {
+        let context = &self.context;
+        let open = context.devices.set().all().into_iter();
+        let open: BTreeMap<_, _> = open.map(|(device, store)| (device, Arc::downgrade(&store))).collect();
+        self.opened
+            .retain(|(device, _), opened| open.get(device).is_some_and(|store| store.ptr_eq(&opened.store)));
+        for policy in context.client.placed_policies() {
+            for (device, store) in open.clone() {
+                if self.opened.contains_key(&(device, policy)) {
+                    continue;
+                }
+                let needed = is_needed(context, device, policy).await?;
+                if needed {
+                    context.board.state(&line(device, policy), "under way");
+                } else {
+                    note_searched(context, device, policy, &store);
+                }
+                let until = needed.then(|| self.place.a_lap_later());
+                self.opened.insert((device, policy), Opened { store, until });
+            }
         }
-        let seen = look(self.context, live, &pieces).await;
-        // Chunks of one stream follow each other.
-        let mut in_queue: Option<(WriteId, Vec<ShortChunks>)> = None;
-        for (chunk, seen) in chunks.iter().zip(seen.chunks(pieces.len() / chunks.len())) {
-            let Some(devices) = too_few(seen, live.pieces_needed(), self.device) else {
-                continue;
-            };
-            let write = chunk.id.write;
-            let ranges = match in_queue.take().filter(|(of, _)| *of == write) {
-                Some((_, ranges)) => ranges,
-                None => self.context.short_of(shard, write).await?,
-            };
-            let known = is_queued(&ranges, chunk.id.number(), &[self.device]);
-            in_queue = Some((write, ranges));
-            if known {
+        Ok(())
+    }
+
+    /// Ends the searches that have gone all the way round.
+    async fn finish(&mut self) -> Result<(), String> {
+        let context = &self.context;
+        for (&(device, policy), opened) in &mut self.opened {
+            if opened.until.is_none_or(|until| self.place < until) {
                 continue;
             }
-            let command = Command::MarkShort {
-                write: chunk.id.write,
-                first: chunk.id.number(),
-                count: 1,
-                devices,
-            };
-            self.context.tell(shard, command).await?;
+            let key = key_of(device, policy);
+            let ended = context.client.delete_record(TABLE, &key, SHARD_DEADLINE).await;
+            ended.map_err(|e| e.to_string())?;
+            opened.until = None;
+            note_searched(context, device, policy, &opened.store);
+            context.board.state(&line(device, policy), "all streams were looked at");
+            context.board.state(NAME, "idle");
         }
         Ok(())
     }
 }
 
-/// Where the device has a part in a partition by one of the live rings.
-fn slot(live: &LiveRings, device: DeviceId, placement: u64) -> Option<Slot> {
-    let now = live.own_slot(device, placement);
-    now.or_else(|| live.own_slot_before(device, placement))
+fn key_of(device: DeviceId, policy: PolicyId) -> String {
+    format!("{}/{:010}", policy.0, device.0)
 }
 
-/// The holders that a chunk is noted with when fewer than `needed` of its pieces were seen; `None` when there are enough.
-/// Never none: that would say "lost", which repair alone says. Plain function.
-fn too_few(seen: &[Vec<Seen>], needed: usize, emptied: DeviceId) -> Option<Vec<DeviceId>> {
-    let held = |piece: &&Vec<Seen>| piece.iter().any(|seen| seen.held == Held::Yes);
-    if seen.iter().filter(held).count() >= needed {
-        return None;
+fn line(device: DeviceId, policy: PolicyId) -> String {
+    line_name("search for what was on", device, policy)
+}
+
+fn note_searched(context: &WorkContext, device: DeviceId, policy: PolicyId, store: &Weak<dyn BlobStore>) {
+    let open = context.devices.set().get(device);
+    if let Some(open) = open.filter(|open| Arc::downgrade(open).ptr_eq(store)) {
+        context.board.comparisons().searched(device, policy, &open);
     }
-    let holding = seen.iter().flatten().filter(|seen| seen.held == Held::Yes);
-    let holders: Vec<DeviceId> = holding.map(|seen| seen.device).collect();
-    Some(if holders.is_empty() { vec![emptied] } else { holders })
+}
+
+/// Whether a device that has just opened needs the search, which is then on record.
+async fn is_needed(context: &WorkContext, device: DeviceId, policy: PolicyId) -> Result<bool, String> {
+    let (client, key) = (&context.client, key_of(device, policy));
+    let noted = client.record(TABLE, &key, SHARD_DEADLINE).await;
+    if noted.map_err(|e| e.to_string())?.is_some() {
+        return Ok(true);
+    }
+    if !context.devices.opened_empty(device) {
+        return Ok(false);
+    }
+    // A new disk that waits for its share has lost nothing.
+    let live = client.rings(policy).ok_or("a ring is not known yet")?;
+    let keeps_something = move || {
+        let ring = &live.current.ring;
+        let mut spans = ring.partition_ids().map(|id| Span::of(id.0, ring.part_power()));
+        spans.any(|span| has_slot(&live, device, span.first))
+    };
+    let keeps_something = clock::threads::blocking(keeps_something).await;
+    if !keeps_something.map_err(|e| e.to_string())? {
+        return Ok(false);
+    }
+    let noted = client.put_record(TABLE, &key, RecordCondition::Any, "{}".into(), SHARD_DEADLINE);
+    noted.await.map(|_| true).map_err(|e| e.to_string())
+}
+
+/// Hands those chunks to repair that belong on a `searched` device, and are not readable from their places.
+async fn mark_unreadable(
+    context: &WorkContext,
+    shard: ShardId,
+    mut keys: Vec<BlobKey>,
+    searched: &[(DeviceId, PolicyId)],
+) -> Result<(), String> {
+    let homes = |key: BlobKey| -> Vec<DeviceId> {
+        let live = context.rings_for(key);
+        let is_home = |device| live.as_ref().is_some_and(|live| has_slot(live, device, key.placement));
+        let of_policy = searched.iter().filter(|(_, policy)| *policy == key.id.policy());
+        of_policy
+            .map(|(device, _)| *device)
+            .filter(|device| is_home(*device))
+            .collect()
+    };
+    keys.retain(|key| !homes(*key).is_empty());
+    let mut chunks = context.locate(&keys).await?;
+    chunks.retain(|chunk| !chunk.is_readable());
+    let writes = chunks.iter().map(|chunk| chunk.key.id.write).collect();
+    let queued = context.queued(shard, writes).await?;
+    let mut marks = Vec::new();
+    for chunk in chunks {
+        let mut lacking = homes(chunk.key);
+        lacking.retain(|device| !chunk.holders.contains(device));
+        if lacking.is_empty() || is_queued(queued.of(chunk.key), chunk.key.id.number(), &lacking) {
+            continue;
+        }
+        // Without any holder it would count as lost before the other disks were asked.
+        let holders: Vec<DeviceId> = chunk.holders.into_iter().collect();
+        marks.push((chunk.key, if holders.is_empty() { lacking } else { holders }));
+    }
+    context.enqueue(shard, marks).await
+}
+
+/// Whether the device has a part in a partition by one of the live rings.
+fn has_slot(live: &LiveRings, device: DeviceId, placement: u64) -> bool {
+    live.own_slot(device, placement).is_some() || live.own_slot_before(device, placement).is_some()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
-    fn heal_1_what_is_at_too_few_places_goes_to_repair_which_alone_says_lost() {
-        let seen = |device, held| Seen {
-            device: DeviceId(device),
-            primary: true,
-            listed: false,
-            held,
-        };
-        let emptied = DeviceId(0);
-        let copies = |second, third| vec![vec![seen(0, Held::No), seen(1, second), seen(2, third)]];
-        assert_eq!(too_few(&copies(Held::No, Held::Yes), 1, emptied), None);
-        assert_eq!(
-            too_few(&copies(Held::No, Held::Unknown), 1, emptied),
-            Some(vec![emptied])
-        );
-        let fragments = [Held::No, Held::Yes, Held::No].map(|held| vec![seen(1, held)]);
-        assert_eq!(too_few(&fragments, 2, emptied), Some(vec![DeviceId(1)]));
-        assert_eq!(too_few(&fragments, 1, emptied), None);
+    fn heal_1_24_disks_that_open_one_after_the_other_each_see_every_page_of_one_walk() {
+        const SHARDS: u64 = 4;
+        const PAGES: u128 = 25;
+        let (mut place, mut pages) = (Place::default(), 0);
+        let mut disks: Vec<(Place, BTreeSet<(u64, Position)>)> = Vec::new();
+        while disks.len() < 24 || disks.iter().any(|(until, _)| place < *until) {
+            if disks.len() < 24 {
+                disks.push((place.a_lap_later(), BTreeSet::new()));
+            }
+            for (_, seen) in disks.iter_mut().filter(|(until, _)| place < *until) {
+                seen.insert((place.shards, place.at));
+            }
+            let write = place.at.write + 1;
+            place = place.behind((write < PAGES).then_some(Position { write, chunk: 0 }), SHARDS);
+            pages += 1;
+        }
+        assert!(disks.iter().all(|(_, seen)| seen.len() == 100));
+        assert_eq!(pages, 100 + 23);
     }
 }

@@ -2,197 +2,162 @@
 //! write that was lost, rot found by nobody. What is found goes to the shard's `short` queue, which repairs it.
 //!
 //! A device that does not answer proves nothing and is passed over; chunks that are in the queue already are left to it.
+//!
+//! ```text
+//! table "missing_search":   a `bookmark` of SearchNote for each key shard
+//! ```
+
+use std::time::Duration;
 
 use blobs::BlobKey;
-use client::{LiveRings, MetadataPlane, PartitionRole, chunk_key};
-use futures::future::join_all;
-use ids::{DeviceId, ShardId};
+use client::MetadataPlane;
+use ids::{DeviceId, ShardId, WriteId};
 use metadata::command::Command;
-use metadata::model::Stream;
-use metadata::query::{Found, Life, Query, ShortPlace};
+use metadata::query::{Found, Life, Query};
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
-use super::copies::{Held, Seen};
-use super::{ASK_DEADLINE, WorkContext, is_queued};
+use super::bookmark::Bookmark;
+use super::locate::Located;
+use super::schedule::{Schedule, rest};
+use super::walk::{Position, STREAMS_PER_PAGE};
+use super::{Turns, WorkContext, beside, is_queued};
 
+pub(super) const SEARCH_TABLE: &str = "missing_search";
 const NAME: &str = "search for missing copies";
-/// Streams looked at in one step.
+/// Streams looked at in one step, unless the pass is behind its schedule.
 const STREAMS_PER_STEP: usize = 64;
-/// Chunks of one stream looked at in one step.
-const CHUNKS_PER_STEP: u32 = 1024;
-/// While more ranges than this are known to be short, repair has enough to do and the search rests. Lost ones are no work.
-const SHORT_MAX: usize = 10_000;
+/// How often the position is saved; what was checked since is checked again after a crash.
+const SAVE_EVERY: Duration = Duration::from_secs(30);
 
-/// Walks over the streams of the shards this node leads, again and again.
+/// The search in one shard.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct SearchNote {
+    /// Unset between two passes.
+    pass: Option<Pass>,
+    /// When the last whole pass ended, in milliseconds since the Unix epoch.
+    pub(super) ended_ms: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Pass {
+    at: Position,
+    /// Streams checked so far.
+    checked: u64,
+    /// The shard's time at the start. Younger streams are left to the next pass, or clients could write faster than it walks.
+    until_ms: u64,
+}
+
+/// Searches the shards that this node leads, side by side. They take turns at pausing, so the node's rate does not depend
+/// on their number.
 pub(super) async fn run(context: WorkContext) {
-    loop {
-        tokio::time::sleep(context.options.missing_interval).await;
-        for shard in context.led_key_shards() {
-            match walk(&context, shard).await {
-                Ok(marked) => context.board.done(NAME, marked),
-                Err(why) => context.board.failed(NAME, why),
-            }
-        }
-    }
+    let pauses = Turns::new(1, Duration::MAX);
+    let search = |context, shard| search(context, shard, pauses.clone());
+    beside(&context, || context.led_key_shards(), search).await;
 }
 
-async fn walk(context: &WorkContext, shard: ShardId) -> Result<u64, String> {
-    let (mut after, mut looked, mut marked) = (None, 0_u64, 0_u64);
-    while context.leads(shard) {
-        let query = Query::ShortPage {
-            after: Some(ShortPlace::BEHIND_LOST),
-            limit: SHORT_MAX,
-        };
-        let Found::Short(short) = context.ask_here(shard, query).await? else {
-            break;
-        };
-        if short.len() >= SHORT_MAX {
-            context
-                .board
-                .state(NAME, format!("shard {shard}: resting while repair is busy"));
-            break;
-        }
-        let Found::Refs(streams) = context
-            .ask(
-                shard,
-                Query::Refs {
-                    after,
-                    limit: STREAMS_PER_STEP,
-                },
-            )
-            .await?
-        else {
-            break;
-        };
-        let Some(last) = streams.last() else { break };
-        after = Some(last.stream.write);
-        looked += streams.len() as u64;
-        for row in &streams {
-            marked += check(context, shard, &row.stream).await?;
-        }
-        context.board.state(
-            NAME,
-            format!("shard {shard}: looked at {looked} streams, marked {marked} chunks"),
-        );
-        if streams.len() < STREAMS_PER_STEP {
-            break;
-        }
-        tokio::time::sleep(context.options.missing_pause).await;
-    }
-    Ok(marked)
-}
-
-/// Compares one stream with its primaries and marks what they lack.
-async fn check(context: &WorkContext, shard: ShardId, stream: &Stream) -> Result<u64, String> {
-    let Some(live) = context.rings_of(stream) else {
-        return Ok(0);
+/// Makes pass after pass over a shard, for as long as this node leads it.
+async fn search(context: WorkContext, shard: ShardId, pauses: Turns) {
+    let mut bookmark = match Bookmark::<SearchNote>::load(&context, SEARCH_TABLE, shard).await {
+        Ok(bookmark) => bookmark,
+        Err(why) => return context.board.failed(NAME, why),
     };
-    let (mut marked, mut first, mut in_queue) = (0, 0, None);
-    while first < stream.chunks() {
-        let chunks: Vec<BlobKey> = (first..stream.chunks().min(first + CHUNKS_PER_STEP))
-            .map(|chunk| chunk_key(stream, chunk))
-            .collect();
-        let keys: Vec<BlobKey> = chunks.iter().flat_map(|chunk| live.pieces(*chunk)).collect();
-        let seen = look(context, &live, &keys).await;
-        // Each chunk with what was said of its pieces.
-        for (chunk, seen) in chunks.iter().zip(seen.chunks(keys.len() / chunks.len().max(1))) {
-            let lacking = seen.iter().flatten().filter(|seen| seen.held == Held::No);
-            let lacking: Vec<DeviceId> = lacking.map(|seen| seen.device).collect();
-            if lacking.is_empty() {
-                continue;
-            }
-            let ranges = match in_queue.take() {
-                Some(ranges) => ranges,
-                None => context.short_of(shard, stream.write).await?,
-            };
-            if !is_queued(&ranges, chunk.id.number(), &lacking) {
-                marked += u64::from(mark(context, shard, &live, *chunk, seen).await?);
-            }
-            in_queue = Some(ranges);
+    let options = context.options;
+    let pass_s = options.settings.check_pass_s;
+    let interval = rest(pass_s, options.missing_interval);
+    let mut begins = Instant::now() + rest_left(&bookmark.note, interval, context.clock.now_ms());
+    let (mut schedule, mut limit) = (Schedule::new(pass_s), STREAMS_PER_STEP);
+    while context.leads(shard) {
+        if Instant::now() < begins {
+            tokio::time::sleep_until(begins.min(Instant::now() + options.idle_pause)).await;
+            save(&context, &mut bookmark, SAVE_EVERY).await;
+            continue;
         }
-        first += CHUNKS_PER_STEP;
+        match step(&context, shard, &mut bookmark.note, limit).await {
+            Ok(_) if bookmark.note.pass.is_none() => {
+                save(&context, &mut bookmark, Duration::ZERO).await;
+                (begins, schedule) = (Instant::now() + interval, Schedule::new(pass_s));
+            }
+            Ok((checked, total)) => {
+                save(&context, &mut bookmark, SAVE_EVERY).await;
+                let longest = schedule.pause_max(checked, total, begins.elapsed());
+                limit = if longest.is_zero() {
+                    STREAMS_PER_PAGE
+                } else {
+                    STREAMS_PER_STEP
+                };
+                let pause = pauses.take(async { tokio::time::sleep(options.missing_pause).await });
+                // The schedule may cut the pause short.
+                let _ = tokio::time::timeout(longest, pause).await;
+            }
+            Err(why) => {
+                context.board.failed(NAME, why);
+                tokio::time::sleep(options.idle_pause).await;
+            }
+        }
     }
-    Ok(marked)
+    save(&context, &mut bookmark, Duration::ZERO).await;
 }
 
-/// Marks a chunk of which a piece is missing; false when too little is known to say so.
-async fn mark(
+async fn save(context: &WorkContext, bookmark: &mut Bookmark<SearchNote>, interval: Duration) {
+    if let Err(why) = bookmark.save(context, interval).await {
+        context.board.failed(NAME, why);
+    }
+}
+
+/// How long a node that takes over a shard waits before it searches. Plain function.
+fn rest_left(note: &SearchNote, interval: Duration, now_ms: u64) -> Duration {
+    match (note.pass, note.ended_ms) {
+        (None, Some(ended_ms)) => interval.saturating_sub(Duration::from_millis(now_ms.saturating_sub(ended_ms))),
+        _ => Duration::ZERO,
+    }
+}
+
+/// Checks the next page. Returns how many streams that were, and how many the shard has.
+async fn step(
     context: &WorkContext,
     shard: ShardId,
-    live: &LiveRings,
-    chunk: BlobKey,
-    seen: &[Vec<Seen>],
-) -> Result<bool, String> {
-    let held = |seen: &[Seen]| seen.iter().any(|seen| seen.held == Held::Yes);
-    let enough = seen.iter().filter(|piece| held(piece)).count() >= live.pieces_needed();
-    let devices = if enough {
-        let holding = seen.iter().flatten().filter(|seen| seen.held == Held::Yes);
-        holding.map(|seen| seen.device).collect()
-    } else {
-        // Before "no copy at all" is said, everybody is asked.
-        let Some(devices) = everybody(context, live, chunk).await else {
-            return Ok(false);
-        };
-        devices
-    };
-    let command = Command::MarkShort {
-        write: chunk.id.write,
-        first: chunk.id.number(),
-        count: 1,
-        devices,
-    };
-    context.tell(shard, command).await?;
-    Ok(true)
-}
-
-/// Who has a chunk or fragments of it, of all devices; `None` when somebody did not say.
-async fn everybody(context: &WorkContext, live: &LiveRings, chunk: BlobKey) -> Option<Vec<DeviceId>> {
-    if live.code.is_some() {
-        let stripe = context.stripe(live, chunk, &[]).await;
-        return stripe.silent.is_empty().then(|| stripe.holders());
-    }
-    let seen = context.survey(live, chunk, &[]).await;
-    let silent = seen.iter().any(|seen| seen.held == Held::Unknown);
-    let holding = seen.iter().filter(|seen| seen.held == Held::Yes);
-    (!silent).then(|| holding.map(|seen| seen.device).collect())
-}
-
-/// What the primaries of chunks or fragments say, one call for each device. Those that a change of the ring has just named
-/// are not asked: their copies are on the way.
-pub(super) async fn look(context: &WorkContext, live: &LiveRings, keys: &[BlobKey]) -> Vec<Vec<Seen>> {
-    let kept = |key: &BlobKey| {
-        let mut primaries = live.primaries(*key);
-        primaries.retain(|device| live.role(*device, *key) == PartitionRole::Kept);
-        primaries
-    };
-    let places: Vec<Vec<DeviceId>> = keys.iter().map(kept).collect();
-    let mut devices: Vec<DeviceId> = places.iter().flatten().copied().collect();
-    devices.sort_unstable();
-    devices.dedup();
-    let mut seen = vec![Vec::new(); keys.len()];
-    let asks = devices.iter().map(|device| {
-        let wanted: Vec<usize> = (0..keys.len()).filter(|at| places[*at].contains(device)).collect();
-        async move {
-            let asked = wanted.iter().map(|at| keys[*at]).collect();
-            let answer = context.client.stat_blobs(*device, asked, ASK_DEADLINE).await.ok();
-            (*device, wanted, answer)
-        }
+    note: &mut SearchNote,
+    limit: usize,
+) -> Result<(u64, u64), String> {
+    let summary = context.summary_unless_busy(shard).await?;
+    let pass = note.pass.unwrap_or(Pass {
+        at: Position::default(),
+        checked: 0,
+        until_ms: summary.time_ms,
     });
-    for (device, wanted, answer) in join_all(asks).await {
-        for (n, at) in wanted.into_iter().enumerate() {
-            let held = match answer.as_ref().map(|headers| headers[n].is_some()) {
-                Some(true) => Held::Yes,
-                Some(false) => Held::No,
-                None => Held::Unknown,
-            };
-            seen[at].push(Seen {
-                device,
-                primary: true,
-                listed: false,
-                held,
-            });
-        }
+    let page = context.page(shard, pass.at, limit).await?;
+    let marked = mark_lacking(context, shard, context.locate(&page.chunks).await?).await?;
+    let checked = pass.checked + page.streams;
+    let next = page.next.filter(|next| WriteId(next.write).made_ms() <= pass.until_ms);
+    note.pass = next.map(|at| Pass { at, checked, ..pass });
+    if note.pass.is_none() {
+        note.ended_ms = Some(context.clock.now_ms());
     }
-    seen
+    context.board.done(NAME, marked);
+    let state = format!("shard {shard}: checked {checked} of {} streams", summary.streams);
+    context.board.state(NAME, state);
+    Ok((page.streams, summary.streams))
+}
+
+/// Queues the chunks that a primary lacks, and returns their number.
+async fn mark_lacking(context: &WorkContext, shard: ShardId, mut chunks: Vec<Located>) -> Result<u64, String> {
+    // Otherwise a pass would race through while the disks are still being opened.
+    let is_unchecked =
+        |chunk: &Located| chunk.holders.is_empty() && chunk.lacking.is_empty() && !chunk.silent.is_empty();
+    if !chunks.is_empty() && chunks.iter().all(is_unchecked) {
+        return Err(format!("no disk responds for the next chunks of shard {shard}"));
+    }
+    chunks.retain(|chunk| !chunk.lacking.is_empty());
+    let writes = chunks.iter().map(|chunk| chunk.key.id.write).collect();
+    let queued = context.queued(shard, writes).await?;
+    chunks.retain(|chunk| !is_queued(queued.of(chunk.key), chunk.key.id.number(), &chunk.lacking));
+    context.search_everywhere(&mut chunks).await?;
+    let marks = chunks.iter().filter_map(|chunk| Some((chunk.key, chunk.verdict()?)));
+    let marks: Vec<_> = marks.collect();
+    let marked = marks.len() as u64;
+    context.enqueue(shard, marks).await?;
+    Ok(marked)
 }
 
 /// Tells their shards of blobs that recovery of a device could not vouch for, whenever one has opened.
@@ -266,6 +231,22 @@ fn without(mut holders: Vec<DeviceId>, bad: &[DeviceId]) -> Vec<DeviceId> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_new_leader_waits_only_for_what_is_left_of_the_rest_between_two_passes() {
+        let pass = Pass {
+            at: Position::default(),
+            checked: 0,
+            until_ms: 0,
+        };
+        let left =
+            |pass, ended_ms| rest_left(&SearchNote { pass, ended_ms }, Duration::from_secs(600), 700_000).as_secs();
+        assert_eq!(left(None, None), 0);
+        assert_eq!(left(Some(pass), Some(699_000)), 0);
+        assert_eq!(left(None, Some(0)), 0);
+        assert_eq!(left(None, Some(500_000)), 400);
+        assert_eq!(left(None, Some(u64::MAX)), 600, "another node's clock was wrong");
+    }
 
     #[test]
     fn heal_1_what_one_device_cannot_read_is_short_and_not_lost() {

@@ -8,7 +8,10 @@
 mod apply_version;
 #[cfg(test)]
 mod backlog_tests;
+mod bookmark;
 mod buckets;
+#[cfg(test)]
+mod check_tests;
 pub mod compare_partitions;
 mod comparisons;
 mod copies;
@@ -17,18 +20,24 @@ mod damage_tests;
 mod departed;
 mod emptied;
 mod fragments;
+mod locate;
 mod lost_devices;
+pub mod lost_streams;
 mod missing;
 pub mod moving;
 mod orphans;
+pub mod passes;
 mod reclaim;
 mod repair_chunk;
 mod repaired;
+pub mod restore_check;
+mod schedule;
 pub mod scrub;
 mod short_queue;
 #[cfg(test)]
 mod test_bench;
 mod voters;
+mod walk;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::future::Future;
@@ -102,6 +111,7 @@ pub(crate) fn start(context: &WorkContext, stop: &CancellationToken) -> Vec<Join
         run(stop, moving::conduct(context.clone())),
         run(stop, compare_partitions::run(context.clone())),
         run(stop, emptied::run(context.clone())),
+        run(stop, restore_check::run(context.clone())),
         run(stop, voters::run(context.clone())),
         run(stop, departed::run(context.clone())),
         run(stop, lost_devices::run(context.clone())),
@@ -323,12 +333,15 @@ impl WorkContext {
 /// somebody who read the copies, and knows more than whoever has only seen where they are; unless it takes one of those
 /// devices for a holder. Plain function.
 fn is_queued(queued: &[ShortChunks], chunk: u32, lacking: &[DeviceId]) -> bool {
-    let covers = |range: &ShortChunks| (range.first..range.first + range.count).contains(&chunk);
-    let is_wrong = |range: &ShortChunks| lacking.iter().any(|device| range.devices.contains(device));
+    queued_holders(queued, chunk).is_some_and(|holders| !lacking.iter().any(|device| holders.contains(device)))
+}
+
+/// The holders that the queue names for a chunk; `None` when it is not queued. Plain function.
+fn queued_holders(queued: &[ShortChunks], chunk: u32) -> Option<&[DeviceId]> {
     // They ascend, and a long stream may have a great many.
     let behind = queued.partition_point(|range| range.first <= chunk);
-    let last = queued[..behind].last();
-    last.is_some_and(|range| covers(range) && !is_wrong(range))
+    let last = queued[..behind].last()?;
+    (chunk < last.first + last.count).then_some(&last.devices)
 }
 
 /// The first `limit` devices that stand in for those that should hold the blobs with this placement hash.

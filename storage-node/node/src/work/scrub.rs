@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::missing::mark_damaged;
+use super::schedule::{Schedule, rest};
 use super::{SHARD_DEADLINE, Turns, WorkContext, beside};
 
 /// The table of notes.
@@ -169,13 +170,24 @@ async fn scrub_device(context: WorkContext, device: DeviceId, turns: Turns) {
             None => tokio::time::sleep(context.options.idle_pause).await,
         }
     };
-    let rate = context.options.settings.scrub_bytes_per_s.max(1);
+    let settings = context.options.settings;
+    let (rate, pass_s) = (settings.scrub_bytes_per_s.max(1), settings.check_pass_s);
+    let usual = |bytes: u64| Duration::from_millis(bytes.saturating_mul(1000) / rate);
+    let (mut begun, mut schedule) = (Instant::now(), Schedule::new(pass_s));
     while let Some(disk) = disk(&context, device) {
-        let bytes = turns.take(step(&context, device, &disk, &mut scrub)).await;
+        let report = turns.take(step(&context, device, &disk, &mut scrub)).await;
+        let blobs = disk.usage().blobs;
         drop(disk);
-        let pause = Duration::from_millis(bytes.saturating_mul(1000) / rate);
-        let at_end = scrub.note.after.is_none();
-        tokio::time::sleep(if at_end { pause.max(REST) } else { pause }).await;
+        let pause = match report {
+            Some(report) => usual(report.paced_bytes).min(schedule.pause_max(report.blobs, blobs, begun.elapsed())),
+            None => usual(STEP_BYTES).min(REST),
+        };
+        if scrub.note.after.is_some() {
+            tokio::time::sleep(pause).await;
+        } else {
+            tokio::time::sleep(pause.max(rest(pass_s, REST))).await;
+            (begun, schedule) = (Instant::now(), Schedule::new(pass_s));
+        }
     }
 }
 
@@ -197,15 +209,15 @@ async fn begin(context: &WorkContext, device: DeviceId) -> Option<Scrub> {
     })
 }
 
-/// One step; answers how many bytes it counts for the pace.
-async fn step(context: &WorkContext, device: DeviceId, disk: &DiskDevice, scrub: &mut Scrub) -> u64 {
+/// One step; `None` when it has to be repeated.
+async fn step(context: &WorkContext, device: DeviceId, disk: &DiskDevice, scrub: &mut Scrub) -> Option<ScrubReport> {
     let name = format!("scrub of device {device}");
     let after = scrub.note.after.as_deref().and_then(of_text);
     let report = match disk.scrub_step(after, STEP_BYTES).await {
         Ok(report) => report,
         Err(error) => {
             context.board.failed(&name, error);
-            return STEP_BYTES;
+            return None;
         }
     };
     context.board.done(&name, report.blobs);
@@ -217,7 +229,8 @@ async fn step(context: &WorkContext, device: DeviceId, disk: &DiskDevice, scrub:
     }
     context.board.state(&name, line(&scrub.note));
     // An empty device has no position worth a record.
-    if (ended && report.blobs > 0) || scrub.noted_at.elapsed() >= NOTE_EVERY {
+    let had_blobs = scrub.note.last.as_ref().is_some_and(|last| last.blobs > 0);
+    if (ended && had_blobs) || scrub.noted_at.elapsed() >= NOTE_EVERY {
         scrub.noted_at = Instant::now();
         let value = serde_json::to_vec(&scrub.note)
             .expect("a note has nothing JSON cannot write")
@@ -230,7 +243,7 @@ async fn step(context: &WorkContext, device: DeviceId, disk: &DiskDevice, scrub:
             context.board.failed(&name, error);
         }
     }
-    report.paced_bytes
+    told.then_some(report)
 }
 
 /// Tells the shards of blobs that were met damaged, or that the disk does not read; false when one was not told.

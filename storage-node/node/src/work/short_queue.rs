@@ -310,7 +310,7 @@ impl ShortQueue {
             };
             for (device, key) in extra {
                 // A ring that came meanwhile may have made a primary of it, and one that is leaving keeps its copies (REB-1).
-                if live.role(device, key) == PartitionRole::Stranger {
+                if live.role(device, key) == PartitionRole::Stranger && !self.context.keeps_surplus(&live, device) {
                     keys.entry(device).or_default().push(key);
                 }
             }

@@ -111,10 +111,10 @@ impl ComparePass<'_> {
         } = *self;
         let (claims, mut waits) = self.claims(primaries, &living).await;
         // While a primary is silent nothing can go, so what the others have need not be read yet.
-        let all_answer = waits.is_none();
+        let may_drop = waits.is_none() && !context.keeps_surplus(live, self.device);
         let bringing = living.into_iter().zip(claims);
         let bringing = bringing.map(|((key, header), claims)| async move {
-            (key, self.bring_home(key, header, claims, all_answer, pace).await)
+            (key, self.bring_home(key, header, claims, may_drop, pace).await)
         });
         let mut bringing = std::pin::pin!(futures::stream::iter(bringing).buffer_unordered(BLOBS_AT_ONCE));
         let mut dropped = Vec::new();
@@ -122,7 +122,7 @@ impl ComparePass<'_> {
             match brought {
                 Ok(Brought { home, sent }) => {
                     tally.sent += sent;
-                    dropped.extend((home && all_answer).then_some(key));
+                    dropped.extend((home && may_drop).then_some(key));
                 }
                 Err(why) => waits = Some(why),
             }

@@ -1,0 +1,223 @@
+//! The walks over the metadata, on a whole node: after a restore, and after disks came back empty.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::{DataPlane, ReportedBy};
+use futures::StreamExt;
+use ids::{DeviceId, PolicyId, WriteId};
+use metadata::command::RecordCondition;
+use metadata::model::{ShortChunks, Stored, Stream};
+
+use super::lost_streams::lost_among;
+use super::passes::{self, RestoreCheck};
+use super::test_bench::{Bench, CHUNK, DEADLINE, DEVICES, Fragile};
+use super::{emptied, restore_check};
+use crate::WorkOptions;
+use crate::shard::{RESTORED_KEY, RESTORED_TABLE};
+use crate::start_tests::until;
+
+/// The bench's disk that is in no ring.
+const OUTSIDE: DeviceId = DeviceId(DEVICES - 1);
+
+impl Bench {
+    /// A node on which the first passes have ended, and no other comes by itself.
+    async fn at_rest() -> Self {
+        let bench = Self::start_with(WorkOptions {
+            idle_pause: Duration::from_millis(20),
+            repair_interval: Duration::from_secs(3600),
+            repair_pause: Duration::ZERO,
+            ..WorkOptions::default()
+        })
+        .await;
+        bench.all_compared().await;
+        until("the first search has ended", async || {
+            let passes = passes::read(bench.client(), DEADLINE).await.unwrap();
+            passes.search_ended_ms.is_some() && passes.scrub_ended_ms.len() == DEVICES as usize
+        })
+        .await;
+        bench
+    }
+
+    async fn all_compared(&self) {
+        until("all devices count as compared", async || {
+            let details = self.client().node_details(DEADLINE).await;
+            let devices = details.values().flatten().flat_map(|details| &details.devices);
+            devices.filter(|device| device.compared_ms.is_some()).count() == DEVICES as usize
+        })
+        .await;
+    }
+
+    /// Writes what a restore writes on top of the backup's records, always of the same backup.
+    async fn restore(&self) {
+        let (client, expect) = (self.client(), RecordCondition::Any);
+        let put = client.put_record(RESTORED_TABLE, RESTORED_KEY, expect, "77".into(), DEADLINE);
+        put.await.unwrap();
+    }
+
+    async fn check(&self) -> RestoreCheck {
+        passes::read(self.client(), DEADLINE).await.unwrap().restore
+    }
+
+    /// The lost chunks at the moment when the check has ended.
+    async fn lost_after_check(&self) -> u64 {
+        until("the check has ended", async || {
+            matches!(self.check().await, RestoreCheck::Ended { backup_ms: 77, .. })
+        })
+        .await;
+        self.summary().await.lost_chunks
+    }
+
+    async fn check_waits_for(&self, device: DeviceId) {
+        until("the check waits for the disk", async || {
+            let name = format!("device {device},");
+            matches!(self.check().await, RestoreCheck::Running { waits_for: Some(what), .. } if what.contains(&name))
+        })
+        .await;
+    }
+
+    /// Commits an object whose data is on no disk.
+    async fn commit_gone(&self) {
+        self.commit(&self.stream_of(PolicyId(0)).0, &[], true).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn heal_1_every_restore_is_checked_also_when_it_is_accepted_at_once() {
+    let bench = Bench::at_rest().await;
+    let (stream, blob, primaries) = bench.blob();
+    bench.store(&blob, &primaries[..1]).await;
+    bench.commit(&stream, &[], true).await;
+    bench.commit_gone().await;
+    assert_eq!(bench.check().await, RestoreCheck::None);
+    bench.restore().await;
+    assert_eq!(bench.lost_after_check().await, 1);
+
+    // The records now say that a check has ended, as those in a later backup do.
+    bench.commit_gone().await;
+    bench.restore().await;
+    restore_check::begin(bench.client(), DEADLINE).await.unwrap();
+    let accepted = bench.client().delete_record(RESTORED_TABLE, RESTORED_KEY, DEADLINE);
+    accepted.await.unwrap();
+    assert_eq!(bench.lost_after_check().await, 2);
+
+    bench.commit_gone().await;
+    bench.restore().await;
+    assert_eq!(bench.lost_after_check().await, 3);
+    bench.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn heal_1_the_check_waits_for_a_silent_disk_until_an_operator_gives_it_up() {
+    let bench = Bench::at_rest().await;
+    let (stream, primaries) = bench.stream_of(PolicyId(0));
+    bench.commit(&stream, &[], true).await;
+    // It is no primary, but a write may have failed over to it.
+    let mut devices = (0..DEVICES - 1).map(DeviceId);
+    let silent = devices.find(|device| !primaries.contains(device)).unwrap();
+    drop(bench.node.devices().remove(silent));
+    drop(bench.node.devices().remove(OUTSIDE));
+    let (client, devices) = (bench.client(), BTreeSet::from([silent]));
+    let fail = |by| client.devices_failed(PolicyId(0), &devices, true, by, DEADLINE);
+    fail(ReportedBy::Watch).await.unwrap();
+    until("the disk is failed over", async || {
+        client.rings(PolicyId(0)).unwrap().state.noticed.len() == 1
+    })
+    .await;
+    bench.restore().await;
+    bench.check_waits_for(silent).await;
+    assert_eq!(bench.summary().await.lost_chunks, 0);
+    fail(ReportedBy::Operator).await.unwrap();
+    assert_eq!(bench.lost_after_check().await, 1);
+    bench.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn heal_1_data_on_a_disk_outside_the_restored_ring_is_found_and_stays_there() {
+    let mut bench = Bench::at_rest().await;
+    let (stream, blob, primaries) = bench.blob();
+    bench.store(&blob, &[OUTSIDE]).await;
+    bench.commit(&stream, &[], true).await;
+    bench.restore().await;
+    assert_eq!(bench.lost_after_check().await, 0);
+    until("its primaries have it", async || {
+        bench.all_hold(&primaries, blob.key).await
+    })
+    .await;
+    bench.queue_is_empty().await;
+
+    // A disk that opens is searched for surplus copies.
+    let (stream, other, primaries) = bench.blob();
+    bench.commit(&stream, &[], true).await;
+    assert!(bench.holds(OUTSIDE, blob.key).await);
+    let joined = Fragile::new();
+    blobs::BlobStore::put(joined.as_ref(), other.clone()).await.unwrap();
+    bench.replace_with(OUTSIDE, Arc::clone(&joined));
+    until("it has sent its copy home", async || {
+        let mut lines = bench.node.status().work.into_iter();
+        lines.any(|line| line.state.contains("queued 0 chunks, sent 3 home"))
+    })
+    .await;
+    assert!(bench.all_hold(&primaries, other.key).await && bench.holds(OUTSIDE, other.key).await);
+    drop(joined);
+    bench.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lost_streams_are_found_behind_more_lost_ranges_than_a_page() {
+    let bench = Bench::at_rest().await;
+    let (mut all, mut lost) = (BTreeSet::new(), BTreeSet::new());
+    for (write, ranges) in [(1, 300), (2, 0), (3, 1), (4, 300), (5, 1)] {
+        let (stream, _) = bench.stream_of(PolicyId(0));
+        let stream = Stream {
+            write: WriteId::new(stream.write.made_ms(), write),
+            size: 300 * u64::from(CHUNK),
+            ..stream
+        };
+        let none = |first| ShortChunks {
+            first,
+            count: 1,
+            devices: Vec::new(),
+        };
+        if write != 4 {
+            all.insert(stream.write);
+            lost.extend((ranges > 0).then_some(stream.write));
+        }
+        let short = (0..ranges).map(none).collect();
+        bench.put(&write.to_string(), Stored { stream, short }).await;
+    }
+    let found = lost_among(bench.client(), bench.bucket.shard, &all, DEADLINE).await;
+    assert_eq!(found, Ok(lost));
+    bench.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn heal_1_a_node_whose_disks_all_came_back_empty_walks_the_metadata_once() {
+    const STREAMS: u64 = 1200;
+    let mut bench = Bench::at_rest().await;
+    let (last, _) = bench.stream_of(PolicyId(0));
+    let last = Stream {
+        write: WriteId::new(last.write.made_ms(), u128::MAX),
+        ..last
+    };
+    bench.commit(&last, &[], true).await;
+    // Empty streams cost repair nothing.
+    let empty = (1..STREAMS).map(|_| Stream {
+        size: 0,
+        ..bench.stream_of(PolicyId(0)).0
+    });
+    let commits = futures::stream::iter(empty).for_each_concurrent(500, async |stream| {
+        bench.commit(&stream, &[], true).await;
+    });
+    commits.await;
+    for device in (0..DEVICES).map(DeviceId) {
+        bench.replace(device);
+    }
+    bench.all_compared().await;
+    let mut lines = bench.node.status().work.into_iter();
+    let walked = lines.find(|line| line.name == emptied::NAME).unwrap().done;
+    assert!((STREAMS..2 * STREAMS).contains(&walked), "{walked} streams were read");
+    until("it is lost", async || bench.summary().await.lost_chunks == 1).await;
+    bench.end().await;
+}

@@ -1,0 +1,144 @@
+//! How far the background checks are, for the status: read from the system shard with five requests, whatever the number
+//! of objects.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use client::{ClusterClient, MetadataPlane, NodeRecord, RecordError};
+use ids::{DeviceId, ShardId};
+use metadata::model::Record;
+
+use super::bookmark::{decode, key_of};
+use super::missing::{SEARCH_TABLE, SearchNote};
+use super::restore_check::{CHECK_KEY, CHECK_TABLE, Check, ShardCheck, due};
+use super::scrub::{SCRUB_TABLE, ScrubNote};
+use crate::shard::{RESTORED_KEY, RESTORED_TABLE};
+
+/// Disks or shards named in one sentence.
+const NAMED_MAX: usize = 20;
+
+/// The state of the background checks. All times are in milliseconds since the Unix epoch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Passes {
+    /// The check of restored metadata against the disks.
+    pub restore: RestoreCheck,
+    /// The oldest end of a shard's last whole search for missing copies; `None` while a shard has had none.
+    pub search_ended_ms: Option<u64>,
+    /// The end of the last whole scrub of each disk that a node has; `None` for a disk that has had none.
+    pub scrub_ended_ms: BTreeMap<DeviceId, Option<u64>>,
+}
+
+/// The check after the latest restore. It does not depend on `metadata accept`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RestoreCheck {
+    /// The metadata was never restored.
+    None,
+    /// More chunks may be lost than the shards have counted.
+    Running {
+        /// When the backup was taken.
+        backup_ms: u64,
+        /// Streams checked so far.
+        checked: u64,
+        /// Streams in the shards that have begun; at least `checked`.
+        streams: u64,
+        /// What holds it up and what to do about that, to follow "waits for".
+        waits_for: Option<String>,
+    },
+    /// The shards have counted all lost chunks.
+    Ended {
+        /// When the backup was taken.
+        backup_ms: u64,
+        /// When the last shard was done.
+        ended_ms: u64,
+    },
+}
+
+/// Reads the state, in two round trips that may each take `deadline`.
+///
+/// # Errors
+/// When the system shard does not respond: the state is then not known.
+pub async fn read(client: &ClusterClient, deadline: Duration) -> Result<Passes, RecordError> {
+    // In this order: accepting a restore records its check, then deletes the restore's record.
+    let restored = client.record(RESTORED_TABLE, RESTORED_KEY, deadline).await?;
+    let (checks, searches, scrubs, nodes) = futures::try_join!(
+        client.records(CHECK_TABLE, "", deadline),
+        client.records(SEARCH_TABLE, "", deadline),
+        client.records(SCRUB_TABLE, "", deadline),
+        client.node_records(deadline),
+    )?;
+    let shards: Vec<ShardId> = (1..=client.key_shards()).map(ShardId).collect();
+    let searches: BTreeMap<String, Record> = searches.into_iter().collect();
+    let searched = |shard: &ShardId| decode::<SearchNote>(&searches.get(&key_of(*shard))?.value).ended_ms;
+    let scrubs = scrubs.iter().filter_map(|(_, record)| ScrubNote::decode(&record.value));
+    let scrubs = scrubs.filter_map(|note| Some((DeviceId(note.device), note.last?.ended_ms?)));
+    let scrubs: BTreeMap<DeviceId, u64> = scrubs.collect();
+    let devices = nodes.iter().flat_map(|node| &node.devices);
+    Ok(Passes {
+        restore: restore_check(restored.as_ref(), &checks.into_iter().collect(), &nodes, &shards),
+        // `None` is less than any time.
+        search_ended_ms: shards.iter().map(searched).min().flatten(),
+        scrub_ended_ms: devices.map(|device| (*device, scrubs.get(device).copied())).collect(),
+    })
+}
+
+/// Sums up the records of the check. Plain function.
+fn restore_check(
+    restored: Option<&Record>,
+    records: &BTreeMap<String, Record>,
+    nodes: &[NodeRecord],
+    shards: &[ShardId],
+) -> RestoreCheck {
+    let record = records.get(CHECK_KEY);
+    let known = record.map(|record| decode::<Check>(&record.value));
+    let due = restored.and_then(|restored| due(restored, known.as_ref(), nodes));
+    let version = record.filter(|_| due.is_none()).map(|record| record.version);
+    let Some(Check { backup_ms, .. }) = due.or(known) else {
+        return RestoreCheck::None;
+    };
+    let (mut notes, mut not_begun) = (Vec::new(), Vec::new());
+    for shard in shards {
+        let note = records.get(&key_of(*shard));
+        match note.map(|record| decode::<ShardCheck>(&record.value)) {
+            Some(note) if Some(note.check) == version => notes.push(note),
+            _ => not_begun.push(*shard),
+        }
+    }
+    let ends: Option<Vec<u64>> = notes.iter().map(|note| note.ended_ms).collect();
+    if let Some(ends) = ends.filter(|_| not_begun.is_empty()) {
+        let ended_ms = ends.into_iter().max().unwrap_or_default();
+        return RestoreCheck::Ended { backup_ms, ended_ms };
+    }
+    RestoreCheck::Running {
+        backup_ms,
+        checked: notes.iter().map(|note| note.checked).sum(),
+        streams: notes.iter().map(|note| note.streams.max(note.checked)).sum(),
+        waits_for: waits_for(&notes, &not_begun),
+    }
+}
+
+fn waits_for(notes: &[ShardCheck], not_begun: &[ShardId]) -> Option<String> {
+    let silent: BTreeSet<&DeviceId> = notes.iter().flat_map(|note| &note.silent).collect();
+    if !silent.is_empty() {
+        return Some(format!(
+            "a response from {}, which may hold data that no other disk has: bring each back, or give it up with `halo \
+             admin device fail NUMBER`, or put an empty disk in its place and run `halo admin device replace NUMBER`",
+            named("device", silent.into_iter())
+        ));
+    }
+    if let Some(error) = notes.iter().find_map(|note| note.error.as_ref()) {
+        return Some(format!("a step that failed and is retried: {error}"));
+    }
+    let leader = "to begin, which needs a leader of this release";
+    (!not_begun.is_empty()).then(|| format!("{} {leader}", named("shard", not_begun.iter())))
+}
+
+fn named(noun: &str, all: impl ExactSizeIterator<Item = impl ToString>) -> String {
+    let count = all.len();
+    let names: Vec<String> = all.take(NAMED_MAX).map(|one| one.to_string()).collect();
+    let names = names.join(", ");
+    match count {
+        1 => format!("{noun} {names}"),
+        0..=NAMED_MAX => format!("{noun}s {names}"),
+        _ => format!("{noun}s {names} and {} more", count - NAMED_MAX),
+    }
+}

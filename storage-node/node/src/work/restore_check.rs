@@ -1,0 +1,250 @@
+//! Checks restored metadata against the disks (HEAL-1). Data that was deleted or overwritten after the backup may have been
+//! reclaimed, and no comparison of disks shows what all of them lack.
+//!
+//! Each shard's leader walks its streams once, at full speed. A chunk that is not readable from its places is searched for on
+//! every disk of the cluster. If it is found, the repair queue gets its holders, which readers use too; otherwise it counts as
+//! lost. The walk waits while that depends on a disk that does not respond. Missing copies of readable chunks are left to
+//! the comparison of disks.
+//!
+//! ```text
+//! table "restore_check", key "check":   Check, in the format of a `bookmark`
+//!                        other keys:    a `bookmark` of ShardCheck for each key shard
+//! ```
+//! A backup contains the records of earlier checks. Versions of records only grow, and a restore writes its record on top of
+//! the backup's, so that record's version tells this restore from all that the backup knows. The check has a record of its
+//! own because `metadata accept` deletes the restore's.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use client::{ClusterClient, LiveRings, MetadataPlane, NodeRecord, RecordError};
+use ids::{DeviceId, ShardId};
+use metadata::command::RecordCondition;
+use metadata::model::Record;
+use metadata::query::{Found, Query};
+use metadata::reply::Refusal;
+use serde::{Deserialize, Serialize};
+
+use super::bookmark::{Bookmark, decode, encode};
+use super::locate::Located;
+use super::lost_streams::lost_among;
+use super::walk::{Position, STREAMS_PER_PAGE};
+use super::{SHARD_DEADLINE, WorkContext, beside, queued_holders};
+use crate::shard::{RESTORED_KEY, RESTORED_TABLE};
+
+pub(super) const CHECK_TABLE: &str = "restore_check";
+pub(super) const CHECK_KEY: &str = "check";
+const NAME: &str = "search for the data of restored metadata";
+/// How often a shard's progress is saved.
+const SAVE_EVERY: Duration = Duration::from_secs(2);
+
+/// What is to be checked.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Check {
+    /// The version of the restore's record.
+    restore: u64,
+    /// When the backup was taken, in milliseconds since the Unix epoch.
+    pub(super) backup_ms: u64,
+    /// The disks that the nodes had when it began.
+    devices: BTreeSet<DeviceId>,
+}
+
+/// The check of one shard.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ShardCheck {
+    /// The version of the [`Check`] record that this belongs to.
+    pub(super) check: u64,
+    /// As in [`Check`].
+    restore: u64,
+    /// Chunks were counted as lost before more disks joined.
+    again: bool,
+    at: Position,
+    /// Streams checked so far, and how many the shard had at the start.
+    pub(super) checked: u64,
+    pub(super) streams: u64,
+    /// The disks that it waits for.
+    pub(super) silent: BTreeSet<DeviceId>,
+    /// Why the last step failed.
+    pub(super) error: Option<String>,
+    /// In milliseconds since the Unix epoch.
+    pub(super) ended_ms: Option<u64>,
+}
+
+/// The check that a restore which is not accepted yet calls for, if that is not the one on record. Disks that have joined
+/// since may hold what counts as lost. Plain function.
+pub(super) fn due(restored: &Record, known: Option<&Check>, nodes: &[NodeRecord]) -> Option<Check> {
+    let devices: BTreeSet<DeviceId> = nodes.iter().flat_map(|node| &node.devices).copied().collect();
+    if known.is_some_and(|known| known.restore == restored.version && devices.is_subset(&known.devices)) {
+        return None;
+    }
+    let backup_ms = str::from_utf8(&restored.value).ok().and_then(|text| text.parse().ok());
+    Some(Check {
+        restore: restored.version,
+        backup_ms: backup_ms.unwrap_or_default(),
+        devices,
+    })
+}
+
+/// Puts the check on record if a restore calls for one. It must have succeeded before the restore's record is deleted.
+///
+/// # Errors
+/// When the system shard does not respond or refuses.
+pub async fn begin(client: &ClusterClient, deadline: Duration) -> Result<(), RecordError> {
+    let Some(restored) = client.record(RESTORED_TABLE, RESTORED_KEY, deadline).await? else {
+        return Ok(());
+    };
+    let record = client.record(CHECK_TABLE, CHECK_KEY, deadline).await?;
+    let known = record.as_ref().map(|record| decode::<Check>(&record.value));
+    let Some(check) = due(&restored, known.as_ref(), &client.node_records(deadline).await?) else {
+        return Ok(());
+    };
+    let expect = record.map_or(RecordCondition::Absent, |record| {
+        RecordCondition::Version(record.version)
+    });
+    match client
+        .put_record(CHECK_TABLE, CHECK_KEY, expect, encode(&check), deadline)
+        .await
+    {
+        // Another process was faster.
+        Ok(_) | Err(RecordError::Refused(Refusal::RecordConflict { .. })) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Begins checks while this node leads the system shard, and carries them out in the key shards that it leads.
+pub(super) async fn run(context: WorkContext) {
+    let has = |table, key| matches!(context.copied_record(table, key), Some(Some(_)));
+    let beginning = async {
+        loop {
+            if context.leads(ShardId::SYSTEM)
+                && has(RESTORED_TABLE, RESTORED_KEY)
+                && let Err(why) = begin(&context.client, SHARD_DEADLINE).await
+            {
+                context.board.failed(NAME, why);
+            }
+            tokio::time::sleep(context.options.idle_pause).await;
+        }
+    };
+    let shards = || {
+        let mut led = context.led_key_shards();
+        led.retain(|_| has(CHECK_TABLE, CHECK_KEY));
+        led
+    };
+    futures::join!(beginning, beside(&context, shards, check_shard));
+}
+
+impl WorkContext {
+    /// A record from this process's copy of the system shard; `None` while the copy is out of date.
+    fn copied_record(&self, table: &str, key: &str) -> Option<Option<Record>> {
+        let (table, key) = (table.to_owned(), key.to_owned());
+        match self.client.query_system_copy(&Query::GetRecord { table, key })? {
+            Ok(Found::Record(record)) => Some(record),
+            _ => None,
+        }
+    }
+
+    /// Until a restore is accepted, a disk that is not in the restored ring keeps its copies: the operator may be
+    /// about to add it again.
+    pub(super) fn keeps_surplus(&self, live: &LiveRings, device: DeviceId) -> bool {
+        live.current.whole.device(device).is_none() && self.copied_record(RESTORED_TABLE, RESTORED_KEY) != Some(None)
+    }
+}
+
+/// Carries out every check in a shard, for as long as this node leads it.
+async fn check_shard(context: WorkContext, shard: ShardId) {
+    let mut bookmark = match Bookmark::<ShardCheck>::load(&context, CHECK_TABLE, shard).await {
+        Ok(bookmark) => bookmark,
+        Err(why) => return context.board.failed(NAME, why),
+    };
+    while context.leads(shard) {
+        let note = &mut bookmark.note;
+        let went_on = step(&context, shard, note).await;
+        note.error = went_on.clone().err();
+        let interval = if note.ended_ms.is_some() {
+            Duration::ZERO
+        } else {
+            SAVE_EVERY
+        };
+        let saved = bookmark.save(&context, interval).await;
+        if let Some(why) = went_on.as_ref().err().or(saved.as_ref().err()) {
+            context.board.failed(NAME, why);
+        }
+        if went_on != Ok(true) {
+            tokio::time::sleep(context.options.idle_pause).await;
+        }
+    }
+}
+
+/// Checks the next page; false when there is none, or it has to wait.
+async fn step(context: &WorkContext, shard: ShardId, note: &mut ShardCheck) -> Result<bool, String> {
+    let Some(record) = context.copied_record(CHECK_TABLE, CHECK_KEY).flatten() else {
+        return Ok(false);
+    };
+    // The copy may be behind what an earlier leader has seen.
+    if note.check < record.version {
+        let (check, summary) = (decode::<Check>(&record.value), context.summary(shard).await?);
+        let again = note.restore == check.restore;
+        // More disks change nothing for a shard that has lost nothing so far.
+        if !again || summary.lost_chunks > 0 {
+            *note = ShardCheck {
+                restore: check.restore,
+                again,
+                streams: summary.streams,
+                ..ShardCheck::default()
+            };
+        }
+        note.check = record.version;
+    }
+    if note.ended_ms.is_some() {
+        return Ok(false);
+    }
+    let page = context.page(shard, note.at, STREAMS_PER_PAGE).await?;
+    note.silent = judge(context, shard, context.locate(&page.chunks).await?, note.again).await?;
+    if !note.silent.is_empty() {
+        let state = format!("shard {shard}: waiting for disks; `halo admin metadata check` names them");
+        context.board.state(NAME, state);
+        return Ok(false);
+    }
+    note.checked += page.streams;
+    match page.next {
+        Some(next) => note.at = next,
+        None => note.ended_ms = Some(context.clock.now_ms()),
+    }
+    context.board.done(NAME, page.streams);
+    let state = format!("shard {shard}: checked {} streams", note.checked);
+    context.board.state(NAME, state);
+    Ok(true)
+}
+
+/// Tells the repair queue which chunks lie elsewhere and which are lost. Returns the disks without which some cannot be judged.
+async fn judge(
+    context: &WorkContext,
+    shard: ShardId,
+    mut chunks: Vec<Located>,
+    again: bool,
+) -> Result<BTreeSet<DeviceId>, String> {
+    // A disk that has joined sends its copies to their places by itself, so lost chunks may be back already.
+    let mut were_lost = BTreeSet::new();
+    if again {
+        let writes = chunks.iter().map(|chunk| chunk.key.id.write).collect();
+        were_lost = lost_among(&context.client, shard, &writes, SHARD_DEADLINE).await?;
+    }
+    chunks.retain(|chunk| !chunk.is_readable() || were_lost.contains(&chunk.key.id.write));
+    let in_place: Vec<bool> = chunks.iter().map(Located::is_readable).collect();
+    context.search_everywhere(&mut chunks).await?;
+    let judged = chunks.iter().filter(|chunk| chunk.verdict().is_some());
+    let writes = judged.map(|chunk| chunk.key.id.write).collect();
+    let queued = context.queued(shard, writes).await?;
+    let (mut marks, mut silent) = (Vec::new(), BTreeSet::new());
+    for (chunk, in_place) in chunks.into_iter().zip(in_place) {
+        let known = queued_holders(queued.of(chunk.key), chunk.key.id.number());
+        match chunk.verdict() {
+            None => silent.extend(chunk.silent),
+            Some(_) if in_place && !known.is_some_and(<[DeviceId]>::is_empty) => {}
+            Some(holders) if known == Some(holders.as_slice()) => {}
+            Some(holders) => marks.push((chunk.key, holders)),
+        }
+    }
+    context.enqueue(shard, marks).await?;
+    Ok(silent)
+}
