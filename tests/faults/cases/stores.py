@@ -151,7 +151,7 @@ def restored_after_reclaim(world):
         s3.delete_object(Bucket="versions", Key="key", VersionId=old)
         s3.abort_multipart_upload(Bucket="copies", Key="open", UploadId=upload)
         gone |= {("versions", "key", old, None), ("copies", "open", None, upload)}
-        wait_for(lambda: cluster.status()["deleted_streams"] == 0, 60, "the old data to be reclaimed", cluster.status)
+        wait_reclaimed(cluster)
 
         restore(cluster, backup)
         cluster.up()
@@ -168,7 +168,7 @@ def restored_after_reclaim(world):
         later = back_up(cluster, world.folder / "later")
         cluster.boto().delete_object(Bucket="coded", Key="kept")
         gone.add(("coded", "kept", "null", None))
-        wait_for(lambda: cluster.status()["deleted_streams"] == 0, 60, "the old data to be reclaimed", cluster.status)
+        wait_reclaimed(cluster)
         restore(cluster, later)
         disk = cluster.data / "node-3" / "device-0"
         unmounted = disk.rename(disk.with_name("unmounted"))
@@ -274,6 +274,18 @@ def put_parts(s3, bucket, key):
     bodies = enumerate((b"p" * PART_BYTES, body(key)), 1)
     parts = [{"PartNumber": n, "ETag": s3.upload_part(**which, PartNumber=n, Body=part)["ETag"]} for n, part in bodies]
     s3.complete_multipart_upload(**which, MultipartUpload={"Parts": parts})
+
+
+def wait_reclaimed(cluster):
+    s3 = cluster.boto()
+
+    def is_reclaimed():
+        # The delay runs by shard time, which an idle shard advances only now and then.
+        for bucket in ("copies", "coded", "versions"):
+            s3.put_object(Bucket=bucket, Key="tick", Body=b"")
+        return cluster.status()["deleted_streams"] == 0
+
+    wait_for(is_reclaimed, 60, "the old data to be reclaimed", cluster.status)
 
 
 def back_up(cluster, folder):
