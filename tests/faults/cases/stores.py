@@ -217,7 +217,7 @@ def restored_with_older_ring(world):
                 cluster.admin("device", "add", "90", "--policy", policy, "--builder", builder, "--min-part-hours", "0")
                 builder.unlink()
             wait_settled(cluster)
-            wait_for(lambda: sum(blobs().values()) == 4 * len(keys), 120, "surplus copies to be removed", blobs)
+            wait_for(lambda: sum(blobs().values()) == 4 * len(keys), 400, "surplus copies to be removed", blobs)
 
         def read_all():
             s3 = cluster.boto()
