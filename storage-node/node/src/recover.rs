@@ -173,10 +173,15 @@ impl Coordinator {
 
     /// All other nodes that this one knows.
     pub(crate) fn others(&self) -> Vec<NodeId> {
-        let mut nodes = self.book.nodes();
-        nodes.retain(|node| *node != self.node);
-        nodes
+        others(&self.book, self.node)
     }
+}
+
+/// The nodes in `book` other than `me`.
+pub(crate) fn others(book: &AddressBook, me: NodeId) -> Vec<NodeId> {
+    let mut nodes = book.nodes();
+    nodes.retain(|node| *node != me);
+    nodes
 }
 
 fn unasked(why: &WireError) -> StoreReport {

@@ -22,6 +22,7 @@ use wire::admin::{AdminAnswer, AdminCall};
 use wire::status::{NodeStatus, ShardStatus};
 
 use super::node_note::NoteFile;
+use super::recover::others;
 use super::work::WorkContext;
 use crate::backends::Folders;
 use crate::shard::{Newcomer, RESTORED_KEY, RESTORED_TABLE, VOTERS_WANTED, holds_store};
@@ -237,7 +238,7 @@ fn led_without<'a>(lines: &[&'a ShardStatus], shard: ShardId) -> Result<&'a Shar
 /// Has every leader take this node out.
 async fn dismiss(context: &WorkContext) -> Result<(), String> {
     let me = context.node;
-    for node in others(context) {
+    for node in others(context.client.book(), me) {
         let call = AdminCall::Dismiss { node: me };
         if let Ok(AdminAnswer::Failed(why)) = context.client.admin(node, &call, CHANGE_WITHIN).await {
             return Err(format!("node {node}: {why}"));
@@ -323,15 +324,9 @@ async fn welcome(context: &WorkContext, node: NodeId) -> Result<(), String> {
     }
 }
 
-fn others(context: &WorkContext) -> Vec<NodeId> {
-    let mut nodes = context.client.book().nodes();
-    nodes.retain(|node| *node != context.node);
-    nodes
-}
-
 /// What the others that answer say of themselves.
 async fn reports(context: &WorkContext) -> Vec<NodeStatus> {
-    let asked = others(context)
+    let asked = others(context.client.book(), context.node)
         .into_iter()
         .map(|node| context.client.node_status(node, ANSWER_WITHIN));
     let answered = futures::future::join_all(asked).await;

@@ -9,13 +9,11 @@
 //!
 //! Knows: this node's store and shards. Must not know: how the others are asked (`node::rejoin`).
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
-use ids::{NodeId, ShardId};
+use ids::NodeId;
 
 use super::balance::Led;
 use super::group::ShardGroup;
+use super::groups::Groups;
 use super::shards::Shards;
 use super::store_identity;
 
@@ -30,9 +28,9 @@ impl ShardGroup {
 }
 
 /// Hands the shards that `me` leads over to voters that take them. One whose store is damaged too does not.
-pub(super) async fn hand_over_all(groups: &BTreeMap<ShardId, Arc<ShardGroup>>, me: NodeId, led: &[Led]) {
+pub(super) async fn hand_over_all(groups: &Groups, me: NodeId, led: &[Led]) {
     for led in led {
-        let Some(group) = groups.get(&led.shard) else { continue };
+        let Some(group) = groups.get(led.shard) else { continue };
         for target in led.well.iter().filter(|node| **node != me) {
             if group.hand_over(*target).await {
                 break;

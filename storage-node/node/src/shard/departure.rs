@@ -16,7 +16,6 @@
 //! Knows: one replica and its peers. Must not know: why somebody asks (`renewal`, `node::work`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use futures::StreamExt;
 use ids::{NodeId, ShardId};
@@ -25,6 +24,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::envelope::{UpkeepAnswer, UpkeepMessage};
+use super::feed::HISTORY_APART;
 use super::group::ShardGroup;
 use super::layout;
 use super::shards::Shards;
@@ -42,6 +42,11 @@ pub(crate) struct Members {
     pub(crate) at: LogId,
     /// Voters and learners.
     pub(crate) nodes: BTreeSet<NodeId>,
+}
+
+/// Whether a log that ends at `last` has come as far as `at`. After a recovery it may continue in a lower term.
+pub(super) fn reaches(last: Option<LogId>, at: LogId) -> bool {
+    last.is_some_and(|last| last >= at || last.index / HISTORY_APART > at.index / HISTORY_APART)
 }
 
 /// The shards that this node knows to have gone on without it.
@@ -96,7 +101,7 @@ impl Departures {
     /// whether it has.
     async fn end(&self, shard: ShardId, last: Option<LogId>) -> Result<bool, StoreFailed> {
         let _noting = self.noting.lock().await;
-        if self.of(shard).is_some_and(|known| last < Some(known.at)) {
+        if self.of(shard).is_some_and(|known| !reaches(last, known.at)) {
             return Ok(false);
         }
         let mut set = WriteSet::new();
@@ -113,24 +118,29 @@ impl Departures {
 }
 
 impl Shards {
-    /// Asks whether shards have gone on without this node: those whose replica here stands for election.
+    /// Asks whether shards have gone on without this node, and removes the replicas that others have replaced.
     pub async fn look_for_departures(&self) {
         let Ok(running) = self.running() else { return };
         let me = running.node.identity.node;
-        let stands = |group: &&Arc<ShardGroup>| {
-            group.metrics().state == ServerState::Candidate && group.node.departures.of(group.shard).is_none()
-        };
-        let standing = running.groups.values().filter(stands);
-        let looks = standing.map(|group| async move {
-            if let Err(e) = group.went_on_without(me).await {
+        let looks = running.groups.iter().map(|group| async move {
+            if group.may_have_left()
+                && let Err(e) = group.went_on_without(me).await
+            {
                 tracing::warn!(shard = %group.shard, error = %e, "that this node left the shard was not noted");
             }
         });
         futures::future::join_all(looks).await;
+        self.remove_replaced(&running).await;
     }
 }
 
 impl ShardGroup {
+    /// A replica that has missed its removal stands for election; one that has seen it, or never voted, is a learner.
+    fn may_have_left(&self) -> bool {
+        let is_outside = matches!(self.metrics().state, ServerState::Candidate | ServerState::Learner);
+        is_outside && self.last_entry().is_some() && self.node.departures.of(self.shard).is_none()
+    }
+
     /// Whether the shard has gone on without this node and without `other`. If so, this replica is silent when the call
     /// returns.
     ///
@@ -178,7 +188,7 @@ impl ShardGroup {
     /// Whether a candidate with entries up to `last` lacks some that this replica should have and has not. One that has them
     /// all gets its vote: with the others gone, nobody else could bring them.
     pub(super) async fn lets_forget(&self, last: Option<LogId>) -> bool {
-        let lacks = |known: Members| last < Some(known.at);
+        let lacks = |known: Members| !reaches(last, known.at);
         self.is_left_behind().await && self.node.departures.of(self.shard).is_some_and(lacks)
     }
 
@@ -192,10 +202,18 @@ impl ShardGroup {
             .into_iter()
             .partition(|node| listed.contains(node));
         let asked = futures::stream::iter(likely.into_iter().chain(others))
-            .map(|node| self.tell(node, &UpkeepMessage::Members))
+            .map(|node| self.members_told_by(node))
             .buffer_unordered(ASKED_AT_ONCE)
-            .filter_map(|answer| async { told(answer.ok()?) });
+            .filter_map(std::future::ready);
         std::pin::pin!(asked).next().await
+    }
+
+    /// Who belongs to the shard now, if `node` proves that its replica is up to date.
+    pub(super) async fn members_told_by(&self, node: NodeId) -> Option<Members> {
+        match self.tell(node, &UpkeepMessage::Members).await {
+            Ok(UpkeepAnswer::Members(members)) => members,
+            _ => None,
+        }
     }
 
     /// Who belongs to the shard now; none when this replica cannot prove it.
@@ -204,12 +222,5 @@ impl ShardGroup {
         let applied = self.state.applied();
         let nodes = applied.membership.nodes().map(|(id, _)| NodeId(*id)).collect();
         applied.last.map(|at| Members { at, nodes })
-    }
-}
-
-fn told(answer: UpkeepAnswer) -> Option<Members> {
-    match answer {
-        UpkeepAnswer::Members(members) => members,
-        _ => None,
     }
 }

@@ -40,7 +40,8 @@ impl ShardGroup {
     /// [`ShardFault`].
     pub(crate) async fn initialize(&self, members: &BTreeSet<NodeId>) -> Result<(), ShardFault> {
         self.check_runs()?;
-        if self.is_initialized() {
+        // A replica that was removed is empty too.
+        if self.is_initialized() || self.node.departures.of(self.shard).is_some() {
             return Ok(());
         }
         let members: BTreeMap<u64, EmptyNode> = members.iter().map(|node| (node.0, EmptyNode::default())).collect();

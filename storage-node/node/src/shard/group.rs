@@ -37,7 +37,7 @@ use super::rounds::{AnyRound, LeaderRound};
 use super::shard_rows::ShardRows;
 use super::stamp::ShardTime;
 use super::state::ShardState;
-use super::types::{Raft, RaftMetrics};
+use super::types::{LogId, Raft, RaftMetrics};
 use crate::shard::node_parts::Node;
 use crate::shard::{ReadPurpose, StoreFailed};
 
@@ -276,6 +276,11 @@ impl ShardGroup {
         Ok(())
     }
 
+    /// The newest entry in the log or the rows; `None` for an empty replica.
+    pub(super) fn last_entry(&self) -> Option<LogId> {
+        self.log.last().max(self.state.applied().last)
+    }
+
     /// True once the shard has members.
     pub(crate) fn is_initialized(&self) -> bool {
         self.raft
@@ -294,7 +299,7 @@ impl ShardGroup {
     pub(crate) async fn add_learner(&self, node: NodeId) -> Result<(), ShardFault> {
         self.check_leads()?;
         if self.node.peers.is_dismissed(node) {
-            self.node.tell_if_given_up(node).await;
+            self.node.tell_if_given_up(node, self.shard).await;
             let reason = format!("the metadata store of node {node} is gone and no other one is known here yet");
             return Err(ShardFault::Unavailable(reason));
         }

@@ -152,6 +152,11 @@ impl ShardLog {
         self.inner.tail.lock().last
     }
 
+    /// Whether a clone exists.
+    pub(super) fn is_shared(&self) -> bool {
+        Arc::strong_count(&self.inner) > 1
+    }
+
     /// The last index that may be purged; see [`LogSizes::purge_upto`].
     pub(crate) fn purge_upto(&self, limits: LogLimits, applied: u64, held: Option<u64>) -> Option<u64> {
         let now_ms = milliseconds(self.inner.opened.elapsed());
@@ -295,7 +300,7 @@ impl Tail {
 }
 
 /// Removes the entries below `first`, a bounded number per batch.
-fn remove_below(store: &dyn RowStore, shard: ShardId, first: u64) -> Result<(), StoreFailed> {
+pub(super) fn remove_below(store: &dyn RowStore, shard: ShardId, first: u64) -> Result<(), StoreFailed> {
     let (from, until) = (layout::log(shard, 0), layout::log(shard, first));
     let mut next = from;
     loop {

@@ -30,7 +30,8 @@
 //! so quarantines itself. It comes back as a new member, with an empty store and a new incarnation: the steps are in
 //! `renewal`, the table of verdicts in `store_identity`, the file in `synced_note`. Where no majority is left an operator
 //! decides: `recovery`. A replica whose rows alone went wrong takes those anew, without all this: `comparing`. One that
-//! cannot read some of its rows counts until the others can do without it: `damage`.
+//! cannot read some of its rows counts until the others can do without it: `damage`. One whose node has left the shard falls
+//! silent (`departure`) and is then erased (`removal`).
 //!
 //! # What follows from openraft 0.9
 //! - It awaits each append, so throughput comes from packing ([`Packing`]).
@@ -58,6 +59,7 @@ mod feed;
 mod founding;
 mod freshness;
 mod group;
+mod groups;
 mod handover;
 mod identity_row;
 mod incoming;
@@ -76,6 +78,7 @@ mod pool;
 mod read_index;
 mod recovery;
 mod recovery_plan;
+mod removal;
 mod renewal;
 mod reopening;
 mod restore;

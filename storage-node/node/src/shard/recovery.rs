@@ -76,7 +76,7 @@ impl Shards {
             Err(ShardFault::Quarantined(why)) => return StoreReport::Lost(quarantine.unwrap_or(why)),
             Err(why) => return StoreReport::Hidden(format!("node {me}: {why}")),
         };
-        let groups: Vec<_> = running.groups.values().cloned().collect();
+        let groups: Vec<_> = running.groups.iter().collect();
         let read = threads::blocking(move || groups.iter().filter_map(|group| replica(group)).collect()).await;
         let report = match read {
             Ok(replicas) => StoreReport::Read(StoreSurvey {
@@ -173,11 +173,12 @@ impl Shards {
 }
 
 impl Node {
-    /// A node without replicas sends no Raft message, so it learns only from one that its store was given up.
-    pub(super) async fn tell_if_given_up(&self, node: NodeId) {
+    /// A node without replicas sends no Raft message, so it learns only from one that its store was given up. This node
+    /// leads `shard`: in one that it has left it sends none either.
+    pub(super) async fn tell_if_given_up(&self, node: NodeId, shard: ShardId) {
         if self.peers.awaits_new_store(node) {
             let (kind, message) = (CallKind::RaftVote, VoteMessage::Room);
-            let told = self.exchange::<_, VoteAnswer>(node, ShardId::SYSTEM, kind, &message, ANSWER_WITHIN);
+            let told = self.exchange::<_, VoteAnswer>(node, shard, kind, &message, ANSWER_WITHIN);
             drop(told.await);
         }
     }
@@ -212,7 +213,7 @@ fn replica(group: &ShardGroup) -> Option<(ShardId, Replica)> {
     };
     let voters = membership.membership().get_joint_config().iter();
     let replica = Replica {
-        last: position(group.log.last().max(applied.last)?),
+        last: position(group.last_entry()?),
         time_ms: time_of(&group.state, group.shard).ok()?,
         voters: voters.map(|set| set.iter().copied().map(NodeId).collect()).collect(),
         behind: group
@@ -235,12 +236,12 @@ async fn check(running: &Running, plan: &RecoveryPlan) -> Result<BTreeMap<ShardI
     if !plan.shards.iter().any(|one| one.source == me) || plan.given_up.contains_key(&me) {
         return Err(ShardFault::BadCall(format!("the plan takes no shard from node {me}")));
     }
-    let checks = running.groups.values().map(|group| async move {
-        let (shard, last) = (group.shard, group.log.last().max(group.state.applied().last));
+    let checks = running.groups.iter().map(|group| async move {
+        let (shard, last) = (group.shard, group.last_entry());
         let changed = || ShardFault::Unavailable(format!("shard {shard} has changed since the recovery was planned"));
         match plan.shards.iter().find(|one| one.shard == shard) {
             Some(one) if one.source == me => {
-                let has_majority = answers(group).await || group.members_as_told().await.is_some();
+                let has_majority = answers(&group).await || group.members_as_told().await.is_some();
                 if has_majority || last.map(position) != Some(one.last) {
                     return Err(changed());
                 }
@@ -296,7 +297,7 @@ async fn tell_others(node: &Node, stores: BTreeMap<NodeId, Option<u128>>, plan: 
 async fn released(running: &Running) -> Result<(), ShardFault> {
     let waiting = async {
         // The group itself, and nobody else.
-        while running.groups.values().any(|group| Arc::strong_count(&group.state) > 1) {
+        while running.groups.iter().any(|group| Arc::strong_count(&group.state) > 1) {
             tokio::time::sleep(LOOK).await;
         }
     };

@@ -164,16 +164,11 @@ impl Shards {
             return BTreeSet::new();
         };
         let me = running.node.identity.node.0;
-        let counts = |group: &&Arc<ShardGroup>| {
+        let counts = |group: &Arc<ShardGroup>| {
             let membership = group.state.applied().membership;
             membership.voter_ids().any(|voter| voter == me)
         };
-        running
-            .groups
-            .values()
-            .filter(counts)
-            .map(|group| group.shard)
-            .collect()
+        running.groups.iter().filter(counts).map(|group| group.shard).collect()
     }
 
     /// Takes a node out of every shard this node leads, because its store is gone. Returns how many shards that were.
@@ -185,7 +180,7 @@ impl Shards {
         refuse_living(&running.node, node)?;
         running.node.peers.note_dismissed(node);
         let mut changed = 0;
-        for group in running.groups.values().filter(|group| group.leads()) {
+        for group in running.groups.iter().filter(|group| group.leads()) {
             changed += usize::from(group.dismiss(node).await?);
         }
         Ok(changed)
@@ -212,7 +207,7 @@ impl Shards {
             return Err(ShardFault::Unavailable(reason));
         }
         refuse_living(&running.node, node)?;
-        for group in running.groups.values() {
+        for group in running.groups.iter() {
             let counted = group.metrics().membership_config.nodes().any(|(id, _)| *id == node.0);
             if counted && !votes_in.contains(&group.shard) && !group.went_on_without(node).await.map_err(fatal)? {
                 let reason = format!(
@@ -232,7 +227,7 @@ impl Shards {
     pub async fn admit(&self, node: NodeId) -> Result<usize, ShardFault> {
         let running = self.running()?;
         let mut changed = 0;
-        for group in running.groups.values().filter(|group| group.leads()) {
+        for group in running.groups.iter().filter(|group| group.leads()) {
             let mut voters = group.voters();
             if voters.len() >= VOTERS_WANTED || !voters.insert(node) {
                 continue;

@@ -44,6 +44,7 @@ use wire::calls::{ReadFrom, ShardFault};
 use super::balance::Led;
 use super::envelope::{RaftFault, VoteAnswer, VoteMessage};
 use super::group::ShardGroup;
+use super::groups::Groups;
 use super::options::ShardOptions;
 use super::{opening, shrinking};
 use crate::shard::node_parts::{Node, PeerFault};
@@ -294,7 +295,7 @@ impl ShardGroup {
 /// Looks at the own disk by `ask`, which may block, and asks the voters of the shards led here, until `stop`.
 pub(crate) async fn look_after(
     node: Arc<Node>,
-    groups: Arc<BTreeMap<ShardId, Arc<ShardGroup>>>,
+    groups: Arc<Groups>,
     ask: Arc<dyn Fn() -> io::Result<DiskSpace> + Send + Sync>,
     stop: CancellationToken,
 ) {
@@ -314,11 +315,15 @@ pub(crate) async fn look_after(
     };
     let voters = async {
         loop {
-            let led = groups.values().filter(|group| group.leads());
-            let asked: BTreeSet<NodeId> = led.flat_map(|group| group.voters()).collect();
-            let others = asked.into_iter().filter(|voter| *voter != node.identity.node);
+            // Each is asked in a shard that this node leads: in one that it has left it sends nothing.
+            let mut asked = BTreeMap::new();
+            for group in groups.iter().filter(|group| group.leads()) {
+                asked.extend(group.voters().into_iter().map(|voter| (voter, group.shard)));
+            }
+            asked.remove(&node.identity.node);
             let node = &node;
-            let answers = others.map(|voter| async move { Some((voter, room_of(node, voter).await?)) });
+            let ask = |(voter, shard)| async move { Some((voter, room_of(node, voter, shard).await?)) };
+            let answers = asked.into_iter().map(ask);
             let answers = futures::future::join_all(answers).await;
             *node.rooms.others.lock() = answers.into_iter().flatten().collect();
             tokio::time::sleep(LOOK).await;
@@ -328,15 +333,8 @@ pub(crate) async fn look_after(
         .await;
 }
 
-async fn room_of(node: &Node, voter: NodeId) -> Option<Room> {
-    // Every node holds a replica of the system shard.
-    let asked = node.call_peer(
-        voter,
-        ShardId::SYSTEM,
-        CallKind::RaftVote,
-        &VoteMessage::Room,
-        ANSWER_WITHIN,
-    );
+async fn room_of(node: &Node, voter: NodeId, shard: ShardId) -> Option<Room> {
+    let asked = node.call_peer(voter, shard, CallKind::RaftVote, &VoteMessage::Room, ANSWER_WITHIN);
     match asked.await {
         Ok(VoteAnswer::Room(room)) => Some(room),
         // An older release does not know the question.

@@ -74,7 +74,7 @@ impl Running {
         if let Err(fault) = self.node.check_sender(&header, peer.node, kind).await {
             return self.answer(&Err::<(), _>(fault));
         }
-        let Some(group) = self.groups.get(&header.shard) else {
+        let Some(group) = self.groups.get(header.shard) else {
             return self.answer(&Err::<(), _>(RaftFault::NoSuchShard));
         };
         match kind {

@@ -2,7 +2,7 @@
 //!
 //! Knows: which shards there are. Must not know: what is in them, and how calls travel.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -26,6 +26,7 @@ use super::balance::{Balance, home};
 use super::departure::Departures;
 use super::feed::SystemFeed;
 use super::group::ShardGroup;
+use super::groups::Groups;
 use super::opening::{self, OpenError, Opened, open};
 use super::options::{Damage, ShardOptions};
 use super::peers::Peers;
@@ -37,6 +38,7 @@ use super::store_identity::StoreIdentity;
 use super::writer::Writer;
 use super::{damage, late_store, watch as watching};
 use crate::open_files::wait_until_closed;
+use crate::shard::StoreFailed;
 use crate::shard::node_parts::{Node, Pools};
 
 /// Threads that answer queries.
@@ -89,7 +91,7 @@ pub(super) enum Life {
 /// A node whose store is sound.
 pub(crate) struct Running {
     pub(crate) node: Arc<Node>,
-    pub(crate) groups: Arc<BTreeMap<ShardId, Arc<ShardGroup>>>,
+    pub(crate) groups: Arc<Groups>,
     feed: Arc<SystemFeed>,
     stop: CancellationToken,
     _stop_on_drop: DropGuard,
@@ -254,12 +256,12 @@ impl Shards {
             return Ok(());
         }
         let all: Vec<NodeId> = members.iter().copied().collect();
-        for (shard, group) in running.groups.iter() {
-            if home(*shard, &all) == Some(running.node.identity.node) {
+        for group in running.groups.iter() {
+            if home(group.shard, &all) == Some(running.node.identity.node) {
                 group.initialize(members).await?;
                 continue;
             }
-            let (group, members, stop) = (Arc::clone(group), members.clone(), running.stop.clone());
+            let (members, stop) = (members.clone(), running.stop.clone());
             tokio::spawn(async move {
                 tokio::select! {
                     () = stop.cancelled() => {}
@@ -369,8 +371,8 @@ impl Shards {
         let Ok(running) = self.running() else {
             return Vec::new();
         };
-        let founded = running.groups.iter().filter(|(_, group)| group.has_founded());
-        founded.map(|(shard, _)| *shard).collect()
+        let founded = running.groups.iter().filter(|group| group.has_founded());
+        founded.map(|group| group.shard).collect()
     }
 
     /// Forgets that this node founded a shard: what follows from that is done.
@@ -430,11 +432,7 @@ impl Shards {
     }
 
     pub(crate) fn group(&self, shard: ShardId) -> Result<Arc<ShardGroup>, ShardFault> {
-        self.running()?
-            .groups
-            .get(&shard)
-            .cloned()
-            .ok_or(ShardFault::NoSuchShard)
+        self.running()?.groups.get(shard).ok_or(ShardFault::NoSuchShard)
     }
 }
 
@@ -442,7 +440,7 @@ impl Running {
     /// Stops every Raft in good order.
     pub(super) async fn end(&self) {
         self.stop.cancel();
-        for group in self.groups.values() {
+        for group in self.groups.iter() {
             group.exports.close_all();
             if let Err(e) = group.raft.shutdown().await {
                 tracing::warn!(shard = %group.shard, error = %e, "raft did not stop in good order");
@@ -453,15 +451,14 @@ impl Running {
 
     pub(super) async fn start(node: Arc<Node>) -> Result<Self, OpenError> {
         let feed = Arc::new(SystemFeed::new());
-        let mut groups = BTreeMap::new();
+        let groups = Arc::new(Groups::default());
         for shard in (0..=node.options.key_shards).map(ShardId) {
             let feed = (shard == ShardId::SYSTEM).then(|| Arc::clone(&feed));
-            groups.insert(shard, Arc::new(ShardGroup::open(Arc::clone(&node), shard, feed).await?));
+            groups.insert(Arc::new(ShardGroup::open(Arc::clone(&node), shard, feed).await?));
         }
-        for group in groups.values() {
+        for group in groups.iter() {
             group.raft.runtime_config().elect(node.quarantined().is_none());
         }
-        let groups = Arc::new(groups);
         let stop = CancellationToken::new();
         // One that is examined takes no part that could be looked after.
         if node.quarantined().is_none() {
@@ -485,6 +482,18 @@ impl Running {
         })
     }
 
+    /// Starts a replica in the place of one that has stopped.
+    pub(super) async fn open_group(&self, shard: ShardId) -> Result<(), StoreFailed> {
+        let feed = (shard == ShardId::SYSTEM).then(|| Arc::clone(&self.feed));
+        let group = ShardGroup::open(Arc::clone(&self.node), shard, feed).await?;
+        self.groups.insert(Arc::new(group));
+        // A stop or a quarantine in the meantime has missed this replica.
+        if self.stop.is_cancelled() || self.node.quarantined().is_some() {
+            shut_down(&self.groups).await;
+        }
+        Ok(())
+    }
+
     fn status(&self) -> ShardsStatus {
         ShardsStatus {
             node: self.node.identity.node,
@@ -494,7 +503,7 @@ impl Running {
             syncs: self.node.writer.syncs(),
             synced_jobs: self.node.writer.jobs(),
             clock_offsets_ms: self.node.peers.clock_offsets(self.node.clock.now_ms()),
-            shards: self.groups.values().map(|group| group.status()).collect(),
+            shards: self.groups.iter().map(|group| group.status()).collect(),
         }
     }
 }
@@ -511,7 +520,7 @@ async fn initialize_late(group: &ShardGroup, members: &BTreeSet<NodeId>) {
 }
 
 /// Looks at every shard again and again until `stop`; a quarantine in between stops their Raft.
-async fn look_after(node: Arc<Node>, groups: Arc<BTreeMap<ShardId, Arc<ShardGroup>>>, stop: CancellationToken) {
+async fn look_after(node: Arc<Node>, groups: Arc<Groups>, stop: CancellationToken) {
     let (mut balance, mut clock_off) = (Balance::default(), false);
     let (started, mut left) = (Instant::now(), None::<Instant>);
     let mut quarantine = node.quarantine.subscribe();
@@ -521,10 +530,10 @@ async fn look_after(node: Arc<Node>, groups: Arc<BTreeMap<ShardId, Arc<ShardGrou
             () = quarantined(&mut quarantine) => return shut_down(&groups).await,
             () = tokio::time::sleep(node.options.upkeep.interval) => {}
         }
-        for group in groups.values() {
+        for group in groups.iter() {
             group.upkeep().await;
         }
-        let led: Vec<_> = groups.values().filter_map(|group| group.led()).collect();
+        let led: Vec<_> = groups.iter().filter_map(|group| group.led()).collect();
         let off = led.iter().any(|led| led.clock_off);
         if off && !clock_off {
             let offsets = node.peers.clock_offsets(node.clock.now_ms());
@@ -543,7 +552,7 @@ async fn look_after(node: Arc<Node>, groups: Arc<BTreeMap<ShardId, Arc<ShardGrou
         }
         let handover = balance.look(me, &led, started.elapsed(), node.options.upkeep.settle);
         let handover = handover.or_else(|| node.rooms.refuge(me, &led, node.options.upkeep.settle));
-        if let Some((group, target)) = handover.and_then(|(shard, target)| Some((groups.get(&shard)?, target))) {
+        if let Some((group, target)) = handover.and_then(|(shard, target)| Some((groups.get(shard)?, target))) {
             group.hand_over(target).await;
         }
     }
@@ -554,8 +563,8 @@ async fn quarantined(state: &mut watch::Receiver<Option<String>>) {
     let _ = state.wait_for(Option::is_some).await;
 }
 
-async fn shut_down(groups: &BTreeMap<ShardId, Arc<ShardGroup>>) {
-    for group in groups.values() {
+async fn shut_down(groups: &Groups) {
+    for group in groups.iter() {
         if group.metrics().state != ServerState::Shutdown {
             let _ = group.raft.shutdown().await;
         }

@@ -23,6 +23,8 @@ pub(crate) async fn page(group: &ShardGroup, feed: &SystemFeed, call: WatchCall)
     }
     match call.from {
         WatchFrom::Nothing => dump(group, feed, None).await,
+        // An outdated or removed replica would end another one's dump with rows missing.
+        WatchFrom::Dump { index, .. } if group.state.next_index() <= index => Ok(to_be_made_anew()),
         WatchFrom::Dump { index, family, key } => dump(group, feed, Some((index, family, key))).await,
         WatchFrom::Index(index) => {
             let wait = Duration::from_millis(call.wait_ms.into()).min(WAIT_MAX);

@@ -13,6 +13,7 @@ mod members;
 mod odd_replica;
 mod quarantine;
 mod recovery;
+mod removal;
 mod renewal;
 mod speed;
 mod writes;

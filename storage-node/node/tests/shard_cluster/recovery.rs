@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ids::{NodeId, ShardId};
-use node::shard::{Newcomer, NoPlan, RecoveryPlan, ShardOptions};
+use node::shard::{Newcomer, NoPlan, RecoveryPlan, ShardOptions, plan_recovery};
 use wire::status::ShardRole;
 
 use crate::kit::{Cluster, SYSTEM};
@@ -76,6 +76,25 @@ async fn dur_5_nodes_given_up_by_a_recovery_come_back_and_take_nothing_away() {
     cluster.stop(KEPT).await;
     holds(&cluster, "after").await;
     overwrite(&cluster, "later").await;
+}
+
+/// Two coordinators that cannot reach each other may send the same plan.
+#[tokio::test(flavor = "multi_thread")]
+async fn dur_5_a_plan_that_arrives_twice_at_once_is_carried_out_once() {
+    let cluster = written_to().await;
+    for node in LOST {
+        cluster.stop(node).await;
+    }
+    let kept = cluster.node(KEPT);
+    let planned = || async { plan_recovery(0, &[(KEPT, kept.survey().await)].into(), None).ok() };
+    let plan = cluster.until_async("the majority is gone", planned).await;
+    let (first, second) = tokio::join!(kept.recover(plan.clone()), kept.recover(plan));
+    let refusals: Vec<_> = [first, second].into_iter().filter_map(Result::err).collect();
+    assert!(
+        matches!(&refusals[..], [why] if why.to_string().contains("has changed since")),
+        "{refusals:?}"
+    );
+    holds(&cluster, "value").await;
 }
 
 /// Such a node takes a refusal for a peer's old knowledge of the store before, and makes itself known.
