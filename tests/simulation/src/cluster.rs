@@ -12,7 +12,7 @@ use devices::DeviceOptions;
 use ids::{ClusterId, DeviceId, NodeId, PolicyId, ShardId};
 use metadata::query::{Found, Query};
 use node::backends::Backends;
-use node::shard::Newcomer;
+use node::shard::{Newcomer, Shards};
 use node::{DeviceConfig, FolderRule, Links, NodeConfig, NodeCore, WorkOptions, WorkSettings};
 use parking_lot::Mutex;
 use store::{
@@ -32,11 +32,11 @@ use crate::plan::Plan;
 use crate::store_client::{BUCKET, Client, KEYS};
 
 const CLUSTER: ClusterId = ClusterId(0xc1);
-const KEY_SHARDS: u64 = 2;
+pub(crate) const KEY_SHARDS: u64 = 2;
 /// What three nodes can hold when one of them is lost.
 const CODED: PolicyKind = PolicyKind::ErasureCoded { data: 2, parity: 1 };
 const SECRET: &[u8] = b"the secret of a simulated cluster";
-const DEADLINE: Duration = Duration::from_secs(5);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(5);
 /// Chunks of one object looked at.
 const CHUNKS_MAX: usize = 1_000;
 
@@ -266,6 +266,16 @@ impl NodeMachine {
         }
     }
 
+    pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+        if let Some((process, _)) = &self.process {
+            process.spawn(work);
+        }
+    }
+
+    pub(crate) fn shards(&self) -> Option<Shards> {
+        self.with_core(|core| core.shards().clone())
+    }
+
     pub(crate) fn shards_status(&self) -> Option<ShardsStatus> {
         self.with_core(|core| core.shards().status())
     }
@@ -314,7 +324,7 @@ pub(crate) struct ProxyMachine {
 #[derive(Clone)]
 pub(crate) struct Held {
     pub(crate) client: ClusterClient,
-    store: Store,
+    pub(crate) store: Store,
     dice: SimDice,
 }
 
@@ -472,7 +482,7 @@ impl ProxyMachine {
 }
 
 impl Held {
-    fn cx(&self) -> RequestContext {
+    pub(crate) fn cx(&self) -> RequestContext {
         RequestContext::new(RequestId(Dice::u128(&self.dice)), "p".into(), DEADLINE)
     }
 

@@ -11,12 +11,14 @@ mod dice;
 mod disk;
 mod history;
 mod keeper;
+mod ledger;
 mod machine;
 mod net;
 mod operator;
 mod os;
 mod pace;
 mod plan;
+mod shard_operator;
 mod site;
 mod store_client;
 mod trace;
@@ -31,7 +33,7 @@ use std::process::ExitCode;
 use clap::Parser;
 
 use crate::trace::Trace;
-use crate::world::World;
+use crate::world::{Outcome, World};
 
 /// Runs one seed.
 #[derive(Parser)]
@@ -45,6 +47,31 @@ struct Args {
     /// Writes what the machines log to standard error, at this level (`debug`, `node=trace`).
     #[arg(long)]
     log: Option<String>,
+    /// Runs only the recovery of lost metadata stores, whatever the seed.
+    #[arg(long)]
+    recovery: bool,
+}
+
+/// Every so many seeds end with the recovery of lost metadata stores, in a second cluster.
+const RECOVERY_EVERY: u64 = 5;
+
+fn simulate(seed: u64, only_recovery: bool, trace: Trace) -> Outcome {
+    let nodes = 3 + seed % 3;
+    if only_recovery {
+        return World::run_recovery(seed, nodes, trace);
+    }
+    let first = World::new(seed, trace.clone()).run();
+    if !first.broken.is_empty() || !seed.is_multiple_of(RECOVERY_EVERY) {
+        return first;
+    }
+    let second = World::run_recovery(seed, nodes, trace);
+    Outcome {
+        operations: first.operations,
+        answered: first.answered,
+        undecided: first.undecided,
+        simulated_ms: first.simulated_ms + second.simulated_ms,
+        ..second
+    }
 }
 
 fn main() -> ExitCode {
@@ -75,12 +102,12 @@ fn main() -> ExitCode {
     // A thread of its own, so that its hash keys and what follows are drawn after the randomness was seeded.
     let run = std::thread::spawn(move || {
         os::seed_randomness(seed);
-        World::new(seed, trace).run()
+        simulate(seed, args.recovery, trace)
     });
     let Ok(outcome) = run.join() else {
         return ExitCode::FAILURE;
     };
-    let world::Outcome {
+    let Outcome {
         digest,
         events,
         operations,

@@ -27,6 +27,7 @@ use crate::store_client::{Client, Notebook};
 use crate::trace::Trace;
 use crate::truth::Lasting;
 
+mod recovery;
 mod site;
 mod truth;
 
@@ -93,7 +94,10 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) fn new(seed: u64, trace: Trace) -> Self {
-        let plan = Plan::of(seed);
+        Self::with_plan(seed, Plan::of(seed), trace)
+    }
+
+    fn with_plan(seed: u64, plan: Plan, trace: Trace) -> Self {
         trace.event(&format!("plan  {plan:?}"));
         let pace = SimPace::new(SimDice::new(seed, "pace"));
         threads::simulate(Arc::new(pace.clone()));
@@ -133,8 +137,7 @@ impl World {
         }
     }
 
-    /// Lives through the whole plan.
-    pub(crate) fn run(mut self) -> Outcome {
+    fn boot(&mut self) {
         self.all_up();
         let ready = self.on_proxy(BOOT_MS, |proxy| proxy.found_cluster());
         if ready.is_none() {
@@ -145,6 +148,11 @@ impl World {
         }
         // Each node notes its disks at once; from then on they may be missing.
         self.run_for(SETTLED_MS);
+    }
+
+    /// Lives through the whole plan.
+    pub(crate) fn run(mut self) -> Outcome {
+        self.boot();
         for round in 0..self.plan.rounds {
             if !self.notebook.broken.lock().is_empty() {
                 break;

@@ -15,7 +15,7 @@ fn run(seed: u64) -> String {
 #[test]
 fn one_seed_replays_exactly() {
     // The line ends with a digest over every message, fault and answer, with their times.
-    for seed in [1, 2, 3] {
+    for seed in [1, 3, 5] {
         assert_eq!(run(seed), run(seed));
     }
 }

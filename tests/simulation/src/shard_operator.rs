@@ -1,0 +1,80 @@
+//! An operator who changes the voters of shards and recovers them, with the requests that `halo admin` sends.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use ids::{NodeId, ShardId};
+use node::Recovery;
+use node::shard::{NoPlan, RecoveryPlan};
+use wire::admin::AdminCall;
+
+use crate::cluster::{Held, KEY_SHARDS};
+
+const CHANGE_WITHIN: Duration = Duration::from_secs(2);
+const RECOVERY_WITHIN: Duration = Duration::from_secs(60);
+/// How often a recovery is requested, and the pause in between.
+const REQUESTS_MAX: usize = 20;
+const REQUEST_PAUSE: Duration = Duration::from_secs(1);
+
+impl Held {
+    /// Tries once; says what came of it.
+    pub(crate) async fn change_voters(self, leader: NodeId, shard: ShardId, voters: BTreeSet<NodeId>) -> String {
+        for node in voters.iter().copied() {
+            let call = AdminCall::AddLearner { shard, node };
+            // The change below fails if a new voter was not added.
+            drop(self.client.admin(leader, &call, CHANGE_WITHIN).await);
+        }
+        let call = AdminCall::ChangeVoters { shard, voters };
+        let changed = self.client.admin(leader, &call, CHANGE_WITHIN).await;
+        format!("{call:?}: {changed:?}")
+    }
+
+    /// The plan of a recovery, or the shard that has no replica left.
+    pub(crate) async fn plan_recovery(self, via: NodeId) -> Result<Result<RecoveryPlan, ShardId>, String> {
+        let mut refusal = String::new();
+        for _ in 0..REQUESTS_MAX {
+            match self.request_recovery(via, None).await {
+                Ok(plan) => return Ok(Ok(plan.unwrap_or_default())),
+                Err(why) => refusal = why,
+            }
+            let mut shards = (0..=KEY_SHARDS).map(ShardId);
+            if let Some(gone) = shards.find(|shard| refusal == NoPlan::NoReplica(*shard).to_string()) {
+                return Ok(Err(gone));
+            }
+            tokio::time::sleep(REQUEST_PAUSE).await;
+        }
+        Err(refusal)
+    }
+
+    /// Repeats the recovery until nothing is left to recover; returns the shards that it was told were recovered.
+    pub(crate) async fn recover(self, via: NodeId, lost: BTreeSet<NodeId>) -> Result<Vec<ShardId>, String> {
+        let (mut recovered, mut refusal) = (Vec::new(), String::new());
+        for _ in 0..REQUESTS_MAX {
+            match self.request_recovery(via, Some(lost.clone())).await {
+                Ok(None) => return Ok(recovered),
+                Ok(Some(done)) => recovered.extend(done.shards.iter().map(|one| one.shard)),
+                Err(why) => refusal = why,
+            }
+            tokio::time::sleep(REQUEST_PAUSE).await;
+        }
+        Err(refusal)
+    }
+
+    /// Only plans, unless the loss of some nodes is `accepted`. `None` if every shard has a majority.
+    async fn request_recovery(
+        &self,
+        via: NodeId,
+        accepted: Option<BTreeSet<NodeId>>,
+    ) -> Result<Option<RecoveryPlan>, String> {
+        let call = AdminCall::Recover {
+            from: None,
+            accept_data_loss: accepted.is_some(),
+            only: accepted,
+        };
+        match self.client.admin(via, &call, RECOVERY_WITHIN).await?.document() {
+            Ok(Recovery { plan, .. }) => Ok(Some(plan)),
+            Err(why) if why == NoPlan::NotNeeded.to_string() => Ok(None),
+            Err(why) => Err(why),
+        }
+    }
+}
