@@ -11,7 +11,26 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 
-from cases import backups, cuts, disks, filled, grown_stores, growth, kills, machines, membership, moved_machines, rebalance, refusals, rings, stores, unmounted, versions  # noqa: E402
+from cases import (  # noqa: E402
+    backups,
+    cuts,
+    disks,
+    filled,
+    grown_stores,
+    growth,
+    kills,
+    machines,
+    membership,
+    moved_machines,
+    rebalance,
+    refusals,
+    rings,
+    sizes,
+    stores,
+    unmounted,
+    versions,
+    zones,
+)
 from kit import apart  # noqa: E402
 from kit.runner import Figures, OwnClusters, Runner, resolved  # noqa: E402
 
@@ -39,6 +58,10 @@ CASES = {
     "store_majority_lost_of_5": grown_stores.majority_lost(5),
     "store_restored_of_4": grown_stores.restored(4),
     "store_restored_of_5": grown_stores.restored(5),
+    "store_lost_after_replacement": grown_stores.lost_after_replacement,
+    "store_recovered_twice": grown_stores.recovered_twice,
+    "store_restored_after_reclaim": stores.restored_after_reclaim,
+    "store_restored_with_older_ring": stores.restored_with_older_ring,
     "backups_scheduled": backups.scheduled,
     "backups_bad_files": backups.bad_files,
     "backup_during_ring_change": backups.during_ring_change,
@@ -50,6 +73,10 @@ CASES = {
     "mixed_version": versions.mixed,
     "downgrade_too_late": versions.too_late,
     "downgrade_of_one_away": versions.missed_it,
+    "commands_with_1": sizes.commands(1),
+    "commands_with_4": sizes.commands(4),
+    "commands_with_5": sizes.commands(5),
+    "zone_lost": zones.zone_lost,
     "grow": growth.grow,
     "rebalance": rebalance.rebalance,
     "machines_move": moved_machines.machines_move,

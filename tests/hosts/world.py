@@ -16,6 +16,7 @@ from kit.system import PATH, ROOT, System, without_halo
 from machines import Machine, Operator
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "cluster.md"
+RECOVERY_PAGE = PAGE.with_name("disaster-recovery.md")
 #: What the page calls it.
 PACKAGE = "halo.deb"
 
@@ -96,6 +97,12 @@ class World(runner.World):
             printed = self.type_in(self.sections[heading])
         return printed
 
+    def recover(self, *headings: str, names: Sequence[str] = "abc") -> None:
+        """Runs sections of the page on disaster recovery, for a cluster of these machines."""
+        sections = page.sections(RECOVERY_PAGE.read_text().replace("in a b c;", f"in {' '.join(names)};"))
+        for heading in headings:
+            self.type_in(sections[heading], RECOVERY_PAGE)
+
     def repeat(self, heading: str) -> None:
         """Runs the commands of a section that were run before, all or some: they may print something else."""
         self.type_in([replace(block, shown=[]) for block in self.sections[heading]])
@@ -114,9 +121,9 @@ class World(runner.World):
         self.type_in([page.Block(0, f"{what}, as printed", steps)])
         return steps
 
-    def type_in(self, blocks: Sequence[page.Block]) -> str:
+    def type_in(self, blocks: Sequence[page.Block], of: Path = PAGE) -> str:
         environment = {**ROOT, "PATH": f"{Path(sys.executable).parent}:{PATH}"}
-        problem, printed = page.run_all(PAGE, blocks, self.own, environment, [*self.operator.inside(), *page.SHELL])
+        problem, printed = page.run_all(of, blocks, self.own, environment, [*self.operator.inside(), *page.SHELL])
         assert problem is None, problem
         return printed
 

@@ -79,7 +79,7 @@ fn check_first_ring(
             if nodes < wanted && !accept_fewer_domains {
                 return Err(PolicyError::Unfit(format!(
                     "{copies} copies need {wanted} nodes for a write quorum and the ring has {nodes}: add nodes, or \
-                     accept that one failure may take them all"
+                     accept with `--accept-fewer-domains` that one failure may take them all"
                 )));
             }
             check_quorum(ring, wanted.min(nodes))?;

@@ -21,25 +21,7 @@ number=$(id -u halo)
 userdel halo
 useradd --system --uid "$number" other
 """
-COPY = """
-for host in a b d; do
-  scp -r cluster/machines/$host/* root@$host:/etc/halo/
-  ssh root@$host 'chown -R halo: /srv/halo/disk* && halo cluster check --config /etc/halo/node.toml --user halo'
-done
-"""
-RESTORE = """
-scp backup.halo root@a:/var/lib/halo/
-ssh root@a chown halo: /var/lib/halo/backup.halo
-ssh root@a runuser -u halo -- halo admin metadata restore --from /var/lib/halo/backup.halo --config /etc/halo/node.toml
-for host in a b d; do ssh root@$host systemctl enable --now halo; done
-until ssh root@a halo admin status > /dev/null; do sleep 2; done
-"""
-JOIN = """
-ssh root@a halo admin node add | ssh root@d 'umask 077 && cat > /etc/halo/join-token'
-ssh root@d systemctl restart halo
-ssh root@a halo admin device add 7 8 --zone 4 --min-part-hours 0
-ssh root@a halo ring status --watch
-"""
+NAMES = ("a", "b", "d")
 ADD_DISK = "ssh root@a halo admin device add 6 --min-part-hours 0; ssh root@a halo ring status --watch"
 REMOVE_NODE = "ssh root@a halo admin node drain 3 --min-part-hours 0; ssh root@a halo admin node remove 3 --wait"
 REMOVE_DISK = "ssh root@a halo admin device drain 3 --min-part-hours 0; ssh root@a halo ring status --watch"
@@ -72,23 +54,23 @@ def run(world):
     world.operator.copy("a")
     refused = a.refused("halo", "cluster", "check", "--config", "/etc/halo/node.toml", "--user", "halo")
     assert "chown -R" in refused, refused
-    shell(world, COPY)
+    world.recover("Reinstall the computers", names=NAMES)
     d.put("/etc/halo/join-token", left_over)
     mark = d.mark()
-    shell(world, RESTORE)
+    world.recover("Restore and start", names=NAMES)
     d.hears(mark, "is no member of the cluster", SECONDS_MAX)
     uninvited = a.refused("halo", "admin", "device", "add", 7, 8)
     assert "has not joined" in uninvited, uninvited
-    for script in (JOIN, ADD_DISK, REMOVE_NODE):
+    world.recover("Nodes and disks that changed")
+    for script in (ADD_DISK, REMOVE_NODE):
         world.say(script.strip())
         shell(world, script)
     check(world)
 
     back_up(world)
     shell(world, " &&\n".join(plan(world, (TWO_DISKS, '["/srv/halo/disk1"]'))))
-    for machine in (a, b, d):
-        machine.must("sh", "-ec", "systemctl stop halo; mkdir /root/aside; mv /var/lib/halo/metadata/* /root/aside")
-    shell(world, RESTORE + REMOVE_DISK)
+    world.recover("Restore and start", names=NAMES)
+    shell(world, REMOVE_DISK)
     check(world)
     return {"with the disks of another user": refused.splitlines()[0], "before the node has a token": uninvited}
 
@@ -115,9 +97,9 @@ def plan(world, *edits):
 
 
 def check(world):
-    cluster = world.cluster(["a", "b", "d"])
+    cluster = world.cluster(NAMES)
     wait_for(lambda: cluster.admin_loose("verify", "--read").get("whole"), SECONDS_MAX, "every copy to be in its place", cluster.problems)
-    wait_for(lambda: cluster.run("admin", "metadata", "accept").returncode == 0, SECONDS_MAX, "the restore to be accepted", cluster.problems)
+    world.recover("Check and accept")
     cluster.wait_well(SECONDS_MAX)
     assert [node["node"] for node in cluster.status()["nodes"]] == [1, 2, 4]
     for number in range(OBJECTS):

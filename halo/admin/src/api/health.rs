@@ -11,6 +11,7 @@ use http::header::CONTENT_TYPE;
 use ids::ShardId;
 use metadata::query::Summary;
 use node::backups::backup_state;
+use node::work::passes;
 use wire::status::NodeStatus;
 
 use super::AdminParts;
@@ -43,14 +44,17 @@ pub(super) async fn metrics(State(parts): State<Arc<AdminParts>>) -> impl IntoRe
     };
     let now_ms = parts.clock.now_ms();
     let leads_system = led.iter().any(|(shard, _)| *shard == ShardId::SYSTEM);
-    let backups = match parts.operator.cluster().filter(|_| leads_system) {
-        Some(cluster) => backup_state(cluster, now_ms).await,
-        None => None,
+    let (backups, passes) = match parts.operator.cluster().filter(|_| leads_system) {
+        Some(cluster) => tokio::join!(backup_state(cluster, now_ms), async {
+            passes::read(cluster, SUMMARY_MAX).await.ok()
+        }),
+        None => (None, None),
     };
     let asked = Asked {
         node,
         led,
         backups,
+        passes,
         now_ms,
     };
     match parts.monitoring.text(asked).await {

@@ -9,6 +9,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use http::StatusCode;
 use ids::{DeviceId, NodeId};
+use node::backups::{Backup, note_manual_backup};
 use node::shard::{RESTORED_KEY, RESTORED_TABLE, RecoveryPlan};
 use node::work::restore_check;
 use node::{RECOVERY_WITHIN, Recovery};
@@ -159,8 +160,19 @@ pub(super) async fn back_up(State(parts): Parts, Document(wanted): Document<Back
         Some(node) => NodeId(node),
         None => whole_node(&parts).await?,
     };
+    let backup = Backup {
+        node: node.0,
+        path: wanted.folder.clone(),
+        taken_ms: parts.clock.now_ms(),
+        on_metadata_disk: false,
+    };
     let call = AdminCall::BackupMetadata { folder: wanted.folder };
-    tell(&parts, node, &call, BACKUP_MAX).await
+    let done = parts.operator.tell(node, &call, BACKUP_MAX).await;
+    let done = done.map_err(|sentence| ApiError::new(StatusCode::CONFLICT, sentence))?;
+    if let Some(cluster) = parts.operator.cluster() {
+        note_manual_backup(cluster, backup).await;
+    }
+    Ok(Json(DoneLine { done }))
 }
 
 async fn whole_node(parts: &AdminParts) -> Result<NodeId, ApiError> {
@@ -176,13 +188,6 @@ async fn whole_node(parts: &AdminParts) -> Result<NodeId, ApiError> {
         )
     };
     whole.map(|(node, _)| node).ok_or_else(none)
-}
-
-async fn tell(parts: &AdminParts, node: NodeId, call: &AdminCall, longest: Duration) -> Answer {
-    match parts.operator.tell(node, call, longest).await {
-        Ok(done) => Ok(Json(DoneLine { done })),
-        Err(sentence) => Err(ApiError::new(StatusCode::CONFLICT, sentence)),
-    }
 }
 
 /// The operator has seen that the restored metadata is whole and newest: orphans may be collected again (DUR-3).

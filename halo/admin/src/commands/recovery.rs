@@ -135,11 +135,7 @@ pub(super) async fn shard(client: &AdminClient, action: ShardAction, shown: &Sho
 fn describe(plan: &RecoveryPlan, now_ms: u64) -> String {
     let mut table = terminal::table(&["shard", "source", "as of", "age", "loss"]);
     for one in &plan.shards {
-        let age = match now_ms.saturating_sub(one.as_of_ms) / 1000 {
-            seconds @ ..120 => format!("{seconds} s"),
-            seconds @ ..7200 => format!("{} min", seconds / 60),
-            seconds => format!("{} h", seconds / 3600),
-        };
+        let age = super::tables::age(now_ms.saturating_sub(one.as_of_ms) / 1000);
         let loss = if one.outdated {
             "later changes ARE lost: the shard continued without this replica"
         } else {

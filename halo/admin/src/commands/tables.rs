@@ -23,6 +23,17 @@ pub(super) fn status(status: &Status) {
         .iter()
         .map(|state| backups(status, state))
         .for_each(terminal::line);
+    if let Some(checks) = status.checks {
+        let ago = |ended_ms: Option<u64>| match ended_ms {
+            Some(ms) => format!("{} ago", age(status.taken_ms.saturating_sub(ms) / 1000)),
+            None => "not yet".to_owned(),
+        };
+        terminal::line(format!(
+            "last whole pass: search for missing copies {}, scrub {}",
+            ago(checks.search_ended_ms),
+            ago(checks.scrub_ended_ms)
+        ));
+    }
     let mut nodes = terminal::table(&["node", "state", "leads", "syncs", "problem"]);
     for node in &status.nodes {
         let state = if node.up {
@@ -119,7 +130,7 @@ fn backups(status: &Status, state: &BackupState) -> String {
     text + &state.errors.iter().take(PROBLEMS_MAX).map(failed).collect::<String>()
 }
 
-fn age(seconds: u64) -> String {
+pub(super) fn age(seconds: u64) -> String {
     match seconds {
         ..120 => format!("{seconds} s"),
         120..7200 => format!("{} min", seconds / 60),

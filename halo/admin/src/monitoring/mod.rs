@@ -24,6 +24,7 @@ use metadata::query::Summary;
 use metrics::gauge;
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use node::backups::BackupState;
+use node::work::passes::Passes;
 use wire::status::NodeStatus;
 
 pub use self::certificates::CertificateEnds;
@@ -45,6 +46,8 @@ pub struct Asked {
     pub led: Vec<(ShardId, Summary)>,
     /// The backups of the metadata, if it leads the system shard.
     pub backups: Option<BackupState>,
+    /// The background checks, likewise.
+    pub passes: Option<Passes>,
     /// The time, in milliseconds since the Unix epoch.
     pub now_ms: u64,
 }
@@ -80,6 +83,9 @@ impl Monitoring {
                 node_metrics::record(status);
             }
             node_metrics::record_led(&asked.led);
+            if let Some(passes) = &asked.passes {
+                node_metrics::record_passes(passes, asked.now_ms);
+            }
             asked.backups.iter().for_each(node_metrics::record_backups);
         });
         self.counted.render() + &read.handle().render()

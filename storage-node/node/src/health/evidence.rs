@@ -6,7 +6,7 @@ use std::time::Duration;
 use client::{ClusterClient, DataPlane, LiveRings, MetadataPlane, Phase, summary_of};
 use clock::WallClock;
 use futures::future::OptionFuture;
-use ids::{DeviceId, NodeId, ShardId};
+use ids::{DeviceId, NodeId, PolicyId, ShardId};
 use metadata::query::{Found, Query, Summary};
 use wire::status::{NodeDetails, NodeStatus};
 
@@ -16,6 +16,8 @@ use crate::backups::backup_state;
 use crate::node_names;
 use crate::work::compare_partitions::{OpenJobs, REPAIR_JOBS_TABLE};
 use crate::work::moving::{Progress, RING_PROGRESS_TABLE, progress_prefix, receivers};
+use crate::work::passes;
+use crate::work::voters::concentrated_shards;
 
 /// How long one shard may take to say something of itself.
 const SHARD_ANSWER_MAX: Duration = Duration::from_secs(3);
@@ -31,7 +33,7 @@ pub async fn ask(
     let asked_ms = clock.now_ms();
     let shards = (0..=metadata.key_shards()).map(ShardId);
     let asked = shards.map(|shard| async move { (shard, summary_of(metadata, shard, SHARD_ANSWER_MAX).await) });
-    let (mut nodes, details, shards, members, open_partitions, made_anew, names, backups) = tokio::join!(
+    let (mut nodes, details, shards, members, open_partitions, made_anew, names, backups, passes) = tokio::join!(
         reports,
         details,
         futures::future::join_all(asked),
@@ -40,6 +42,7 @@ pub async fn ask(
         made_anew(cluster),
         OptionFuture::from(cluster.map(node_names::all)),
         OptionFuture::from(cluster.map(|cluster| backup_state(cluster, asked_ms))),
+        OptionFuture::from(cluster.map(|cluster| passes::read(cluster, SHARD_ANSWER_MAX))),
     );
     let deleted_bytes = deleted_bytes(metadata, &shards).await;
     let members_unknown = match members {
@@ -52,12 +55,19 @@ pub async fn ask(
         }
         Err(why) => Some(why),
     };
+    let reports = nodes
+        .iter()
+        .filter_map(|(node, said)| Some((*node, said.as_ref().ok()?)));
+    let rings = cluster.and_then(|cluster| cluster.rings(PolicyId::default()));
+    let concentrated = rings.map(|rings| concentrated_shards(&rings, reports));
     Answers {
         names: names.unwrap_or_default(),
         drained: cluster
             .map(|cluster| drained(cluster, nodes.keys()))
             .unwrap_or_default(),
         backups: backups.flatten(),
+        passes: passes.and_then(Result::ok),
+        concentrated: concentrated.unwrap_or_default(),
         cluster: String::new(),
         asked_ms,
         taken_ms: clock.now_ms(),

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::backups::BackupState;
+use crate::work::passes::Passes;
 
 /// Deleted bodies of one shard whose bytes the status adds up at most; the others are taken for average ones.
 pub const DELETED_COUNTED_MAX: usize = 500;
@@ -40,6 +41,30 @@ pub struct Status {
     /// The backups of the metadata. Null when the system shard could not be asked.
     #[serde(default)]
     pub metadata_backup: Option<BackupState>,
+    /// The last whole passes of the background checks. Null as above.
+    #[serde(default)]
+    pub checks: Option<CheckTimes>,
+}
+
+/// When the background checks last ended a whole pass, in milliseconds since the Unix epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckTimes {
+    /// The search for missing copies, in the shard where that is longest ago; null while a shard has had none.
+    pub search_ended_ms: Option<u64>,
+    /// Scrub, on the disk where that is longest ago; null while a disk has had none.
+    pub scrub_ended_ms: Option<u64>,
+}
+
+impl CheckTimes {
+    /// The oldest of each kind.
+    #[must_use]
+    pub fn of(passes: &Passes) -> Self {
+        Self {
+            search_ended_ms: passes.search_ended_ms,
+            // `None` is less than any time.
+            scrub_ended_ms: passes.scrub_ended_ms.values().copied().min().flatten(),
+        }
+    }
 }
 
 /// Something that is wrong.

@@ -9,7 +9,9 @@ mod stopping;
 mod summary;
 
 pub use evidence::ask;
-pub use lines::{DELETED_COUNTED_MAX, DeviceLine, MemberLine, NodeLine, ProblemLine, ShardHealth, ShardLine, Status};
+pub use lines::{
+    CheckTimes, DELETED_COUNTED_MAX, DeviceLine, MemberLine, NodeLine, ProblemLine, ShardHealth, ShardLine, Status,
+};
 pub use problems::{first_clause, metadata_disk_hangs, metadata_disk_is_full, unproven};
 pub use stopping::against_stopping;
 pub use summary::{Answers, MadeAnew, status};

@@ -13,6 +13,7 @@ use wire::status::{DISK_FULL, DISK_HANGS, DeviceStatus, NOT_MOUNTED, NodeDetails
 use super::lines::{ProblemLine, ShardHealth, ShardLine};
 use super::summary::{Answers, MadeAnew};
 use crate::shard::CLOCK_SKEW_MAX_MS;
+use crate::work::passes::RestoreCheck;
 
 /// A leader that no majority has answered for longer than this is a problem to tell of, in milliseconds. It decides nothing
 /// after less ([`ShardStatus::decides`](wire::status::ShardStatus::decides)), but a short gap passes by itself.
@@ -45,10 +46,12 @@ pub(super) enum Kind {
     DeviceFull,
     Unknown,
     Directory,
+    RestoreCheck,
     Restored,
     ShardFault,
     ShardBehind,
     BackupOld,
+    VotersInOneZone,
     NotCompared,
     ShortChunks,
 }
@@ -76,6 +79,8 @@ impl Kind {
             Self::DeviceFull => "device_full",
             Self::Unknown => "unknown",
             Self::Directory => "directory",
+            Self::RestoreCheck => "restore_check",
+            Self::VotersInOneZone => "voters_in_one_zone",
             Self::Restored => "restored",
             Self::ShardFault => "shard_fault",
             Self::ShardBehind => "shard_behind",
@@ -145,6 +150,8 @@ pub(super) fn problems(answers: &Answers, shards: &[ShardLine]) -> Vec<ProblemLi
     found.extend(devices(answers));
     found.extend(metadata_beside_disks(answers));
     found.extend(members(answers, shards));
+    found.extend(restore_check(answers));
+    found.extend(concentrated(answers));
     found.extend(old_backup(answers));
     let obstacle = found.iter().find_map(|(kind, _)| kind.repair_waits_for());
     found.extend(chunks(answers, shards, obstacle));
@@ -389,10 +396,42 @@ fn missing(answers: &Answers, device: DeviceId) -> Problem {
 
 fn restored(taken: &str) -> Problem {
     let sentence = format!(
-        "the metadata is that of a backup of {taken}: look whether everything is there, then run `halo admin metadata \
-         accept`"
+        "the metadata was restored from a backup of {taken}: list the lost objects with `halo admin metadata check`, then \
+         run `halo admin metadata accept`"
     );
     (Kind::Restored, sentence)
+}
+
+fn restore_check(answers: &Answers) -> Option<Problem> {
+    let Some(passes) = &answers.passes else {
+        let sentence =
+            "the state of the background checks is not known, because the system shard did not respond: retry";
+        return answers.open_partitions.map(|_| (Kind::Unknown, sentence.to_owned()));
+    };
+    let RestoreCheck::Running {
+        checked,
+        streams,
+        waits_for,
+        ..
+    } = &passes.restore
+    else {
+        return None;
+    };
+    let then = waits_for.as_ref().map_or_else(
+        || "`halo admin metadata check` waits for the result".to_owned(),
+        |what| format!("the check waits for {what}"),
+    );
+    let sentence = format!(
+        "the restored metadata is being checked against the disks ({checked} of {streams} streams), so more objects may be \
+         lost than is known: {then}"
+    );
+    Some((Kind::RestoreCheck, sentence))
+}
+
+fn concentrated(answers: &Answers) -> Option<Problem> {
+    let which = named("shard", "shards", answers.concentrated.iter());
+    let sentence = format!("one zone holds the majority of {which}: voters move automatically while all nodes are up");
+    (!answers.concentrated.is_empty()).then_some((Kind::VotersInOneZone, sentence))
 }
 
 /// Nodes that joined again without the disk that their metadata was on.
@@ -544,7 +583,7 @@ fn chunks(answers: &Answers, shards: &[ShardLine], obstacle: Option<&str>) -> Ve
     let mut found = Vec::new();
     if lost > 0 {
         let sentence = format!(
-            "{lost} chunks have no known copy: bring back the disks that had them; `halo admin verify` names them"
+            "{lost} chunks have no known copy: bring back the disks that had them; `halo admin metadata check` lists their objects"
         );
         found.push((Kind::LostChunks, sentence));
     }

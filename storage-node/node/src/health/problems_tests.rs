@@ -392,3 +392,17 @@ fn a_backup_older_than_the_reclaim_delay_is_a_problem_with_its_cause() {
     assert!(with(3600, Some(3600)).is_empty() && with(99_999, None).is_empty());
     assert!(with(3601, Some(3600))[0].ends_with("on node 2, the disk is nearly full"));
 }
+
+#[test]
+fn a_restore_that_was_accepted_is_not_healthy_until_it_is_checked() {
+    let mut asked = whole();
+    asked.passes.as_mut().unwrap().restore = RestoreCheck::Running {
+        backup_ms: 1,
+        checked: 3,
+        streams: 9,
+        waits_for: None,
+    };
+    assert!(sentences(&asked)[0].contains("3 of 9 streams"));
+    asked.passes = None;
+    assert!(!status(&asked).healthy, "the check may be running");
+}

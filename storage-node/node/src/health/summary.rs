@@ -7,9 +7,10 @@ use ids::{DeviceId, NodeId, ShardId};
 use metadata::query::Summary;
 use wire::status::{DISK_HANGS, DeviceStatus, NodeDetails, NodeStatus, ShardRole, ShardStatus};
 
-use super::lines::{DeviceLine, MemberLine, NodeLine, ShardHealth, ShardLine, Status};
+use super::lines::{CheckTimes, DeviceLine, MemberLine, NodeLine, ShardHealth, ShardLine, Status};
 use super::problems::problems;
 use crate::backups::BackupState;
+use crate::work::passes::Passes;
 
 /// How many entries a member may be behind before its shard counts as degraded: more than a busy second of entries.
 const BEHIND_MAX: u64 = 2_000;
@@ -49,6 +50,10 @@ pub struct Answers {
     pub drained: BTreeSet<NodeId>,
     /// The backups of the metadata; unset when the system shard does not respond.
     pub backups: Option<BackupState>,
+    /// The background checks; unset when the system shard does not respond.
+    pub passes: Option<Passes>,
+    /// Shards whose majority is in one zone, although the ring has enough others.
+    pub concentrated: Vec<ShardId>,
 }
 
 impl Answers {
@@ -108,6 +113,7 @@ pub fn status(answers: &Answers) -> Status {
         shards,
         problems,
         metadata_backup: answers.backups.clone(),
+        checks: answers.passes.as_ref().map(CheckTimes::of),
     }
 }
 

@@ -89,6 +89,12 @@ pub(crate) fn answers(nodes: Vec<(NodeId, Result<NodeStatus, String>)>, summary:
         names: BTreeMap::new(),
         drained: BTreeSet::new(),
         backups: None,
+        passes: Some(Passes {
+            restore: crate::work::passes::RestoreCheck::None,
+            search_ended_ms: None,
+            scrub_ended_ms: BTreeMap::new(),
+        }),
+        concentrated: Vec::new(),
     }
 }
 

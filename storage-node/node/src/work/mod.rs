@@ -36,7 +36,7 @@ pub mod scrub;
 mod short_queue;
 #[cfg(test)]
 mod test_bench;
-mod voters;
+pub(crate) mod voters;
 mod walk;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};

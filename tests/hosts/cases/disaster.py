@@ -1,0 +1,59 @@
+"""docs/disaster-recovery.md on five nodes under restic: all metadata is destroyed, and later that of two nodes."""
+
+from kit import tree
+from kit.clients import Restic
+from kit.waiting import wait_for
+from machines import PLAN
+
+NAMES = ("a", "b", "c", "d", "e")
+SECONDS_MAX = 400
+SETTINGS = "key_shards = 4\nsettings.storage.metadata_backup_interval_s = 15\n"
+DESTROY = "systemctl stop halo; rm -r /var/lib/halo/metadata/*"
+
+
+def run(world):
+    machines = world.found(*NAMES[:3], settings=SETTINGS) + world.add(*NAMES[3:])
+    with world.operator.path(PLAN / "hosts.toml").open("a") as hosts:
+        for machine in machines[3:]:
+            hosts.write(f'\n[[machine]]\nname = "{machine.name}"\naddress = "{machine.address}"\ndisks = ["/srv/halo/disk1", "/srv/halo/disk2"]\n')
+    world.go_on("two more nodes", world.operator.must("halo", "cluster", "plan", "hosts.toml"))
+    cluster = world.cluster()
+    world.recover("Backups")
+    assert [node["name"] for node in cluster.status()["nodes"]] == list(NAMES)
+
+    cluster.boto().create_bucket(Bucket="backups")
+    restic, source = Restic(cluster, "backups", world.own / "cache", SECONDS_MAX), world.own / "files"
+    tree.build(source, 100, 30 << 20)
+    restic.prepare()
+    restic.backup(source)
+    done_ms = cluster.status()["taken_ms"]
+
+    def newest():
+        return cluster.status()["metadata_backup"]["newest"]
+
+    wait_for(lambda: newest()["taken_ms"] > done_ms, SECONDS_MAX, "a scheduled backup with the snapshot", newest)
+    assert "/metadata-backups/" in newest()["path"]
+    for machine in machines:
+        machine.must("sh", "-ec", DESTROY)
+    world.recover("Find the newest backup", "Restore and start", names=NAMES)
+    assert "restored" in cluster.problems()
+    world.recover("Check and accept")
+    restic.check()
+    wait_for(lambda: not cluster.problems() and {len(nodes) for nodes in voters(cluster)} == {3}, SECONDS_MAX, "three voters in every shard", cluster.problems)
+
+    (source / "later").write_bytes(b"after the restore" * 10_000)
+    restic.backup(source)
+    lost = [node for node in voters(cluster)[0] if node != 1][:2]
+    for node in lost:
+        machines[node - 1].must("sh", "-ec", DESTROY)
+    world.recover("Recover from a lost majority")
+    for node in lost:
+        machines[node - 1].must("systemctl", "start", "halo")
+    cluster.wait_well(SECONDS_MAX)
+    restic.check()
+    tree.assert_same(tree.digest(source), restic.restore(source, world.own / "restored"), "restic's restore")
+    return {"nodes that lost their metadata a second time": lost}
+
+
+def voters(cluster):
+    return [[member["node"] for member in shard["members"]] for shard in cluster.status()["shards"]]
