@@ -24,8 +24,6 @@ const BESIDE: [&str; 2] = ["first-admin.json", "join-token"];
 const NOTES: [&str; 2] = ["addresses", "member"];
 /// What `mkfs` makes on an empty disk.
 const MADE_BY_MKFS: &str = "lost+found";
-/// Where a node keeps scheduled backups of the metadata, in each device's folder.
-const BACKUPS: &str = "metadata-backups";
 
 /// Where file systems are mounted that are no disks.
 const OF_THE_SYSTEM: [&str; 4] = ["/dev", "/proc", "/run", "/sys"];
@@ -175,10 +173,10 @@ fn give_empty(folder: &Path, to: &Account) -> std::io::Result<()> {
     let is_disk = own.st_dev != above.st_dev;
     let is_empty = names(&opened)?
         .iter()
-        .all(|name| name == MADE_BY_MKFS || name == BACKUPS);
+        .all(|name| name == MADE_BY_MKFS || name == blobs::BACKUPS_FOLDER);
     if is_empty && (is_disk || to.owns(&above)) {
         hand(&opened, to)?;
-        give_below(&opened, Path::new(BACKUPS), to)?;
+        give_below(&opened, Path::new(blobs::BACKUPS_FOLDER), to)?;
     }
     Ok(())
 }
@@ -239,7 +237,7 @@ mod tests {
         };
         let dir = tempfile::tempdir().expect("a temporary folder");
         std::os::unix::fs::chown(dir.path(), Some(107), None).expect("root may");
-        for (inside, is_given) in [(BACKUPS, true), ("other", false)] {
+        for (inside, is_given) in [(blobs::BACKUPS_FOLDER, true), ("other", false)] {
             let disk = dir.path().join(format!("with-{inside}"));
             std::fs::create_dir_all(disk.join(inside)).expect("made");
             give_empty(&disk, &to).expect("looked at");

@@ -37,7 +37,7 @@ const FAILURES_MAX: usize = 4;
 /// The shards whose majority is in one zone or region, although the ring of policy 0 has enough others. Voters move by
 /// themselves until there is none. Plain function over the nodes' reports.
 #[must_use]
-pub fn concentrated_shards<'a>(
+pub(crate) fn concentrated_shards<'a>(
     rings: &LiveRings,
     reports: impl Iterator<Item = (NodeId, &'a NodeStatus)>,
 ) -> Vec<ShardId> {
