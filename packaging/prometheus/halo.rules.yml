@@ -47,7 +47,7 @@ groups:
           severity: warning
         annotations:
           summary: The node at {{ $labels.instance }} is quarantined and its metadata is not used
-          description: Follow the advice of "halo admin status". The other nodes keep serving requests. See docs/disaster-recovery.md
+          description: Follow the advice of "halo admin status". The other nodes keep serving requests. See docs/operations.md#metadata
 
       - alert: HaloMetadataDiskFailed
         expr: halo_node_store_failed == 1 or halo_metadata_disk_hangs == 1

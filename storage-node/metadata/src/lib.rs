@@ -21,9 +21,11 @@ mod quota;
 mod read;
 pub mod reply;
 pub mod rows;
+mod skip_ids;
 mod values;
 
 pub use quota::Quota;
+pub use skip_ids::skip_lost_ids;
 
 /// The newest version of the outcomes that commands have in this program. During an upgrade old and new replicas apply
 /// the same entries, and their rows must not differ; so a command that exists keeps its outcome until the shard's own row

@@ -1,8 +1,8 @@
-//! Folders and files that only the account of this process can read: they hold people's data, and hashes of their passwords.
+//! Folders that only the account of this process can read: they hold people's data, and hashes of their passwords.
 
-use std::fs::{DirBuilder, File, OpenOptions};
+use std::fs::DirBuilder;
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 /// Makes a folder that is not there, and those above it as usual. One that exists stays as it is.
@@ -14,12 +14,6 @@ pub(crate) fn make_folder(path: &Path) -> io::Result<()> {
         Err(_) if path.is_dir() => Ok(()),
         made => made,
     }
-}
-
-/// Makes an empty file.
-pub(crate) fn create_file(path: &Path) -> io::Result<File> {
-    let mut options = OpenOptions::new();
-    options.write(true).create(true).truncate(true).mode(0o600).open(path)
 }
 
 #[cfg(test)]
@@ -34,8 +28,8 @@ mod tests {
         let at = |name: &str| dir.path().join(name);
         let mode = |name: &str| at(name).metadata().unwrap().permissions().mode() & 0o777;
         make_folder(&at("above/made")).unwrap();
-        create_file(&at("above/made/file")).unwrap();
-        assert_eq!((mode("above/made"), mode("above/made/file")), (0o700, 0o600));
+        std::fs::write(at("above/made/file"), "").unwrap();
+        assert_eq!(mode("above/made"), 0o700);
         assert_ne!(mode("above"), 0o700, "others may have something there");
         let theirs = std::fs::Permissions::from_mode(0o750);
         std::fs::set_permissions(at("above"), theirs).unwrap();

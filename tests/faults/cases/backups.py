@@ -1,13 +1,15 @@
 """Backups of the metadata: their schedule, and restores from unusual files."""
 
+import os
 import shutil
+import signal
 import subprocess
 import urllib.request
 
 import mounts
-from cases.grown_stores import BUCKETS, SECONDS_MAX, check_all, put_all, wait_whole
+from cases.grown_stores import BUCKETS, SECONDS_MAX, check_all, grow, is_balanced, put_all, wait_whole
 from cases.rings import wait_settled
-from kit.cluster import Cluster, variables
+from kit.cluster import SEPARATE, Cluster, variables
 from kit.runner import Skipped
 from kit.waiting import wait_for
 
@@ -51,6 +53,9 @@ def scheduled(world):
             wait_for(is_newer, SECONDS_MAX, "a backup with a node down", cluster.problems)
             newest = shutil.copy(is_newer()["path"], world.folder)
             restore(cluster, newest)
+            before = set(disk.folder.glob("*.halo"))
+            wait_for(lambda: any(disk.folder.glob("*.unaccepted")), SECONDS_MAX, "a backup of the restored metadata")
+            assert set(disk.folder.glob("*.halo")) == before
             check_all(cluster, "before the backup")
             return {"backups seen": len(seen)}
 
@@ -87,6 +92,58 @@ def bad_files(world):
             killed.kill()
         cluster.admin(*words, good)
         cluster.up()
+        check_all(cluster, "before the backup")
+    return {}
+
+
+def killed(world):
+    """The node that writes a backup is killed: the next backup deletes its partial file."""
+    with world.cluster("killed", extra=SEPARATE) as cluster:
+        fill(cluster)
+        folder, others = world.folder / "backups", [cluster.process(node) for node in (2, 3)]
+        # Without a majority the backup waits, with its file open.
+        for pid in others:
+            os.kill(pid, signal.SIGSTOP)
+        command = [cluster.halo, "admin", "metadata", "backup", "--node", "1", "--to", folder, *cluster.place]
+        with subprocess.Popen(command, stderr=subprocess.DEVNULL) as asked:
+            wait_for(lambda: any(file.stat().st_size for file in folder.glob("*.part")), 60, "the partial file")
+            cluster.kill(1)
+            for pid in others:
+                os.kill(pid, signal.SIGCONT)
+        assert asked.returncode == 1
+        cluster.up()
+        restore(cluster, backup(cluster, folder))
+        check_all(cluster, "before the backup")
+    return {}
+
+
+def before_growth(world):
+    """Two nodes that joined after the backup still have their stores, and a majority in some shards: the restore wins."""
+    with world.cluster("before-growth") as cluster:
+        fill(cluster)
+        file = backup(cluster, world.folder / "backups")
+        grow(cluster, 5)
+        wait_for(lambda: is_balanced(cluster), SECONDS_MAX, "the voters to move", cluster.status)
+        restore(cluster, file, lost=(1, 2, 3))
+        assert "restored" in cluster.problems()
+        assert cluster.admin("metadata", "check")["lost"] == 0
+        check_all(cluster, "before the backup")
+    return {}
+
+
+def restored_in_turn(world):
+    """Until `accept` nothing is reclaimed, so a backup from before a deletion can still be restored after a later one."""
+    with world.cluster("in-turn", nodes=1) as cluster:
+        fill(cluster)
+        earlier = backup(cluster, world.folder / "earlier")
+        for bucket in BUCKETS:
+            cluster.boto().delete_object(Bucket=bucket, Key="before the backup")
+        with variables({"HALO_STORAGE__RECLAIM_DELAY_S": "0"}):
+            restore(cluster, backup(cluster, world.folder / "later"))
+        put_all(cluster, "moves the shards' time on")
+        assert cluster.admin("metadata", "check")["lost"] == 0
+        assert "paused: restored metadata" in cluster.run("admin", "repair", "status", "--json", *cluster.place).stdout
+        restore(cluster, earlier)
         check_all(cluster, "before the backup")
     return {}
 
@@ -137,13 +194,15 @@ def backup(cluster, folder):
     return file
 
 
-def restore(cluster, file):
+def restore(cluster, file, lost=()):
     cluster.down()
-    for node in cluster.storage_nodes():
+    for node in lost or cluster.storage_nodes():
         shutil.rmtree(cluster.data / f"node-{node}" / "metadata")
-    cluster.admin("metadata", "restore", "--from", file, "--config", cluster.data / "node-2" / "node.toml")
+    cluster.admin("metadata", "restore", "--from", file, "--config", cluster.data / f"node-{min(2, cluster.nodes)}" / "node.toml")
     cluster.spawn_up()
-    wait_whole(cluster)
+    if cluster.nodes > 1:
+        wait_whole(cluster)
+    cluster.wait_up()
 
 
 def state(cluster):

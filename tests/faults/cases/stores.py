@@ -119,10 +119,10 @@ def restored(world):
         return {**figures, "backup": size, "it said": said["done"]}
 
 
-def restored_after_reclaim(world):
+def restored_after_reclaim(world, nodes=3):
     """Objects are overwritten and reclaimed after the backup: the restored cluster finds and lists them by itself."""
     odd = "clear \x1b[2J\nscreen"
-    with variables(SOON_RECLAIMED), world.cluster("store-reclaimed") as cluster:
+    with variables(SOON_RECLAIMED), world.cluster("store-reclaimed", nodes=nodes) as cluster:
         s3 = cluster.boto()
         cluster.admin("policy", "create", "ec-2-1", "--data-fragments", "2", "--parity", "1")
         create_bucket(s3, "copies")

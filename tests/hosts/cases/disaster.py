@@ -7,15 +7,15 @@ from machines import PLAN
 
 NAMES = ("a", "b", "c", "d", "e")
 SECONDS_MAX = 400
-SETTINGS = "key_shards = 4\nsettings.storage.metadata_backup_interval_s = 15\n"
 DESTROY = "systemctl stop halo; rm -r /var/lib/halo/metadata/*"
 
 
 def run(world):
-    machines = world.found(*NAMES[:3], settings=SETTINGS) + world.add(*NAMES[3:])
+    machines = world.found(*NAMES[:3], settings="key_shards = 4\n") + world.add(*NAMES[3:])
     with world.operator.path(PLAN / "hosts.toml").open("a") as hosts:
         for machine in machines[3:]:
             hosts.write(f'\n[[machine]]\nname = "{machine.name}"\naddress = "{machine.address}"\ndisks = ["/srv/halo/disk1", "/srv/halo/disk2"]\n')
+            hosts.write("settings.storage.metadata_backup_interval_s = 15\n")
     world.go_on("two more nodes", world.operator.must("halo", "cluster", "plan", "hosts.toml"))
     cluster = world.cluster()
     world.recover("Backups")
@@ -35,7 +35,7 @@ def run(world):
     assert "/metadata-backups/" in newest()["path"]
     for machine in machines:
         machine.must("sh", "-ec", DESTROY)
-    world.recover("Find the newest backup", "Restore and start", names=NAMES)
+    world.recover("Stop all nodes", "Find the newest backup", "Restore and start", names=NAMES)
     assert "restored" in cluster.problems()
     world.recover("Check and accept")
     restic.check()

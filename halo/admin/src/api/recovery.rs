@@ -10,7 +10,7 @@ use axum::extract::{Path, State};
 use http::StatusCode;
 use ids::{DeviceId, NodeId};
 use node::backups::{Backup, note_manual_backup};
-use node::shard::{RESTORED_KEY, RESTORED_TABLE, RecoveryPlan};
+use node::shard::{ON_METADATA_DISK, RESTORED_KEY, RESTORED_TABLE, RecoveryPlan};
 use node::work::restore_check;
 use node::{RECOVERY_WITHIN, Recovery};
 use serde::{Deserialize, Serialize};
@@ -169,7 +169,7 @@ pub(super) async fn back_up(State(parts): Parts, Document(wanted): Document<Back
     let call = AdminCall::BackupMetadata { folder: wanted.folder };
     let done = parts.operator.tell(node, &call, BACKUP_MAX).await;
     let done = done.map_err(|sentence| ApiError::new(StatusCode::CONFLICT, sentence))?;
-    if let Some(cluster) = parts.operator.cluster() {
+    if let Some(cluster) = parts.operator.cluster().filter(|_| !done.ends_with(ON_METADATA_DISK)) {
         note_manual_backup(cluster, backup).await;
     }
     Ok(Json(DoneLine { done }))
@@ -190,13 +190,13 @@ async fn whole_node(parts: &AdminParts) -> Result<NodeId, ApiError> {
     whole.map(|(node, _)| node).ok_or_else(none)
 }
 
-/// The operator has seen that the restored metadata is whole and newest: orphans may be collected again (DUR-3).
+/// The operator has seen that the restored metadata is the right one: reclaim and orphan collection resume (DUR-3).
 pub(super) async fn accept_restored(State(parts): Parts) -> Result<Json<Accepted>, ApiError> {
     let client = super::cluster(&parts)?;
     let done = if client.record(RESTORED_TABLE, RESTORED_KEY, ACCEPT_MAX).await?.is_some() {
         restore_check::begin(client, ACCEPT_MAX).await?;
         client.delete_record(RESTORED_TABLE, RESTORED_KEY, ACCEPT_MAX).await?;
-        "the restored metadata is accepted: blobs that it does not know may be collected"
+        "the restored metadata is accepted: the data of objects written after the backup will be deleted"
     } else {
         "there is nothing to accept: no metadata was restored, or that was accepted before"
     };

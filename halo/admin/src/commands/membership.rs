@@ -507,6 +507,8 @@ mod tests {
             problems: Vec::new(),
             deleted_streams: Some(0),
             deleted_bytes: Some(0),
+            metadata_backup: None,
+            last_passes: None,
         }
     }
 

@@ -105,7 +105,7 @@ pub(super) enum MetadataAction {
         #[arg(long)]
         no_wait: bool,
     },
-    /// After a restore: the metadata is whole and newest, and blobs it does not know may be collected again.
+    /// Keep the restored metadata for good. The data of objects written after the backup is then deleted, and reclaim resumes.
     Accept,
 }
 
@@ -182,7 +182,9 @@ pub(super) fn restored(from: &Path, config: &Path) -> anyhow::Result<DoneLine> {
     let mut options = ShardOptions::new(cluster, NodeId(section.node), section.metadata_dir.to_path_buf());
     options.key_shards = config.cluster.key_shards;
     let file = File::open(from).with_context(|| format!("cannot open {}", from.display()))?;
-    let restored = restore(&options, &mut BufReader::new(file), &SystemDice)?;
+    let nodes: Vec<NodeId> = config.cluster.nodes.iter().map(|node| NodeId(node.id)).collect();
+    let restored = restore(&options, &nodes, &mut BufReader::new(file), &SystemDice)
+        .with_context(|| format!("{} was not restored", from.display()))?;
     Ok(DoneLine {
         done: format!(
             "node {} has the metadata of {} shards as of {}; start the cluster, run `halo admin metadata check` to \

@@ -212,6 +212,7 @@ impl<'a> RingBuilders<'a> {
             for device in devices.map(|device| device.id).collect::<Vec<_>>() {
                 ring.builder.remove(device)?;
             }
+            ring.raise_overload()?;
             let refilled = ring.builder.refill(now_hours(), SystemDice.u64());
             refilled.with_context(|| format!("policy {}", ring.policy.name))?;
         }
@@ -307,10 +308,14 @@ impl RingBuilder {
         format!(" --policy {}", self.policy.name)
     }
 
-    fn balance(&mut self, min_part_hours: Option<u32>) -> anyhow::Result<()> {
-        // Copies in as many zones as before come before equal shares; the check of space has the last word.
+    /// Copies in as many zones as before come before equal shares; the check of space has the last word.
+    fn raise_overload(&mut self) -> anyhow::Result<()> {
         let wanted = self.builder.required_overload().max(self.builder.overload());
-        self.builder.set_overload(wanted.min(ring::limits::MAX_OVERLOAD))?;
+        Ok(self.builder.set_overload(wanted.min(ring::limits::MAX_OVERLOAD))?)
+    }
+
+    fn balance(&mut self, min_part_hours: Option<u32>) -> anyhow::Result<()> {
+        self.raise_overload()?;
         let kept = self.builder.min_part_hours();
         self.builder.set_min_part_hours(min_part_hours.unwrap_or(kept));
         let balanced = self.builder.rebalance(now_hours(), SystemDice.u64());

@@ -23,7 +23,7 @@ pub(super) fn status(status: &Status) {
         .iter()
         .map(|state| backups(status, state))
         .for_each(terminal::line);
-    if let Some(checks) = status.checks {
+    if let Some(checks) = status.last_passes {
         let ago = |ended_ms: Option<u64>| match ended_ms {
             Some(ms) => format!("{} ago", age(status.taken_ms.saturating_sub(ms) / 1000)),
             None => "not yet".to_owned(),

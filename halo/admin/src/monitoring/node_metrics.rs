@@ -5,7 +5,7 @@ use ids::ShardId;
 use metadata::query::Summary;
 use metrics::{counter, gauge};
 use node::backups::BackupState;
-use node::health::{CheckTimes, metadata_disk_hangs, metadata_disk_is_full};
+use node::health::{LastPasses, metadata_disk_hangs, metadata_disk_is_full};
 use node::work::passes::{Passes, RestoreCheck};
 use wire::status::{DeviceStatus, NodeStatus, ShardRole, ShardStatus};
 
@@ -52,7 +52,7 @@ pub(super) fn record_backups(state: &BackupState) {
 pub(super) fn record_passes(passes: &Passes, now_ms: u64) {
     let running = matches!(passes.restore, RestoreCheck::Running { .. });
     gauge!("halo_restore_check_running").set(f64::from(u8::from(running)));
-    let times = CheckTimes::of(passes);
+    let times = LastPasses::of(passes);
     for (check, ended_ms) in [("search", times.search_ended_ms), ("scrub", times.scrub_ended_ms)] {
         if let Some(ms) = ended_ms {
             gauge!("halo_check_pass_age_seconds", "check" => check).set(now_ms.saturating_sub(ms) as f64 / 1000.0);

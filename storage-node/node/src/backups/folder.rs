@@ -2,8 +2,9 @@
 //!
 //! ```text
 //! FOLDER/metadata-CLUSTER-TAKEN_MS.node-N.halo
+//! FOLDER/metadata-CLUSTER-TAKEN_MS.node-N.unaccepted    of restored metadata, so that nobody takes it for the newest
 //! ```
-//! Only files of that form, of this cluster and node, are ever deleted. So nodes may share a folder with each other and with
+//! Only files of these forms, of this cluster and node, are ever deleted. So nodes may share a folder with each other and with
 //! manual backups.
 
 use std::io;
@@ -33,14 +34,14 @@ pub(super) fn look(disk: &Path, path: PathBuf, metadata_dir: &Path) -> io::Resul
 }
 
 /// What the names of a node's scheduled backups end with.
-pub(super) fn ending(node: NodeId) -> String {
-    format!(".node-{node}.halo")
+pub(super) fn ending(node: NodeId, accepted: bool) -> String {
+    format!(".node-{node}.{}", if accepted { "halo" } else { "unaccepted" })
 }
 
-/// The node's backups in a folder, with their times.
-pub(super) fn list(folder: &Path, cluster: ClusterId, node: NodeId) -> io::Result<Vec<(u64, PathBuf)>> {
-    let (start, end) = (format!("metadata-{cluster}-"), ending(node));
-    let taken_ms = |name: &str| name.strip_prefix(&start)?.strip_suffix(&end)?.parse().ok();
+/// The backups with this ending in a folder, with their times.
+pub(super) fn list(folder: &Path, cluster: ClusterId, end: &str) -> io::Result<Vec<(u64, PathBuf)>> {
+    let start = format!("metadata-{cluster}-");
+    let taken_ms = |name: &str| name.strip_prefix(&start)?.strip_suffix(end)?.parse().ok();
     let entries = match std::fs::read_dir(folder) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries?.collect::<io::Result<Vec<_>>>()?,
@@ -91,7 +92,7 @@ mod tests {
         ] {
             std::fs::write(folder.path().join(name), "").unwrap();
         }
-        let listed = list(folder.path(), own, NodeId(1)).unwrap();
+        let listed = list(folder.path(), own, &ending(NodeId(1), true)).unwrap();
         assert_eq!(listed, [(7, folder.path().join(mine))]);
     }
 }

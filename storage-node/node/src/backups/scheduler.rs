@@ -162,10 +162,12 @@ impl Scheduler {
         folders: Result<Vec<Candidate>, String>,
         step: Duration,
     ) -> Result<(), String> {
+        let restored = self.client.record(RESTORED_TABLE, RESTORED_KEY, RECORD_WITHIN).await;
+        let accepted = restored.map_err(|e| e.to_string())?.is_none();
         own.attempt_ms = self.clock.now_ms();
         let outcome = match &folders {
             Ok(folders) => tokio::select! {
-                outcome = self.write(folders, own.error.is_some()) => outcome,
+                outcome = self.write(folders, accepted, own.error.is_some()) => outcome,
                 never = self.renew_lease(own.clone(), step) => match never {},
             },
             Err(why) => Err(why.clone()),
@@ -175,10 +177,18 @@ impl Scheduler {
         match outcome {
             Ok(backup) => {
                 tracing::info!(file = backup.path, "the metadata is backed up");
-                self.prune(&folders.unwrap_or_default(), backup.taken_ms).await;
+                self.prune(&folders.unwrap_or_default(), accepted, backup.taken_ms, true)
+                    .await;
                 own.newest = Some(backup);
             }
-            Err(error) => tracing::warn!(error, "the scheduled backup of the metadata failed"),
+            Err(error) => {
+                tracing::warn!(error, "the scheduled backup of the metadata failed");
+                // A lower `metadata_backups_kept` may make room.
+                if let Some(newest) = &own.newest {
+                    self.prune(&folders.unwrap_or_default(), accepted, newest.taken_ms, false)
+                        .await;
+                }
+            }
         }
         self.record(&own).await
     }
@@ -193,38 +203,42 @@ impl Scheduler {
     }
 
     /// Writes to the disk with the most free space. After a failure it is any of them, in case that one is broken.
-    async fn write(&self, folders: &[Candidate], has_failed: bool) -> Result<Backup, String> {
+    async fn write(&self, folders: &[Candidate], accepted: bool, has_failed: bool) -> Result<Backup, String> {
         let any = usize::try_from(self.clock.now_ms() / 1000).unwrap_or_default() % folders.len().max(1);
         let emptiest = folders.iter().max_by_key(|one| one.free_bytes);
         let to = if has_failed { folders.get(any) } else { emptiest };
         let to = to.ok_or("the node has no folder for backups")?;
         let mut others = self.book.nodes();
         others.retain(|node| *node != self.node);
-        let (ending, in_use) = (folder::ending(self.node), self.claim(&to.path)?);
+        let (ending, in_use) = (folder::ending(self.node, accepted), self.claim(&to.path)?);
         let done = self.shards.scheduled_backup(&to.path, &ending, in_use, &others).await?;
         Ok(Backup {
             node: self.node.0,
             path: done.file.display().to_string(),
             taken_ms: done.taken_ms,
-            on_metadata_disk: to.on_metadata_disk,
+            on_metadata_disk: done.on_metadata_disk,
         })
     }
 
-    /// Until a restore is accepted nothing is deleted: the operator may need another of the earlier backups.
-    async fn prune(&self, folders: &[Candidate], now_ms: u64) {
-        let restored = self.client.record(RESTORED_TABLE, RESTORED_KEY, RECORD_WITHIN).await;
-        if !matches!(restored, Ok(None)) {
-            return;
+    /// Until a restore is accepted, the backups from before it stay: the operator may need another one.
+    async fn prune(&self, folders: &[Candidate], accepted: bool, now_ms: u64, is_new: bool) {
+        let mut expired = folder::expired(self.list(folders, accepted).await, now_ms, self.kept);
+        if accepted && is_new {
+            expired.extend(self.list(folders, false).await.into_iter().map(|(_, file)| file));
         }
-        let (cluster, node) = (self.cluster, self.node);
-        let list = move |path: &Path| folder::list(path, cluster, node);
-        let lists = join_all(folders.iter().map(|one| self.on_disk(&one.path, list))).await;
-        for file in folder::expired(lists.into_iter().flatten().flatten().collect(), now_ms, self.kept) {
+        for file in expired {
             let folder = file.parent().unwrap_or(&file).to_owned();
             if let Err(error) = self.on_disk(&folder, move |_| std::fs::remove_file(file)).await {
                 tracing::warn!(error, "an old backup of the metadata was not deleted");
             }
         }
+    }
+
+    async fn list(&self, folders: &[Candidate], accepted: bool) -> Vec<(u64, PathBuf)> {
+        let (cluster, node) = (self.cluster, self.node);
+        let list = move |path: &Path| folder::list(path, cluster, &folder::ending(node, accepted));
+        let lists = join_all(folders.iter().map(|one| self.on_disk(&one.path, list))).await;
+        lists.into_iter().flatten().flatten().collect()
     }
 
     async fn record(&self, own: &Attempts) -> Result<(), String> {

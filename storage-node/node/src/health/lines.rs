@@ -43,19 +43,19 @@ pub struct Status {
     pub metadata_backup: Option<BackupState>,
     /// The last whole passes of the background checks. Null as above.
     #[serde(default)]
-    pub checks: Option<CheckTimes>,
+    pub last_passes: Option<LastPasses>,
 }
 
 /// When the background checks last ended a whole pass, in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CheckTimes {
+pub struct LastPasses {
     /// The search for missing copies, in the shard where that is longest ago; null while a shard has had none.
     pub search_ended_ms: Option<u64>,
     /// Scrub, on the disk where that is longest ago; null while a disk has had none.
     pub scrub_ended_ms: Option<u64>,
 }
 
-impl CheckTimes {
+impl LastPasses {
     /// The oldest of each kind.
     #[must_use]
     pub fn of(passes: &Passes) -> Self {

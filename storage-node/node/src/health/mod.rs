@@ -10,7 +10,7 @@ mod summary;
 
 pub use evidence::ask;
 pub use lines::{
-    CheckTimes, DELETED_COUNTED_MAX, DeviceLine, MemberLine, NodeLine, ProblemLine, ShardHealth, ShardLine, Status,
+    DELETED_COUNTED_MAX, DeviceLine, LastPasses, MemberLine, NodeLine, ProblemLine, ShardHealth, ShardLine, Status,
 };
 pub use problems::{first_clause, metadata_disk_hangs, metadata_disk_is_full, unproven};
 pub use stopping::against_stopping;

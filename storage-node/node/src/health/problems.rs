@@ -124,7 +124,7 @@ impl Kind {
 
 /// What is left when the metadata of most nodes does not come back.
 const MAJORITY_LOST: &str = "where the metadata of most nodes is lost for good, `halo admin shard recover` \
-                             says what going on without it costs";
+                             says what going on without it costs (docs/disaster-recovery.md)";
 
 pub(super) type Problem = (Kind, String);
 
@@ -397,7 +397,7 @@ fn missing(answers: &Answers, device: DeviceId) -> Problem {
 fn restored(taken: &str) -> Problem {
     let sentence = format!(
         "the metadata was restored from a backup of {taken}: list the lost objects with `halo admin metadata check`, then \
-         run `halo admin metadata accept`"
+         run `halo admin metadata accept`; until then no space is reclaimed"
     );
     (Kind::Restored, sentence)
 }

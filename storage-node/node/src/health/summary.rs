@@ -7,7 +7,7 @@ use ids::{DeviceId, NodeId, ShardId};
 use metadata::query::Summary;
 use wire::status::{DISK_HANGS, DeviceStatus, NodeDetails, NodeStatus, ShardRole, ShardStatus};
 
-use super::lines::{CheckTimes, DeviceLine, MemberLine, NodeLine, ShardHealth, ShardLine, Status};
+use super::lines::{DeviceLine, LastPasses, MemberLine, NodeLine, ShardHealth, ShardLine, Status};
 use super::problems::problems;
 use crate::backups::BackupState;
 use crate::work::passes::Passes;
@@ -113,7 +113,7 @@ pub fn status(answers: &Answers) -> Status {
         shards,
         problems,
         metadata_backup: answers.backups.clone(),
-        checks: answers.passes.as_ref().map(CheckTimes::of),
+        last_passes: answers.passes.as_ref().map(LastPasses::of),
     }
 }
 

@@ -7,21 +7,21 @@
 //!
 //! Knows: views, frames. Must not know: who asked.
 
-mod output;
-
 use std::fmt;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use clock::threads;
 use futures::future::{join_all, try_join_all};
 use ids::{NodeId, ShardId};
 use tokio::time::Instant;
 use wire::CallKind;
 use wire::calls::ShardFault;
 
-use self::output::{NotWritten, Output};
 use super::backup_file::Frame;
+use super::backup_output::{NotWritten, Output};
 use super::envelope::{RaftFault, UpkeepAnswer, UpkeepMessage};
 use super::export::ExportStep;
 use super::shards::Shards;
@@ -38,6 +38,9 @@ const KEEP_OPEN_EVERY: Duration = Duration::from_secs(15);
 /// How often a backup starts, if nodes fail while they are read.
 const ATTEMPTS_MAX: usize = 3;
 
+/// How the sentence about a backup ends if it would be lost together with the node's store.
+pub const ON_METADATA_DISK: &str = "; it is on the same disk as the metadata, so copy it elsewhere";
+
 /// A backup that is on the disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackedUp {
@@ -49,6 +52,8 @@ pub struct BackedUp {
     pub bytes: u64,
     /// How many shards it holds.
     pub shards: u64,
+    /// Whether it shares a file system with this node's store.
+    pub on_metadata_disk: bool,
 }
 
 impl fmt::Display for BackedUp {
@@ -56,9 +61,10 @@ impl fmt::Display for BackedUp {
         let Self {
             file, bytes, shards, ..
         } = self;
+        let warning = if self.on_metadata_disk { ON_METADATA_DISK } else { "" };
         write!(
             f,
-            "{} holds the metadata of {shards} shards in {bytes} bytes",
+            "{} holds the metadata of {shards} shards in {bytes} bytes{warning}",
             file.display()
         )
     }
@@ -132,7 +138,10 @@ impl Shards {
             };
             let failure = match written.await {
                 Ok((bytes, shards)) => {
+                    let both = [file.clone(), self.inner.options.dir.clone()];
+                    let disks = threads::blocking(move || both.map(|path| Some(path.metadata().ok()?.dev())));
                     return Ok(BackedUp {
+                        on_metadata_disk: disks.await.is_ok_and(|[one, other]| one == other),
                         file,
                         taken_ms,
                         bytes,

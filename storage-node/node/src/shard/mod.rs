@@ -46,6 +46,7 @@
 
 mod backup;
 mod backup_file;
+mod backup_output;
 mod balance;
 mod comparing;
 mod damage;
@@ -104,7 +105,7 @@ mod upkeep;
 mod watch;
 mod writer;
 
-pub use backup::BackedUp;
+pub use backup::{BackedUp, ON_METADATA_DISK};
 pub use faulty::{FaultyStore, StoreFaults};
 pub(crate) use late_store::holds_store;
 pub use memory::MemoryStore;

@@ -38,6 +38,7 @@ use super::options::Damage;
 use super::recovery_plan::{LogPosition, RecoveryPlan, Replica, StoreReport, StoreSurvey};
 use super::renewal::{ALIVE_WITHIN, fatal, refuse_living};
 use super::restore::sole_member;
+use super::shard_rows::skip_lost_ids;
 use super::shards::{Life, Running, Shards};
 use super::snapshot::read_parts;
 use super::state::ShardState;
@@ -335,5 +336,6 @@ fn sole_voter(node: &Node, shard: ShardId) -> Result<WriteSet, StoreFailed> {
     set.put(Space::State, layout::applied(shard), to_value(&applied));
     set.put(Space::State, layout::purged(shard), to_value(&last));
     set.remove(Space::State, layout::departure(shard));
+    set.push(skip_lost_ids(store, shard)?);
     Ok(set)
 }

@@ -32,6 +32,7 @@ use super::group::time_of;
 use super::options::ShardOptions;
 use super::peers::lost;
 use super::rocks::RocksStore;
+use super::shard_rows::skip_lost_ids;
 use super::snapshot::{Receiving, Source};
 use super::state::ShardState;
 use super::store_identity::StoreIdentity;
@@ -60,16 +61,19 @@ pub struct Restored {
     pub shards: u64,
 }
 
-/// Makes the store of `options` from a backup. Blocks.
+/// Makes the store of `options` from a backup. `nodes` are today's members, of which the backup may not know all. Blocks.
 ///
 /// # Errors
 /// When there is a store already, the backup is damaged or of another cluster, or the disk fails.
-pub fn restore(options: &ShardOptions, from: &mut dyn Read, dice: &dyn Dice) -> io::Result<Restored> {
+pub fn restore(options: &ShardOptions, nodes: &[NodeId], from: &mut dyn Read, dice: &dyn Dice) -> io::Result<Restored> {
     let (place, building) = (options.dir.join("db"), options.dir.join("restoring"));
     if place.exists() || options.dir.join("synced").exists() {
         return Err(io::Error::new(
             io::ErrorKind::AlreadyExists,
-            format!("{} holds a metadata store: set it aside first", options.dir.display()),
+            format!(
+                "{} holds a metadata store: stop all nodes, then set it aside",
+                options.dir.display()
+            ),
         ));
     }
     if building.exists() {
@@ -90,6 +94,7 @@ pub fn restore(options: &ShardOptions, from: &mut dyn Read, dice: &dyn Dice) -> 
     let writer = Writer::start(Arc::clone(&store), SyncedNote::nowhere(identity))?;
     let restoring = Restoring {
         options,
+        nodes,
         store: Arc::clone(&store),
         writer,
         request: dice.u128(),
@@ -100,7 +105,8 @@ pub fn restore(options: &ShardOptions, from: &mut dyn Read, dice: &dyn Dice) -> 
     let sequence = store.sequence();
     // A restore that failed is closed too: it may be repeated at once.
     close(store)?;
-    let restored = restored?;
+    // What is left would be removed by the next attempt, too.
+    let restored = restored.inspect_err(|_| drop(std::fs::remove_dir_all(&building)))?;
     written.map_err(io::Error::other)?;
     let folder = RealDisk::open(&options.dir)?;
     std::fs::rename(&building, &place)?;
@@ -123,6 +129,7 @@ fn close(store: Arc<dyn RowStore>) -> io::Result<()> {
 
 struct Restoring<'a> {
     options: &'a ShardOptions,
+    nodes: &'a [NodeId],
     store: Arc<dyn RowStore>,
     writer: Writer,
     /// The random part of the id of the one command that is executed.
@@ -164,8 +171,8 @@ impl Restoring<'_> {
         let wrong = |sentence: String| Err(io::Error::new(io::ErrorKind::InvalidInput, sentence));
         if cluster != self.options.cluster {
             return wrong(format!(
-                "the backup is of cluster {cluster}, the configuration of {}: set cluster.id, and use the at-rest key of \
-                 that cluster",
+                "the backup is of cluster {cluster}, the configuration of {}: take another file, or use that cluster's \
+                 configuration and secrets",
                 self.options.cluster
             ));
         }
@@ -201,6 +208,7 @@ impl Restoring<'_> {
         };
         let term = last.leader_id.term + 1;
         let members = applied.membership.nodes().map(|(id, _)| NodeId(*id));
+        let members = members.chain(self.nodes.iter().copied());
         let mut set = lost(members.filter(|node| *node != self.options.node));
         applied.last = Some(last);
         applied.membership = sole_member(self.options.node, last);
@@ -210,6 +218,7 @@ impl Restoring<'_> {
         } else {
             last
         };
+        set.push(skip_lost_ids(self.store.as_ref(), shard).map_err(io::Error::other)?);
         set.put(Space::State, layout::purged(shard), to_value(&last));
         set.put(
             Space::State,

@@ -24,7 +24,7 @@ use super::synced_note::Noted;
 
 /// What to tell the operator to do about a quarantined store.
 const WHAT_TO_DO: &str = "where the other nodes have a majority this node joins again by itself, with an empty store; \
-                          where they have not, run `halo admin shard recover` to see a plan, or restore a backup";
+                          where they have not, run `halo admin shard recover` to see a plan, or restore a backup (docs/disaster-recovery.md)";
 
 /// Names one life of one node's metadata store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

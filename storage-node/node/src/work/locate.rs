@@ -110,7 +110,7 @@ impl WorkContext {
                 let chunk = &mut chunks[at];
                 if held.is_some() || given_up.contains(&device) {
                     chunk.silent.remove(&device);
-                } else if has_weight(&chunk.live, device) {
+                } else if has_weight(&chunk.live, device) || self.keeps_surplus(&chunk.live, device) {
                     chunk.silent.insert(device);
                 }
             }

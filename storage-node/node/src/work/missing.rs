@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use super::bookmark::Bookmark;
 use super::locate::Located;
-use super::schedule::{Schedule, rest};
+use super::pass_pace::{Schedule, rest};
 use super::walk::{Position, STREAMS_PER_PAGE};
 use super::{Turns, WorkContext, beside, is_queued};
 

@@ -26,12 +26,12 @@ pub mod lost_streams;
 mod missing;
 pub mod moving;
 mod orphans;
+mod pass_pace;
 pub mod passes;
 mod reclaim;
 mod repair_chunk;
 mod repaired;
 pub mod restore_check;
-mod schedule;
 pub mod scrub;
 mod short_queue;
 #[cfg(test)]

@@ -128,7 +128,7 @@ fn waits_for(notes: &[ShardCheck], not_begun: &[ShardId]) -> Option<String> {
     if let Some(error) = notes.iter().find_map(|note| note.error.as_ref()) {
         return Some(format!("a step that failed and is retried: {error}"));
     }
-    let leader = "to begin, which needs a leader of this release";
+    let leader = "to begin, which takes seconds unless a leader runs an earlier release";
     (!not_begun.is_empty()).then(|| format!("{} {leader}", named("shard", not_begun.iter())))
 }
 

@@ -44,6 +44,12 @@ pub(super) async fn run(context: WorkContext) {
         silent: BTreeMap::new(),
     };
     loop {
+        if reclaim.context.awaits_accept() {
+            let state = "paused: restored metadata is not accepted yet, or the system shard does not respond";
+            reclaim.context.board.state(NAME, state);
+            tokio::time::sleep(reclaim.context.options.idle_pause).await;
+            continue;
+        }
         let mut progress = false;
         let led = reclaim.context.led_key_shards();
         reclaim.walks.retain(|shard, _| led.contains(shard));

@@ -143,10 +143,16 @@ impl WorkContext {
         }
     }
 
+    /// Whether a restore has not been accepted yet, or that is not known. The operator may still restore another backup, which
+    /// refers to other data.
+    pub(super) fn awaits_accept(&self) -> bool {
+        self.copied_record(RESTORED_TABLE, RESTORED_KEY) != Some(None)
+    }
+
     /// Until a restore is accepted, a disk that is not in the restored ring keeps its copies: the operator may be
     /// about to add it again.
     pub(super) fn keeps_surplus(&self, live: &LiveRings, device: DeviceId) -> bool {
-        live.current.whole.device(device).is_none() && self.copied_record(RESTORED_TABLE, RESTORED_KEY) != Some(None)
+        live.current.whole.device(device).is_none() && self.awaits_accept()
     }
 }
 

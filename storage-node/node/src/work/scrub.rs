@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::missing::mark_damaged;
-use super::schedule::{Schedule, rest};
+use super::pass_pace::{Schedule, rest};
 use super::{SHARD_DEADLINE, Turns, WorkContext, beside};
 
 /// The table of notes.

@@ -308,3 +308,32 @@ async fn dur_5_nothing_is_recovered_from_a_replica_that_was_left_behind() {
     assert!(recovered.given_up.contains_key(&leader));
     assert_eq!(cluster.get("key-0").await.as_deref(), Some("after"));
 }
+
+/// A new bucket got the id of one whose creation was lost, and served its objects.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_id_of_a_bucket_that_a_recovery_loses_is_not_used_again() {
+    use metadata::command::Command;
+    use metadata::reply::Done;
+
+    async fn create(cluster: &Cluster, name: &str) -> ids::BucketId {
+        let command = Command::CreateBucket {
+            project: name.to_owned(),
+            name: name.to_owned(),
+            global: false,
+            key_shards: 1,
+        };
+        match cluster.propose(SYSTEM, command).await {
+            Ok(Done::Bucket { info, .. }) => info.id,
+            other => panic!("{other:?}"),
+        }
+    }
+    let mut cluster = written_to().await;
+    cluster.stop(KEPT).await;
+    let lost = create(&cluster, "private").await;
+    for node in LOST {
+        cluster.stop(node).await;
+    }
+    cluster.open(KEPT).await;
+    cluster.recovered(None).await;
+    assert!(create(&cluster, "fresh").await > lost);
+}

@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io::{self, BufWriter, Seek};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,14 +36,16 @@ impl Output {
         on_disk(file.clone(), move |folder| {
             private::make_folder(folder)?;
             delete_abandoned(folder)?;
-            let part = private::create_file(&file.with_extension(PART))?;
+            // The folder may be shared: an existing file or link of that name must not receive the rows.
+            let mut options = File::options();
+            options.write(true).create_new(true).mode(0o600);
+            let mut part = options.open(file.with_extension(PART))?;
             // Where locks do not work, nothing is taken for abandoned either.
             drop(part.try_lock());
-            let mut to = BufWriter::new(part);
-            write_magic(&mut to)?;
+            write_magic(&mut part)?;
             Ok(Self {
                 file,
-                to,
+                to: BufWriter::new(part),
                 synced_bytes: 0,
                 scheduled,
             })
@@ -168,5 +171,7 @@ mod tests {
         let next = Output::create(at("4.halo"), None).await.ok().unwrap();
         assert!(!killed.exists() && complete.exists() && foreign.exists());
         assert!(running.finish().await.is_ok() && next.finish().await.is_ok());
+        let mode = std::os::unix::fs::MetadataExt::mode(&at("4.halo").metadata().unwrap());
+        assert_eq!(mode & 0o777, 0o600);
     }
 }
