@@ -39,13 +39,14 @@ def run(world):
     assert "restored" in cluster.problems()
     world.recover("Check and accept")
     restic.check()
-    wait_for(lambda: not cluster.problems() and {len(nodes) for nodes in voters(cluster)} == {3}, SECONDS_MAX, "three voters in every shard", cluster.problems)
+    wait_for(lambda: not cluster.problems() and is_balanced(voters(cluster)), SECONDS_MAX, "the voters to stop moving", lambda: voters(cluster))
 
     (source / "later").write_bytes(b"after the restore" * 10_000)
     restic.backup(source)
     lost = [node for node in voters(cluster)[0] if node != 1][:2]
     for node in lost:
         machines[node - 1].must("sh", "-ec", DESTROY)
+    wait_for(lambda: "no_majority" in cluster.problems(), SECONDS_MAX, "the status to report the loss", cluster.problems)
     world.recover("Recover from a lost majority")
     for node in lost:
         machines[node - 1].must("systemctl", "start", "halo")
@@ -57,3 +58,7 @@ def run(world):
 
 def voters(cluster):
     return [[member["node"] for member in shard["members"]] for shard in cluster.status()["shards"]]
+
+
+def is_balanced(shards):
+    return all(len(nodes) == 3 for nodes in shards) and all(sum(node in nodes for nodes in shards) == 3 for node in range(1, 6))
