@@ -102,19 +102,19 @@ pub fn run(args: &ServerArgs) -> anyhow::Result<()> {
         misplaced,
     } = load(&args.config, std::env::vars())?;
     if args.check_config && !unknown.is_empty() {
-        bail!("the configuration has keys that nobody knows: {}", unknown.join(", "));
+        bail!("the configuration has unknown keys: {}", unknown.join(", "));
     }
     logging::start(&config.log).context("log.filter")?;
     for path in misplaced {
-        tracing::warn!(path = %path.display(), "this file is read from the working folder; put it beside the configuration");
+        tracing::warn!(path = %path.display(), "this file is read from the working directory; move it next to the configuration file");
     }
     if args.check_config {
         check::configuration(&config)?;
-        terminal::line("the configuration is good");
+        terminal::line("the configuration is valid");
         return Ok(());
     }
     for key in unknown {
-        tracing::warn!(key, "the configuration has a key that nobody knows; it is ignored");
+        tracing::warn!(key, "ignoring an unknown key in the configuration");
     }
     raise_open_files();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
@@ -128,7 +128,7 @@ pub fn run(args: &ServerArgs) -> anyhow::Result<()> {
     // Threads that wait for a disk that never answers must not keep the process.
     runtime.shutdown_timeout(Duration::from_secs(2));
     if let Err(error) = &served {
-        tracing::error!(error = format!("{error:#}"), "this process ends");
+        tracing::error!(error = format!("{error:#}"), "exiting after an error");
     }
     served
 }
@@ -143,7 +143,7 @@ fn raise_open_files() {
             maximum: limit.maximum,
         };
         if let Err(error) = setrlimit(Resource::Nofile, raised) {
-            tracing::warn!(%error, "the limit of open files stays as it is");
+            tracing::warn!(%error, "cannot raise the open file limit");
         }
     }
 }
@@ -256,7 +256,10 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
         wrong = refusal(storage.as_ref(), disks.as_ref()) => Some(wrong),
     };
     let longest = config.longest_stop_wait();
-    tracing::info!("ending: requests in progress may take {} s", longest.as_secs());
+    tracing::info!(
+        "shutting down: waiting up to {} s for requests in progress",
+        longest.as_secs()
+    );
     beside.shutdown().await;
     tokio::join!(edges.end(), keystone.end(), images.end(), machines.end(), watched.end());
     admin_ending.cancel();
@@ -300,7 +303,7 @@ async fn start_storage(
     let Some(section) = config.storage.as_ref().filter(|_| config.has(Role::Storage)) else {
         ensure!(
             args.join.is_none() && args.join_file.is_none(),
-            "a join token is for a process with role \"storage\""
+            "a join token requires the role \"storage\""
         );
         return Ok(None);
     };
@@ -464,7 +467,10 @@ impl Edges {
         self.running.close();
         let left = self.options.drain.saturating_sub(began.elapsed());
         if tokio::time::timeout(left, self.running.wait()).await.is_err() {
-            tracing::warn!(left = self.running.len(), "changes were cut at the end");
+            tracing::warn!(
+                left = self.running.len(),
+                "shutdown aborted writes that were still in progress"
+            );
         }
     }
 }

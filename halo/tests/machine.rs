@@ -138,29 +138,29 @@ fn a_machine_says_what_its_node_lacks() {
     assert_eq!((good.status.code(), said(&good).as_str()), (Some(0), ""), "{good:?}");
     assert_eq!(
         String::from_utf8_lossy(&good.stdout),
-        "node 1 can start on this machine\n"
+        "node 1 can start on this computer\n"
     );
     for (script, wanted) in [
         ("$CHECK", vec!["no disk is mounted on the device folder"]),
         (
             "rmdir disk; $CHECK; mkdir disk",
-            vec!["disk is not there: mount the disk of device 0"],
+            vec!["disk does not exist: mount the disk of device 0"],
         ),
         (
             "mount -t tmpfs tmpfs disk; ip address del 10.77.0.9/32 dev lo; $CHECK",
-            vec!["this machine does not have the address 10.77.0.9"],
+            vec!["this computer does not have the address 10.77.0.9"],
         ),
         (
             "mv etc/secrets/token etc/secrets/at-rest lib; $CHECK; mv lib/token lib/at-rest etc/secrets",
             vec![
-                "secrets/token is not there",
-                "secrets/at-rest is not there",
+                "secrets/token does not exist",
+                "secrets/at-rest does not exist",
                 "no disk is mounted",
             ],
         ),
         (
             "mount -t tmpfs tmpfs disk; mount -t tmpfs -o ro tmpfs lib; $CHECK",
-            vec!["metadata takes no write: Read-only file system"],
+            vec!["metadata is not writable: Read-only file system"],
         ),
     ] {
         let output = machine.run(&format!("{script}\n"));
@@ -205,7 +205,7 @@ fn root_gives_the_nodes_files_to_its_user_and_nothing_else() {
     );
     assert!(rest.starts_with("root etc/secrets/other\nroot lib/others\n"), "{told}");
     assert!(
-        rest.ends_with("root disk\n") && rest.contains("takes no write: Permission denied"),
+        rest.ends_with("root disk\n") && rest.contains("is not writable: Permission denied"),
         "{told}"
     );
 }

@@ -39,13 +39,13 @@ struct Endpoint {
 #[derive(Debug, thiserror::Error)]
 pub enum AdminError {
     /// Nobody answered: the cluster does not run, or the endpoint is wrong.
-    #[error("no process of the cluster answers ({tried}); is it running? {advice}")]
+    #[error("the cluster is unreachable ({tried}); is it running? {advice}")]
     NotReachable { tried: String, advice: &'static str },
     /// The endpoint is not a URL.
     #[error(transparent)]
     Target(#[from] TargetError),
     /// Another file was taken for that of the token.
-    #[error("the token file holds something else: a token is one line of text")]
+    #[error("the token file is invalid: a token is one line of text")]
     NoToken,
     /// The node is down, and somebody else has opened its port.
     #[error(
@@ -57,7 +57,7 @@ pub enum AdminError {
     #[error("{message}")]
     Refused { status: StatusCode, message: String },
     /// The answer is not of this release.
-    #[error("the answer cannot be understood: {0}")]
+    #[error("cannot parse the response: {0}")]
     Malformed(String),
 }
 
@@ -89,7 +89,7 @@ impl AdminClient {
         Self {
             endpoints: endpoints.collect(),
             token,
-            advice: "`halo up --detach` starts the cluster of this computer",
+            advice: "`halo up --detach` starts the local cluster",
         }
     }
 
@@ -157,7 +157,7 @@ impl AdminClient {
             match port.map_or(Holder::Trusted, NodePort::holder) {
                 Holder::Trusted => {}
                 Holder::Nobody => {
-                    tried.push(format!("{endpoint}: nobody listens there"));
+                    tried.push(format!("{endpoint}: nothing is listening"));
                     continue;
                 }
                 Holder::Stranger => {
@@ -166,14 +166,14 @@ impl AdminClient {
                 }
             }
             if number + 1 < self.endpoints.len() && self.hangs(endpoint).await? {
-                tried.push(format!("{endpoint}: no answer in {} s", ALIVE_MAX.as_secs()));
+                tried.push(format!("{endpoint}: no response in {} s", ALIVE_MAX.as_secs()));
                 continue;
             }
             let answer = tokio::time::timeout(longest, Connection::to(target).send(request, Keep::Everything)).await;
             match answer {
                 Ok(Ok(answer)) => return accept(answer),
                 Ok(Err(error)) => tried.push(format!("{endpoint}: {error}")),
-                Err(_) => tried.push(format!("{endpoint}: no answer in {} s", longest.as_secs())),
+                Err(_) => tried.push(format!("{endpoint}: no response in {} s", longest.as_secs())),
             }
         }
         Err(taken.unwrap_or_else(|| AdminError::NotReachable {
@@ -214,7 +214,7 @@ fn accept(answer: Answer) -> Result<Vec<u8>, AdminError> {
         return Ok(answer.body);
     }
     let said = serde_json::from_slice::<Refusal>(&answer.body).map(|refusal| refusal.error);
-    let message = said.unwrap_or_else(|_| format!("the cluster answers {}", answer.status));
+    let message = said.unwrap_or_else(|_| format!("the cluster returned {}", answer.status));
     Err(AdminError::Refused {
         status: answer.status,
         message,
@@ -247,6 +247,6 @@ mod tests {
         let node = NodePort::of(address, file.path(), file.path()).expect("one owner");
         let client = AdminClient::of_nodes([node], Secret::new("token".to_owned()));
         let error = client.get::<String>("/v1/status").await.expect_err("it is down");
-        assert!(error.to_string().contains("nobody listens there"), "{error}");
+        assert!(error.to_string().contains("nothing is listening"), "{error}");
     }
 }

@@ -52,7 +52,7 @@ impl NodePort {
         // That user may have written another path there, for root to read.
         ensure!(
             [ROOT, owner].contains(&author),
-            "{} does not belong to the owner of {}, which names it",
+            "{} does not belong to the owner of {}, which refers to it",
             token_file.display(),
             node_file.display()
         );

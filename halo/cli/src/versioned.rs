@@ -11,7 +11,8 @@ pub fn read<T: DeserializeOwned>(text: &[u8], known: u32) -> Result<T, String> {
     let file: Value = serde_json::from_slice(text).map_err(|error| error.to_string())?;
     match file.get("version").and_then(Value::as_u64) {
         Some(version) if version > u64::from(known) => Err(format!(
-            "it was written by a newer release of Halo, as version {version}, and this one reads up to {known}: use that one"
+            "it was written by a newer release of Halo (format version {version}; this release reads up to {known}): \
+             use the newer release"
         )),
         Some(version) if version > 0 => serde_json::from_value(file).map_err(|error| error.to_string()),
         _ => Err("it has no version".to_owned()),

@@ -105,7 +105,7 @@ impl Named {
         let (certificate, key) = (read(path)?, read(key_path)?);
         check_version(path, &certificate)?;
         let is_key = PrivateKeyDer::from_pem_slice(&text::pem(&key)).is_ok();
-        ensure!(is_key, "{} holds no private key in PEM", key_path.display());
+        ensure!(is_key, "{} contains no private key in PEM format", key_path.display());
         let named = || path.display().to_string();
         Ok(match self {
             Self::Cluster(files, _) => {
@@ -120,7 +120,7 @@ impl Named {
     fn refusal(&self, shown: &Shown, now_ms: u64) -> Option<String> {
         let path = self.certificate().display();
         if let Some(ended) = shown.ends_ms().filter(|ends| *ends <= now_ms) {
-            return Some(format!("the certificate {path} ended on {}", terminal::date(ended)));
+            return Some(format!("the certificate {path} expired on {}", terminal::date(ended)));
         }
         match (self, shown) {
             (Self::Cluster(_, role), Shown::Cluster(tls)) => {
@@ -135,12 +135,12 @@ impl Named {
 /// Certificates made without extensions have version 1, which no TLS library of today takes.
 fn check_version(path: &Path, pem: &[u8]) -> anyhow::Result<()> {
     let own = CertificateDer::from_pem_slice(&text::pem(pem)).ok();
-    let own = own.with_context(|| format!("{} holds no certificate in PEM", path.display()))?;
+    let own = own.with_context(|| format!("{} contains no certificate in PEM format", path.display()))?;
     if let Ok((_, certificate)) = X509Certificate::from_der(&own) {
         ensure!(
             certificate.version() == X509Version::V3,
-            "{} has version {}: a certificate needs version 3 and a subject alternative name, as the lines in \
-             docs/configuration.md make it",
+            "{} has version {}: a certificate needs version 3 and a subject alternative name; docs/configuration.md \
+             shows how to create one",
             path.display(),
             certificate.version().0 + 1
         );
@@ -250,7 +250,7 @@ impl Certificates {
             said = complaints;
             tokio::select! {
                 () = tokio::time::sleep(LOOK) => {}
-                _ = hangup.recv() => tracing::info!("the certificates are read again"),
+                _ = hangup.recv() => tracing::info!("reloaded the certificates"),
             }
         }
     }
@@ -268,7 +268,7 @@ impl Certificates {
         let ends: Vec<String> = self.ends().into_iter().map(until).collect();
         Ok(match ends.as_slice() {
             [] => "this process has no certificates".to_owned(),
-            ends => format!("what the files hold is in use: {}", ends.join(", ")),
+            ends => format!("certificates reloaded: {}", ends.join(", ")),
         })
     }
 
@@ -293,7 +293,7 @@ impl Certificates {
 }
 
 fn renew(named: &Named, shown: &Shown, now_ms: u64) -> anyhow::Result<()> {
-    let stays = || format!("the certificate of {} stays what it was", named.section());
+    let stays = || format!("the certificate of {} was not reloaded", named.section());
     let fresh = named.read().with_context(stays)?;
     if let Some(refusal) = named.refusal(&fresh, now_ms) {
         bail!("{}: {refusal}", stays());
@@ -310,7 +310,7 @@ impl CertificateEnd {
     fn warning(&self, now_ms: u64) -> Option<String> {
         let left_ms = self.ends_ms.checked_sub(now_ms).filter(|left| *left < SOON_MS)?;
         Some(format!(
-            "the certificate of {} ends on {}, in {} days: put a new one in its place, which is taken by itself",
+            "the certificate of {} expires on {}, in {} days: replace the file, and it is reloaded automatically",
             self.section,
             terminal::date(self.ends_ms),
             left_ms / DAY_MS
@@ -407,7 +407,7 @@ mod tests {
         files.certify("s3.pem", "localhost", 2025);
         let told = certificates.renew();
         assert!(told[0].contains("node-3.halo.internal among its subject"), "{told:?}");
-        assert!(told[1].contains("s3.pem ended on 2025-01-01"), "{told:?}");
+        assert!(told[1].contains("s3.pem expired on 2025-01-01"), "{told:?}");
         std::fs::write(files.dir.path().join("s3.key"), "half a ke").expect("written");
         std::fs::write(files.dir.path().join("node.pem"), "").expect("written");
         assert_eq!(certificates.renew().len(), 2);
@@ -455,7 +455,7 @@ mod tests {
         assert_eq!(end.warning(NOW_MS - 15 * DAY_MS), None);
         let told = end.warning(NOW_MS - 6 * DAY_MS).expect("soon");
         assert!(
-            told.contains("proxy.tls ends on 2026-07-01") && told.contains("in 6 days"),
+            told.contains("proxy.tls expires on 2026-07-01") && told.contains("in 6 days"),
             "{told}"
         );
         assert_eq!(

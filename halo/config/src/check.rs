@@ -136,8 +136,8 @@ impl Faults {
         for path in files {
             let path = path.as_ref();
             let why = match std::fs::File::open(path) {
-                Err(error) if error.kind() == NotFound => "is not there",
-                Err(error) if error.kind() == PermissionDenied => "may not be read by this user",
+                Err(error) if error.kind() == NotFound => "does not exist",
+                Err(error) if error.kind() == PermissionDenied => "is not readable by this user",
                 _ => continue,
             };
             all_here = false;
@@ -184,7 +184,8 @@ impl Faults {
         let listens: BTreeSet<_> = listening::all(config).iter().map(|(_, address)| address.ip()).collect();
         for address in listens.into_iter().filter(|address| !listening::is_here(*address)) {
             let sentence = format!(
-                "this machine does not have the address {address} of the configuration, which may be another machine's"
+                "this computer does not have the address {address}: check whether the configuration belongs to \
+                 another computer"
             );
             self.add(Consequence::NotHere, sentence);
         }
@@ -264,7 +265,7 @@ token_file = "token"
         assert_eq!(checked(), Ok(()), "none is there");
         let told = before_start(&config).expect_err("refused").to_string();
         for file in ["secret", "at-rest", "ring", "users", "token"] {
-            let missing = format!("/{file} is not there");
+            let missing = format!("/{file} does not exist");
             assert!(told.contains(&missing), "{told}");
         }
         for (name, bad, good) in [
@@ -329,8 +330,8 @@ token_file = "token"
         std::fs::write(folder.path().join("c"), certificate).expect("written");
         std::fs::write(folder.path().join("k"), key.serialize_pem()).expect("written");
         let told = configuration(&config).expect_err("refused").to_string();
-        assert!(told.ends_with("/c ended on 2020-01-01T00:00:00Z"), "{told}");
+        assert!(told.ends_with("/c expired on 2020-01-01T00:00:00Z"), "{told}");
         let before = before_start(&config).expect_err("other files are missing").to_string();
-        assert!(!before.contains("ended"), "{before}");
+        assert!(!before.contains("expired"), "{before}");
     }
 }

@@ -75,7 +75,7 @@ pub fn at_rest_key(section: &ClusterSection) -> anyhow::Result<[u8; 32]> {
 pub fn v1_users(path: &Path) -> anyhow::Result<Zeroizing<String>> {
     let named = || path.display().to_string();
     if Secret::readable_by_others(path) {
-        tracing::warn!(path = named(), "a file of keys can be read by others: chmod 600 it");
+        tracing::warn!(path = named(), "a key file can be read by others: chmod 600 it");
     }
     let size = std::fs::metadata(path).with_context(named)?.len();
     ensure!(

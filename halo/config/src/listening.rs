@@ -39,7 +39,7 @@ fn alone(config: &Config) -> Vec<(&'static str, SocketAddr)> {
     let mut all = vec![("the admin API", config.admin.listen)];
     let node = config.storage.as_ref().filter(|_| config.has(Role::Storage));
     if let Some([calls, blobs]) = node.and_then(|section| of_node(&config.cluster, section).ok()) {
-        all.extend([("calls of other nodes", calls), ("blobs", blobs)]);
+        all.extend([("requests from other nodes", calls), ("blobs", blobs)]);
     }
     let watched = config.metrics.iter().flat_map(|metrics| &metrics.listen);
     all.extend(watched.map(|address| ("metrics", *address)));
@@ -85,7 +85,9 @@ pub fn resolve(address: &str) -> anyhow::Result<SocketAddr> {
     let mut found = address
         .to_socket_addrs()
         .with_context(|| format!("cannot resolve {address}"))?;
-    found.next().with_context(|| format!("{address} has no address"))
+    found
+        .next()
+        .with_context(|| format!("{address} does not resolve to an IP address"))
 }
 
 #[cfg(test)]

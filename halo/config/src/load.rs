@@ -34,14 +34,14 @@ pub enum ConfigError {
         source: text::NotUtf8,
     },
     /// Not TOML, a wrong type or a missing key.
-    #[error("the configuration {} is wrong", path.display())]
+    #[error("the configuration {} is invalid", path.display())]
     Malformed {
         path: PathBuf,
         #[source]
         source: Box<toml::de::Error>,
     },
     /// The values contradict each other.
-    #[error("the configuration {} is wrong: {reason}", path.display())]
+    #[error("the configuration {} is invalid: {reason}", path.display())]
     Contradiction { path: PathBuf, reason: String },
 }
 
@@ -206,7 +206,7 @@ fn find_unknown(given: &Table, known: &Table, prefix: &str, unknown: &mut Vec<St
 fn check(config: &Config) -> Result<(), String> {
     if config.version != CONFIG_VERSION {
         return Err(format!(
-            "version is {}, this release reads {CONFIG_VERSION}: files with a larger one are of a newer release",
+            "version is {}, this release reads {CONFIG_VERSION}: a higher version needs a newer release",
             config.version
         ));
     }
@@ -224,7 +224,7 @@ fn check(config: &Config) -> Result<(), String> {
         return Err("admin.listen must be a loopback address: its token travels unencrypted".to_owned());
     }
     if config.metrics.as_ref().is_some_and(|metrics| metrics.listen.is_empty()) {
-        return Err("metrics.listen names no address".to_owned());
+        return Err("metrics.listen needs at least one address".to_owned());
     }
     if config.audit_options().max_bytes < audit::BYTES_MIN {
         return Err(format!("audit.max_bytes must be at least {}", audit::BYTES_MIN));
@@ -239,10 +239,13 @@ fn check_role(config: &Config, role: Role) -> Result<(), String> {
         Role::Proxy => {
             let proxy = config.proxy.as_ref().ok_or("role \"proxy\" needs a section [proxy]")?;
             if proxy.listen.is_empty() {
-                return Err("proxy.listen names no address".to_owned());
+                return Err("proxy.listen needs at least one address".to_owned());
             }
             if proxy.s3.unfinished_upload_days == Some(0) {
-                return Err("proxy.unfinished_upload_days must be at least 1; without it no upload ends".to_owned());
+                return Err(
+                    "proxy.unfinished_upload_days must be at least 1; omit it to keep unfinished uploads forever"
+                        .to_owned(),
+                );
             }
             Ok(())
         }
@@ -250,7 +253,7 @@ fn check_role(config: &Config, role: Role) -> Result<(), String> {
             let identity = config.identity.as_ref();
             let identity = identity.ok_or("role \"identity\" needs a section [identity]")?;
             if identity.listen.is_empty() {
-                return Err("identity.listen names no address".to_owned());
+                return Err("identity.listen needs at least one address".to_owned());
             }
             if identity.options.token_s == 0 {
                 return Err("identity.token_s must be at least 1".to_owned());
@@ -275,7 +278,7 @@ fn check_role(config: &Config, role: Role) -> Result<(), String> {
 fn check_service(name: &str, section: Option<&ServiceSection>) -> Result<(), String> {
     match section {
         None => Err(format!("role \"{name}\" needs a section [{name}]")),
-        Some(section) if section.listen.is_empty() => Err(format!("{name}.listen names no address")),
+        Some(section) if section.listen.is_empty() => Err(format!("{name}.listen needs at least one address")),
         Some(_) => Ok(()),
     }
 }
@@ -295,7 +298,7 @@ fn check_cluster(config: &Config) -> Result<(), String> {
             return Err("cluster.nodes: node ids begin at 1".to_owned());
         }
         if !seen_ids.insert(node.id) {
-            return Err(format!("cluster.nodes names node {} twice", node.id));
+            return Err(format!("cluster.nodes lists node {} twice", node.id));
         }
         for address in [&node.wire, &node.blobs] {
             let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
@@ -303,7 +306,7 @@ fn check_cluster(config: &Config) -> Result<(), String> {
                 return Err(format!("cluster.nodes: {address} is not of the form HOST:PORT"));
             }
             if !seen_addresses.insert(address) {
-                return Err(format!("cluster.nodes names the address {address} twice"));
+                return Err(format!("cluster.nodes lists the address {address} twice"));
             }
         }
     }
@@ -320,7 +323,7 @@ fn check_storage(config: &Config) -> Result<(), String> {
         .ok_or("role \"storage\" needs a section [storage]")?;
     if !config.cluster.nodes.iter().any(|node| node.id == storage.node) {
         return Err(format!(
-            "storage.node is {}, which cluster.nodes does not name",
+            "storage.node is {}, which is not in cluster.nodes",
             storage.node
         ));
     }
@@ -334,7 +337,7 @@ fn check_storage(config: &Config) -> Result<(), String> {
             .any(|other| other.id == device.id || other.path == device.path)
         {
             return Err(format!(
-                "storage.devices names device {} or its folder twice",
+                "storage.devices lists device {} or its folder twice",
                 device.id
             ));
         }

@@ -167,7 +167,7 @@ fn health_and_metrics_are_served_to_other_machines_only_when_asked_for() {
     let loaded = read(&section("\"10.0.0.1:7081\""), &[]).expect("good");
     assert_eq!(loaded.unknown, Vec::<String>::new());
     assert_eq!(loaded.config.metrics.expect("it").listen[0].port(), 7081);
-    assert_eq!(contradiction(&section("")), "metrics.listen names no address");
+    assert_eq!(contradiction(&section("")), "metrics.listen needs at least one address");
     let variable = [("HALO_METRICS__LISTEN", "[\"10.0.0.1:7081\"]")];
     assert!(read(GOOD, &variable).expect("good").config.metrics.is_some());
 }

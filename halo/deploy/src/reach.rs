@@ -121,7 +121,8 @@ fn check_meant(usual: &Path, node: &Path, caller: u32) -> anyhow::Result<()> {
     let is_foreign = usual.symlink_metadata().is_ok_and(|found| found.uid() != caller);
     ensure!(
         !(is_foreign && node.exists()),
-        "{0} belongs to another user: run this in another folder for this machine's node, or say `--data {0}`",
+        "{0} belongs to another user: pass `--data {0}` to use it, or run this from another folder to reach this \
+         computer's node",
         usual.display()
     );
     Ok(())
@@ -134,7 +135,7 @@ fn of_node(file: &Path) -> anyhow::Result<AdminClient> {
     check_readable(&admin.token_file)?;
     let port = NodePort::of(admin.listen, file, &admin.token_file)?;
     let client = AdminClient::of_nodes([port], token(&admin.token_file)?);
-    Ok(client.with_advice("`systemctl status halo` tells of this machine's node"))
+    Ok(client.with_advice("check this computer's node with `systemctl status halo`"))
 }
 
 /// Says who may read the files of this machine's node.
@@ -144,7 +145,7 @@ fn of_node(file: &Path) -> anyhow::Result<AdminClient> {
 pub fn check_readable(file: &Path) -> anyhow::Result<()> {
     if std::fs::File::open(file).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied) {
         bail!(
-            "only root and the user that runs this machine's node may read {}: say the same with `sudo` before it",
+            "only root and the node's service account may read {}: run the command again with `sudo`",
             file.display()
         );
     }

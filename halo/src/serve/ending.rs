@@ -57,7 +57,7 @@ impl EndSignals {
             _ = self.terminate.recv() => {}
             _ = self.interrupt.recv() => {}
             () = tokio::time::sleep(longest.saturating_add(OTHERS_MARGIN)) => {
-                tracing::warn!("nobody ended this process: it ends by itself");
+                tracing::warn!("no final stop signal arrived in time: exiting anyway");
             }
         }
     }

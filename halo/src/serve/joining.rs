@@ -70,7 +70,8 @@ impl TokenSource {
         if !file.exists() {
             ensure!(
                 has_run || !is_named,
-                "there is no join token in {}: make one in the cluster with `halo admin node add`, and write it there",
+                "there is no join token in {}: run `halo admin node add` on an existing node and save the token in \
+                 that file",
                 file.display()
             );
             return Ok(None);
@@ -119,12 +120,12 @@ pub(super) async fn join(
     {
         Ok(is_new) => {
             if is_new {
-                tracing::info!(%node, "joins the cluster");
+                tracing::info!(%node, "joining the cluster");
             }
             Ok(Admission { is_new, file })
         }
         Err(error) if is_back && error.is::<PlaneError>() => {
-            tracing::warn!(%error, "the cluster does not say yet whether this node has joined it: it goes on as a member");
+            tracing::warn!(%error, "the cluster has not yet confirmed that this node joined: continuing as a member");
             Ok(Admission { is_new: false, file })
         }
         Err(error) if is_back && error.is::<BadToken>() => {
@@ -141,7 +142,7 @@ async fn unanswered(client: &ClusterClient, error: anyhow::Error) -> anyhow::Err
     let answers = client.node_answers(ANSWER_MAX).await;
     let absent = waiting::absent(&answers, |node| client.book().get(node));
     if absent.is_empty() {
-        return error.context("this node cannot join: the cluster is there, and decides nothing now");
+        return error.context("this node cannot join: the cluster is reachable but cannot commit changes right now");
     }
     anyhow::anyhow!("this node cannot join: {}", absent.join("; "))
 }
@@ -161,11 +162,11 @@ pub(super) async fn put_away(file: PathBuf, node: NodeId, client: ClusterClient,
         tokio::time::sleep(LOOK).await;
     }
     match remove(&file).await {
-        Ok(()) => tracing::info!(%node, "has joined: the file of its token is removed"),
+        Ok(()) => tracing::info!(%node, "joined the cluster and removed the join token file"),
         Err(error) => tracing::warn!(
             path = %file.display(),
             error = format!("{error:#}"),
-            "the join token is of no use any more, and its file cannot be removed: remove it"
+            "cannot remove the join token file, which is no longer needed: remove it manually"
         ),
     }
 }
@@ -173,5 +174,5 @@ pub(super) async fn put_away(file: PathBuf, node: NodeId, client: ClusterClient,
 async fn remove(file: &Path) -> anyhow::Result<()> {
     let file = file.to_owned();
     let removed = threads::blocking(move || std::fs::remove_file(file)).await;
-    removed.context("the thread has ended")?.context("removing")
+    removed.context("the thread has exited")?.context("removing")
 }

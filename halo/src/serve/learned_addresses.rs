@@ -78,7 +78,7 @@ impl LearnedAddresses {
                 tracing::warn!(
                     path = %path.display(),
                     %error,
-                    "the addresses that this process has learned cannot be read: it begins with those of its configuration"
+                    "cannot read the saved node addresses: starting with those in the configuration"
                 );
                 None
             }
@@ -141,8 +141,8 @@ impl LearnedAddresses {
                 tracing::warn!(
                     path = %self.path.display(),
                     %error,
-                    "this process cannot note the nodes' addresses beside its configuration: keep the list there up to date, \
-                     or let its user write into that folder"
+                    "cannot save node addresses next to the configuration file: keep its node list up to date, or \
+                     make that folder writable for the service account"
                 );
             }
         }

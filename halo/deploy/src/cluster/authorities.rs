@@ -180,7 +180,7 @@ fn path(number: u32, ending: &str) -> String {
 fn without_key(inputs: &Inputs, number: u32) -> anyhow::Error {
     let why = missing(inputs, &key_file(number));
     anyhow!(
-        "{why}. Where there is no copy, go over to a CA with a new key: write hosts.toml as it was, run --new-ca and its \
-         commands, and change the machines after that"
+        "{why}. If there is no backup, rotate to a new CA: revert hosts.toml, run --new-ca and the commands it \
+         prints, then redo your edits"
     )
 }

@@ -46,15 +46,16 @@ impl CaStage {
             (Self::Both | Self::Leaving, CaChange::End) => Ok(Self::Leaving),
             (Self::Settled | Self::Leaving, CaChange::Ended) => Ok(Self::Settled),
             (Self::Leaving, CaChange::Begin) => Err(
-                "machines may still use the CA before this one: run --retire-old-ca again and all commands that it prints, \
-                 and --new-ca after the last of them",
+                "computers may still use the previous CA: run --retire-old-ca again and all the commands it prints, \
+                 then run --new-ca",
             ),
             (Self::Settled, CaChange::End) => {
-                Err("there is no new CA yet: --new-ca makes one, and has every machine trust it")
+                Err("there is no new CA yet: run --new-ca to create one and make every computer trust it")
             }
-            (Self::Both, CaChange::Ended) => {
-                Err("the old CA still signs: --retire-old-ca prints the commands that end it, and this one as the last")
-            }
+            (Self::Both, CaChange::Ended) => Err(
+                "the old CA still signs certificates: run --retire-old-ca and the commands it prints, of which \
+                     this is the last",
+            ),
         }
     }
 }

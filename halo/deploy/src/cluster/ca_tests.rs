@@ -306,7 +306,7 @@ impl Desk {
 #[test]
 fn what_would_cut_machines_off_is_refused() {
     let desk = Desk::new();
-    assert!(desk.refused("--old-ca-retired").contains("was planned before"));
+    assert!(desk.refused("--old-ca-retired").contains("needs an existing plan"));
     desk.plan("");
     for _ in 0..2 {
         assert!(desk.refused("--retire-old-ca").contains("there is no new CA yet"));
@@ -319,7 +319,8 @@ fn what_would_cut_machines_off_is_refused() {
         desk.plan("--old-ca-retired");
     }
     let steps = std::fs::read_to_string(desk.0.path().join("cluster/steps.txt")).expect("there");
-    let order = "\n# Commands above that were not run yet come after these.\n# have every machine trust both";
+    let order =
+        "\n# Run the commands below before any pending commands above.\n# make sure that every computer trusts both";
     assert_eq!(steps.matches(order).count(), 2, "{steps}");
     assert!(steps.trim_end().ends_with("hosts.toml --old-ca-retired"), "{steps}");
 }
@@ -333,7 +334,7 @@ fn a_key_is_found_lost_while_a_machine_joins() {
     for options in ["", "--new-ca"] {
         let said = desk.refused(options);
         assert!(
-            said.contains("write hosts.toml as it was") && said.contains("--new-ca"),
+            said.contains("revert hosts.toml") && said.contains("--new-ca"),
             "{said}"
         );
     }
@@ -365,7 +366,7 @@ fn people_are_told_what_no_command_does() {
     let begun = old.run(CaChange::Begin);
     let said = notes(&begun, &old, CaChange::Begin, "--new-ca");
     assert!(
-        said.contains("come first") && said.contains("Copy cluster anew"),
+        said.contains("First run any commands that are pending") && said.contains("Back up cluster again"),
         "{said}"
     );
     assert!(said.ends_with("halo cluster plan hosts.toml --retire-old-ca"), "{said}");
@@ -375,9 +376,9 @@ fn people_are_told_what_no_command_does() {
     let ended = begun.run(CaChange::End);
     let said = notes(&ended, &begun, CaChange::End, "--retire-old-ca");
     assert!(
-        said.contains("come after these") && said.contains("Copy cluster anew"),
+        said.contains("Run these commands before") && said.contains("Back up cluster again"),
         "{said}"
     );
     let said = notes(&ended, &ended, CaChange::None, "");
-    assert!(said.contains("Machines may still use the old CA"), "{said}");
+    assert!(said.contains("Computers may still use the old CA"), "{said}");
 }

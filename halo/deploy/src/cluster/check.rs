@@ -31,13 +31,13 @@ pub(super) struct CheckArgs {
 pub(super) fn run(args: &CheckArgs) -> anyhow::Result<bool> {
     let account = args.user.as_deref().map(Account::named).transpose()?;
     if let Some(account) = account.filter(|account| !account.is_own()) {
-        ensure!(rustix::process::geteuid().is_root(), "--user is for root");
+        ensure!(rustix::process::geteuid().is_root(), "--user requires root");
         give(&load(&args.config, std::env::vars())?.config, &args.config, &account);
         account.take_on().context("--user")?;
     }
     let Loaded { config, unknown, .. } = load(&args.config, std::env::vars())?;
     for key in unknown {
-        terminal::note(format!("halo: the configuration has a key that nobody knows: {key}"));
+        terminal::note(format!("halo: the configuration has an unknown key: {key}"));
     }
     let findings = before_start::findings(&config, &args.config);
     for finding in findings.iter().filter(|finding| finding.verdict != Verdict::Good) {
@@ -45,7 +45,7 @@ pub(super) fn run(args: &CheckArgs) -> anyhow::Result<bool> {
     }
     let can_start = findings.iter().all(|finding| finding.verdict != Verdict::Bad);
     if can_start {
-        terminal::line(format!("{} can start on this machine", name(&config)));
+        terminal::line(format!("{} can start on this computer", name(&config)));
     }
     Ok(can_start)
 }

@@ -60,8 +60,8 @@ impl<'a> Difference<'a> {
     pub fn sentences(&self) -> Vec<String> {
         let of_ca = match self.ca {
             CaChange::None | CaChange::Ended => None,
-            CaChange::Begin => Some("every machine trusts a new CA beside the old one"),
-            CaChange::End => Some("the new CA signs every certificate, and the old one is trusted no more"),
+            CaChange::Begin => Some("every computer trusts both the new CA and the old one"),
+            CaChange::End => Some("the new CA signs every certificate, and the old one is no longer trusted"),
         };
         let mut said: Vec<String> = of_ca.map(str::to_owned).into_iter().collect();
         said.extend(self.machines.iter().flat_map(MachineChange::sentences));
@@ -84,7 +84,7 @@ impl<'a> Difference<'a> {
         let is_new = |(path, digest): (&String, &String)| before.files.get(path) != Some(digest);
         let mut of_clients = self.after.files.iter().filter(|(path, _)| path.starts_with("clients/"));
         if of_clients.any(is_new) {
-            said.push("clients/: the files for clients are written anew".to_owned());
+            said.push("clients/: the client files are regenerated".to_owned());
         }
         said
     }
@@ -104,15 +104,15 @@ impl MachineChange<'_> {
         if self.joins {
             let what = match self.member.node {
                 Some(node) => format!("node {node} at {address}, with {}", disks(self.member.disks.values())),
-                None => format!("at {address}, without data"),
+                None => format!("at {address}, without storage"),
             };
             return vec![format!("{name}: {what}")];
         }
         let moved = self
             .moved_from
             .map(|from| format!("{name}: moves from {from} to {address}"));
-        let comes = (!self.new_disks.is_empty()).then(|| format!("{name}: gets {}", disks(&self.new_disks)));
-        let goes = (!self.old_disks.is_empty()).then(|| format!("{name}: gives up {}", disks(&self.old_disks)));
+        let comes = (!self.new_disks.is_empty()).then(|| format!("{name}: adds {}", disks(&self.new_disks)));
+        let goes = (!self.old_disks.is_empty()).then(|| format!("{name}: removes {}", disks(&self.old_disks)));
         let mut said: Vec<String> = [moved, comes, goes].into_iter().flatten().collect();
         if self.restarts && said.is_empty() {
             said.push(format!("{name}: new settings"));

@@ -79,12 +79,12 @@ pub fn make(plan: &mut PlannedCluster, inputs: &Inputs) -> anyhow::Result<Files>
     draft.ring(plan)?;
     let mut ca = Authorities::of(plan, inputs)?;
     if inputs.renew && ca.is_lost {
-        bail!("the key of the old CA is lost, so nothing can be made anew before `--retire-old-ca` does it");
+        bail!("the key of the old CA is lost, so nothing can be reissued until you run `--retire-old-ca`");
     }
     draft.files.append(&mut ca.files);
     let endpoints = endpoints(&plan.hosts);
     let seed = endpoints.seed(&plan.hosts.region, &credentials);
-    let seed = seed.context("no machine has the role \"identity\"")?;
+    let seed = seed.context("no computer has the role \"identity\"")?;
     let trusted = (plan.hosts.https == Https::Cluster).then(|| "tls/ca.crt".to_owned());
     let first_admin = serde_json::to_vec_pretty(&FirstAdmin::new(&plan.hosts.name, trusted, seed))?;
     for machine in plan.hosts.machines.clone() {
@@ -104,7 +104,7 @@ pub fn make(plan: &mut PlannedCluster, inputs: &Inputs) -> anyhow::Result<Files>
 pub fn missing(inputs: &Inputs, path: &str) -> anyhow::Error {
     let path = inputs.folder.join(path);
     anyhow!(
-        "{} is missing, or is not what was planned: bring it back from a copy of the folder. Nothing was changed",
+        "{} is missing or does not match the plan: restore it from a backup of the folder. Nothing was changed",
         path.display()
     )
 }
@@ -221,7 +221,7 @@ impl Draft<'_> {
                 let signing = ca.signing.as_ref();
                 let signing = signing.ok_or_else(|| missing(self.inputs, &(of_machine(&machine.name) + &paths[0])))?;
                 let made = signing.certify(names, self.inputs.now_ms);
-                let (certified, certificate, key) = made.with_context(|| format!("machine {}", machine.name))?;
+                let (certified, certificate, key) = made.with_context(|| format!("computer {}", machine.name))?;
                 (certified, certificate.into_bytes(), key.into_bytes())
             }
         };

@@ -44,7 +44,8 @@ impl FirstAdmin {
     pub fn read(path: &Path) -> anyhow::Result<Self> {
         let named = || {
             format!(
-                "cannot read {}; the plan's folder has it in machines/, beside this machine's node.toml",
+                "cannot read {}; copy it from machines/ in the plan's folder, where it is next to this computer's \
+                 node.toml",
                 path.display()
             )
         };

@@ -38,7 +38,7 @@ pub fn read(folder: &Path) -> anyhow::Result<Option<Found>> {
         Ok(text) => text,
         Err(error) if error.kind() == ErrorKind::NotFound && is_free(folder)? => return Ok(None),
         Err(error) if error.kind() == ErrorKind::NotFound => bail!(
-            "{} holds files, but no {PLAN}: bring that back from a copy of the folder, or give another --out for a new \
+            "{} contains files but no {PLAN}: restore it from a backup of the folder, or give another --out for a new \
              cluster",
             folder.display()
         ),
@@ -70,7 +70,7 @@ fn is_free(folder: &Path) -> anyhow::Result<bool> {
 
 fn parse(text: &[u8]) -> anyhow::Result<PlannedCluster> {
     versioned::read(text, PLAN_VERSION)
-        .map_err(|why| anyhow!("{why}; a damaged plan is brought back from a copy of the folder"))
+        .map_err(|why| anyhow!("{why}; if the plan is corrupted, restore it from a backup of the folder"))
 }
 
 /// Writes what differs, and removes what belonged to the plan before alone.
@@ -111,7 +111,7 @@ fn write_new(folder: &Path, plan: &PlannedCluster, files: &Files, steps: &str) -
     }
     write_files(&draft, files)?;
     write_plan(&draft, plan, steps)?;
-    std::fs::rename(&draft, folder).with_context(|| format!("cannot make {}", folder.display()))?;
+    std::fs::rename(&draft, folder).with_context(|| format!("cannot create {}", folder.display()))?;
     let parent = folder.parent().unwrap_or(folder);
     let synced = std::fs::File::open(parent).and_then(|parent| parent.sync_all());
     synced.with_context(|| format!("cannot write {}", parent.display()))
@@ -147,7 +147,7 @@ fn write_plan(folder: &Path, plan: &PlannedCluster, steps: &str) -> anyhow::Resu
 
 fn make_folder(path: &Path) -> anyhow::Result<()> {
     let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
-    made.with_context(|| format!("cannot make {}", path.display()))
+    made.with_context(|| format!("cannot create {}", path.display()))
 }
 
 /// Removes a file, and the folders that are empty without it.

@@ -45,12 +45,12 @@ impl Account {
         let ask = |what| -> anyhow::Result<Vec<u32>> {
             let answer = Command::new("id").args([what, "--", name]).output().context("id")?;
             if !answer.status.success() {
-                bail!("this machine has no user {name}");
+                bail!("this computer has no user {name}");
             }
             let numbers = String::from_utf8_lossy(&answer.stdout).into_owned();
             Ok(numbers.split_whitespace().map(str::parse).collect::<Result<_, _>>()?)
         };
-        let user = ask("-u")?.into_iter().next().context("id says nothing")?;
+        let user = ask("-u")?.into_iter().next().context("`id -u` printed no user id")?;
         let groups = ask("-g")?.into_iter().chain(ask("-G")?);
         Ok(Self {
             user: Uid::from_raw(user),

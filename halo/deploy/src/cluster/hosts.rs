@@ -196,7 +196,7 @@ impl Hosts {
         let key = machine.key_file.as_ref().or(self.key_file.as_ref());
         chain.zip(key).with_context(|| {
             format!(
-                "https = \"own\" needs certificate_file and key_file, for machine {} too",
+                "https = \"own\" needs certificate_file and key_file: set both for computer {}",
                 machine.name
             )
         })

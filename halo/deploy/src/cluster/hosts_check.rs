@@ -50,23 +50,25 @@ fn check_proxy(hosts: &Hosts) -> Result<(), String> {
 
 fn check_machine(hosts: &Hosts, machine: &Machine) -> Result<(), String> {
     let name = &machine.name;
-    check_name("a machine's name", name)?;
+    check_name("a computer's name", name)?;
     check_name("a zone", machine.zone())?;
-    check_host(&format!("address of machine {name}"), &machine.address)?;
+    check_host(&format!("address of computer {name}"), &machine.address)?;
     if machine.roles.is_empty() {
-        return Err(format!("machine {name} has no role: leave roles out for all of them"));
+        return Err(format!(
+            "computer {name} has no role: list at least one, or omit roles to enable all"
+        ));
     }
     match (machine.is_storage(), machine.disks.is_empty()) {
         (true, true) => {
             return Err(format!(
-                "machine {name} has no disks: name their mount points, or give it roles without \"storage\""
+                "computer {name} has no disks: list their mount points, or give it roles without \"storage\""
             ));
         }
-        (false, false) => return Err(format!("machine {name} has disks, but not the role \"storage\"")),
+        (false, false) => return Err(format!("computer {name} has disks, but not the role \"storage\"")),
         _ => {}
     }
     if !machine.weight.is_finite() || machine.weight <= 0.0 {
-        return Err(format!("weight of machine {name} must be above 0"));
+        return Err(format!("weight of computer {name} must be above 0"));
     }
     if hosts.https == Https::Own {
         hosts.own_certificate(machine).map_err(|error| error.to_string())?;
@@ -85,18 +87,14 @@ fn check_folders(hosts: &Hosts, machine: &Machine) -> Result<(), String> {
     for text in folders {
         let path: PathBuf = Path::new(text).components().collect();
         if !path.is_absolute() || path.components().any(|part| part == Component::ParentDir) {
-            return Err(format!(
-                "machine {name}: {text} must be a whole path that begins with /"
-            ));
+            return Err(format!("computer {name}: {text} must be an absolute path"));
         }
         let near = |(other, _): &&(PathBuf, &str)| other.starts_with(&path) || path.starts_with(other);
         if let Some((other, given)) = seen.iter().find(near) {
             return Err(if *other == path {
-                format!("machine {name} names {text} twice: each disk has a mount point of its own")
+                format!("computer {name} lists {text} twice: each disk needs its own mount point")
             } else {
-                format!(
-                    "machine {name}: of {given} and {text} one lies within the other; each needs a mount point of its own"
-                )
+                format!("computer {name}: the paths {given} and {text} are nested; each needs its own mount point")
             });
         }
         seen.push((path, text));
@@ -110,7 +108,7 @@ fn check_different(machines: &[Machine]) -> Result<(), String> {
         let name = &machine.name;
         // Folders are named after them, also on file systems that do not know large letters from small ones.
         if !names.insert(name.to_lowercase()) {
-            return Err(format!("two machines are called {name}"));
+            return Err(format!("two computers are called {name}"));
         }
         let address = machine.ip().map_or_else(
             || machine.address.trim_end_matches('.').to_lowercase(),
@@ -118,7 +116,7 @@ fn check_different(machines: &[Machine]) -> Result<(), String> {
         );
         if let Some(other) = addresses.insert(address, name) {
             return Err(format!(
-                "machines {other} and {name} have the same address, {}",
+                "computers {other} and {name} have the same address, {}",
                 machine.address
             ));
         }
@@ -126,7 +124,7 @@ fn check_different(machines: &[Machine]) -> Result<(), String> {
     let is_local = |machine: &&Machine| machine.ip().is_some_and(|ip| ip.is_loopback());
     match machines.iter().find(is_local) {
         Some(local) if !machines.iter().all(|machine| is_local(&machine)) => Err(format!(
-            "machine {} has the address {}, which the other machines cannot reach",
+            "computer {} has the address {}, which the other computers cannot reach",
             local.name, local.address
         )),
         _ => Ok(()),
@@ -136,7 +134,9 @@ fn check_different(machines: &[Machine]) -> Result<(), String> {
 fn check_enough(hosts: &Hosts) -> Result<(), String> {
     let storage = hosts.machines.iter().filter(|machine| machine.is_storage()).count();
     if hosts.machines.is_empty() {
-        return Err("no [[machine]] is named; `halo cluster plan --example` shows a whole file".to_owned());
+        return Err(
+            "the file has no [[machine]] section; `halo cluster plan --example` prints a complete example".to_owned(),
+        );
     }
     if !(1..=KEY_SHARDS_MAX).contains(&hosts.key_shards) {
         return Err(format!("key_shards must be from 1 to {KEY_SHARDS_MAX}"));
@@ -149,15 +149,16 @@ fn check_enough(hosts: &Hosts) -> Result<(), String> {
     }
     if storage < hosts.copies {
         return Err(format!(
-            "{} copies of every object need as many machines with disks, and there are {storage}: name more, or for a new \
-             cluster write copies = {} above the first [[machine]]; in place of a lost machine put a new one (--replaced NAME)",
+            "{} copies of every object need as many computers with disks, but the file has {storage}: add more, or \
+             for a new cluster set copies = {} above the first [[machine]]; to replace a lost computer, use \
+             --replaced NAME",
             hosts.copies,
             storage.max(1)
         ));
     }
     for (role, name) in [(Role::Proxy, "proxy"), (Role::Identity, "identity")] {
         if !hosts.machines.iter().any(|machine| machine.roles.contains(&role)) {
-            return Err(format!("no machine has the role \"{name}\", which clients need"));
+            return Err(format!("no computer has the role \"{name}\", which clients need"));
         }
     }
     Ok(())
@@ -179,7 +180,7 @@ fn check_ports(hosts: &Hosts) -> Result<(), String> {
     let mut seen = BTreeMap::new();
     for (name, port) in all {
         if port == 0 {
-            return Err(format!("ports.{name} must be a port from 1 on"));
+            return Err(format!("ports.{name} must be from 1 to 65535"));
         }
         if let Some(other) = seen.insert(port, name) {
             return Err(format!("ports.{other} and ports.{name} are both {port}"));
@@ -196,7 +197,8 @@ pub(crate) fn check_name(what: &str, name: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "{what} is \"{name}\": it must be 1 to {NAME_BYTES_MAX} letters, digits, '-', '_' and '.', a letter or digit first"
+        "{what} is \"{name}\": it must be 1 to {NAME_BYTES_MAX} letters, digits, '-', '_' and '.', starting with a \
+         letter or digit"
     ))
 }
 
@@ -204,7 +206,7 @@ pub(crate) fn check_name(what: &str, name: &str) -> Result<(), String> {
 fn check_host(what: &str, host: &str) -> Result<(), String> {
     if let Ok(ip) = host.parse::<IpAddr>() {
         return if ip.is_unspecified() || ip.is_multicast() {
-            Err(format!("{what} is {host}, which nobody can connect to"))
+            Err(format!("{what} is {host}, which is not a reachable address"))
         } else {
             Ok(())
         };
@@ -271,25 +273,25 @@ disks = ["/srv/d1"]
             ),
             ("10.0.0.2", "10.0.0.2:7000", "without a port"),
             ("10.0.0.2", "10.0.0.256", "must be an IP address"),
-            ("10.0.0.2", "0.0.0.0", "nobody can connect to"),
-            ("10.0.0.2", "127.0.0.1", "which the other machines cannot reach"),
-            ("\"b\"", "\"A\"", "two machines are called A"),
-            ("\"b\"", "\"../b\"", "a machine's name is \"../b\""),
+            ("10.0.0.2", "0.0.0.0", "not a reachable address"),
+            ("10.0.0.2", "127.0.0.1", "which the other computers cannot reach"),
+            ("\"b\"", "\"A\"", "two computers are called A"),
+            ("\"b\"", "\"../b\"", "a computer's name is \"../b\""),
             ("\"photos\"", "\"my photos\"", "name is \"my photos\""),
             (
                 "\"/srv/d1\"",
                 "\"/srv/d1\", \"/srv//d1/\"",
-                "machine a names /srv//d1/ twice",
+                "computer a lists /srv//d1/ twice",
             ),
-            ("\"/srv/d1\"", "\"/srv/d1\", \"/srv/d1/x\"", "one lies within the other"),
-            ("\"/srv/d1\"", "\"/var/lib/halo\"", "one lies within the other"),
-            ("\"/srv/d1\"", "\"srv/d1\"", "begins with /"),
-            ("\"/srv/d1\"", "", "machine a has no disks"),
+            ("\"/srv/d1\"", "\"/srv/d1\", \"/srv/d1/x\"", "are nested"),
+            ("\"/srv/d1\"", "\"/var/lib/halo\"", "are nested"),
+            ("\"/srv/d1\"", "\"srv/d1\"", "must be an absolute path"),
+            ("\"/srv/d1\"", "", "computer a has no disks"),
             ("disks", "diks", "unknown field `diks`"),
             (
                 "name = \"photos\"",
                 "copies = 4",
-                "need as many machines with disks, and there are 3",
+                "need as many computers with disks, but the file has 3",
             ),
             (
                 "name = \"photos\"",

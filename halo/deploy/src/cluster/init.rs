@@ -63,7 +63,7 @@ async fn begin(client: &AdminClient, first: &FirstAdmin, ends: Instant) -> anyho
     loop {
         match tell(client, &seed, ends).await {
             Err(error @ AdminError::NotReachable { .. }) if Instant::now() < ends => {
-                terminal::note(format!("tries again: {error}"));
+                terminal::note(format!("retrying: {error}"));
                 tokio::time::sleep(PAUSE).await;
             }
             told => return Ok(told?),
@@ -77,11 +77,11 @@ async fn wait_ready(config: &Config, ends: Instant) -> anyhow::Result<()> {
         let (ready, silent) = tokio::join!(ask_ready(config.admin.listen), silent(config));
         let Err(lacks) = ready else { return Ok(()) };
         let waits = match silent.as_str() {
-            "" => format!("waits for the cluster: {lacks}"),
-            silent => format!("waits for {silent}: no answer yet"),
+            "" => format!("waiting for the cluster: {lacks}"),
+            silent => format!("waiting for {silent}: no response yet"),
         };
         if Instant::now() > ends {
-            bail!("the cluster does not serve after {} s: {waits}", WAIT_MAX.as_secs());
+            bail!("the cluster is not ready after {} s: {waits}", WAIT_MAX.as_secs());
         }
         if waits != said {
             terminal::note(&waits);
@@ -94,7 +94,7 @@ async fn wait_ready(config: &Config, ends: Instant) -> anyhow::Result<()> {
 /// Who has not opened a port yet, in words.
 async fn silent(config: &Config) -> String {
     if !answers(&config.admin.listen.to_string()).await {
-        return "halo on this machine (`systemctl status halo` says whether it runs)".to_owned();
+        return "halo on this computer (check it with `systemctl status halo`)".to_owned();
     }
     let nodes = &config.cluster.nodes;
     let looks = nodes
@@ -149,13 +149,15 @@ fn show(first: &FirstAdmin, folder: &Path, as_json: bool) -> anyhow::Result<()> 
         return Ok(terminal::json(&value)?);
     }
     terminal::line(format!(
-        "The cluster {cluster} serves, and {} administers it.\n\n# S3, on this machine\n{}aws s3 mb s3://first\naws s3 ls",
+        "The cluster {cluster} is ready. Its administrator is {}.\n\n# S3, on this computer\n{}aws s3 mb \
+         s3://first\naws s3 ls",
         seed.admin,
         aws_lines(url("s3"), &seed.region, &credentials, ca.as_deref())
     ));
     terminal::note(
-        "\nThese are the administrator's own, as are `awsrc` and `openrc` in the plan's folder clients/. Every other client gets \
-         a key for its own project, and clients/ca.crt:\n  halo admin project create web\n  halo admin key create --project web",
+        "\nThese are the administrator's credentials, as are `awsrc` and `openrc` in the plan's folder clients/. Give \
+         every other client clients/ca.crt and a key for its own project:\n  halo admin project create web\n  halo \
+         admin key create --project web",
     );
     Ok(())
 }

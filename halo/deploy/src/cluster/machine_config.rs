@@ -27,16 +27,16 @@ pub fn text(plan: &PlannedCluster, machine: &Machine) -> Result<String, String> 
         if sections.contains_key(IDENTITY) && !table.contains_key(IDENTITY) {
             table.insert(IDENTITY.to_owned(), not_served());
         }
-        lay_over(&mut table, &sections, "settings").map_err(|error| format!("machine {}: {error}", machine.name))?;
+        lay_over(&mut table, &sections, "settings").map_err(|error| format!("computer {}: {error}", machine.name))?;
         given.extend(sections.keys().cloned());
     }
     let text = toml::to_string(&table).map_err(|error| error.to_string())?;
     let unknown =
-        load::unknown_keys(&text).map_err(|error| format!("settings of machine {}: {error}", machine.name))?;
+        load::unknown_keys(&text).map_err(|error| format!("settings of computer {}: {error}", machine.name))?;
     let is_given = |key: &&String| given.iter().any(|section| key.starts_with(section.as_str()));
     match unknown.iter().find(is_given) {
         Some(key) => Err(format!(
-            "settings.{key}: no configuration has such a key, see docs/configuration.md"
+            "settings.{key}: unknown configuration key, see docs/configuration.md"
         )),
         None => Ok(format!("{HEADER}{text}")),
     }
@@ -77,7 +77,7 @@ fn lay_over(table: &mut Table, settings: &Table, at: &str) -> Result<(), String>
                 table.insert(key.clone(), value.clone());
             }
             (Some(Value::Table(inner)), Value::Table(settings)) => lay_over(inner, settings, &name)?,
-            (Some(_), _) => return Err(format!("{name} is decided by the plan: leave it out")),
+            (Some(_), _) => return Err(format!("{name} is set by the plan: remove it")),
         }
     }
     Ok(())
@@ -242,10 +242,10 @@ mod tests {
         );
         assert!(read(&plan, "front").storage.is_none(), "it has no such role");
         for (settings, wanted) in [
-            ("[storage]\nnode = 7", "settings.storage.node is decided by the plan"),
+            ("[storage]\nnode = 7", "settings.storage.node is set by the plan"),
             (
                 "[proxy]\nmemory = 7",
-                "settings.proxy.memory: no configuration has such a key",
+                "settings.proxy.memory: unknown configuration key",
             ),
             ("[proxy]\nunfinished_upload_days = 0", "must be at least 1"),
         ] {

@@ -129,7 +129,7 @@ pub fn run(args: &PlanArgs) -> anyhow::Result<()> {
     let mut report = report(before.as_ref(), &plan, args.ca(), &spoiled, &shown);
     if args.retire_old_ca {
         report.steps.push(Step {
-            purpose: "have the plan forget the old CA, now that every machine shows certificates by the new one"
+            purpose: "remove the old CA from the plan, now that every computer uses certificates from the new one"
                 .to_owned(),
             commands: vec![format!("{} --old-ca-retired", args.again(file))],
         });
@@ -178,10 +178,7 @@ impl PlanArgs {
 fn first(hosts: Hosts, args: &PlanArgs, shown: &Path) -> anyhow::Result<PlannedCluster> {
     let replaced = (!args.replaced.is_empty()).then_some("--replaced");
     if let Some(option) = replaced.or(args.ca().option()) {
-        bail!(
-            "{option} is for a cluster that was planned before; {} holds none",
-            shown.display()
-        );
+        bail!("{option} needs an existing plan, and {} contains none", shown.display());
     }
     Ok(PlannedCluster::first(format!("{:032x}", SystemDice.u128()), hosts))
 }
@@ -193,8 +190,8 @@ fn next(before: &PlannedCluster, hosts: Hosts, args: &PlanArgs) -> anyhow::Resul
         && plan.hosts != before.hosts
     {
         bail!(
-            "the machines change too: plan that first, without {option}, and run the commands that are printed then. Where the \
-             CA's key is lost, write hosts.toml as it was, and change it when the commands of {option} have been run"
+            "{option} cannot be combined with changes to hosts.toml: first plan without it and run the printed \
+             commands. If the CA's key is lost, revert hosts.toml, run {option} and its commands, then redo your edits"
         );
     }
     Ok(plan)
@@ -218,7 +215,8 @@ fn doubts(hosts: &Hosts, resolves: impl Fn(&str) -> bool + Sync) -> Vec<String> 
             unknown.extend(lost);
         });
     }
-    let doubt = |name| format!("{name} has no address on this computer; the machines and clients have to know it");
+    let doubt =
+        |name| format!("{name} does not resolve on this computer; make sure that it does on all nodes and clients");
     unknown.into_iter().map(doubt).collect()
 }
 
@@ -257,7 +255,7 @@ fn report(
         ..Difference::new(before, plan)
     };
     let mut changes = difference.sentences();
-    let anew = |path: &String| format!("{path}: was missing or changed by hand, and is written anew");
+    let anew = |path: &String| format!("{path}: regenerated because it was missing or changed by hand");
     let still = spoiled.iter().filter(|path| plan.files.contains_key(*path));
     changes.extend(still.map(anew));
     let members = plan.members.values();
@@ -280,7 +278,7 @@ fn show_changes(report: &Report, is_new: bool, shown: &Path) {
     if changes.is_empty() && report.steps.is_empty() {
         terminal::line(format!("{cluster}: nothing has changed"));
     } else {
-        let what = if is_new { "a new cluster" } else { "what changes" };
+        let what = if is_new { "a new cluster" } else { "planned changes" };
         terminal::line(format!("{cluster}: {what}, in {}", pasted(shown)));
     }
     for change in changes {
@@ -289,7 +287,7 @@ fn show_changes(report: &Report, is_new: bool, shown: &Path) {
     let day = |ms| terminal::date(ms).split('T').next().unwrap_or_default().to_owned();
     terminal::line(format!("Once it runs, {}.", report.survives));
     terminal::line(format!(
-        "Its certificates last until {}; from {} on, this command renews them.",
+        "Its certificates expire on {}; run this command on or after {} to renew them.",
         day(report.certificates_until_ms),
         day(report.certificates_due_ms)
     ));
@@ -304,32 +302,35 @@ pub(super) fn notes(args: &PlanArgs, file: &Path, plan: &PlannedCluster, is_new:
     let (folder, all) = (pasted(&shown), pasted(&shown.join(folder::STEPS)));
     let of_steps = if steps.is_empty() {
         format!(
-            "Commands of earlier runs are in {all}. A machine that was replaced by the last run, and has died again since, is \
-             replaced again after a run without --replaced."
+            "Commands from earlier runs are in {all}. If a computer that the last run replaced has failed again, plan \
+             once without --replaced, then replace it again."
         )
     } else if is_new {
         format!(
-            "\n{folder} holds the CA's key and every secret of the cluster: keep it, and a copy, as you keep passwords."
+            "\n{folder} contains the CA's key and all cluster secrets: back it up, and protect both copies like \
+             passwords."
         )
     } else if args.ca().precedes_earlier() {
         format!(
-            "\nCommands of earlier runs come after these, if they were not run yet: {all} has all of them. Leave out here the \
-             lines of a machine that joins by those."
+            "\nRun these commands before any that are pending from earlier runs; {all} lists them all. Skip the lines \
+             above for computers that have yet to join through the pending commands."
         )
     } else {
         format!(
-            "\nCommands of earlier runs come first, if they were not run yet: {all} has all of them. Where the cluster was never \
-             started, remove {folder} and plan it anew instead."
+            "\nFirst run any commands that are pending from earlier runs; {all} lists them all. If the cluster was \
+             never started, remove {folder} and plan it again instead."
         )
     };
     let is_ca_changed = args.ca() != CaChange::None;
-    let of_copies = is_ca_changed
-        .then(|| format!("\nCopy {folder} anew: older copies have the old CA's key, and would bring the old CA back."));
+    let of_copies = is_ca_changed.then(|| {
+        format!("\nBack up {folder} again: older backups contain the old CA's key and would restore the old CA.")
+    });
     let again = args.again(file);
     let left = match plan.ca_stage() {
         CaStage::Both => Some(both_trusted(&plan.hosts, &shown, &again)),
         CaStage::Leaving if !is_ca_changed => Some(format!(
-            "\nMachines may still use the old CA: {again} --retire-old-ca prints the commands that end it once more."
+            "\nComputers may still use the old CA. To print the commands that retire it again, run: {again} \
+             --retire-old-ca"
         )),
         CaStage::Leaving | CaStage::Settled => None,
     };
@@ -340,14 +341,14 @@ pub(super) fn notes(args: &PlanArgs, file: &Path, plan: &PlannedCluster, is_new:
 fn both_trusted(hosts: &Hosts, shown: &Path, again: &str) -> String {
     let clients = match hosts.https {
         Https::Cluster => format!(
-            ", and every client has {}, and every host of machines too, as its ca_file",
+            " and given {} to every client and, as its ca_file, to every VM host",
             pasted(&shown.join("clients/ca.crt"))
         ),
         Https::Own | Https::Off | Https::Proxy => String::new(),
     };
     format!(
-        "\nThe machines trust a new CA beside the old one. When the commands of all runs have been run{clients}, end the old \
-         one: {again} --retire-old-ca"
+        "\nThe computers trust both the new CA and the old one. Once you have run all pending commands{clients}, \
+         retire the old CA: {again} --retire-old-ca"
     )
 }
 
@@ -365,7 +366,7 @@ fn dated(steps: &[Step], ca: CaChange, now_ms: u64) -> String {
         return String::new();
     }
     let order = if ca.precedes_earlier() {
-        "# Commands above that were not run yet come after these.\n"
+        "# Run the commands below before any pending commands above.\n"
     } else {
         ""
     };

@@ -106,14 +106,17 @@ impl PlannedCluster {
         self.check_remaining(&hosts, replaced)?;
         for name in replaced {
             if self.node_of(name).is_none() || hosts.machine(name).is_none() {
-                bail!("--replaced {name}: no machine with disks had that name before and has it now");
+                bail!(
+                    "--replaced {name}: the name must belong to a computer with disks in both the previous plan and \
+                     the file"
+                );
             }
         }
         for machine in &hosts.machines {
             if self.node_of(&machine.name).is_some() && !machine.is_storage() {
                 bail!(
-                    "machine {} keeps data: take it out of the file, run the commands for that, and enter it again without \
-                     the role \"storage\" then",
+                    "computer {} stores data: remove it from the file, plan and run the printed commands, then add it \
+                     again without the role \"storage\"",
                     machine.name
                 );
             }
@@ -123,8 +126,8 @@ impl PlannedCluster {
                 && !replaced.contains(&machine.name)
             {
                 bail!(
-                    "machine {} stands in zone {} in the cluster's ring: write that again, or give the machine another name, \
-                     and it joins as a new one",
+                    "computer {} is in zone {} in the cluster's ring: restore that value, or rename the computer so \
+                     that it joins as a new node",
                     machine.name,
                     before.zone()
                 );
@@ -141,7 +144,7 @@ impl PlannedCluster {
         let before = &self.hosts;
         if before.name != hosts.name {
             bail!(
-                "the folder holds the plan of the cluster {}, and the file names {}: give another --out",
+                "the folder contains the plan for cluster {}, but the file describes {}: give another --out",
                 before.name,
                 hosts.name
             );
@@ -151,24 +154,25 @@ impl PlannedCluster {
             .iter()
             .any(|machine| before.machine(&machine.name).is_some())
         {
-            bail!("none of the machines that the folder was planned for is in the file: give another --out");
+            bail!("the file lists none of the computers in the folder's plan: give another --out");
         }
         if before.region != hosts.region {
             bail!(
-                "clients of this cluster sign for the region {}: write that again",
+                "clients of this cluster sign for the region {}: restore that value",
                 before.region
             );
         }
         if before.copies != hosts.copies {
             bail!(
-                "the cluster keeps {} copies: write that again; buckets with another number get a storage policy of \
-                 their own, see `halo admin policy create --help`",
+                "the cluster keeps {} copies: restore that value. For buckets with a different number, create a \
+                 storage policy; see `halo admin policy create --help`",
                 before.copies
             );
         }
         if (before.key_shards, before.expected_disks) != (hosts.key_shards, hosts.expected_disks) {
             bail!(
-                "the cluster was made with key_shards = {} and expected_disks = {}, which stay: write that again",
+                "the cluster was created with key_shards = {} and expected_disks = {}, which cannot change: restore \
+                 those values",
                 before.key_shards,
                 before.expected_disks
             );
@@ -358,9 +362,9 @@ mod tests {
         assert!(said(&|hosts| hosts.name = "other".into()).contains("give another --out"));
         assert!(said(&|hosts| hosts.region = "other".into()).contains("sign for the region us-east-1"));
         assert!(said(&|hosts| hosts.copies = 2).contains("keeps 3 copies"));
-        assert!(said(&|hosts| hosts.machines[0].zone = Some("x".into())).contains("stands in zone a"));
-        assert!(said(&|hosts| hosts.machines[0].roles = [Role::Proxy].into()).contains("machine a keeps data"));
+        assert!(said(&|hosts| hosts.machines[0].zone = Some("x".into())).contains("is in zone a"));
+        assert!(said(&|hosts| hosts.machines[0].roles = [Role::Proxy].into()).contains("computer a stores data"));
         let renamed = |hosts: &mut Hosts| hosts.machines.iter_mut().for_each(|machine| machine.name += "1");
-        assert!(said(&renamed).contains("none of the machines"));
+        assert!(said(&renamed).contains("none of the computers"));
     }
 }

@@ -69,16 +69,16 @@ fn founding(difference: &Difference, folder: &Path) -> Vec<Step> {
     let look = in_no_other_cluster(&difference.after.id);
     vec![
         step(
-            "make sure that none of the machines is a node of another cluster",
+            "check that no computer is a node of another cluster",
             machines.iter().map(|machine| on(machine, &look)),
         ),
         step(
-            "copy its folder to each machine, where the package halo is installed",
+            "copy each computer's folder to it; the halo package must be installed there",
             machines.iter().map(|machine| copy(folder, machine)),
         ),
-        step("start them, in any order", machines.iter().map(start)),
+        step("start the nodes, in any order", machines.iter().map(start)),
         step(
-            "make the administrator and the first S3 key, on any of them",
+            "create the administrator and the first S3 key, on any node",
             machines.first().map(|machine| on(machine, "halo cluster init")),
         ),
     ]
@@ -87,13 +87,14 @@ fn founding(difference: &Difference, folder: &Path) -> Vec<Step> {
 /// Fails on a machine that has run as a node of a cluster with another id. A plan's folder that is lost, or whose disk is not
 /// mounted, is planned as a new cluster; its copies would take the place of the secrets of the one that runs.
 fn in_no_other_cluster(id: &str) -> String {
-    let said = "This machine is a node of another cluster. Bring back the folder of its plan, or remove its data and";
+    let said = "This computer is a node of another cluster. Restore the plan folder of that cluster, or remove the node data \
+         and";
     format!("test ! -e {MEMBER} || grep -q {id} {MEMBER} || {{ echo \"{said} {MEMBER}.\" >&2; false; }}")
 }
 
 /// Every machine trusts a new CA before the first one shows a certificate by it.
 fn trust_both(difference: &Difference, folder: &Path) -> Step {
-    let purpose = "have every machine trust the new CA beside the old one";
+    let purpose = "make every computer trust both the new CA and the old one";
     by_machine(purpose, difference, |machine| copy(folder, machine))
 }
 
@@ -111,17 +112,15 @@ fn go_over(difference: &Difference, folder: &Path) -> Vec<Step> {
         format!("scp {tls}/node.*{of_clients} {}", at(machine, "tls/"))
     };
     vec![
+        by_machine("make sure that every computer trusts both CAs", difference, |machine| {
+            format!("scp {both} {}", at(machine, "tls/ca.crt"))
+        }),
         by_machine(
-            "have every machine trust both CAs, where one does not yet",
-            difference,
-            |machine| format!("scp {both} {}", at(machine, "tls/ca.crt")),
-        ),
-        by_machine(
-            "give every machine certificates by the new CA",
+            "install certificates from the new CA on every computer",
             difference,
             certificates,
         ),
-        by_machine("end the old CA", difference, |machine| copy(folder, machine)),
+        by_machine("retire the old CA", difference, |machine| copy(folder, machine)),
     ]
 }
 
@@ -148,7 +147,7 @@ fn changing(difference: &Difference, folder: &Path) -> Vec<Step> {
             let drain = format!("halo admin device drain {disk} {AT_ONCE}");
             [on(through, &drain), on(through, FOLLOW)]
         });
-        let purpose = format!("move what its disks hold off {}", change.machine.name);
+        let purpose = format!("drain the disks that are being removed from {}", change.machine.name);
         steps.push(step(&purpose, drains));
     }
     for change in known().filter(|change| change.restarts) {
@@ -156,7 +155,7 @@ fn changing(difference: &Difference, folder: &Path) -> Vec<Step> {
     }
     if calm.is_some_and(|change| change.restarts) && !difference.leaving.is_empty() {
         steps.push(step(
-            &format!("wait until {} serves again", through.name),
+            &format!("wait until {} is ready again", through.name),
             [serves(through)],
         ));
     }
@@ -165,12 +164,12 @@ fn changing(difference: &Difference, folder: &Path) -> Vec<Step> {
     let gone =
         before.filter(|machine| !machine.is_storage() && difference.after.hosts.machine(&machine.name).is_none());
     steps.push(step(
-        "stop what is no longer part of the cluster",
+        "stop halo on the computers that left the cluster",
         gone.flat_map(|machine| ["systemctl disable --now halo", FORGET].map(|command| if_there(on(machine, command)))),
     ));
     let informed = known().filter(|change| change.is_written && !change.restarts);
     steps.push(step(
-        "tell the others; certificates are read again while they run, all else at their next start",
+        "update the other computers; certificates reload automatically, and other changes apply at the next restart",
         informed.map(|change| copy(folder, change.machine)),
     ));
     steps.push(catalog(difference, folder));
@@ -195,7 +194,10 @@ fn join(difference: &Difference, change: &MachineChange, through: &Machine, fold
         let zone = difference.after.zone_of(machine);
         commands.extend(data(change.member.disks.values(), zone, through));
     }
-    step(&format!("join {}, and give its disks data", machine.name), commands)
+    step(
+        &format!("join {} to the cluster and add its disks to the ring", machine.name),
+        commands,
+    )
 }
 
 /// One change of the ring for all of them.
@@ -228,7 +230,7 @@ fn restart(difference: &Difference, change: &MachineChange, folder: &Path) -> St
         let zone = difference.after.zone_of(machine);
         commands.extend(data(&change.new_disks, zone, other.unwrap_or(machine)));
     }
-    step(&format!("start {} again with what is new", machine.name), commands)
+    step(&format!("restart {} to apply the changes", machine.name), commands)
 }
 
 /// `systemctl restart` returns before the process answers.
@@ -253,7 +255,7 @@ fn leave(leaving: &Leaving, through: &Machine) -> Step {
     if *may_run {
         commands.push(if_there(on(machine, FORGET)));
     }
-    let purpose = format!("move everything off node {node} ({}), and forget it", machine.name);
+    let purpose = format!("drain and remove node {node} ({})", machine.name);
     step(&purpose, commands)
 }
 
@@ -276,7 +278,7 @@ fn catalog(difference: &Difference, folder: &Path) -> Step {
     if !lines.is_empty() {
         lines.insert(0, format!(". {}", pasted(&folder.join("clients/openrc"))));
     }
-    step("tell clients of the identity service where the services are now", lines)
+    step("update the endpoints in the identity service's catalog", lines)
 }
 
 /// A command that may fail.

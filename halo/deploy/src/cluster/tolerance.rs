@@ -15,8 +15,8 @@ pub fn sentence(hosts: &Hosts) -> String {
     let storage: Vec<&Machine> = hosts.machines.iter().filter(|machine| machine.is_storage()).collect();
     if !storage.iter().all(|machine| survives(hosts, &storage, &[machine])) {
         return match hosts.copies {
-            1 => "there is ONE copy of every object: a lost disk loses what is on it".to_owned(),
-            _ => "no machine may be down for writes to go on; what is stored survives the loss of any one".to_owned(),
+            1 => "there is ONE copy of every object: losing a disk loses its data".to_owned(),
+            _ => "writes need every node to be up; stored data survives the loss of any one node".to_owned(),
         };
     }
     let mut zones: BTreeMap<&str, Vec<&Machine>> = BTreeMap::new();
@@ -29,11 +29,11 @@ pub fn sentence(hosts: &Hosts) -> String {
         .map(|(zone, _)| *zone)
         .collect();
     match fatal.as_slice() {
-        [] if zones.len() < storage.len() => "it survives the loss of any one machine or zone".to_owned(),
-        [] => "it survives the loss of any one machine".to_owned(),
-        [zone] => format!("it survives the loss of any one machine; not of zone {zone}"),
+        [] if zones.len() < storage.len() => "it survives the loss of any one node or zone".to_owned(),
+        [] => "it survives the loss of any one node".to_owned(),
+        [zone] => format!("it survives the loss of any one node, but not of zone {zone}"),
         zones => format!(
-            "it survives the loss of any one machine; not of the whole of a zone with several ({})",
+            "it survives the loss of any one node, but not of a whole zone with several nodes ({})",
             zones.join(", ")
         ),
     }
@@ -89,14 +89,14 @@ mod tests {
 
     #[test]
     fn the_line_says_what_may_be_lost() {
-        assert_eq!(said(3, &["a", "b", "c"]), "it survives the loss of any one machine");
+        assert_eq!(said(3, &["a", "b", "c"]), "it survives the loss of any one node");
         assert_eq!(
             said(3, &["a", "b", "b"]),
-            "it survives the loss of any one machine; not of zone b"
+            "it survives the loss of any one node, but not of zone b"
         );
-        assert!(said(3, &["a", "a", "b", "b", "c"]).ends_with("any one machine or zone"));
-        assert!(said(3, &["a", "a", "b", "b"]).ends_with("not of the whole of a zone with several (a, b)"));
-        assert!(said(2, &["a", "b"]).starts_with("no machine may be down for writes"));
+        assert!(said(3, &["a", "a", "b", "b", "c"]).ends_with("any one node or zone"));
+        assert!(said(3, &["a", "a", "b", "b"]).ends_with("not of a whole zone with several nodes (a, b)"));
+        assert!(said(2, &["a", "b"]).starts_with("writes need every node to be up"));
         assert!(said(1, &["a"]).starts_with("there is ONE copy"));
     }
 }

@@ -50,7 +50,7 @@ pub fn findings(config: &Config, file: &Path) -> Vec<Finding> {
         found.extend(clock_behind(section, file));
     }
     found.push(ports(config, running));
-    found.push(machine::open_files("set LimitNOFILE=65536 in its unit"));
+    found.push(machine::open_files("set LimitNOFILE=65536 in the systemd unit"));
     found.extend(machine::unset_clock());
     found
 }
@@ -59,7 +59,10 @@ fn files(config: &Config) -> Vec<Finding> {
     const SUBJECT: &str = "configuration";
     let faults = check::all(config);
     if faults.is_empty() {
-        return vec![Finding::good(SUBJECT, "all that it names is here and good")];
+        return vec![Finding::good(
+            SUBJECT,
+            "all its files and addresses are present and valid",
+        )];
     }
     let finding = |fault: check::Fault| {
         let verdict = match fault.consequence {
@@ -92,15 +95,16 @@ fn own_name(
     let (name, _) = own.wire.rsplit_once(':')?;
     let (why, remedy) = match addresses.first() {
         None => (
-            format!("the name {name} of node {} has no address on this machine", own.id),
-            "enter it in the DNS, or in /etc/hosts of every machine",
+            format!("the name {name} of node {} does not resolve on this computer", own.id),
+            "add it to DNS, or to /etc/hosts on every computer",
         ),
         Some(address) => (
             format!(
-                "the name {name} of node {} stands for {address}, which this machine does not have",
+                "the name {name} of node {} resolves to {address}, which this computer does not have",
                 own.id
             ),
-            "copy this machine's own folder; behind NAT, give the name one of its own addresses in its /etc/hosts",
+            "copy the folder that was planned for this computer; behind NAT, map the name to a local address in \
+             /etc/hosts",
         ),
     };
     Some(if is_member {
@@ -136,7 +140,7 @@ fn outlook(config: &Config, section: &StorageSection, file: &Path) -> DiskOutloo
 fn disks(section: &StorageSection, seen: &DiskOutlook) -> Vec<Finding> {
     const SUBJECT: &str = "disks";
     if seen.out.is_empty() {
-        let good = "all are mounted as they should be, and take writes";
+        let good = "all are correctly mounted and writable";
         return vec![Finding::good(SUBJECT, good)];
     }
     let finding = |(id, why): &(DeviceId, String)| {
@@ -147,12 +151,12 @@ fn disks(section: &StorageSection, seen: &DiskOutlook) -> Vec<Finding> {
         }
         if seen.is_member {
             let why = format!("{why}: the node starts without device {id}");
-            let remedy = "mount its disk, writable for the user that runs the node, and it is taken by itself";
+            let remedy = "mount its disk, writable for the user that runs the node; the node detects it automatically";
             return Finding::poor(SUBJECT, why, remedy);
         }
         let remedy = format!(
-            "mount the disk of device {id} there, writable for the user that runs the node; a folder that is to share \
-             another disk needs `mounted = false` beside its path"
+            "mount the disk of device {id} there, writable for the user that runs the node; to use a plain folder on \
+             another disk, set `mounted = false` next to its path"
         );
         Finding::bad(SUBJECT, why, remedy)
     };
@@ -186,13 +190,13 @@ fn metadata(section: &StorageSection, is_member: bool) -> Option<Finding> {
             "{FILE_SYSTEMS} has a disk for {}, which is not mounted",
             place.display()
         );
-        return Some(Finding::bad(SUBJECT, why, "mount it, or take it out of that file"));
+        return Some(Finding::bad(SUBJECT, why, "mount it, or remove it from that file"));
     }
     let there = disk::existing_ancestor(&section.metadata_dir);
     let error = SystemFolders(has_own_file_system).probe(&there).err()?;
     let folder = section.metadata_dir.display();
-    let why = format!("the metadata folder {folder} takes no write: {error}");
-    let remedy = format!("give {} to the user that runs the node", there.display());
+    let why = format!("the metadata folder {folder} is not writable: {error}");
+    let remedy = format!("chown {} to the user that runs the node", there.display());
     match error.kind() {
         ErrorKind::StorageFull => None,
         _ if is_member => Some(Finding::poor(SUBJECT, why, remedy)),
@@ -248,7 +252,7 @@ fn full(folder: &Path, needed: impl Fn(u64) -> u64) -> Option<Finding> {
         Finding::poor(
             "disk space",
             why,
-            "deletes and reads go on; add disks, or delete something",
+            "reads and deletes still work; add disks or delete data",
         )
     })
 }
@@ -268,7 +272,7 @@ fn clock_behind(section: &StorageSection, file: &Path) -> Option<Finding> {
     let (newest_ms, now_ms) = (written.max()?.saturating_mul(1000), SystemClock.now_ms());
     (newest_ms > now_ms + BEHIND_MS).then(|| {
         let (now, newest) = (terminal::date(now_ms), terminal::date(newest_ms));
-        let why = format!("this machine's clock says {now}, and the node has written until {newest}");
+        let why = format!("this computer's clock says {now}, which is before the node's last write at {newest}");
         Finding::poor("clock", why, "set it: sudo timedatectl set-ntp true")
     })
 }
@@ -276,7 +280,7 @@ fn clock_behind(section: &StorageSection, file: &Path) -> Option<Finding> {
 fn ports(config: &Config, running: Option<u32>) -> Finding {
     const SUBJECT: &str = "ports";
     if let Some(process) = running {
-        return Finding::good(SUBJECT, format!("the node runs already, as process {process}"));
+        return Finding::good(SUBJECT, format!("the node is already running as process {process}"));
     }
     let mut held = Vec::new();
     let mut taken = Vec::new();
@@ -293,7 +297,7 @@ fn ports(config: &Config, running: Option<u32>) -> Finding {
         return Finding::good(SUBJECT, "all are free");
     }
     let why = format!("another program listens on {}", taken.join(", "));
-    Finding::bad(SUBJECT, why, "`sudo ss -ltnp` says which")
+    Finding::bad(SUBJECT, why, "find it with `sudo ss -ltnp`")
 }
 
 /// The process that runs with this very configuration.
@@ -405,10 +409,10 @@ mod tests {
             "the operator has said where it listens"
         );
         for (addresses, wanted) in [
-            (vec![], "the name a of node 1 has no address"),
+            (vec![], "the name a of node 1 does not resolve"),
             (
                 vec![elsewhere],
-                "stands for 192.0.2.1, which this machine does not have",
+                "resolves to 192.0.2.1, which this computer does not have",
             ),
         ] {
             for (is_member, verdict) in [(false, Verdict::Bad), (true, Verdict::Poor)] {

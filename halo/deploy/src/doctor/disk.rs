@@ -92,7 +92,7 @@ pub(super) fn sync_speed(place: &Path) -> Finding {
     } else if took < SYNC_SUSPECT {
         Finding::poor(
             SUBJECT,
-            format!("{found}: is this memory?"),
+            format!("{found}: is this a RAM disk?"),
             "put --data on a disk: df --output=fstype,target .",
         )
     } else {

@@ -37,7 +37,7 @@ pub(super) fn open_files(raise: &str) -> Finding {
     // Without a limit the kernel's own is far above what is needed.
     let (now, most) = (limit.current.unwrap_or(u64::MAX), limit.maximum.unwrap_or(u64::MAX));
     let found = format!(
-        "{} open files for a process, may be raised to {}",
+        "{} open files per process, can be raised to {}",
         count(now),
         count(most)
     );
@@ -61,7 +61,7 @@ pub(super) fn open_files(raise: &str) -> Finding {
 
 fn count(limit: u64) -> String {
     if limit == u64::MAX {
-        "any number".to_owned()
+        "unlimited".to_owned()
     } else {
         limit.to_string()
     }
@@ -91,11 +91,11 @@ fn available_bytes(meminfo: &str) -> Option<u64> {
 
 pub(super) fn clock() -> Finding {
     match is_set_by_network() {
-        Some(true) => Finding::good(CLOCK, "kept by the network"),
+        Some(true) => Finding::good(CLOCK, "synchronized with NTP"),
         Some(false) => not_set_by_network(),
         None => Finding::poor(
             CLOCK,
-            "nobody says whether it is kept by the network: requests are refused when client and server differ by 15 minutes",
+            "NTP status is unknown: requests are rejected when client and server clocks differ by 15 minutes",
             "sudo apt-get install chrony",
         ),
     }
@@ -109,7 +109,8 @@ pub(super) fn unset_clock() -> Option<Finding> {
 fn not_set_by_network() -> Finding {
     Finding::poor(
         CLOCK,
-        "the clock is not kept by the network: requests are refused when client and server differ by 15 minutes",
+        "the clock is not synchronized with NTP: requests are rejected when client and server clocks differ by 15 \
+         minutes",
         "sudo timedatectl set-ntp true",
     )
 }
@@ -128,7 +129,7 @@ fn is_set_by_network() -> Option<bool> {
 pub(super) fn ports(base: u16, cluster_exists: bool) -> Finding {
     const SUBJECT: &str = "ports";
     if cluster_exists {
-        return Finding::good(SUBJECT, "the cluster in the folder has its own");
+        return Finding::good(SUBJECT, "already assigned to the cluster in this folder");
     }
     let shape = match Shape::usual() {
         Ok(shape) => shape,
@@ -144,7 +145,7 @@ pub(super) fn ports(base: u16, cluster_exists: bool) -> Finding {
     let Some(planned) = plan(String::new(), &wish, &mut FromBase(base)) else {
         return Finding::bad(
             SUBJECT,
-            format!("there is no room above {base}"),
+            format!("there are not enough ports above {base}"),
             "halo up --port-base 0",
         );
     };
@@ -156,9 +157,13 @@ pub(super) fn ports(base: u16, cluster_exists: bool) -> Finding {
         .map(|(purpose, address)| format!("{} ({purpose})", address.port()))
         .collect();
     if taken.is_empty() {
-        Finding::good(SUBJECT, format!("those from {base} on are free"))
+        Finding::good(SUBJECT, format!("the required ports from {base} are free"))
     } else {
-        Finding::bad(SUBJECT, format!("taken: {}", taken.join(", ")), "halo up --port-base 0")
+        Finding::bad(
+            SUBJECT,
+            format!("in use: {}", taken.join(", ")),
+            "halo up --port-base 0",
+        )
     }
 }
 

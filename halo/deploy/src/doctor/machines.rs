@@ -66,7 +66,7 @@ fn uefi() -> Finding {
 fn programs() -> Finding {
     let missing = host::missing(&host::program_folders());
     if missing.is_empty() {
-        return Finding::good(PROGRAMS, "libvirt, QEMU and dnsmasq are here");
+        return Finding::good(PROGRAMS, "libvirt, QEMU and dnsmasq are installed");
     }
     let (names, packages): (Vec<_>, Vec<_>) = missing.into_iter().unzip();
     Finding::poor(
@@ -81,7 +81,7 @@ fn root() -> Finding {
         return Finding::good(ROOT, "this user is root");
     }
     match Command::new("sudo").arg("--version").output() {
-        Ok(_) => Finding::good(ROOT, "sudo will ask for it"),
+        Ok(_) => Finding::good(ROOT, "available through sudo"),
         Err(_) => Finding::poor(
             ROOT,
             "neither root nor sudo; only needed with --compute",
@@ -95,16 +95,16 @@ fn processor() -> Finding {
     let flags = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let helps = flags.split_whitespace().any(|flag| flag == "vmx" || flag == "svm");
     match (helps, Path::new("/dev/kvm").exists()) {
-        (true, true) => Finding::good(PROCESSOR, "it runs machines itself (KVM)"),
+        (true, true) => Finding::good(PROCESSOR, "hardware virtualization (KVM) is available"),
         (true, false) => Finding::poor(
             PROCESSOR,
-            "it could run machines itself, but /dev/kvm is missing",
+            "the CPU supports virtualization, but /dev/kvm is missing",
             "sudo modprobe -a kvm kvm_intel kvm_amd",
         ),
         (false, _) => Finding::poor(
             PROCESSOR,
-            "no virtualization: machines are emulated, which is slow",
-            "turn it on in the firmware, or for this virtual machine",
+            "no hardware virtualization: VMs are emulated, which is slow",
+            "enable it in the firmware, or enable nested virtualization if this computer is a VM",
         ),
     }
 }
@@ -138,18 +138,18 @@ fn networks(files: bool, bridge: &Bridge) -> Finding {
     match bridge {
         _ if !files => Finding::poor(
             NETWORKS,
-            "the kernel lacks taps (/dev/net/tun) or network namespaces",
+            "the kernel lacks TAP devices (/dev/net/tun) or network namespaces",
             "sudo modprobe tun",
         ),
-        Bridge::Made => Finding::good(NETWORKS, "the kernel has taps, bridges and network namespaces"),
+        Bridge::Made => Finding::good(NETWORKS, "the kernel has TAP devices, bridges and network namespaces"),
         Bridge::Refused(reason) => Finding::poor(
             NETWORKS,
-            format!("no bridge can be made in a network namespace: {reason}"),
+            format!("cannot create a bridge in a network namespace: {reason}"),
             "sudo modprobe bridge",
         ),
         Bridge::NotTried => Finding::good(
             NETWORKS,
-            "the kernel has taps and network namespaces; bridges were not checked, which takes root",
+            "the kernel has TAP devices and network namespaces; bridges were not checked, because that requires root",
         ),
     }
 }

@@ -145,7 +145,7 @@ fn of_a_new_cluster(args: &DoctorArgs) -> anyhow::Result<Vec<Finding>> {
 }
 
 fn print(findings: &[Finding]) {
-    let mut table = terminal::table(&["", "what", "found", "what helps"]);
+    let mut table = terminal::table(&["", "check", "result", "fix"]);
     for finding in findings {
         let mark = match finding.verdict {
             Verdict::Good => terminal::coloured("good", Colour::Green),

@@ -116,6 +116,6 @@ mod tests {
         }
         let client = Cluster { folder, plan }.admin_client().expect("a token");
         let error = client.get::<String>("/v1/status").await.expect_err("it is down");
-        assert!(error.to_string().contains("nobody listens there"), "{error}");
+        assert!(error.to_string().contains("nothing is listening"), "{error}");
     }
 }

@@ -30,8 +30,8 @@ pub enum GrowError {
     Smaller { has: u64, wanted: u64 },
     /// Its ring keeps fewer copies than a larger cluster should.
     #[error(
-        "a cluster born with {has} nodes keeps {has} copies of everything and does not grow: give another --data and copy \
-         the objects"
+        "a cluster created with {has} nodes keeps {has} copies of everything and cannot grow: create a new one with \
+         another --data and copy the objects"
     )]
     FewCopies { has: u64 },
     /// No ports.

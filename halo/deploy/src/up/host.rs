@@ -32,7 +32,7 @@ pub const AGENT_NAME: &str = "agent";
 /// The agent's program.
 const PROGRAM: &str = "halo-agent";
 /// Its settings before anything is known.
-const NEW_SETTINGS: &str = "# Written by halo up. What is added stays.\ncluster = \"\"\n";
+const NEW_SETTINGS: &str = "# Written by halo up. Settings that you add are preserved.\ncluster = \"\"\n";
 /// Bytes of the key that the agent shows.
 const KEY_BYTES: usize = 32;
 /// How long the agent may take until it has asked for work: libvirt looks at QEMU first.
@@ -58,11 +58,12 @@ pub enum HostError {
     Missing(String, String),
     /// Install or build it.
     #[error(
-        "{PROGRAM} is neither beside halo nor in PATH; the package halo-compute has it, and ./dev up --compute builds it"
+        "{PROGRAM} was not found next to halo or in PATH; install the package halo-compute, or build it with ./dev up \
+         --compute"
     )]
     NoAgent,
     /// The user has no right to, or did not want to.
-    #[error("the agent needs root, and sudo did not give it")]
+    #[error("the agent needs root, and sudo failed")]
     NoRoot,
     /// A file of the folder.
     #[error(transparent)]
@@ -77,13 +78,13 @@ pub enum HostError {
     #[error("cannot start {PROGRAM}")]
     Spawn(#[source] std::io::Error),
     /// The cluster does not take the host.
-    #[error("the cluster does not take this host")]
+    #[error("cannot register this host with the cluster")]
     Refused(#[from] AdminError),
     /// It ended by itself.
-    #[error("{PROGRAM} ended; the end of its log ({}):\n{tail}", log.display())]
+    #[error("{PROGRAM} exited; the end of its log ({}):\n{tail}", log.display())]
     Ended { log: PathBuf, tail: String },
     /// It runs, and asks for nothing.
-    #[error("{PROGRAM} has not asked for work after {} s; its log is {}", ANSWER_MAX.as_secs(), log.display())]
+    #[error("{PROGRAM} has not polled the cluster after {} s; its log is {}", ANSWER_MAX.as_secs(), log.display())]
     Silent { log: PathBuf },
 }
 
@@ -179,7 +180,7 @@ pub async fn start(cluster: &Cluster, dice: &dyn Dice, say: &dyn Fn(String)) -> 
         record.note(started);
         record.write(&cluster.folder)?;
     }
-    say("waiting for the agent that runs machines".to_owned());
+    say("waiting for the VM agent".to_owned());
     wait_alive(&client, &record, &name, log).await
 }
 

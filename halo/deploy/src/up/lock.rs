@@ -29,7 +29,7 @@ pub enum LockError {
         source: io::Error,
     },
     /// Somebody else works on the folder.
-    #[error("another halo up or halo down works on {} since more than {} s", path.display(), WAIT_MAX.as_secs())]
+    #[error("another halo up or halo down has been using {} for more than {} s", path.display(), WAIT_MAX.as_secs())]
     Busy { path: PathBuf },
 }
 

@@ -193,8 +193,11 @@ async fn begin(folder: &Folder, args: &UpArgs, asked: Result<(), HostError>) -> 
     drop(progress);
     let hosts = cluster.plan.compute_host && hosted.is_ok();
     if let Err(error) = hosted {
-        terminal::note(format!("no machines run here: {:#}", anyhow::Error::from(error)));
-        terminal::note("everything else serves");
+        terminal::note(format!(
+            "cannot run VMs on this computer: {:#}",
+            anyhow::Error::from(error)
+        ));
+        terminal::note("all other services are running");
     }
     Ok(Begun {
         cluster,
@@ -206,12 +209,12 @@ async fn begin(folder: &Folder, args: &UpArgs, asked: Result<(), HostError>) -> 
 /// How to go on after a start that was ended from outside. The processes that it has started run.
 fn cut_short(folder: &Folder) -> String {
     if !folder.cluster_file().exists() {
-        return "ended before anything was started".to_owned();
+        return "interrupted before anything was started".to_owned();
     }
     let data = terminal::pasted(folder.path());
     format!(
-        "ended before the cluster served; to go on: halo up --data {data} --detach; \
-         to stop what has started: halo down --data {data}"
+        "interrupted before the cluster was ready; to continue: halo up --data {data} --detach; to stop its \
+         processes: halo down --data {data}"
     )
 }
 
@@ -242,7 +245,7 @@ fn find_or_create(folder: &Folder, args: &UpArgs) -> anyhow::Result<Cluster> {
             _ => plan,
         };
         let plan = services::complete(folder, plan, &mut FreePorts::new(&SystemDice))?;
-        let plan = plan.context("no free ports were found for images and machines")?;
+        let plan = plan.context("no free ports were found for the image and compute services")?;
         let plan = with_host(folder, plan, args.compute)?;
         return Ok(Cluster {
             folder: folder.clone(),
@@ -265,7 +268,8 @@ fn find_or_create(folder: &Folder, args: &UpArgs) -> anyhow::Result<Cluster> {
         base => {
             let base = base.unwrap_or(PORT_BASE_DEFAULT);
             let plan = plan::plan(id, &wish, &mut FromBase(base));
-            let plan = plan.with_context(|| format!("--port-base {base} leaves no room for the ports above it"))?;
+            let plan =
+                plan.with_context(|| format!("--port-base {base} is too high: there are not enough ports above it"))?;
             plan.processes
                 .iter()
                 .try_for_each(|process| check_free(process, false, &BTreeSet::new()))?;
@@ -296,7 +300,7 @@ fn grown(folder: &Folder, plan: plan::ClusterFile, wanted: u64) -> anyhow::Resul
     )?;
     let names: Vec<&str> = plan.nodes().skip(before).map(|process| process.name.as_str()).collect();
     terminal::note(format!(
-        "{} added; once the cluster serves, give data to it with: halo ring apply {} --data {}",
+        "{} added; once the cluster is ready, rebalance the data with: halo ring apply {} --data {}",
         names.join(", "),
         terminal::pasted(&folder.ring_file()),
         terminal::pasted(folder.path())
@@ -333,7 +337,7 @@ fn check_same(plan: &plan::ClusterFile, args: &UpArgs) -> anyhow::Result<()> {
     }
     let devices = plan.nodes().next().map_or(0, |node| node.devices.len());
     if args.devices.is_some_and(|wanted| wanted as usize != devices) {
-        bail!("the folder holds a cluster with {devices} data folders a node; --devices cannot change it");
+        bail!("the folder holds a cluster with {devices} data folders per node; --devices cannot change it");
     }
     let first = plan
         .processes
@@ -347,7 +351,7 @@ fn check_same(plan: &plan::ClusterFile, args: &UpArgs) -> anyhow::Result<()> {
 }
 
 fn launch(args: &UpArgs) -> anyhow::Result<Launch> {
-    let program = std::env::current_exe().context("cannot find this program's own file")?;
+    let program = std::env::current_exe().context("cannot find the path of this executable")?;
     let delay = args
         .sync_delay_ms
         .map(|ms| ("HALO_STORAGE__FAULTS__SYNC_DELAY_MS".to_owned(), ms.to_string()));
@@ -371,7 +375,7 @@ fn report(cluster: &Cluster, hosts: bool, as_json: bool) -> anyhow::Result<()> {
 
 /// Stays until a signal, says when a process dies, then stops everything.
 async fn stay(cluster: &Cluster, children: &mut [(String, Child)], signals: &mut EndSignals) -> anyhow::Result<()> {
-    terminal::note("The lines above are for another terminal; Ctrl-C here stops the cluster.");
+    terminal::note("Run the commands above in another terminal; Ctrl-C here stops the cluster.");
     let mut said = vec![false; children.len()];
     loop {
         tokio::select! {
@@ -388,11 +392,11 @@ async fn stay(cluster: &Cluster, children: &mut [(String, Child)], signals: &mut
 async fn end(cluster: &Cluster) -> anyhow::Result<stop::Stopped> {
     let hosts = cluster.plan.compute_host;
     if hosts {
-        host::ask_to_stop(&cluster.folder).context("the machines were not ended")?;
+        host::ask_to_stop(&cluster.folder).context("cannot stop the VMs")?;
     }
     let _lock = FolderLock::take(&cluster.folder).await?;
-    if hosts && !host::stop(cluster).context("the machines were not ended")? {
-        bail!("the machines were not ended, so the cluster goes on; the agent said why above");
+    if hosts && !host::stop(cluster).context("cannot stop the VMs")? {
+        bail!("cannot stop the VMs, so the cluster keeps running; see the agent's error above");
     }
     Ok(stop::stop_all(&cluster.folder, &cluster.plan).await?)
 }
@@ -406,7 +410,7 @@ fn tell_dead(cluster: &Cluster, children: &mut [(String, Child)], said: &mut [bo
             *said = true;
             let data = terminal::pasted(cluster.folder.path());
             terminal::note(format!(
-                "{name} ended ({status}); halo up --data {data} --detach starts it again"
+                "{name} exited ({status}); restart it with: halo up --data {data} --detach"
             ));
         }
     }

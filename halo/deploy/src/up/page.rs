@@ -73,8 +73,8 @@ pub fn safety(plan: &ClusterFile) -> String {
         1 => "One node process keeps ONE copy of everything: losing it, or its disk, loses the data.".to_owned(),
         2 => "Two node processes keep two copies; with one of them down nothing can be written.".to_owned(),
         copies => format!(
-            "{nodes} node processes keep {copies} copies. Each process counts as a failure domain of its own; on this one \
-             machine they still share its power and perhaps its disk."
+            "{nodes} node processes keep {copies} copies. Each process counts as a separate failure domain, but they \
+             share this computer's power supply and possibly its disk."
         ),
     }
 }
@@ -124,10 +124,11 @@ fn openstack_lines(folder: &Folder, plan: &ClusterFile) -> String {
 fn machine_lines(dev: Option<&Path>) -> String {
     let image = match dev {
         Some(dev) => format!(
-            "# a machine from a small image; cloud images do as well, larger ones with --flavor m1.small\n{} image\n",
+            "# a VM from a small image; cloud images work too, larger ones with --flavor m1.small\n{} image\n",
             pasted(dev)
         ),
-        None => "# a machine from tiny.qcow2, which ./dev image makes; cloud images do as well, larger ones with --flavor m1.small\n"
+        None => "# a VM from tiny.qcow2, which ./dev image builds; cloud images work too, larger ones with --flavor \
+             m1.small\n"
             .to_owned(),
     };
     format!(
@@ -136,7 +137,7 @@ fn machine_lines(dev: Option<&Path>) -> String {
          openstack keypair show me >/dev/null 2>&1 || openstack keypair create --private-key me.pem me && chmod 600 me.pem\n\
          printf '#!/bin/sh\\necho hello from $(hostname)\\n' > hello.sh\n\
          openstack server create --image tiny --flavor m1.tiny --key-name me --user-data hello.sh --wait vm\n\
-         # what it says while it boots: nothing for some seconds, READY at the end\n\
+         # the boot log: empty for a few seconds, ends with READY\n\
          openstack console log show vm\n\n"
     )
 }
@@ -144,7 +145,7 @@ fn machine_lines(dev: Option<&Path>) -> String {
 /// What to do where machines were wanted and none can run.
 fn no_machine_lines(data: &str) -> String {
     format!(
-        "# no machines run here: what is missing stands above, and halo doctor says more; once it is there\n\
+        "# cannot run VMs on this computer: fix the error above (halo doctor has details), then run\n\
          halo up --detach --data {data}\n\n"
     )
 }
@@ -255,7 +256,7 @@ mod tests {
         let mut commands = lines.lines().filter(|line| !line.starts_with('#'));
         assert_eq!(commands.next(), Some("'/home/me/my halo/dev' image"));
         assert!(commands.next().is_some_and(|line| line.contains("--file tiny.qcow2")));
-        assert!(machine_lines(None).starts_with("# a machine from tiny.qcow2, which ./dev image makes"));
+        assert!(machine_lines(None).starts_with("# a VM from tiny.qcow2, which ./dev image builds"));
     }
 
     #[test]

@@ -28,7 +28,7 @@ pub(super) fn differences(folder: &Folder, plan: &ClusterFile) -> Vec<String> {
         (!keys.is_empty()).then(|| {
             format!(
                 "{first}/node.toml and {other}/node.toml differ in {keys}: either may serve clients, so make the same change in \
-                 every node's file; a file that all name lies beside their folders (../NAME)"
+                 every node's file; put shared files next to the nodes' folders (../NAME)"
             )
         })
     };

@@ -111,8 +111,8 @@ impl Shape {
     #[must_use]
     pub fn in_words(self) -> &'static str {
         match self {
-            Self::Separate => "with a proxy process of its own",
-            Self::AllRoles => "whose processes serve clients each at addresses of its own",
+            Self::Separate => "with a separate proxy process",
+            Self::AllRoles => "whose processes serve clients at separate addresses",
             Self::Peers => "whose processes all serve clients at the same addresses",
         }
     }
@@ -189,8 +189,8 @@ impl PlannedProcess {
             ("identity", self.keystone),
             ("image", self.image),
             ("compute", self.compute),
-            ("agents of hosts", self.agents),
-            ("node calls", self.calls),
+            ("host agents", self.agents),
+            ("node RPC", self.calls),
             ("blobs", self.blobs),
             ("admin", Some(self.admin)),
         ];

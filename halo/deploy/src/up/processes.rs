@@ -47,7 +47,7 @@ pub enum ProcessesError {
         source: std::io::Error,
     },
     /// Not ours, or of a newer release.
-    #[error("{} says not which processes run: {reason}", path.display())]
+    #[error("the process list {} is invalid: {reason}", path.display())]
     Malformed { path: PathBuf, reason: String },
     /// Not writable.
     #[error(transparent)]

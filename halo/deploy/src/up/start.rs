@@ -58,7 +58,7 @@ pub enum StartError {
         source: std::io::Error,
     },
     /// A process ended while it was waited for.
-    #[error("{name} ended while starting; the end of its log ({}):\n{tail}", log.display())]
+    #[error("{name} exited while starting; the end of its log ({}):\n{tail}", log.display())]
     Ended { name: String, log: PathBuf, tail: String },
     /// The time is up.
     #[error("{name} is not ready after {} s: {last}; its log is {}", SERVE_MAX.as_secs(), log.display())]
@@ -67,7 +67,7 @@ pub enum StartError {
     #[error("cannot register the generated access key")]
     Key(#[source] AdminError),
     /// S3 does not answer the generated key.
-    #[error("S3 at {endpoint} does not serve after {} s: {last}", SERVE_MAX.as_secs())]
+    #[error("S3 at {endpoint} is not ready after {} s: {last}", SERVE_MAX.as_secs())]
     S3 { endpoint: String, last: String },
     /// A generated file is missing.
     #[error(transparent)]
@@ -247,7 +247,7 @@ pub async fn ask_ready(admin: SocketAddr) -> Result<(), String> {
         Ok(Ok(answer)) if answer.status == StatusCode::OK => Ok(()),
         Ok(Ok(answer)) => Err(String::from_utf8_lossy(&answer.body).trim().to_owned()),
         Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err(format!("no answer in {} s", ASK_MAX.as_secs())),
+        Err(_) => Err(format!("no response in {} s", ASK_MAX.as_secs())),
     }
 }
 
@@ -321,7 +321,7 @@ async fn wait_s3(endpoint: &str, ca: Option<&Path>, signer: &Signer, ends: Insta
             Ok(Ok(answer)) if answer.status == StatusCode::OK => return Ok(()),
             Ok(Ok(answer)) => error_code(&answer),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no answer in {} s", ASK_MAX.as_secs()),
+            Err(_) => format!("no response in {} s", ASK_MAX.as_secs()),
         };
         if Instant::now() > ends {
             return Err(StartError::S3 {
