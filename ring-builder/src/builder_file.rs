@@ -70,7 +70,7 @@ impl Builder {
             (layout.replicas(), 0.0)
         };
         if Layout::new(layout.part_power, replicas).is_err() || !(0.0..=MAX_OVERLOAD).contains(&overload) {
-            return Err(BUILDER.damaged("its settings are beyond the limits"));
+            return Err(BUILDER.damaged("its settings are out of range"));
         }
         let min_part_hours = body.u32()?;
         let version = body.u64()?;
@@ -78,7 +78,7 @@ impl Builder {
         let changed = flag(&mut body)?;
         let devices = read_devices(&mut body, format)?;
         if devices.last().is_some_and(|last| last.id.0 >= next_id) {
-            return Err(BUILDER.damaged("it would give a device id twice"));
+            return Err(BUILDER.damaged("it would assign a device id twice"));
         }
         let (mut slots, mut moved_at) = (Vec::new(), Vec::new());
         if flag(&mut body)? {
@@ -93,7 +93,7 @@ impl Builder {
         }
         body.finish()?;
         if !changed && (slots.is_empty() || slots.contains(&LOST)) {
-            return Err(BUILDER.damaged("its table does not fit its devices"));
+            return Err(BUILDER.damaged("its table does not match its devices"));
         }
         let devices: BTreeMap<_, _> = devices.into_iter().map(|device| (device.id, device)).collect();
         Ok(Self {

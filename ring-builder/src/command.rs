@@ -397,7 +397,7 @@ fn write_builder(
     }
     file::replace(&to, &Builder::from_ring(&ring, min_part_hours).to_bytes())?;
     let text = format!(
-        "wrote {}: ids of devices removed earlier and hours of moves are not known",
+        "wrote {}: the ids of removed devices and the times of past moves are unknown",
         to.display()
     );
     print::done(console.out, json, &text)?;

@@ -69,14 +69,14 @@ impl Kind {
             });
         }
         let reserved = header.u16()?;
-        let length = usize::try_from(header.u64()?).map_err(|_| self.damaged("its length is absurd"))?;
+        let length = usize::try_from(header.u64()?).map_err(|_| self.damaged("its length is invalid"))?;
         if header.rest.len().checked_sub(CHECKSUM) != Some(length) {
-            return Err(self.damaged("it is shorter or longer than it says"));
+            return Err(self.damaged("its length does not match its header"));
         }
         let (covered, sum) = file.split_at(HEADER + length);
         let sum: [u8; CHECKSUM] = sum.try_into().map_err(|_| self.damaged("it has no checksum"))?;
         if blake3::hash(covered) != blake3::Hash::from_bytes(sum) || reserved != 0 {
-            return Err(self.damaged("its checksum differs"));
+            return Err(self.damaged("its checksum does not match"));
         }
         Ok((found, Reader::new(self, &covered[HEADER..])))
     }
@@ -102,7 +102,7 @@ impl<'a> Reader<'a> {
         let (head, rest) = self
             .rest
             .split_at_checked(bytes)
-            .ok_or_else(|| self.kind.damaged("it ends too early"))?;
+            .ok_or_else(|| self.kind.damaged("it is truncated"))?;
         self.rest = rest;
         Ok(head)
     }
@@ -135,7 +135,7 @@ impl<'a> Reader<'a> {
     fn text(&mut self) -> Result<String, RingError> {
         let length = usize::from(self.u16()?);
         let bytes = self.take(length)?;
-        String::from_utf8(bytes.to_vec()).map_err(|_| self.kind.damaged("a text in it is not UTF-8"))
+        String::from_utf8(bytes.to_vec()).map_err(|_| self.kind.damaged("it contains a string that is not UTF-8"))
     }
 
     /// One device as [`put_device`] wrote it in this version of a file, its fields checked.
@@ -156,7 +156,7 @@ impl<'a> Reader<'a> {
         }
         device
             .check()
-            .map_err(|_| self.kind.damaged("a device in it is not usable"))?;
+            .map_err(|_| self.kind.damaged("it contains an invalid device"))?;
         Ok(device)
     }
 
@@ -165,7 +165,7 @@ impl<'a> Reader<'a> {
         if self.rest.is_empty() {
             Ok(())
         } else {
-            Err(self.kind.damaged("it has bytes after its end"))
+            Err(self.kind.damaged("it has trailing bytes"))
         }
     }
 }

@@ -26,21 +26,22 @@ pub enum RingError {
         replicas: usize,
     },
     /// A weight that is no weight.
-    #[error("weight {0} is not usable: give a number from 0 (drain the device) to {MAX_WEIGHT:e}")]
+    #[error("weight {0} is invalid: use a number from 0 (drain the device) to {MAX_WEIGHT:e}")]
     BadWeight(f64),
     /// A device name that could not be a folder's name.
     #[error(
-        "device name {0:?} is not usable: give 1 to {MAX_NAME_BYTES} letters, digits, `-`, `_` or `.`, not starting with `.`"
+        "device name {0:?} is invalid: use 1 to {MAX_NAME_BYTES} letters, digits, `-`, `_` or `.`, not starting with \
+         `.`"
     )]
     BadName(String),
     /// A remark that is too long or has line breaks.
-    #[error("remark {0:?} is not usable: give at most {MAX_META_BYTES} bytes in one line")]
+    #[error("remark {0:?} is invalid: use at most {MAX_META_BYTES} bytes in one line")]
     BadMeta(String),
     /// An overload that is none.
-    #[error("overload {0} is not usable: give a number from 0 to {MAX_OVERLOAD}, for example 0.1 or 10%")]
+    #[error("overload {0} is invalid: use a number from 0 to {MAX_OVERLOAD}, for example 0.1 or 10%")]
     BadOverload(f64),
     /// An address that is not `host:port`.
-    #[error("address {0:?} is not usable: give it as host:port, for example 10.0.0.1:7000 or [fd00::1]:7000")]
+    #[error("address {0:?} is invalid: use host:port, for example 10.0.0.1:7000 or [fd00::1]:7000")]
     BadAddress(String),
     /// The same device of the same node is already there.
     #[error("node {node} already has a device {name:?} (id {id}): choose another name, or change that one's weight")]
@@ -90,7 +91,7 @@ pub enum RingError {
     #[error("devices were changed since the last rebalance (ring version {0}): run `rebalance` first")]
     NotBalanced(u64),
     /// Swift's ring files have 16 bits for an id.
-    #[error("device {0} cannot stand in a Swift ring, whose ids end at 65534: write the ring in our own format")]
+    #[error("device {0} does not fit in a Swift ring, whose highest id is 65534: write the ring in Halo's format")]
     IdTooLarge(DeviceId),
     /// The bytes are something else.
     #[error("this is not a {what} file: check the path")]

@@ -130,7 +130,7 @@ pub(crate) fn read_layout(body: &mut Reader<'_>, format: u16) -> Result<Layout, 
     if layout.is_allowed() {
         Ok(layout)
     } else {
-        Err(body.kind.damaged("its size is beyond the limits"))
+        Err(body.kind.damaged("its size is out of range"))
     }
 }
 
@@ -149,7 +149,7 @@ pub(crate) fn read_devices(body: &mut Reader<'_>, format: u16) -> Result<Vec<Dev
         }
         let place = (device.region, device.zone, device.host().to_owned());
         if *nodes.entry(device.node).or_insert_with(|| place.clone()) != place {
-            return Err(body.kind.damaged("a node in it stands in two places"));
+            return Err(body.kind.damaged("it lists a node in two locations"));
         }
         devices.push(device);
     }

@@ -124,20 +124,20 @@ impl RingFile {
             read.push(Header::read(part.as_ref())?);
         }
         read.sort_by_key(|part| part.number);
-        let first = read.first().ok_or_else(|| PART.damaged("there is none"))?;
+        let first = read.first().ok_or_else(|| PART.damaged("there are no pieces"))?;
         if read
             .iter()
             .any(|part| (part.count, part.length, part.sum) != (first.count, first.length, first.sum))
         {
-            return Err(PART.damaged("the pieces are of different rings"));
+            return Err(PART.damaged("the pieces belong to different rings"));
         }
         let in_order = (0..).zip(&read).all(|(at, part)| part.number == at);
         if read.len() != usize::from(first.count) || !in_order {
-            return Err(PART.damaged("a piece is missing or doubled"));
+            return Err(PART.damaged("a piece is missing or duplicated"));
         }
         let bytes = read.iter().map(|part| part.bytes).collect::<Vec<_>>().concat();
         if bytes.len() as u64 != first.length || blake3::hash(&bytes) != blake3::Hash::from_bytes(first.sum) {
-            return Err(PART.damaged("the checksum of the whole differs"));
+            return Err(PART.damaged("the checksum of the assembled ring does not match"));
         }
         Ok(Self { bytes })
     }
@@ -179,7 +179,7 @@ impl<'a> Header<'a> {
         let sum = reader.take(32)?.try_into().expect("take returned 32 bytes");
         let bytes = reader.take_rest();
         if reserved != 0 || number >= count || usize::from(count) > MAX_PARTS || length > MAX_RING_BYTES {
-            return Err(PART.damaged("its header makes no sense"));
+            return Err(PART.damaged("its header is invalid"));
         }
         Ok(Self {
             number,

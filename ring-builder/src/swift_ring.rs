@@ -99,7 +99,7 @@ impl Ring {
         let devices = devices(header.devs)?;
         let part_power = HASH_BITS
             .checked_sub(header.part_shift)
-            .ok_or(damaged("its size makes no sense"))?;
+            .ok_or(damaged("its size is invalid"))?;
         let order = match header.byteorder.as_str() {
             "little" => u16::from_le_bytes,
             "big" => u16::from_be_bytes,
@@ -183,7 +183,7 @@ fn read_header(reader: &mut impl Read) -> Result<Header, RingError> {
     let mut start = [0; 10];
     reader
         .read_exact(&mut start)
-        .map_err(|_| damaged("it ends too early, or is no gzip file"))?;
+        .map_err(|_| damaged("it is truncated or not a gzip file"))?;
     let [m0, m1, m2, m3, v0, v1, l0, l1, l2, l3] = start;
     if &[m0, m1, m2, m3] != MAGIC {
         return Err(RingError::NotOurs { what: WHAT });
@@ -203,9 +203,9 @@ fn read_header(reader: &mut impl Read) -> Result<Header, RingError> {
     let mut text = Vec::new();
     let read = reader.take(u64::from(length)).read_to_end(&mut text);
     if read.ok() != Some(length as usize) {
-        return Err(damaged("it ends too early"));
+        return Err(damaged("it is truncated"));
     }
-    serde_json::from_slice(&text).map_err(|_| damaged("its header is not one"))
+    serde_json::from_slice(&text).map_err(|_| damaged("its header is invalid"))
 }
 
 /// The rows of the table, one for each replica; only the last may be shorter than the number of partitions.
@@ -224,7 +224,7 @@ fn read_rows(
         return Err(damaged("nothing was placed yet: run `rebalance` on its builder"));
     }
     if !whole.is_allowed() {
-        return Err(damaged("its size is beyond the limits"));
+        return Err(damaged("its size is out of range"));
     }
     let mut table = Vec::new();
     reader
@@ -237,7 +237,7 @@ fn read_rows(
         .map(|row| row.as_chunks::<2>().0.iter().map(|&entry| order(entry)).collect())
         .collect();
     if rows.len() != count || table.len() % 2 != 0 {
-        return Err(damaged("it is shorter or longer than it says"));
+        return Err(damaged("its length does not match its header"));
     }
     let last = rows.last().map_or(0, Vec::len);
     let short = last < 1 << part_power;
@@ -252,7 +252,7 @@ fn read_rows(
         whole
     };
     if !layout.is_allowed() {
-        return Err(damaged("its size is beyond the limits"));
+        return Err(damaged("its size is out of range"));
     }
     Ok((layout, rows))
 }
@@ -268,7 +268,7 @@ fn devices(devs: Vec<Option<SwiftDevice>>) -> Result<Vec<Device>, RingError> {
     for (at, dev) in (0..).zip(devs) {
         let Some(dev) = dev else { continue };
         if dev.id != at {
-            return Err(damaged("a device does not stand at its id"));
+            return Err(damaged("a device's position does not match its id"));
         }
         let place = (dev.region, dev.zone, dev.ip.clone());
         let node = dev.node.unwrap_or_else(|| {

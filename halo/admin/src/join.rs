@@ -88,7 +88,7 @@ impl JoinTokens {
         };
         let key = key_of(token.reveal());
         if !self.put(&key, &record, RecordCondition::Absent).await? {
-            bail!("the same token was drawn twice: the machine's random numbers are broken");
+            bail!("the same token was generated twice: this computer's random number generator is broken");
         }
         Ok(token)
     }
@@ -105,19 +105,20 @@ impl JoinTokens {
         match self.member(node).await? {
             None => {}
             Some(Membership::Removed) => bail!(
-                "node {node} was removed from this cluster, and its id never comes back: give this machine a node id of its \
-                 own, and empty folders"
+                "node {node} was removed from this cluster, and its id cannot be reused: give this node an unused id \
+                 and empty folders"
             ),
             Some(Membership::Member) if is_back => return Ok(false),
             Some(Membership::Member) => bail!(
-                "node {node} is a member of this cluster already: give this machine a node id of its own; a member, and a \
-                 machine that takes its place, start without a token"
+                "node {node} is a member of this cluster already: give this node an unused id; an existing member or \
+                 its replacement starts without a token"
             ),
         }
         // People copy more than the digits.
         let key = key_of(token.trim_matches(|c: char| !c.is_ascii_hexdigit()));
         let Some(found) = self.record(TOKENS_TABLE, &key).await? else {
-            let why = "the token is not one of this cluster: make one with `halo admin node add`, and copy it whole";
+            let why =
+                "the token does not belong to this cluster: create one with `halo admin node add` and copy all of it";
             bail!(BadToken(why.to_owned()));
         };
         let record: TokenRecord = serde_json::from_slice(&found.value)?;
@@ -128,7 +129,7 @@ impl JoinTokens {
             ..record
         };
         if !self.put(&key, &used, RecordCondition::Version(found.version)).await? {
-            bail!("the token was used by another node just now: make one for each node with `halo admin node add`");
+            bail!("the token was used by another node just now: create one for each node with `halo admin node add`");
         }
         Ok(true)
     }
@@ -158,7 +159,7 @@ impl JoinTokens {
         };
         match self.metadata.query(ShardId::SYSTEM, query, ANSWER_MAX).await?? {
             Found::Record(record) => Ok(record),
-            _ => bail!("the system shard's answer has the wrong kind"),
+            _ => bail!("unexpected response type from the system shard"),
         }
     }
 
@@ -179,7 +180,7 @@ impl JoinTokens {
         {
             Ok(Done::Record { .. }) => Ok(true),
             Err(Refusal::RecordConflict { .. }) => Ok(false),
-            Ok(_) => bail!("the system shard's answer has the wrong kind"),
+            Ok(_) => bail!("unexpected response type from the system shard"),
             Err(refusal) => bail!("{refusal}"),
         }
     }
@@ -192,13 +193,13 @@ fn key_of(token: &str) -> String {
 /// Why a token cannot be used by a node. A start that was cut short after it took the token may be repeated. Plain function.
 fn refuse(record: &TokenRecord, by: NodeId, now_ms: u64) -> anyhow::Result<()> {
     if let Some(node) = record.used_by.filter(|node| *node != by.0) {
-        bail!("the token was used by node {node}: it works once; make another with `halo admin node add`");
+        bail!("the token was used by node {node} and works only once: create another with `halo admin node add`");
     }
     if now_ms > record.expires_ms {
-        bail!("the token is too old: make another with `halo admin node add`");
+        bail!("the token has expired: create another with `halo admin node add`");
     }
     if record.version != TOKEN_FORMAT {
-        bail!("the token was made by a newer release: make one with `halo admin node add`");
+        bail!("the token was created by a newer release: create another with `halo admin node add`");
     }
     Ok(())
 }
@@ -222,7 +223,7 @@ mod tests {
         assert!(refuse(&made(Some(9)), by, 1_000).is_ok(), "the same node once more");
         let said = |record, now_ms| refuse(&record, by, now_ms).expect_err("refused").to_string();
         assert!(said(made(Some(4)), 0).contains("used by node 4"));
-        assert!(said(made(None), 1_001).contains("too old"));
+        assert!(said(made(None), 1_001).contains("has expired"));
         assert!(
             said(
                 TokenRecord {

@@ -37,7 +37,7 @@ impl WireOperator {
     /// Tells the node that has the device; its answer is a sentence.
     async fn tell_home(&self, device: DeviceId, call: &AdminCall, longest: Duration) -> Result<String, String> {
         let Some(node) = self.client.home(device) else {
-            return Err(format!("no ring names device {device}"));
+            return Err(format!("device {device} is not in any ring"));
         };
         self.tell(node, call, longest).await
     }
@@ -52,7 +52,7 @@ impl WireOperator {
         let live = live.map_err(|e| e.to_string())?;
         let facts = self.client.facts(&state, CHANGE_MAX).await.map_err(|e| e.to_string())?;
         check_stand_in(&live.ring, &BTreeSet::from([device]), &facts)
-            .map_err(|why| format!("nobody can stand in for device {device}: {why}"))
+            .map_err(|why| format!("device {device} cannot fail over: {why}"))
     }
 }
 
@@ -75,7 +75,7 @@ impl Operator for WireOperator {
             AdminAnswer::Done(sentence) => Ok(sentence),
             AdminAnswer::Failed(sentence) => Err(sentence),
             AdminAnswer::WatchersApplied(_) | AdminAnswer::Details(_) => {
-                Err(format!("node {node} gave an answer of another kind"))
+                Err(format!("unexpected response type from node {node}"))
             }
         }
     }
@@ -86,7 +86,7 @@ impl Operator for WireOperator {
 
     async fn device_failed(&self, device: DeviceId, failed: bool) -> Result<String, String> {
         if self.client.home(device).is_none() {
-            return Err(format!("no ring names device {device}"));
+            return Err(format!("device {device} is not in any ring"));
         }
         let mut policies = self.client.policies_of(device);
         let (mut alone, mut caveat) = (Vec::new(), String::new());
@@ -122,11 +122,16 @@ impl Operator for WireOperator {
                 .iter()
                 .map(|(policy, why)| format!("; policy {}: {why}", policy.0));
             let but: String = but.collect();
-            format!("device {device} counts as failed: others stand in, and its copies are made anew there{but}")
+            format!(
+                "device {device} is marked as failed: its partitions fail over to other devices and are \
+                 re-replicated there{but}"
+            )
         } else if was_failed {
-            format!("device {device} is in use again: its partitions come back to it{caveat}")
+            format!("device {device} is in use again: its partitions move back to it{caveat}")
         } else {
-            format!("device {device} serves, and kept its partitions: what it lacks is copied to it{caveat}")
+            format!(
+                "device {device} is in service and kept its partitions: its missing copies are being repaired{caveat}"
+            )
         })
     }
 

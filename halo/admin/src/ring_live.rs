@@ -196,7 +196,7 @@ fn applied_already(version: u64) -> (RingApplied, String) {
 
 fn move_told(applied: &RingApplied) -> String {
     format!(
-        "the move to ring version {} is {}: {} copies of partitions, about {}; see `halo ring status`",
+        "the move to ring version {} is {}: {} partition replicas, about {}; see `halo ring status`",
         applied.version,
         if applied.begun { "begun" } else { "possible" },
         applied.replicas_moved,
@@ -245,7 +245,7 @@ async fn follow(client: &AdminClient, path: &str) -> anyhow::Result<RingStatus> 
                 bar.set_message(told(&status));
             }
             Err(error) if heard.elapsed() > SILENCE_MAX => return Err(error.into()),
-            Err(_) => bar.set_message("no answer"),
+            Err(_) => bar.set_message("no response"),
         }
         tokio::time::sleep(LOOK).await;
     }
@@ -284,7 +284,7 @@ fn parse_rate(text: &str) -> anyhow::Result<Option<u64>> {
         .and_then(|number| number.checked_mul(unit))
         .filter(|rate| *rate > 0);
     rate.map(Some)
-        .with_context(|| format!("`{text}` is no rate: write bytes a second like 50M, or `off`, or `default`"))
+        .with_context(|| format!("`{text}` is not a valid rate: use bytes per second such as 50M, `off` or `default`"))
 }
 
 fn show(status: &RingStatus) {
@@ -292,18 +292,18 @@ fn show(status: &RingStatus) {
     terminal::line(format!("ring version {} is {}{paused}", status.version, status.phase));
     if !status.failed_devices.is_empty() {
         let failed: Vec<String> = status.failed_devices.iter().map(ToString::to_string).collect();
-        terminal::line(format!("others stand in for device {}", failed.join(", ")));
+        terminal::line(format!("device {} has failed over to other devices", failed.join(", ")));
     }
     if !status.noticed_devices.is_empty() {
         let noticed: Vec<String> = status.noticed_devices.iter().map(ToString::to_string).collect();
         terminal::line(format!(
-            "device {} was noticed by the cluster itself, and is taken back when it serves again",
+            "device {} was marked as failed automatically, and rejoins when it works again",
             noticed.join(", ")
         ));
     }
     if let Some(previous) = status.previous_version {
         terminal::line(format!(
-            "coming from version {previous}, since {}",
+            "moving from version {previous}, since {}",
             terminal::date(status.since_ms)
         ));
     }

@@ -60,7 +60,7 @@ impl Waiting {
             let sentence = self.look().await;
             match log.decide(sentence.as_deref(), Instant::now()) {
                 Some(Say::Waits) => tracing::warn!("{}", sentence.as_deref().unwrap_or_default()),
-                Some(Say::Over) => tracing::info!("a majority decides: the wait is over"),
+                Some(Say::Over) => tracing::info!("a majority is available: no longer waiting"),
                 None => {}
             }
             self.sentence.send_replace(sentence);
@@ -80,9 +80,9 @@ impl Waiting {
         };
         let absent = absent(&self.operator.answers().await, addresses);
         Some(if absent.is_empty() {
-            "waits for a leader: all nodes that vote are there".to_owned()
+            "waiting for a leader: all voters are reachable".to_owned()
         } else {
-            format!("waits for a majority: {}", absent.join("; "))
+            format!("waiting for a majority: {}", absent.join("; "))
         })
     }
 }
@@ -107,7 +107,7 @@ pub fn absent(
                 .quarantine
                 .as_ref()
                 .or(report.shards.store_failed.as_ref());
-            why.map(|why| format!("node {node} takes no part: {why}"))
+            why.map(|why| format!("node {node} is not participating: {why}"))
         }
     };
     let mut absent: Vec<String> = voters.iter().filter_map(why).collect();
@@ -210,29 +210,29 @@ mod tests {
             let (node, reason) = (NodeId(node), format!("{}{why}", at(node).wire));
             (node, Err(WireError::Unreachable { node, reason }))
         };
-        let late = (NodeId(5), "no answer before the deadline".to_owned());
+        let late = (NodeId(5), "no response before the deadline".to_owned());
         let late = WireError::NoAnswer {
             node: late.0,
             reason: late.1,
         };
         let mut answers = BTreeMap::from([
             (NodeId(1), Ok(report(1, &[1, 2, 5, 9]))),
-            unreachable(2, " does not answer: Connection refused (os error 111)"),
-            unreachable(3, " does not answer: it has no vote"),
+            unreachable(2, " is unreachable: Connection refused (os error 111)"),
+            unreachable(3, " is unreachable: it has no vote"),
             (NodeId(5), Err(late)),
         ]);
         let said = |answers: &_| absent(answers, |node| vec![at(node.0)]);
         assert_eq!(
             said(&answers),
             [
-                "node 2 at 10.0.0.2:7000 does not answer: Connection refused (os error 111)",
-                "node 5 at 10.0.0.5:7000 does not answer: no answer before the deadline",
+                "node 2 at 10.0.0.2:7000 is unreachable: Connection refused (os error 111)",
+                "node 5 at 10.0.0.5:7000 is unreachable: no response before the deadline",
                 "node 9 at no known address",
             ]
         );
         answers.remove(&NodeId(1));
         assert_eq!(said(&answers).len(), 3, "nobody tells who votes");
-        answers.extend((20..30).map(|node| unreachable(node, " does not answer: away")));
+        answers.extend((20..30).map(|node| unreachable(node, " is unreachable: away")));
         assert_eq!(said(&answers).len(), NAMED_MAX + 1);
         assert_eq!(said(&answers)[NAMED_MAX], "8 other nodes");
     }
@@ -260,7 +260,7 @@ mod tests {
             data: Arc::new(Silent),
         };
         let waiting = Waiting::new(planes, Arc::new(Silent));
-        let said = "waits for a majority: node 1 at no known address does not answer: nobody answers";
+        let said = "waiting for a majority: node 1 at no known address is unreachable: nobody answers";
         assert_eq!(waiting.look().await.as_deref(), Some(said));
     }
 }

@@ -29,12 +29,13 @@ pub enum ChangeRefused {
         new: u8,
     },
     /// No device is in both rings.
-    #[error("this ring and the live one have no device in common: is it of another cluster or policy?")]
+    #[error("this ring and the live one have no device in common: is it from another cluster or policy?")]
     OtherCluster,
     /// Every device has another address than in the live ring.
     #[error(
-        "device {id} is at {new} in this ring and at {live} in the live one, and no device is where it was: is it of \
-         another cluster? Machines that got new addresses keep their old ones in the ring: nodes are not found by it"
+        "device {id} is at {new} in this ring but at {live} in the live one, and no device has the same address in \
+         both: check whether the ring is from another cluster. Nodes that changed address keep the old one in the \
+         ring, which is not used to locate them"
     )]
     OtherMachines {
         /// The first device of both.
@@ -46,8 +47,8 @@ pub enum ChangeRefused {
     },
     /// One id means two devices.
     #[error(
-        "device {id} is {live_name} of node {live_node} in the live ring, and {new_name} of node {new_node} in this one: \
-         is it of another cluster or policy? make it with the builder file that made the live one"
+        "device {id} is {live_name} of node {live_node} in the live ring, and {new_name} of node {new_node} in this \
+         one: is it from another cluster or policy? Build it from the live ring's builder file"
     )]
     OtherDevice {
         /// The id.
@@ -124,8 +125,8 @@ pub enum ChangeRefused {
     },
     /// A partition does not name as many different devices as the policy has fragments.
     #[error(
-        "partition {partition} names {devices} different device(s), and the policy needs {slots}: make the ring with \
-         `create ... {slots}` as its replicas, over at least {slots} devices"
+        "partition {partition} is on {devices} different device(s), but the policy needs {slots}: create the ring \
+         with that many replicas (`create ... {slots}`) and at least {slots} devices"
     )]
     OtherSlots {
         /// The first such partition.
@@ -137,8 +138,8 @@ pub enum ChangeRefused {
     },
     /// One node would hold more fragments of a chunk than the policy can lose.
     #[error(
-        "partition {partition} has {count} fragments on node {node}, and the policy bears the loss of {per_node_max}: \
-         add nodes, give the nodes more equal weights, or make the policy with more parity; \
+        "partition {partition} has {count} fragments on node {node}, but the policy only tolerates the loss of \
+         {per_node_max}: add nodes, give the nodes more equal weights, or make the policy with more parity; \
          --accept-fewer-domains accepts that one failure can lose data"
     )]
     Crowded {
@@ -153,7 +154,7 @@ pub enum ChangeRefused {
     },
     /// A device would be too full in the end.
     #[error(
-        "device {id} would be {percent_after} % full in the end, and at most {percent_max} % are allowed \
+        "device {id} would be {percent_after} % full after the move, but at most {percent_max} % are allowed \
          ({devices} device(s) in all): lower its weight, add devices, or free space first"
     )]
     TooFull {
@@ -168,7 +169,7 @@ pub enum ChangeRefused {
     },
     /// A device that is to receive copies has not said how large it is.
     #[error(
-        "device {0} is to receive copies and has not reported its capacity: start its node, or set its weight to 0"
+        "device {0} would receive copies but has not reported its capacity: start its node, or set its weight to 0"
     )]
     NoCapacity(DeviceId),
 }

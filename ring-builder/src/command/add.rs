@@ -40,9 +40,7 @@ pub(super) fn add(builder: &mut Builder, args: &AddArgs) -> Result<Answer, Comma
         let weight = number(&pair[1], "weight")?;
         let (device, region_given) = parse_device(&pair[0], weight)?;
         if !region_given {
-            answer
-                .lines
-                .push(format!("{} names no region: region 1 is taken", pair[0]));
+            answer.lines.push(format!("{} has no region: using region 1", pair[0]));
         }
         let device = numbered(builder, device, args.node);
         answer = added(builder, device, answer)?;
@@ -95,7 +93,7 @@ fn device_of_options(builder: &Builder, args: &AddArgs) -> Result<Device, Comman
 pub(super) fn parse_device(value: &str, weight: f64) -> Result<(Device, bool), CommandError> {
     let bad = || {
         CommandError::usage(&format!(
-            "device {value:?} is not usable: give it as [r<region>]z<zone>-<ip>:<port>[R<ip>:<port>]/<name>_<remark>"
+            "device {value:?} is invalid: use [r<region>]z<zone>-<ip>:<port>[R<ip>:<port>]/<name>_<remark>"
         ))
     };
     let mut text = Text(value);

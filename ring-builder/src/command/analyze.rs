@@ -58,7 +58,8 @@ pub(super) struct Step {
 
 pub(super) fn run(path: &Path, args: &AnalyzeArgs, json: bool, console: &mut Console<'_>) -> Result<(), CommandError> {
     let bytes = file::read_bytes(path, MAX_SCENARIO_BYTES)?;
-    let wrong = |why: &dyn std::fmt::Display| CommandError::Usage(format!("{} is no scenario: {why}", path.display()));
+    let wrong =
+        |why: &dyn std::fmt::Display| CommandError::Usage(format!("{} is not a valid scenario: {why}", path.display()));
     let scenario = text::read(&bytes).map_err(|why| wrong(&why))?;
     let scenario: Scenario = serde_json::from_str(scenario).map_err(|why| wrong(&why))?;
     let part_power = whole(&scenario.part_power)?.try_into().unwrap_or(u8::MAX);
@@ -126,7 +127,7 @@ impl Play {
             }
             (Some("save"), [Value::String(_)]) => Ok(()),
             _ => Err(CommandError::Usage(format!(
-                "{} is no command of a scenario",
+                "{} is not a scenario command",
                 Value::from(command.to_vec())
             ))),
         }

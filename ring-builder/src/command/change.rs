@@ -112,7 +112,7 @@ pub(super) fn remove(builder: &mut Builder, which: &Which, console: &mut Console
     for device in devices {
         builder.remove(device.id)?;
         answer.lines.push(format!(
-            "{} removed; the next rebalance places its copies anew",
+            "{} removed; the next rebalance reassigns its replicas",
             full_name(&device)
         ));
         answer.devices.push(device);
@@ -201,19 +201,21 @@ pub(super) fn set_zone(
 pub(super) fn set_address(builder: &mut Builder, node: u64, address: &str) -> Result<Answer, CommandError> {
     builder.set_address(node, address)?;
     Ok(Answer::say(format!(
-        "node {node} is at {address}; `write_ring` makes a ring of it"
+        "node {node} is at {address}; `write_ring` writes the updated ring"
     )))
 }
 
 pub(super) fn set_min_part_hours(builder: &mut Builder, hours: u32) -> Answer {
     builder.set_min_part_hours(hours);
-    Answer::say(format!("a partition now rests for {hours} hour(s) after a move"))
+    Answer::say(format!(
+        "the minimum time between moves of a partition is now {hours} hour(s)"
+    ))
 }
 
 pub(super) fn set_replicas(builder: &mut Builder, replicas: f64) -> Result<Answer, CommandError> {
     builder.set_replicas(replicas)?;
     Ok(Answer::say(format!(
-        "the replica count is now {replicas:.6}; the next rebalance makes it so"
+        "the replica count is now {replicas:.6}; the next rebalance applies it"
     )))
 }
 
@@ -226,7 +228,7 @@ pub(super) fn set_overload(builder: &mut Builder, value: &str) -> Result<Answer,
     let overload = number::<f64>(digits, "overload")? * unit;
     builder.set_overload(overload)?;
     let mut answer = Answer::say(format!(
-        "the overload is now {:.2} % ({overload:.6}); the next rebalance makes it so",
+        "the overload is now {:.2} % ({overload:.6}); the next rebalance applies it",
         overload * 100.0
     ));
     if overload > 1.0 && !value.ends_with('%') {
@@ -248,5 +250,5 @@ pub(super) fn pretend(builder: &mut Builder) -> Answer {
 
 pub(super) fn number<N: std::str::FromStr>(text: &str, what: &str) -> Result<N, CommandError> {
     text.parse()
-        .map_err(|_| CommandError::usage(&format!("{what} {text:?} is not a number that is possible here")))
+        .map_err(|_| CommandError::usage(&format!("{what} {text:?} is not a number in the allowed range")))
 }

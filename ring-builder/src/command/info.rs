@@ -87,7 +87,7 @@ impl Parts {
     fn parse(value: &str) -> Result<Self, CommandError> {
         let bad = || {
             CommandError::usage(&format!(
-                "{value:?} is no new information: give <ip>:<port>R<ip>:<port>/<name>_<remark>"
+                "{value:?} is not valid device information: use <ip>:<port>R<ip>:<port>/<name>_<remark>"
             ))
         };
         let mut text = Text(value);

@@ -61,7 +61,7 @@ pub(super) fn create(
             reason = "checked before it is used"
         )]
         fits.then_some(number as u32)
-            .ok_or_else(|| CommandError::usage(&format!("{what} {number} is not possible")))
+            .ok_or_else(|| CommandError::usage(&format!("{what} {number} is out of range")))
     };
     let (power, replicas, rest) = match args.numbers[..] {
         [] => (u32::from(args.part_power), args.replicas, args.min_part_hours),

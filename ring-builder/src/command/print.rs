@@ -162,7 +162,7 @@ pub(super) fn show(out: &mut dyn Write, json: bool, sheet: &Sheet<'_>) -> Printe
     )?;
     writeln!(
         out,
-        "a partition rests for {} hours after a move ({hours_left} hours remaining)",
+        "the minimum time between moves of a partition is {} hours ({hours_left} hours remaining)",
         builder.min_part_hours()
     )?;
     writeln!(
@@ -172,10 +172,10 @@ pub(super) fn show(out: &mut dyn Write, json: bool, sheet: &Sheet<'_>) -> Printe
         builder.overload()
     )?;
     let said = match state {
-        RingFileState::Absent => "is not there: `rebalance` or `write_ring` writes it",
+        RingFileState::Absent => "does not exist: `rebalance` or `write_ring` writes it",
         RingFileState::UpToDate => "is up to date",
         RingFileState::Obsolete => "is obsolete: run `rebalance`, or `write_ring` when nothing moved",
-        RingFileState::Unreadable => "cannot be read: `write_ring` writes it anew",
+        RingFileState::Unreadable => "cannot be read: `write_ring` rewrites it",
     };
     writeln!(out, "ring file {} {said}", ring_path.display())?;
     table(out, builder, &devices)

@@ -126,7 +126,7 @@ fn nothing_moved(builder: &Builder, hours_left: u32) -> String {
             builder.min_part_hours()
         )
     } else {
-        "no partition was moved: there is no need to".to_owned()
+        "no partition was moved: none needs to move".to_owned()
     }
 }
 

@@ -25,9 +25,8 @@ pub(super) struct Wanted {
 impl Wanted {
     /// Reads a search value.
     pub(super) fn parse(value: &str) -> Result<Self, String> {
-        let bad = || {
-            format!("search value {value:?} is not usable: give for example d3, r1z2, z1-10.0.0.1:7000/d0 or _remark")
-        };
+        let bad =
+            || format!("search value {value:?} is invalid: use for example d3, r1z2, z1-10.0.0.1:7000/d0 or _remark");
         if let Ok(id) = value.parse() {
             return Ok(Self {
                 id: Some(id),

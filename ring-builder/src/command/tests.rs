@@ -153,11 +153,11 @@ fn an_error_is_a_sentence_a_failure_code_and_no_change() {
         ("set_replicas 0.5", "0.5 replicas are not possible"),
         ("set_overload -1", "unexpected argument"),
         ("set_overload much", "is not a number"),
-        ("add z1-10.0.0.1/d0 1", "is not usable: give it as"),
+        ("add z1-10.0.0.1/d0 1", "is invalid: use"),
         ("add z1-10.0.0.1:1/d0", "give pairs of DEVICE and WEIGHT"),
-        ("set-weight 0 -1", "weight -1 is not usable"),
-        ("set-weight 0 NaN", "weight NaN is not usable"),
-        ("set-weight 0 inf", "weight inf is not usable"),
+        ("set-weight 0 -1", "weight -1 is invalid"),
+        ("set-weight 0 NaN", "weight NaN is invalid"),
+        ("set-weight 0 inf", "weight inf is invalid"),
         (
             "add --zone 0 --node 0 --address h0:7000 --name d0 --weight 1",
             "already has a device",
@@ -355,7 +355,7 @@ fn what_is_not_worth_saving_is_not_saved_unless_forced() {
     let before = std::fs::read(desk.path("test.builder")).unwrap();
     let (code, text) = desk.outcome(300, "rebalance", "");
     assert!(
-        code == ExitCode::from(1) && text.contains("there is no need to"),
+        code == ExitCode::from(1) && text.contains("none needs to move"),
         "{text}"
     );
     assert_eq!(std::fs::read(desk.path("test.builder")).unwrap(), before);
@@ -457,8 +457,11 @@ fn a_scenario_is_played_and_every_rebalance_measured() {
             scenario.replace("\"remove\", 1", "\"remove\", 7"),
             "round 2, command 1: there is no device 7",
         ),
-        (scenario.replace("set_overload", "set_fire"), "is no command"),
-        (scenario.replace("\"rounds\"", "\"rows\""), "is no scenario"),
+        (
+            scenario.replace("set_overload", "set_fire"),
+            "is not a scenario command",
+        ),
+        (scenario.replace("\"rounds\"", "\"rows\""), "is not a valid scenario"),
     ] {
         std::fs::write(desk.path("test.builder"), bad).unwrap();
         let complaint = desk.run("analyze").unwrap_err();

@@ -59,7 +59,7 @@ fn every_truncation_and_every_flipped_bit_is_noticed() {
     }
     assert_eq!(
         why(Ring::from_bytes(&[ring, vec![0]].concat())),
-        "it is shorter or longer than it says"
+        "its length does not match its header"
     );
 }
 
@@ -96,11 +96,11 @@ fn well_sealed_nonsense_is_refused_before_memory_is_spent_on_it() {
         Ring::from_bytes(&sealed(bad))
     };
     let (power, replicas, devices, table) = (28, 29, 30, ring.len() - 32 - 2 * 3 * 32);
-    assert_eq!(why(with(12, &[0xff; 8])), "it is shorter or longer than it says");
-    assert_eq!(why(with(power, &[24])), "it ends too early");
-    assert_eq!(why(with(power, &[25])), "its size is beyond the limits");
-    assert_eq!(why(with(replicas, &[0])), "its size is beyond the limits");
-    assert_eq!(why(with(replicas, &[255])), "its size is beyond the limits");
+    assert_eq!(why(with(12, &[0xff; 8])), "its length does not match its header");
+    assert_eq!(why(with(power, &[24])), "it is truncated");
+    assert_eq!(why(with(power, &[25])), "its size is out of range");
+    assert_eq!(why(with(replicas, &[0])), "its size is out of range");
+    assert_eq!(why(with(replicas, &[255])), "its size is out of range");
     assert!(with(devices, &[255, 255]).is_err());
     assert_eq!(
         why(with(table, &[200, 0])),
@@ -117,11 +117,11 @@ fn well_sealed_nonsense_is_refused_before_memory_is_spent_on_it() {
     // The first device's weight and second device's id.
     assert_eq!(
         why(with(52, &f64::NAN.to_bits().to_le_bytes())),
-        "a device in it is not usable"
+        "it contains an invalid device"
     );
     let first = 28 + 2 + "node-1000000:7000".len() + 2 + "d0".len();
     assert_eq!(why(with(32 + first, &[0; 4])), "its devices are not sorted by id");
-    assert_eq!(why(with(32 + first + 4, &[9])), "a node in it stands in two places");
+    assert_eq!(why(with(32 + first + 4, &[9])), "it lists a node in two locations");
     assert_eq!(why(with(32 + 2 * first - 1, b"0")), "it lists a device twice");
 }
 

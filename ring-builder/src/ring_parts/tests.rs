@@ -50,22 +50,25 @@ fn the_largest_usual_ring_is_a_few_records_of_one_mebibyte() {
 #[test]
 fn missing_doubled_foreign_and_flipped_pieces_are_noticed() {
     let parts = file().parts(MIN_PART_BYTES).unwrap();
-    assert_eq!(why(RingFile::assemble(&parts[1..])), "a piece is missing or doubled");
-    assert_eq!(why(RingFile::assemble(&parts[..1])), "a piece is missing or doubled");
+    assert_eq!(why(RingFile::assemble(&parts[1..])), "a piece is missing or duplicated");
+    assert_eq!(why(RingFile::assemble(&parts[..1])), "a piece is missing or duplicated");
     let mut doubled = parts.clone();
     doubled[1] = doubled[2].clone();
-    assert_eq!(why(RingFile::assemble(&doubled)), "a piece is missing or doubled");
-    assert_eq!(why(RingFile::assemble::<Vec<u8>>(&[])), "there is none");
+    assert_eq!(why(RingFile::assemble(&doubled)), "a piece is missing or duplicated");
+    assert_eq!(why(RingFile::assemble::<Vec<u8>>(&[])), "there are no pieces");
     let mut other = builder(10, 3, even(2, 2, 3));
     other.rebalance(1, 0).unwrap();
     let mut mixed = RingFile::of(&other.ring().unwrap()).parts(MIN_PART_BYTES).unwrap();
     mixed.truncate(parts.len());
     mixed[1] = parts[1].clone();
-    assert_eq!(why(RingFile::assemble(&mixed)), "the pieces are of different rings");
+    assert_eq!(why(RingFile::assemble(&mixed)), "the pieces belong to different rings");
     for (at, bit) in [(0, 0), (2, 500), (5, 90)] {
         let mut bad = parts.clone();
         bad[at][HEADER + bit] ^= 1;
-        assert_eq!(why(RingFile::assemble(&bad)), "the checksum of the whole differs");
+        assert_eq!(
+            why(RingFile::assemble(&bad)),
+            "the checksum of the assembled ring does not match"
+        );
     }
     let mut newer = parts.clone();
     newer[0][8] = 2;

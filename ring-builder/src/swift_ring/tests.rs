@@ -80,10 +80,7 @@ fn what_swift_leaves_out_has_its_usual_meaning() {
 fn foreign_damaged_and_empty_files_are_named() {
     let good = a_ring().to_swift().unwrap();
     assert_eq!(Ring::from_swift(b"HALORING"), Err(RingError::NotOurs { what: WHAT }));
-    assert_eq!(
-        why(Ring::from_swift(&good[..8])),
-        "it ends too early, or is no gzip file"
-    );
+    assert_eq!(why(Ring::from_swift(&good[..8])), "it is truncated or not a gzip file");
     assert!(Ring::from_swift(&good[..good.len() - 20]).is_err());
     let header = r#"{"devs":[],"part_shift":31,"replica_count":0}"#;
     assert!(why(Ring::from_swift(&file(header, &[]))).contains("nothing was placed yet"));
@@ -94,14 +91,11 @@ fn foreign_damaged_and_empty_files_are_named() {
     );
     assert_eq!(
         why(Ring::from_swift(&file(header, &[0; 5]))),
-        "it is shorter or longer than it says"
+        "its length does not match its header"
     );
     let header = r#"{"devs":[],"part_shift":0,"replica_count":1}"#;
-    assert_eq!(
-        why(Ring::from_swift(&file(header, &[]))),
-        "its size is beyond the limits"
-    );
-    assert_eq!(why(Ring::from_swift(&file("{", &[]))), "its header is not one");
+    assert_eq!(why(Ring::from_swift(&file(header, &[]))), "its size is out of range");
+    assert_eq!(why(Ring::from_swift(&file("{", &[]))), "its header is invalid");
 }
 
 #[test]

@@ -246,7 +246,7 @@ pub enum BlobFault {
     #[error("payload length differs from the header or exceeds the limit")]
     Length,
     /// The number of CRCs does not fit the length.
-    #[error("number of frame checksums does not fit the length")]
+    #[error("number of frame checksums does not match the length")]
     FrameCount,
     /// A frame's bytes do not match its CRC.
     #[error("frame {frame} does not match its checksum")]

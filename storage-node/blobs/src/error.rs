@@ -12,7 +12,7 @@ pub enum DeviceError {
     #[error("the copy on this device is damaged: {0}")]
     Corrupt(String),
     /// Another blob of the same key lies here: a bug of the writer, never to be retried.
-    #[error("a blob with this key and other bytes exists")]
+    #[error("a blob with this key but different content exists")]
     Conflict,
     /// The blob did not arrive as its sender computed it: the sender sends it again.
     #[error("malformed blob: {0}")]
@@ -30,7 +30,7 @@ pub enum DeviceError {
     #[error("the device is read-only: {0}")]
     ReadOnly(String),
     /// The device answers nothing any more, or is closed: use another replica.
-    #[error("the device is out: {0}")]
+    #[error("the device is offline: {0}")]
     Out(String),
     /// One read failed; the device may still serve others: use another replica.
     #[error("reading failed: {0}")]

@@ -152,7 +152,7 @@ impl Blobs {
         reading: impl Future<Output = Result<T, BlobError>>,
     ) -> Result<T, BlobError> {
         if self.seems_to_hang(device) {
-            let why = "it did not read in time a moment ago".to_owned();
+            let why = "a recent read from it timed out".to_owned();
             return Err(BlobError::Unreachable(device, why));
         }
         let begun = Instant::now();
@@ -263,7 +263,8 @@ impl Blobs {
             return Ok(Place::Here(store));
         }
         let node = self.rings.home(device);
-        let node = node.ok_or_else(|| BlobError::Unreachable(device, "no ring and no node names it".to_owned()))?;
+        let node =
+            node.ok_or_else(|| BlobError::Unreachable(device, "it is not in any ring or on any node".to_owned()))?;
         if self.local.as_ref().is_some_and(|local| local.node == node) {
             return Err(BlobError::Unreachable(device, "it is not open on this node".to_owned()));
         }
@@ -294,7 +295,7 @@ impl Blobs {
             // Slow is not down: nothing is remembered.
             Err(_) => Err(BlobError::Unreachable(
                 device,
-                "no answer before the deadline".to_owned(),
+                "no response before the deadline".to_owned(),
             )),
         }
     }
@@ -310,7 +311,7 @@ async fn here<T>(
         Ok(answer) => answer.map_err(|e| of_fault(device, Fault::from(&e), e.to_string())),
         Err(_) => Err(BlobError::Unreachable(
             device,
-            "no answer before the deadline".to_owned(),
+            "no response before the deadline".to_owned(),
         )),
     }
 }

@@ -28,7 +28,7 @@ impl WrongDisks {
             .iter()
             .map(|(device, home)| format!("device {device} on node {home}"));
         let mut told = format!(
-            "the ring expects {}, and it is configured here, on node {node}",
+            "the ring expects {}, but it is configured here, on node {node}",
             listed(wrong)
         );
         if !missing.is_empty() {
@@ -39,8 +39,8 @@ impl WrongDisks {
         }
         let first = elsewhere.keys().next().map(ToString::to_string).unwrap_or_default();
         told + &format!(
-            ": correct the numbers in `[[storage.devices]]`. A disk that is to move to another machine is drained first: \
-             `halo admin device drain {first}`"
+            ": correct the numbers in `[[storage.devices]]`. Drain a disk before moving it to another node: `halo \
+             admin device drain {first}`"
         )
     }
 }

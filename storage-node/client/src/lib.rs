@@ -106,7 +106,7 @@ pub enum BlobError {
     #[error("device {0} cannot read: {1}")]
     Unreadable(DeviceId, String),
     /// The device is full, read-only or out: write to a handoff.
-    #[error("device {0} takes no writes: {1}")]
+    #[error("device {0} does not accept writes: {1}")]
     Refused(DeviceId, String),
     /// The node did not answer in time, or is down: use another device.
     #[error("device {0} cannot be reached: {1}")]

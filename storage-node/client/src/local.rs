@@ -58,7 +58,7 @@ impl Caller for LocalFirst {
             Ok(None) => Err(WireError::UnknownCall { node }),
             Err(_) => Err(WireError::NoAnswer {
                 node,
-                reason: "no answer before the deadline".to_owned(),
+                reason: "no response before the deadline".to_owned(),
             }),
         }
     }

@@ -125,7 +125,7 @@ impl ClusterClient {
             .await?;
         decode(&answered).map_err(|e| WireError::NoAnswer {
             node,
-            reason: format!("its answer is malformed: {e}"),
+            reason: format!("its response is malformed: {e}"),
         })
     }
 
@@ -195,7 +195,7 @@ impl ClusterClient {
 pub async fn summary_of(metadata: &dyn MetadataPlane, shard: ShardId, deadline: Duration) -> Result<Summary, String> {
     match metadata.query(shard, Query::Summary, deadline).await {
         Ok(Ok(Found::Summary(summary))) => Ok(summary),
-        Ok(Ok(_)) => Err("the shard's answer has the wrong kind".to_owned()),
+        Ok(Ok(_)) => Err("unexpected response type from the shard".to_owned()),
         Ok(Err(refusal)) => Err(refusal.to_string()),
         Err(error) => Err(error.to_string()),
     }
@@ -219,6 +219,6 @@ pub enum RecordError {
         given: u64,
     },
     /// The shard answered something else than was asked.
-    #[error("the system shard gave an answer of another kind")]
+    #[error("unexpected response type from the system shard")]
     UnexpectedReply,
 }

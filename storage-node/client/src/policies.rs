@@ -157,7 +157,7 @@ impl Policy {
         let fields: serde_json::Value = serde_json::from_slice(value).map_err(|e| e.to_string())?;
         match fields.get("format").and_then(serde_json::Value::as_u64) {
             Some(format) if format == u64::from(FORMAT) => {}
-            _ => return Err("a newer release made this policy".to_owned()),
+            _ => return Err("a newer release created this policy".to_owned()),
         }
         let policy: Self = serde_json::from_value(fields).map_err(|e| e.to_string())?;
         Self::new(policy.id(), &policy.name, policy.kind)

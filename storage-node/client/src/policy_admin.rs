@@ -30,7 +30,7 @@ pub enum PolicyError {
     #[error("{0}")]
     Unfit(String),
     /// Some nodes run a release that does not know this kind.
-    #[error("node {0} runs a release that knows no policies of this kind: upgrade all nodes first")]
+    #[error("node {0} runs a release that does not support this kind of policy: upgrade all nodes first")]
     OldNodes(String),
     /// The ring is not safe.
     #[error(transparent)]
@@ -66,7 +66,7 @@ fn check_first_ring(
     #[allow(clippy::cast_precision_loss, reason = "a handful")]
     if (ring.replica_count() - slots as f64).abs() > f64::EPSILON {
         return Err(PolicyError::Unfit(format!(
-            "the ring names {} devices for a partition, and the policy needs {slots}",
+            "the ring has {} devices per partition, but the policy needs {slots}",
             ring.replica_count()
         )));
     }
@@ -79,7 +79,7 @@ fn check_first_ring(
             if nodes < wanted && !accept_fewer_domains {
                 return Err(PolicyError::Unfit(format!(
                     "{copies} copies need {wanted} nodes for a write quorum and the ring has {nodes}: add nodes, or \
-                     accept with `--accept-fewer-domains` that one failure may take them all"
+                     accept with `--accept-fewer-domains` that one failure may destroy all copies"
                 )));
             }
             check_quorum(ring, wanted.min(nodes))?;

@@ -75,8 +75,8 @@ impl Proposals {
         };
         match tokio::time::timeout(deadline, answer).await {
             Ok(Ok(answer)) => answer,
-            Ok(Err(_)) => Err(unavailable("the call was given up")),
-            Err(_) => Err(unavailable("no answer before the deadline")),
+            Ok(Err(_)) => Err(unavailable("the request was cancelled")),
+            Err(_) => Err(unavailable("no response before the deadline")),
         }
     }
 

@@ -72,7 +72,7 @@ pub enum RingChangeError {
     #[error("policy {0} has no ring yet")]
     NoRing(u16),
     /// Somebody else changed the rings all the time.
-    #[error("the rings were changed by somebody else meanwhile: look at `halo ring status` and try again")]
+    #[error("the rings were changed concurrently: check `halo ring status` and try again")]
     Contended,
     /// What is recorded cannot be read.
     #[error("the recorded ring cannot be read: {0}")]

@@ -124,7 +124,7 @@ pub enum Reason {
 pub enum RingRefusal {
     /// Two rings are live.
     #[error(
-        "a change of the ring is under way ({phase:?}): wait until `halo ring status` says it is settled, or abort it \
+        "a ring change is in progress ({phase:?}): wait until `halo ring status` says it is settled, or abort it \
          with `halo ring abort`"
     )]
     Busy {
@@ -140,15 +140,15 @@ pub enum RingRefusal {
         given: u64,
     },
     /// There is nothing to abort.
-    #[error("no change of the ring is under way")]
+    #[error("no ring change is in progress")]
     NothingToAbort,
     /// The change is an abort already.
-    #[error("the change is being taken back already")]
+    #[error("the change is already being rolled back")]
     AbortingAlready,
     /// The change is no new ring.
     #[error(
-        "this change is about a device: `halo admin device replace` takes back that it failed, where its disk or an empty \
-         one is in place; `halo admin device fail` takes back that it is in use again"
+        "this change fails or restores a device: undo a failure with `halo admin device replace`, once the original \
+         disk or an empty one is in place; undo a return to service with `halo admin device fail`"
     )]
     AboutDevices,
 }

@@ -157,7 +157,7 @@ fn judge<A: DeserializeOwned>(answered: Result<Bytes, WireError>) -> Verdict<A> 
     let body = match answered {
         Ok(body) => body,
         Err(WireError::Busy { .. }) => return Verdict::Busy,
-        Err(WireError::TooLarge) => return Verdict::Hopeless("the call is too large".to_owned()),
+        Err(WireError::TooLarge) => return Verdict::Hopeless("the request is too large".to_owned()),
         Err(
             e @ (WireError::Unreachable { .. }
             | WireError::Refused { .. }
@@ -178,6 +178,6 @@ fn judge<A: DeserializeOwned>(answered: Result<Bytes, WireError>) -> Verdict<A> 
             };
             Verdict::Ask(said, fault.to_string())
         }
-        Err(e) => Verdict::Ask(NodeReply::Failed, format!("the answer is malformed: {e}")),
+        Err(e) => Verdict::Ask(NodeReply::Failed, format!("the response is malformed: {e}")),
     }
 }

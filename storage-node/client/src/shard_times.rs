@@ -168,7 +168,7 @@ impl ShardTimes {
             Ok(Found::Summary(summary)) => Ok(summary.time_ms),
             _ => Err(PlaneError::Unavailable {
                 shard,
-                reason: "the answer has the wrong kind".to_owned(),
+                reason: "unexpected response type".to_owned(),
             }),
         }
     }

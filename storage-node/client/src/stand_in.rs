@@ -20,7 +20,7 @@ pub fn check_stand_in(live: &Ring, lost: &BTreeSet<DeviceId>, facts: &Facts) -> 
         .count();
     if stuck > 0 {
         return Err(format!(
-            "no other device can take {stuck} of its partitions: every device that is left has a copy of them already; \
+            "no other device can take {stuck} of its partitions: every remaining device has a copy of them already; \
              replace the disk, or add a device"
         ));
     }

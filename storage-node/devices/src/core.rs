@@ -242,7 +242,7 @@ impl Core {
         let waits = self.at_disk_since.lock().map(|since| since.elapsed());
         match waits.filter(|waits| state == DeviceState::Ok && *waits > self.options.hangs_after) {
             Some(waits) => {
-                let why = format!("the disk hangs: a write has been under way for {} s", waits.as_secs());
+                let why = format!("the disk hangs: a write has been pending for {} s", waits.as_secs());
                 (DeviceState::ReadOnly, Some(why))
             }
             None if state == DeviceState::Ok && self.bad_places.any() => (state, Some(READS_FAIL.to_owned())),

@@ -132,8 +132,8 @@ impl DiskDevice {
             let read = RocksIndex::open_read_only(&at, identity.cluster, cache);
             let read = read.map_err(|error| DeviceError::Out(error.to_string()));
             match read.and_then(|read| unopened::give_back_dead(parts(read), identity, options)) {
-                Ok(bytes) => tracing::info!(bytes, "a full disk got dead bytes back before its index was opened"),
-                Err(error) => tracing::warn!(%error, "a full disk gets nothing back before its index is opened"),
+                Ok(bytes) => tracing::info!(bytes, "reclaimed space on a full disk before opening its index"),
+                Err(error) => tracing::warn!(%error, "cannot reclaim space on a full disk before opening its index"),
             }
             index = open();
         }
@@ -301,7 +301,7 @@ impl BlobStore for DiskDevice {
             }
         }
         Err(DeviceError::Io(
-            "the copy that lies here changes faster than it can be checked".into(),
+            "the local copy changes faster than it can be checked".into(),
         ))
     }
 
@@ -395,7 +395,7 @@ fn closed<E>(_: E) -> DeviceError {
 fn open_folder(dir: &Path) -> Result<RealDisk, DeviceError> {
     RealDisk::open(dir).map_err(|error| {
         DeviceError::Refused(format!(
-            "the device folder {} cannot be used: {error}; make it, or mount its disk",
+            "the device folder {} cannot be used: {error}; create it, or mount its disk",
             dir.display()
         ))
     })

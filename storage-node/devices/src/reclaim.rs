@@ -76,7 +76,7 @@ pub(super) async fn step(core: &Core, hand: &mut dyn Hand) -> Result<ReclaimRepo
     };
     report.victim = Some(victim);
     if let Err(error @ (DeviceError::Io(_) | DeviceError::Corrupt(_) | DeviceError::NotFound)) = &done {
-        tracing::error!(segment = victim, %error, "reclaim leaves a segment alone for a while");
+        tracing::error!(segment = victim, %error, "reclaim is skipping a segment temporarily");
         core.books.lock().block(victim, means.now_ms);
     }
     if let Err(DeviceError::Corrupt(_)) = &done {
@@ -183,7 +183,7 @@ async fn move_needed(
     // Of living blobs the books tell whether one was overlooked; of tombstones only this count does (DUR-3).
     match tombstones {
         0 => Ok(()),
-        _ => Err(DeviceError::Corrupt("a segment decayed while it was reclaimed".into())),
+        _ => Err(DeviceError::Corrupt("a segment became corrupt during reclaim".into())),
     }
 }
 
@@ -218,7 +218,7 @@ fn needed(
     };
     // One bad sector is one damaged blob, and the others of its segment can move. Many in a row are a broken disk.
     core.status.check_readable()?;
-    tracing::error!(segment = record.place.segment, %fault, "reclaim met a damaged blob and keeps its segment");
+    tracing::error!(segment = record.place.segment, %fault, "reclaim found a damaged blob and keeps its segment");
     report.damaged.push(key);
     Ok(None)
 }

@@ -76,7 +76,9 @@ impl From<IndexError> for Failure {
     fn from(error: IndexError) -> Self {
         if error.lacks_space() {
             // Building it anew would find no room either.
-            return Self::Fatal(DeviceError::Out(format!("its disk is full, make room there: {error}")));
+            return Self::Fatal(DeviceError::Out(format!(
+                "its disk is full, free some space on it: {error}"
+            )));
         }
         Self::Stale(error.to_string())
     }
@@ -122,8 +124,8 @@ pub(super) fn open(
     let segments = segments_in(&core.parts)?;
     if segments.is_empty() && options.on_empty == OnEmpty::Refuse {
         return Err(DeviceError::Refused(format!(
-            "the folder of device {0} is empty although it was used before: mount its disk, or say `halo admin device \
-             replace {0}` when it was emptied on purpose",
+            "the folder of device {0} is empty although it was used before: mount its disk, or run `halo admin \
+             device replace {0}` if it was emptied on purpose",
             identity.device
         )));
     }
@@ -174,7 +176,7 @@ fn replay_or_rebuild(writer: &mut Writer, segments: &[u64]) -> Result<OpenReport
         Err(Failure::Fatal(error)) => return Err(error),
         Err(Failure::Stale(why)) => why,
     };
-    tracing::warn!(why, "the device's index does not fit its segments and is rebuilt");
+    tracing::warn!(why, "the device's index does not match its segments; rebuilding it");
     let unusable = |error: IndexError| DeviceError::Out(format!("rebuilding the index: {error}"));
     writer.core.parts.index.clear().map_err(unusable)?;
     match Replay::new(writer).and_then(|replay| replay.run(segments)) {
@@ -246,7 +248,9 @@ impl<'a> Replay<'a> {
             let opened = SegmentFile::open(&*disk, *segment).map_err(disk_failed("opening a segment"))?;
             let tag = self.books.row(*segment).map(|row| row.tag);
             if !matches!(opened, Opened::Fine(file) if Some(file.header.tag()) == tag) {
-                return Err(Failure::Stale(format!("segment {segment:016x} is another file")));
+                return Err(Failure::Stale(format!(
+                    "segment {segment:016x} is not the file that was indexed"
+                )));
             }
             removed(&*disk, &file_name(*segment)).map_err(disk_failed("removing a segment"))?;
         }
@@ -270,7 +274,7 @@ impl<'a> Replay<'a> {
             .keys()
             .find(|known| segments.binary_search(known).is_err())
         {
-            return Err(Failure::Stale(format!("segment {gone:016x} is gone")));
+            return Err(Failure::Stale(format!("segment {gone:016x} is missing")));
         }
         let mut incomplete = None;
         for segment in segments {
@@ -294,7 +298,7 @@ impl<'a> Replay<'a> {
             Opened::Fine(file) => Arc::new(file),
             Opened::Newer(version) => {
                 return Err(Failure::Fatal(DeviceError::Refused(format!(
-                    "{} was written by a newer release of Halo (format {version}): start that one",
+                    "{} was written by a newer release of Halo (format {version}): run that release",
                     file_name(segment)
                 ))));
             }
@@ -314,12 +318,14 @@ impl<'a> Replay<'a> {
         let row = self.books.edit(segment);
         let tag = file.header.tag();
         if row.indexed > 0 && row.tag != tag {
-            return Err(Failure::Stale(format!("segment {segment:016x} is another file")));
+            return Err(Failure::Stale(format!(
+                "segment {segment:016x} is not the file that was indexed"
+            )));
         }
         row.tag = tag;
         let from = row.indexed.max(HEADER_BYTES);
         row.indexed = from;
-        let len = file.file.len().map_err(disk_failed("asking a segment's length"))?;
+        let len = file.file.len().map_err(disk_failed("reading a segment's length"))?;
         let len = u32::try_from(len).unwrap_or(u32::MAX);
         if len < from && !(newest && from == HEADER_BYTES) {
             return Err(Failure::Stale(format!(
@@ -409,7 +415,7 @@ impl<'a> Replay<'a> {
                 }
             },
         };
-        let writing = || disk_failed("mending a segment's tail");
+        let writing = || disk_failed("repairing a segment's tail");
         if let Some(gap) = tail.gap.take() {
             let void = Record::void(file.header.segment, &gap);
             file.file
@@ -428,7 +434,7 @@ impl<'a> Replay<'a> {
 
     /// Cuts off what is torn at the end and syncs what stays.
     fn mend(&mut self, file: &SegmentFile, tail: &Tail, file_len: u32) -> Result<(), Failure> {
-        let writing = || disk_failed("mending a segment's tail");
+        let writing = || disk_failed("repairing a segment's tail");
         if file.header_damaged {
             file.file.write_at(0, &[&file.header.encode()]).map_err(writing())?;
         }
@@ -462,7 +468,7 @@ impl<'a> Replay<'a> {
             ));
         }
         if file.header.segment != segment {
-            return refuse(format!("{} was renamed; give it back its name", file_name(segment)));
+            return refuse(format!("{} was renamed; restore its original name", file_name(segment)));
         }
         Ok(())
     }

@@ -92,7 +92,7 @@ impl RocksIndex {
         };
         match index.db.get(CLEARING).map_err(failed)? {
             None => Ok(index),
-            Some(_) => Err(IndexError("it is being built anew".into())),
+            Some(_) => Err(IndexError("it is being rebuilt".into())),
         }
     }
 

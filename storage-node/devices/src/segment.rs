@@ -113,10 +113,12 @@ impl SegmentFile {
             if Record::is_newer(&head, entry.place, &self.header.salt) {
                 return Err(DeviceError::Io(newer_record(entry.place)));
             }
-            return Err(DeviceError::Corrupt("the record's head does not verify".into()));
+            return Err(DeviceError::Corrupt("the record's header failed verification".into()));
         };
         if found != key || header.len != entry.header.len {
-            return Err(DeviceError::Corrupt("another blob's record lies here".into()));
+            return Err(DeviceError::Corrupt(
+                "the record at this offset belongs to another blob".into(),
+            ));
         }
         if payload.len() != span.len() {
             return Err(DeviceError::Corrupt("the segment ends inside the blob".into()));
@@ -149,7 +151,7 @@ impl SegmentFile {
 fn newer_record(place: Place) -> String {
     let file = file_name(place.segment);
     format!(
-        "the record at {} of {file} was written by a newer release of Halo: start that one",
+        "the record at {} of {file} was written by a newer release of Halo: run that release",
         place.offset
     )
 }
@@ -206,7 +208,7 @@ impl Files {
                 Ok(Arc::new(file))
             }
             Ok(Opened::Newer(_)) => Err(DeviceError::Io("a newer release of Halo wrote the segment".into())),
-            Ok(_) => Err(DeviceError::Corrupt("the segment's header does not verify".into())),
+            Ok(_) => Err(DeviceError::Corrupt("the segment's header failed verification".into())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(DeviceError::NotFound),
             Err(error) => Err(DeviceError::io("opening a segment", &error)),
         }

@@ -59,7 +59,7 @@ impl Status {
 
     pub(super) fn out(&self, why: &str) {
         if self.ended(why) {
-            tracing::error!(why, "device is out");
+            tracing::error!(why, "device is offline");
         }
     }
 

@@ -38,7 +38,7 @@ pub(super) fn give_back_dead(parts: Parts, identity: Identity, options: DeviceOp
         let Some(Work::Void(segment)) = work else { break };
         match give_back(&core, segment) {
             Ok(bytes) => given_back += bytes,
-            Err(error) => tracing::warn!(segment, %error, "a segment gives nothing back"),
+            Err(error) => tracing::warn!(segment, %error, "cannot reclaim space from a segment"),
         }
         // So each turn has another one.
         core.books.lock().block(segment, means.now_ms);
@@ -49,11 +49,11 @@ pub(super) fn give_back_dead(parts: Parts, identity: Identity, options: DeviceOp
 fn give_back(core: &Core, segment: u64) -> Result<u64, DeviceError> {
     let file = core.files.get(segment)?;
     if core.books.lock().row(segment).map(|row| row.tag) != Some(file.header.tag()) {
-        return Err(DeviceError::Corrupt("the index speaks of another file".into()));
+        return Err(DeviceError::Corrupt("the index refers to a different file".into()));
     }
     // The index was not told of what an earlier attempt gave back.
     let allocated = file.file.allocated();
-    let allocated = allocated.map_err(|error| DeviceError::io("asking what a segment takes", &error))?;
+    let allocated = allocated.map_err(|error| DeviceError::io("reading a segment's disk usage", &error))?;
     core.books.lock().measured(segment, allocated);
     voids::give_back(core, segment)
 }

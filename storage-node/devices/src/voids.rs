@@ -137,7 +137,7 @@ pub(super) fn give_back(core: &Core, segment: u64) -> Result<u64, DeviceError> {
         None
     };
     let allocated = file.file.allocated();
-    let allocated = allocated.map_err(|error| DeviceError::io("asking what a segment takes", &error))?;
+    let allocated = allocated.map_err(|error| DeviceError::io("reading a segment's disk usage", &error))?;
     let voided = Voided {
         living: survey.living_blobs,
         whole: !survey.gaps,
@@ -184,7 +184,7 @@ fn punch(core: &Core, file: &SegmentFile, runs: &[&Run]) -> Result<bool, DeviceE
                 core.makes_no_holes.store(true, Ordering::Relaxed);
                 return Ok(false);
             }
-            Err(error) => return Err(DeviceError::io("giving bytes of a segment back", &error)),
+            Err(error) => return Err(DeviceError::io("reclaiming space in a segment", &error)),
         }
     }
     Ok(true)

@@ -419,7 +419,7 @@ impl Writer {
                 return Err(self
                     .core
                     .status
-                    .read_only(format!("a segment could not be made: {error}")));
+                    .read_only(format!("a segment could not be created: {error}")));
             }
         };
         self.sync_segment(&*file)?;
@@ -453,7 +453,7 @@ impl Writer {
             let Some(row) = books.row(segment) else { return Ok(()) };
             // DUR-2: the last look before the deletion.
             if !row.sealed || row.live_blobs > 0 || row.live_bytes > 0 {
-                return Err(DeviceError::Io("the segment still holds living blobs".into()));
+                return Err(DeviceError::Io("the segment still holds live blobs".into()));
             }
             books.edit(segment).retired = true;
             books.drain_into(&mut batch);

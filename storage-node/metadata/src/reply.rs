@@ -128,7 +128,7 @@ pub enum Refusal {
     RecordConflict { version: u64 },
     /// The command is older than the window in which repeats are known. It was not executed now, but an earlier try may
     /// have been, so nobody sends it again under another id by himself.
-    #[error("the command reached its shard too late and may have been done before: look, and repeat it if it was not")]
+    #[error("the command reached its shard too late and may already have been applied: check, and retry if it was not")]
     TooOld,
     /// The command was sent to a shard that does not execute it, or breaks a rule that callers check first.
     #[error("the command is invalid: {0}")]
@@ -141,7 +141,7 @@ pub enum Refusal {
     #[error("a record does not allow it: {why}")]
     RecordRefused { name: Vec<u8>, why: RecordRefusal },
     /// The bucket may not hold that much (403).
-    #[error("the bucket's quota has no room for it")]
+    #[error("the bucket's quota would be exceeded")]
     QuotaExceeded,
 }
 

@@ -57,12 +57,12 @@ fn why_out(folders: &SystemFolders, device: &DeviceConfig, had_own_file_system: 
         Entry::Open(_) => match folders.probe(path) {
             // Deletes and reads go on.
             Err(error) if !is_full(&error) => {
-                Some(format!("the device folder {} takes no write: {error}", path.display()))
+                Some(format!("the device folder {} is not writable: {error}", path.display()))
             }
             _ => None,
         },
         Entry::Ask | Entry::NotMounted if folder == Folder::Absent => {
-            Some(format!("the device folder {} is not there", path.display()))
+            Some(format!("the device folder {} does not exist", path.display()))
         }
         Entry::Ask | Entry::NotMounted => Some(format!("no disk is mounted on the device folder {}", path.display())),
     }

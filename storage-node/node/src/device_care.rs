@@ -100,8 +100,8 @@ fn lost_its_disk(now: Folder, had_own_file_system: bool) -> bool {
 
 fn not_mounted(device: DeviceId) -> String {
     format!(
-        "{NOT_MOUNTED}: mount it, and the device is opened by itself; a folder that was emptied or replaced \
-         on purpose is taken with `halo admin device replace {device}`"
+        "{NOT_MOUNTED}: mount it, and the device opens automatically; if the folder was emptied or replaced on \
+         purpose, run `halo admin device replace {device}`"
     )
 }
 
@@ -160,7 +160,7 @@ impl DeviceCheck {
             match decide(view) {
                 DeviceAction::Nothing => return false,
                 DeviceAction::Close(why) => {
-                    tracing::error!(%device, why, "a device is gone");
+                    tracing::error!(%device, why, "a device has disappeared");
                     devices.close_gone(device, &why).await;
                     return false;
                 }
@@ -171,12 +171,15 @@ impl DeviceCheck {
                 DeviceAction::Ask => {
                     devices.say_closed(
                         device,
-                        "its folder is empty: the cluster is asked whether it was used before",
+                        "its folder is empty: checking with the cluster whether it was used before",
                     );
                     match self.register.names(device).await {
                         Ok(known) => named = Some(known),
                         Err(why) => {
-                            let why = format!("its folder is empty, and nobody says whether it was used before: {why}");
+                            let why = format!(
+                                "its folder is empty, and the cluster cannot confirm whether it was used before: \
+                                 {why}"
+                            );
                             devices.say_closed(device, &why);
                             return false;
                         }
@@ -238,10 +241,10 @@ impl DeviceCheck {
 fn probe(folders: &dyn Folders, path: &Path) -> Result<(), String> {
     let said = |error: std::io::Error| {
         let advice = match error.kind() {
-            std::io::ErrorKind::PermissionDenied => ": give it to the user that runs the node (chown)",
+            std::io::ErrorKind::PermissionDenied => ": chown it to the user that runs the node",
             _ => "",
         };
-        format!("the device folder {} takes no write: {error}{advice}", path.display())
+        format!("the device folder {} is not writable: {error}{advice}", path.display())
     };
     folders.probe(path).map_err(said)
 }

@@ -89,7 +89,8 @@ impl Opener {
             id, path, mut options, ..
         } = config.clone();
         if options.on_empty == OnEmpty::Format {
-            private::make_folder(&path).map_err(|e| DeviceError::Refused(format!("making {}: {e}", path.display())))?;
+            private::make_folder(&path)
+                .map_err(|e| DeviceError::Refused(format!("creating {}: {e}", path.display())))?;
         }
         // Before it opens: a disk that is mounted meanwhile is another folder then, and is noticed.
         let folder = self.folders.mark(&path).ok();

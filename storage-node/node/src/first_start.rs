@@ -28,12 +28,12 @@ pub(super) async fn had_store(config: &NodeConfig, noted: &Noted) -> Option<Stri
     let note = config.note.as_deref().unwrap_or(&config.shards.dir).display();
     match noted {
         Noted::Member(_) => Some(format!(
-            "this node had one, as {note} says: mount its disk, and the node goes on by itself; remove that file only \
-             where the whole cluster is to begin anew"
+            "this node had a store according to {note}: mount its disk, and the node resumes automatically; remove \
+             that file only to recreate the whole cluster from scratch"
         )),
         Noted::Unreadable(why) => Some(format!(
-            "{note} may say that this node had one, and cannot be read ({why}): mount its disk, or remove that file \
-             where this is the node's first start"
+            "{note}, which records whether this node had a store, cannot be read ({why}): mount the store's disk, or \
+             remove that file if this is the node's first start"
         )),
         // Devices are not waited for when nothing depends on them.
         Noted::Nothing if holds_store(&folders, &config.shards.dir).await => None,
@@ -53,8 +53,8 @@ pub(super) fn own_disk(config: &NodeConfig, noted: &Noted) -> Option<OwnDisk> {
     noted.store_mounted().then(|| OwnDisk {
         own_file_system: config.own_file_system,
         unmounted: format!(
-            "the disk of the metadata store is not mounted: mount it, and the node goes on by itself; where the metadata is to \
-             stay in the folder {} without that disk, stop the node, remove {note} and start it again",
+            "the disk of the metadata store is not mounted: mount it, and the node resumes automatically; to keep \
+             the metadata in the folder {} without that disk, stop the node, remove {note} and start it again",
             config.shards.dir.display()
         ),
     })
@@ -67,7 +67,9 @@ async fn devices_say(folders: &Arc<dyn Folders>, devices: &[DeviceConfig]) -> Op
         threads::blocking(move || holds_segments(folders.as_ref(), &path).unwrap_or(false))
     });
     let Ok(used) = timeout(LOOK_MAX, futures::future::join_all(looks)).await else {
-        return Some("a disk of this node that does not answer may hold data: start it again when it does".to_owned());
+        return Some(
+            "an unresponsive disk of this node may hold data: restart the node when the disk responds".to_owned(),
+        );
     };
     let any = used.into_iter().any(|used| used.unwrap_or(false));
     any.then(|| "this node's devices hold data".to_owned())

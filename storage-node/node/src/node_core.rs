@@ -300,7 +300,7 @@ fn client(
 async fn bootstrap(shards: &Shards, founders: &std::collections::BTreeSet<NodeId>) -> Result<(), StartError> {
     match shards.bootstrap(founders).await {
         Err(ShardFault::Quarantined(reason)) => {
-            tracing::error!(%reason, "this node takes no part in any shard");
+            tracing::error!(%reason, "this node is not participating in any shard");
             Ok(())
         }
         other => other.map_err(StartError::Bootstrap),

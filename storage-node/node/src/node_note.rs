@@ -229,8 +229,8 @@ impl NoteFile {
                 tracing::warn!(
                     path = %path.display(),
                     %error,
-                    "this node cannot note beside its configuration that it is in use: if all its disks are missing \
-                     at a start, it takes itself for a new one; let its user write into that folder"
+                    "this node cannot write its in-use marker next to its configuration: if it starts with all disks \
+                     missing, it will act as a new node; give its user write access to that folder"
                 );
             }
             return false;
@@ -310,7 +310,11 @@ mod tests {
             assert!(!file.change(|known| known.opened(0xa, false)).await);
         }
         let said = std::fs::read_to_string(&log).unwrap();
-        assert_eq!(said.matches("this node cannot note").count(), 1, "{said}");
+        assert_eq!(
+            said.matches("this node cannot write its in-use marker").count(),
+            1,
+            "{said}"
+        );
         std::fs::remove_dir(&path).unwrap();
         assert!(file.change(|known| known.opened(0xa, false)).await);
         assert!(matches!(Noted::read(&config).await, Noted::Member(_)));

@@ -193,7 +193,7 @@ impl OpenDevices {
     /// Why a device is out by now.
     pub(super) fn stays_closed(&self, id: DeviceId, why: &str) {
         if self.say_closed(id, why) {
-            tracing::error!(device = %id, why, "a device does not serve");
+            tracing::error!(device = %id, why, "a device is out of service");
         }
         self.progress.send_if_modified(|progress| progress.decided.insert(id));
     }
@@ -219,7 +219,7 @@ impl OpenDevices {
                 return;
             }
             if devices.state.lock().open.contains_key(&id) {
-                devices.close_one(id, "it is being opened again").await;
+                devices.close_one(id, "it is being reopened").await;
             }
             devices.open_one(id, slot, on_empty).await;
         });
@@ -247,17 +247,17 @@ impl OpenDevices {
         let was_mounted = is_mounted();
         match tokio::time::timeout(ORDER_PATIENCE, self.reopen(id, OnEmpty::Format)).await {
             Ok(true) if was_mounted && !is_mounted() => Ok(format!(
-                "device {id} serves; its folder has no file system of its own any more: where its disk is only not mounted, \
-                 mount it, and say this again"
+                "device {id} is in service; its folder is no longer on its own file system: if the disk is just not \
+                 mounted, mount it and run this command again"
             )),
-            Ok(true) => Ok(format!("device {id} serves")),
+            Ok(true) => Ok(format!("device {id} is in service")),
             Ok(false) => {
                 let why = self.state.lock().closed.get(&id).cloned().unwrap_or_default();
-                Err(format!("device {id} does not serve: {why}"))
+                Err(format!("device {id} is out of service: {why}"))
             }
             Err(_) => Err(format!(
-                "device {id} is still being opened, which takes long when its index is built anew; it serves by itself \
-                 afterwards, so say this again then"
+                "device {id} is still being opened, which is slow if its index has to be rebuilt; it enters service \
+                 automatically, so run this command again afterwards"
             )),
         }
     }
@@ -310,7 +310,7 @@ impl OpenDevices {
         if let Some(device) = device
             && let Err(error) = device.close().await
         {
-            tracing::warn!(device = %id, %error, "the device did not close in good order");
+            tracing::warn!(device = %id, %error, "the device did not close cleanly");
         }
     }
 

@@ -78,7 +78,7 @@ impl Coordinator {
             };
             return self.ask(lowest, &call, RECOVERY_WITHIN).await;
         }
-        let busy = |_| "another recovery is under way: wait for it, then run `halo admin status`".to_owned();
+        let busy = |_| "another recovery is in progress: wait for it, then run `halo admin status`".to_owned();
         let _turn = self.turn.try_acquire().map_err(busy)?;
         let plan = self.plan(from).await.map_err(|why| why.to_string())?;
         if let Some(only) = &only {

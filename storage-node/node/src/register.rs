@@ -99,7 +99,7 @@ impl Register {
             let standing = match self.standing().await {
                 Ok(standing) => standing,
                 Err(error) => {
-                    tracing::debug!(error, "whether the node is a member is not known yet");
+                    tracing::debug!(error, "the node's membership is not known yet");
                     tokio::time::sleep(PAUSE).await;
                     continue;
                 }
@@ -148,16 +148,16 @@ impl Register {
     fn say_removed(&self) {
         tracing::error!(
             node = %self.node,
-            "this node was removed from the cluster: stop it; a machine that joins again needs an empty folder, a node id \
-             of its own, and a token of `halo admin node add`"
+            "this node was removed from the cluster: stop it; to join again it needs an empty folder, an unused node \
+             id and a token from `halo admin node add`"
         );
     }
 
     fn say_uninvited(&self) {
         tracing::error!(
             node = %self.node,
-            "this node is no member of the cluster, and has no token: stop it, make one there with `halo admin node add`, \
-             write it into the file `join-token` beside this node's configuration, and start it again"
+            "this node is not a member of the cluster and has no token: stop it, run `halo admin node add` on a \
+             member, write the token into the file `join-token` next to this node's configuration, and start it again"
         );
     }
 }

@@ -102,7 +102,7 @@ pub(super) async fn run(
                 .err()
                 .unwrap_or_default();
             if outcome != said && !outcome.is_empty() {
-                tracing::warn!(why = outcome, "this node is not a member again yet");
+                tracing::warn!(why = outcome, "this node has not rejoined yet");
             }
             said = outcome;
             has_former |= context.shards.newcomer() == Newcomer::Waiting;
@@ -151,7 +151,7 @@ async fn look(
                 return Err(why);
             }
             if !store.is_late(Instant::now()) {
-                return Err("the disk of its metadata store may still be mounted".into());
+                return Err("waiting for the disk of its metadata store to be mounted".into());
             }
         }
         leave(context).await?;
@@ -172,7 +172,7 @@ async fn look(
     }
     enter(context).await?;
     shards.admitted().await.map_err(|e| e.to_string())?;
-    tracing::info!("the shards have taken this node in again");
+    tracing::info!("this node has rejoined its shards");
     Ok(())
 }
 
@@ -220,7 +220,7 @@ async fn leave(context: &WorkContext) -> Result<(), String> {
     for shard in (0..=context.client.key_shards()).map(ShardId) {
         let led = led_without(&lines, shard)?;
         if led.voters.contains(&me) || led.learners.contains(&me) {
-            return Err(format!("shard {shard} still counts this node"));
+            return Err(format!("shard {shard} still lists this node as a member"));
         }
     }
     Ok(())
@@ -280,7 +280,7 @@ async fn enter(context: &WorkContext) -> Result<(), String> {
     if leaders.is_empty() {
         Ok(())
     } else {
-        Err("the shards are taking this node in".into())
+        Err("this node is rejoining its shards".into())
     }
 }
 
@@ -301,7 +301,7 @@ fn to_be_asked(
         }
         if let Some(voter) = led.voters.iter().find(|voter| !welcoming.contains(voter)) {
             return Err(format!(
-                "node {voter} votes in shard {shard} and has yet to know the new store"
+                "node {voter} votes in shard {shard} and has not registered the new store yet"
             ));
         }
         leaders.extend(led.leader);

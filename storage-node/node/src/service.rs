@@ -60,7 +60,10 @@ impl NodeService {
                 AdminAnswer::WatchersApplied(self.watchers.applied(index, at_most).await)
             }
             Ok(AdminCall::RebuildIndex { device }) => match self.devices.rebuild_index(device).await {
-                Ok(report) => AdminAnswer::Done(format!("device {device} serves again with {} blobs", report.blobs)),
+                Ok(report) => AdminAnswer::Done(format!(
+                    "device {device} is back in service with {} blobs",
+                    report.blobs
+                )),
                 Err(error) => AdminAnswer::Failed(error.to_string()),
             },
             Ok(AdminCall::OpenDevice { device }) => match self.devices.replaced(device).await {
@@ -70,7 +73,7 @@ impl NodeService {
             Ok(AdminCall::ApproveOrphans { device }) => {
                 self.approvals.approve(device);
                 AdminAnswer::Done(format!(
-                    "the next walk over device {device} removes all that is unreferenced"
+                    "the next orphan scan of device {device} removes all unreferenced blobs"
                 ))
             }
             Ok(AdminCall::AddLearner { shard, node }) => {
@@ -82,17 +85,17 @@ impl NodeService {
                 told(changed, |()| format!("shard {shard} has {} voters", voters.len()))
             }
             Ok(AdminCall::HandOver { shard, target }) => match self.shards.hand_over(shard, target).await {
-                Ok(false) => AdminAnswer::Failed(format!("node {target} does not lead shard {shard} yet: ask again")),
+                Ok(false) => AdminAnswer::Failed(format!("node {target} does not lead shard {shard} yet: retry")),
                 other => told(other, |_| format!("node {target} leads shard {shard}")),
             },
             Ok(AdminCall::ForgetPeer { node }) => told(self.shards.forget_peer(node).await, |()| {
-                format!("the store of node {node} is forgotten here")
+                format!("this node has unregistered the store of node {node}")
             }),
             Ok(AdminCall::Dismiss { node }) => match self.shards.dismiss(node).await {
-                Ok(count) => AdminAnswer::Done(format!("{count} shards led here count without node {node}")),
+                Ok(count) => AdminAnswer::Done(format!("{count} shards led by this node have dropped node {node}")),
                 // It leads nothing, so nothing here counts anybody.
                 Err(ShardFault::Quarantined(_) | ShardFault::Fatal(_)) => {
-                    AdminAnswer::Done("this node takes no part in any shard".into())
+                    AdminAnswer::Done("this node is not participating in any shard".into())
                 }
                 Err(fault) => AdminAnswer::Failed(fault.to_string()),
             },
@@ -101,10 +104,10 @@ impl NodeService {
                 incarnation,
                 votes_in,
             }) => told(self.shards.welcome(node, incarnation, &votes_in).await, |()| {
-                format!("the store of node {node} is known here")
+                format!("this node has registered the store of node {node}")
             }),
             Ok(AdminCall::Admit { node }) => told(self.shards.admit(node).await, |count| {
-                format!("{count} shards led here have taken node {node} in")
+                format!("{count} shards led by this node have added node {node}")
             }),
             Ok(AdminCall::RecoverShards) => match self.recovery.recover(Some(self.node), true, None).await {
                 Ok(done) => AdminAnswer::Done(done.to_string()),

@@ -141,7 +141,7 @@ async fn dur_5_a_metadata_store_that_another_has_replaced_is_left_out() {
     let node = home.start().await;
     let said = node.status().shards.quarantine.unwrap_or_default();
     assert!(
-        said.contains("is an old one") && said.contains("unmount the disk"),
+        said.contains("is outdated") && said.contains("unmount the disk"),
         "{said}"
     );
     node.stop().await;
@@ -329,7 +329,7 @@ async fn an_emptied_device_waits_for_its_disk_or_for_an_operators_word() {
     // The operator means this very folder.
     let order = AdminCall::OpenDevice { device: FIRST };
     let done = node.client().admin(NODE, &order, DEADLINE).await;
-    assert_eq!(done, Ok(AdminAnswer::Done("device 0 serves".into())));
+    assert_eq!(done, Ok(AdminAnswer::Done("device 0 is in service".into())));
     // An empty disk is mounted in the other one's place.
     fs::write(home.path("d1.mounted"), "").unwrap();
     fs::create_dir(home.path("d1")).unwrap();
@@ -351,7 +351,7 @@ async fn what_lies_under_a_disk_that_is_not_mounted_is_not_its_device() {
     let order = AdminCall::OpenDevice { device: FIRST };
     let done = node.client().admin(NODE, &order, DEADLINE).await;
     assert!(
-        matches!(&done, Ok(AdminAnswer::Done(said)) if said.contains("only not mounted")),
+        matches!(&done, Ok(AdminAnswer::Done(said)) if said.contains("just not mounted")),
         "{done:?}"
     );
     node.stop().await;

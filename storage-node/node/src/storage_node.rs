@@ -165,7 +165,7 @@ impl StorageNode {
         core.close_devices().await;
         drop((core, wire, blobs));
         if !wait_until_closed(folders, STOP_EACH).await {
-            tracing::warn!("somebody still uses this node's databases");
+            tracing::warn!("this node's databases are still in use");
         }
     }
 }

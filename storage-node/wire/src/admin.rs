@@ -138,7 +138,7 @@ impl AdminAnswer {
         match self {
             Self::Details(json) => serde_json::from_str(&json).map_err(|e| e.to_string()),
             Self::Failed(why) => Err(why),
-            Self::Done(_) | Self::WatchersApplied(_) => Err("the node's response is of another kind".to_owned()),
+            Self::Done(_) | Self::WatchersApplied(_) => Err("unexpected response type from the node".to_owned()),
         }
     }
 }

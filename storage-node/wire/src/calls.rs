@@ -31,7 +31,7 @@ pub const ENVELOPES_MAX: usize = 1024;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum ShardFault {
     /// This node does not lead the shard: ask `leader`, or any other member when it is unknown. Not executed here.
-    #[error("another node leads the shard, or an election is under way: ask again")]
+    #[error("another node leads the shard, or an election is in progress: retry")]
     NotLeader {
         /// Who leads, as far as this node knows.
         leader: Option<NodeId>,
@@ -41,7 +41,7 @@ pub enum ShardFault {
     #[error("the shard is not available: {0}")]
     Unavailable(String),
     /// Too much waits already: not executed, come back later (503).
-    #[error("too many requests wait for the shard")]
+    #[error("too many requests are queued for the shard")]
     Busy,
     /// This node has no replica of the shard: ask another member.
     #[error("this node holds no replica of the shard")]
@@ -53,7 +53,7 @@ pub enum ShardFault {
     #[error("this node's store failed: {0}")]
     Fatal(String),
     /// The body was not understood; a repeat will not help.
-    #[error("the call is malformed: {0}")]
+    #[error("the request is malformed: {0}")]
     BadCall(String),
     /// The metadata disk has no room for what adds data, or for anything: not executed. What adds none may be sent alone.
     #[error("{0}")]
@@ -176,7 +176,7 @@ pub enum BadBody {
     #[error("format version {0:?} is not known")]
     Version(Option<u8>),
     /// The rest does not decode.
-    #[error("the body does not decode: {0}")]
+    #[error("the body cannot be decoded: {0}")]
     Garbled(String),
 }
 

@@ -22,17 +22,19 @@ fn of_other_side(fault: &CertificateError) -> Option<String> {
     };
     let said = match fault {
         Expired | ExpiredContext { .. } => {
-            "its certificate has ended: give it a new one, or set the clock of this machine if that is wrong"
+            "its certificate has expired: renew it, or correct this computer's clock if it is wrong"
         }
         NotValidYet | NotValidYetContext { .. } => {
-            "its certificate is not valid yet: set the clock of this machine, or that of the one that made the certificate"
+            "its certificate is not valid yet: correct the clock of this computer or of the one that issued the \
+             certificate"
         }
         UnknownIssuer | BadSignature => {
-            "its certificate is not of this process's CA: compare the files of `cluster.tls.ca_file`"
+            "its certificate is not signed by this process's CA: compare `cluster.tls.ca_file` on both sides"
         }
         NotValidForNameContext { expected, .. } => {
             return Some(format!(
-                "its certificate does not name {}: another process answers there, or it has another one's files",
+                "its certificate does not name {}: a different process listens there, or it uses another process's \
+                 files",
                 expected.to_str()
             ));
         }
@@ -44,12 +46,13 @@ fn of_other_side(fault: &CertificateError) -> Option<String> {
 fn of_this_side(alert: AlertDescription) -> Option<&'static str> {
     match alert {
         AlertDescription::CertificateExpired => Some(
-            "it says that this process's certificate has ended, or is not valid yet: make a new one, or set the clock that \
-             is wrong",
+            "it reports that this process's certificate has expired or is not valid yet: renew the certificate, or \
+             correct the wrong clock",
         ),
-        AlertDescription::UnknownCA | AlertDescription::DecryptError => {
-            Some("it says that this process's certificate is not of its CA: compare the files of `cluster.tls.ca_file`")
-        }
+        AlertDescription::UnknownCA | AlertDescription::DecryptError => Some(
+            "it reports that this process's certificate is not signed by its CA: compare `cluster.tls.ca_file` \
+                 on both sides",
+        ),
         _ => None,
     }
 }

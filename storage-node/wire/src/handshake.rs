@@ -61,15 +61,17 @@ pub(super) enum HandshakeError {
     NotHalo,
     #[error("the other side speaks wire version {0}, this one {WIRE_VERSION}")]
     Version(u16),
-    #[error("it could not prove that it has this process's cluster secret: compare the files of `cluster.secret_file`")]
+    #[error(
+        "it could not prove that it has this process's cluster secret: compare `cluster.secret_file` on both sides"
+    )]
     WrongProof,
-    #[error("the other side is node {0}, not the one asked for")]
+    #[error("the other side is node {0}, not the expected node")]
     OtherNode(NodeId),
     #[error("the other side refused: {0}")]
     Refused(Refusal),
     #[error("this side refused: {0}")]
     Refuse(Refusal),
-    #[error("the handshake took too long")]
+    #[error("the handshake timed out")]
     Late,
 }
 
@@ -79,7 +81,7 @@ impl HandshakeError {
         match self {
             // What is refused on this side has not been tried.
             Self::Connect(error) if error.kind() != std::io::ErrorKind::PermissionDenied => {
-                format!("{address} does not answer: {error}")
+                format!("{address} is unreachable: {error}")
             }
             _ => format!("{address}: {self}"),
         }
@@ -117,17 +119,17 @@ impl HandshakeError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[repr(u8)]
 pub(super) enum Refusal {
-    #[error("another wire version")]
+    #[error("wire version mismatch")]
     Version = 1,
-    #[error("another cluster")]
+    #[error("cluster id mismatch")]
     Cluster = 2,
-    #[error("another node was asked for")]
+    #[error("node id mismatch")]
     Node = 3,
     #[error("the proof of the cluster's secret is wrong")]
     Proof = 4,
     #[error(
-        "the certificate names somebody else: a storage node's names `node-ID.halo.internal`, that of a process without \
-         storage `proxy.halo.internal`"
+        "the certificate has the wrong name: a storage node needs `node-ID.halo.internal`, a process without storage \
+         `proxy.halo.internal`"
     )]
     Certificate = 5,
     #[error("too many connections")]

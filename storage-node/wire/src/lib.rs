@@ -138,7 +138,7 @@ pub enum WireError {
     },
     /// The node's process took the connection, but one of the two did not believe the other, or it has too many; the call
     /// was certainly not executed.
-    #[error("node {node} is there, but no call gets through to it: {reason}")]
+    #[error("node {node} is running, but requests do not reach it: {reason}")]
     Refused {
         /// Which.
         node: NodeId,
@@ -146,7 +146,7 @@ pub enum WireError {
         reason: String,
     },
     /// The connection broke or the deadline passed after the call was sent; it may have been executed.
-    #[error("node {node} did not answer: {reason}")]
+    #[error("node {node} did not respond: {reason}")]
     NoAnswer {
         /// Which.
         node: NodeId,
@@ -154,19 +154,19 @@ pub enum WireError {
         reason: String,
     },
     /// The peer does not know this kind of call (an older release).
-    #[error("node {node} does not know this call")]
+    #[error("node {node} does not support this request")]
     UnknownCall {
         /// Which.
         node: NodeId,
     },
     /// Too many calls are waiting for this peer; not sent.
-    #[error("too many calls wait for node {node}")]
+    #[error("too many requests are queued for node {node}")]
     Busy {
         /// Which.
         node: NodeId,
     },
     /// The body is larger than [`CALL_BYTES_MAX`]; not sent.
-    #[error("the call is too large")]
+    #[error("the request is too large")]
     TooLarge,
 }
 
@@ -177,7 +177,7 @@ impl WireError {
         match self {
             Self::Unreachable { node, reason } | Self::Refused { node, reason } => format!("node {node} at {reason}"),
             Self::NoAnswer { node, reason } => {
-                format!("node {node} at {} does not answer: {reason}", doors(addresses))
+                format!("node {node} at {} is unreachable: {reason}", doors(addresses))
             }
             Self::UnknownCall { .. } | Self::Busy { .. } | Self::TooLarge => self.to_string(),
         }

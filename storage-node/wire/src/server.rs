@@ -190,7 +190,7 @@ async fn connection(tcp: TcpStream, from: IpAddr, shared: Arc<Shared>) {
     let accepted = admitted(tcp, &door).await;
     let (socket, peer) = match accepted {
         Ok((socket, peer, Channel::Raft | Channel::Metadata)) => (socket, peer),
-        Ok((_, _, Channel::Blobs)) => return tracing::debug!("blob bodies are taken at another port"),
+        Ok((_, _, Channel::Blobs)) => return tracing::debug!("blob transfers use another port"),
         Err(why) if why.is_foreign() && shared.foreign.is_due(from) => {
             return tracing::warn!(
                 %from,
@@ -331,7 +331,7 @@ async fn answer(call: Frame, peer: &Peer, service: &dyn Service) -> Option<Frame
             body,
         }),
         Some(body) => {
-            tracing::error!(kind, bytes = body.len(), "an answer is too large and was dropped");
+            tracing::error!(kind, bytes = body.len(), "a response is too large and was dropped");
             None
         }
         None => Some(unknown),

@@ -135,7 +135,7 @@ impl Session {
         }
         match tokio::time::timeout(deadline, answer).await {
             Ok(Ok(outcome)) => outcome,
-            Ok(Err(_)) => Outcome::Lost("the connection ended".to_owned()),
+            Ok(Err(_)) => Outcome::Lost("the connection closed".to_owned()),
             Err(_) => forget.give_up(),
         }
     }
@@ -151,8 +151,10 @@ impl Forget<'_> {
     /// The deadline passed.
     fn give_up(&self) -> Outcome {
         match self.waiting.lock().calls.remove(&self.correlation) {
-            Some(Call { sent: false, .. }) => Outcome::NotSent("the peer took no bytes before the deadline".to_owned()),
-            _ => Outcome::Lost("no answer before the deadline".to_owned()),
+            Some(Call { sent: false, .. }) => {
+                Outcome::NotSent("the peer accepted no data before the deadline".to_owned())
+            }
+            _ => Outcome::Lost("no response before the deadline".to_owned()),
         }
     }
 }
@@ -185,7 +187,7 @@ async fn read_answers(reader: ReadHalf<Socket>, waiting: &Mutex<Waiting>) -> Str
     while let Some(bytes) = frames.next().await {
         let frame = match bytes.map(Frame::decode) {
             Ok(Some(frame)) if frame.flags & ANSWER != 0 => frame,
-            Ok(_) => return "the peer sent something that is no answer".to_owned(),
+            Ok(_) => return "the peer sent a message that is not a response".to_owned(),
             Err(e) => return format!("reading: {e}"),
         };
         let Some(call) = waiting.lock().calls.remove(&frame.correlation) else {
@@ -223,7 +225,7 @@ async fn write_calls(
         }
         batch.clear();
     }
-    "nobody calls any more".to_owned()
+    "the connection is no longer in use".to_owned()
 }
 
 /// Writes frames in one go, and gives up on a peer that takes nothing.
@@ -238,7 +240,10 @@ pub(super) async fn write_frames<'a>(
         writer.write_all_buf(&mut queue).await?;
         writer.flush().await
     };
-    tokio::time::timeout(WRITE_TIMEOUT, write)
-        .await
-        .unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "the peer takes no bytes")))
+    tokio::time::timeout(WRITE_TIMEOUT, write).await.unwrap_or_else(|_| {
+        Err(io::Error::new(
+            io::ErrorKind::TimedOut,
+            "the peer is not accepting data",
+        ))
+    })
 }

@@ -58,7 +58,10 @@ impl Stalling {
             .stalled
             .get_or_insert_with(|| Box::pin(tokio::time::sleep(at_most)));
         match stalled.as_mut().poll(cx) {
-            Poll::Ready(()) => Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the peer takes no bytes"))),
+            Poll::Ready(()) => Poll::Ready(Err(io::Error::new(
+                io::ErrorKind::TimedOut,
+                "the peer is not accepting data",
+            ))),
             Poll::Pending => Poll::Pending,
         }
     }

@@ -75,7 +75,7 @@ impl TcpCaller {
     fn silent(&self, node: NodeId, why: &str) -> Unopened {
         let doors = doors(&self.book.get(node));
         Unopened {
-            why: format!("{doors} does not answer: {why}"),
+            why: format!("{doors} is unreachable: {why}"),
             lives: false,
         }
     }
@@ -111,7 +111,7 @@ impl TcpCaller {
         };
         match opening.wait_for(Option::is_some).await.map(|seen| seen.clone()) {
             Ok(Some(opened)) => opened,
-            _ => Err(self.silent(node, "connecting was given up")),
+            _ => Err(self.silent(node, "the connection attempt was cancelled")),
         }
     }
 }
@@ -321,7 +321,7 @@ pub(super) async fn connect(me: &Credentials, peer: Role, address: &str) -> Resu
         }
         Err(last)
     };
-    let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, "connecting took too long");
+    let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, "the connection attempt timed out");
     let connected = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await;
     let tcp = connected
         .map_err(timed_out)

@@ -134,7 +134,7 @@ async fn sec_1_a_wrong_secret_another_cluster_and_another_node_are_refused() {
     let error = echo(&caller(foreign, server.address()), CallKind::Propose, "x")
         .await
         .unwrap_err();
-    assert!(error.to_string().contains("another cluster"), "{error}");
+    assert!(error.to_string().contains("cluster id mismatch"), "{error}");
     let other = NodeId(4);
     let address = NodeAddress {
         wire: server.address().to_string(),
@@ -149,7 +149,7 @@ async fn sec_1_a_wrong_secret_another_cluster_and_another_node_are_refused() {
         .call(other, Channel::Raft, CallKind::Propose, Bytes::new(), LONG)
         .await
         .unwrap_err();
-    assert!(error.to_string().contains("another node was asked for"), "{error}");
+    assert!(error.to_string().contains("node id mismatch"), "{error}");
     assert!(!error.shows_life(), "the node that was asked for may be gone");
     assert_eq!(service.served.load(Ordering::SeqCst), 0);
 }
@@ -286,7 +286,7 @@ async fn a_peer_that_says_nothing_is_given_up() {
     let silent = caller(credentials(SECRET, Role::Proxy), listener.local_addr().unwrap());
     let error = echo(&silent, CallKind::Propose, "x").await.unwrap_err();
     assert!(
-        matches!(&error, WireError::Unreachable { reason, .. } if reason.contains("too long")),
+        matches!(&error, WireError::Unreachable { reason, .. } if reason.contains("timed out")),
         "{error}"
     );
 }
@@ -534,7 +534,7 @@ fn a_certificate_is_judged_as_the_other_nodes_do() {
         (Ca::names(proxy), proxy, None),
         (Ca::names(proxy), node, Some("subject alternative names")),
         (Ca::names(node), proxy, Some("proxy.halo.internal")),
-        (year(2010, 2020), node, Some("it has ended")),
+        (year(2010, 2020), node, Some("it has expired")),
         (year(2030, 2040), node, Some("clock may be behind")),
         (clients_only, node, Some("serverAuth")),
     ] {

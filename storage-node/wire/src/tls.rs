@@ -152,9 +152,9 @@ fn sentence(error: &rustls::Error, role: Role) -> String {
         return error.to_string();
     };
     match error {
-        Bad::Expired | Bad::ExpiredContext { .. } => "it has ended".to_owned(),
+        Bad::Expired | Bad::ExpiredContext { .. } => "it has expired".to_owned(),
         Bad::NotValidYet | Bad::NotValidYetContext { .. } => {
-            "it is not valid yet: this machine's clock may be behind".to_owned()
+            "it is not valid yet: this computer's clock may be behind".to_owned()
         }
         Bad::NotValidForName | Bad::NotValidForNameContext { .. } => format!(
             "it does not have {} among its subject alternative names",

@@ -54,7 +54,7 @@ fn permit(action: Action, caller: Option<&TokenContext>, request: &Request) -> R
     } else {
         Err(ApiError::new(
             StatusCode::FORBIDDEN,
-            format!("you may not do {}", action.name()),
+            format!("you are not authorized for {}", action.name()),
         ))
     }
 }

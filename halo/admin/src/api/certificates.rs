@@ -16,7 +16,7 @@ pub type ReloadCertificates = Arc<dyn Fn() -> Result<String, String> + Send + Sy
 
 /// Reads certificates and trusted CAs again.
 pub(super) async fn reload(State(parts): State<Arc<AdminParts>>) -> Result<Json<DoneLine>, ApiError> {
-    let ended = |_| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "this process ends");
+    let ended = |_| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "this process is shutting down");
     let told = threads::blocking(move || (parts.reload_certificates)()).await;
     let told = told.map_err(ended)?;
     let done = told.map_err(|sentence| ApiError::new(StatusCode::CONFLICT, sentence))?;

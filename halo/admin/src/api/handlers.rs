@@ -101,7 +101,7 @@ pub(super) async fn create_key(State(parts): Parts, Document(wanted): Document<N
 pub(super) async fn revoke_key(State(parts): Parts, Path(access_key): Path<String>) -> Answer<DoneLine> {
     parts.directory.revoke_key(&access_key).await?;
     Ok(Json(DoneLine {
-        done: format!("{access_key} opens nothing any more, on any process of the cluster"),
+        done: format!("{access_key} is revoked on every process of the cluster"),
     }))
 }
 
@@ -122,7 +122,7 @@ pub(super) async fn buckets(State(parts): Parts) -> Answer<Buckets> {
             _ => {
                 return Err(ApiError::new(
                     StatusCode::INTERNAL_SERVER_ERROR,
-                    "the answer has the wrong kind",
+                    "unexpected response type",
                 ));
             }
         };
@@ -259,7 +259,7 @@ pub(super) async fn approve_orphans(State(parts): Parts, Path(id): Path<String>)
 }
 
 fn parse_device(id: &str) -> Result<DeviceId, ApiError> {
-    let no_number = |_| ApiError::new(StatusCode::BAD_REQUEST, format!("{id} is not the number of a device"));
+    let no_number = |_| ApiError::new(StatusCode::BAD_REQUEST, format!("{id} is not a device number"));
     id.parse().map(DeviceId).map_err(no_number)
 }
 

@@ -34,12 +34,12 @@ pub(super) async fn add(
         .await
         .map_err(refused)?;
     Ok(Json(DoneLine {
-        done: format!("{} may run machines", host.name),
+        done: format!("{} may run VMs", host.name),
     }))
 }
 
 fn compute(parts: &AdminParts) -> Result<&Compute, ApiError> {
-    let sentence = "this process has not the role compute; ask one that has";
+    let sentence = "this process does not have the compute role; use one that does";
     parts
         .compute
         .as_deref()

@@ -17,7 +17,7 @@ pub(super) async fn bootstrap(
 ) -> Result<Json<DoneLine>, ApiError> {
     parts.identity.bootstrap(&seed).await?;
     Ok(Json(DoneLine {
-        done: format!("{} administers the cluster", seed.admin),
+        done: format!("{} is the cluster's administrator", seed.admin),
     }))
 }
 
@@ -25,6 +25,6 @@ pub(super) async fn bootstrap(
 pub(super) async fn rotate_keys(State(parts): State<Arc<AdminParts>>) -> Result<Json<DoneLine>, ApiError> {
     let id = parts.identity.rotate_keys().await?;
     Ok(Json(DoneLine {
-        done: format!("token key {id} seals from now on; tokens of the two keys before it are still good"),
+        done: format!("new tokens now use token key {id}; tokens from the two previous keys remain valid"),
     }))
 }

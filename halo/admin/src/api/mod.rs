@@ -154,12 +154,7 @@ pub struct AdminParts {
 
 /// The client of all nodes.
 fn cluster(parts: &AdminParts) -> Result<&ClusterClient, ApiError> {
-    let none = || {
-        ApiError::new(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "this process does not reach the cluster",
-        )
-    };
+    let none = || ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "this process cannot reach the cluster");
     parts.operator.cluster().ok_or_else(none)
 }
 

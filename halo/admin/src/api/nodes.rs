@@ -103,7 +103,7 @@ async fn whole_ring(client: &ClusterClient, policy: PolicyId) -> Result<(Ring, b
 
 /// The record of the node that a path names.
 pub(super) async fn known_node(client: &ClusterClient, id: &str) -> Result<NodeRecord, ApiError> {
-    let no_number = |_| ApiError::new(StatusCode::BAD_REQUEST, format!("{id} is not the number of a node"));
+    let no_number = |_| ApiError::new(StatusCode::BAD_REQUEST, format!("{id} is not a node number"));
     let node = id.parse().map(NodeId).map_err(no_number)?;
     let mut records = client.node_records(STEP_MAX).await?.into_iter();
     let unknown = || ApiError::new(StatusCode::NOT_FOUND, format!("no node {node} is known"));
@@ -120,13 +120,13 @@ pub(super) async fn remove(
     let record = known_node(client, &id).await?;
     let node = record.node;
     let done = || DoneLine {
-        done: format!("node {node} is removed; its id never comes back"),
+        done: format!("node {node} is removed; its id cannot be reused"),
     };
     if record.removed {
         return Ok(Json(done()));
     }
     match client.node_status(node, LIFE_MAX).await {
-        Ok(_) => return Err(refused(format!("node {node} answers: stop its process first"))),
+        Ok(_) => return Err(refused(format!("node {node} is still running: stop its process first"))),
         Err(why) if why.shows_life() => return Err(refused(format!("{why}; stop its process first"))),
         Err(_) => {}
     }
@@ -142,7 +142,7 @@ pub(super) async fn remove(
         let of_policy = |why: String| {
             let name = &policy.name;
             refused(format!(
-                "policy {name}: {why}; its ring is changed with `halo ring apply --policy {name}`"
+                "policy {name}: {why}; change its ring with `halo ring apply --policy {name}`"
             ))
         };
         check_removal(node, &ring, moving, &reports).map_err(of_policy)?;
@@ -174,11 +174,12 @@ fn check_removal(node: NodeId, ring: &Ring, moving: bool, reports: &[NodeStatus]
         .count();
     if partitions > 0 {
         return Err(format!(
-            "{partitions} copies of partitions belong on node {node}: drain it first with `halo admin node drain {node}`"
+            "{partitions} partition replicas are assigned to node {node}: drain it first with `halo admin node drain \
+             {node}`"
         ));
     }
     if moving {
-        return Err("a change of the ring is under way: pass --wait, or see `halo ring status`".to_owned());
+        return Err("a ring change is in progress: pass --wait, or see `halo ring status`".to_owned());
     }
     let leaders = reports
         .iter()
@@ -191,8 +192,8 @@ fn check_removal(node: NodeId, ring: &Ring, moving: bool, reports: &[NodeStatus]
     match seat {
         None => Ok(()),
         Some(shard) => Err(format!(
-            "node {node} votes in shard {shard}: another node with weight takes its place by itself, so add one if fewer than \
-             three remain; pass --wait to wait for that"
+            "node {node} votes in shard {shard}: another node with weight replaces it automatically, so add one if \
+             fewer than three remain; pass --wait to wait for the replacement"
         )),
     }
 }

@@ -190,8 +190,8 @@ fn note(code: Code, ring: &Ring) -> Option<String> {
     (!takes_writes_without_a_node(code, ring)).then(|| {
         let needed = code.data() + 1;
         format!(
-            "writes stop while a node is down: {needed} fragments of a chunk then find too few nodes to survive the loss \
-             of another one; reads go on"
+            "writes stop while a node is down: too few nodes remain to place {needed} fragments of a chunk so that \
+             they survive another node failure; reads continue"
         )
     })
 }

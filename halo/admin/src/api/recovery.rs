@@ -90,7 +90,7 @@ pub(super) async fn device_failed(
     Path(id): Path<String>,
     Document(wanted): Document<Failed>,
 ) -> Answer {
-    let no_number = |_| ApiError::new(StatusCode::BAD_REQUEST, format!("{id} is not the number of a device"));
+    let no_number = |_| ApiError::new(StatusCode::BAD_REQUEST, format!("{id} is not a device number"));
     let device = id.parse().map(DeviceId).map_err(no_number)?;
     match parts.operator.device_failed(device, wanted.failed).await {
         Ok(done) => Ok(Json(DoneLine { done })),
@@ -144,7 +144,7 @@ async fn recovery(parts: &AdminParts, wanted: &Recover, accept_data_loss: bool) 
         return Err(conflict(why.clone()));
     }
     let running = reports.iter().find(|(_, report)| report.is_ok());
-    let (node, _) = running.ok_or_else(|| conflict("no node is reachable: start those that are left".to_owned()))?;
+    let (node, _) = running.ok_or_else(|| conflict("no node is reachable: start the remaining nodes".to_owned()))?;
     let only = wanted.give_up.as_ref().map(|nodes| nodes.iter().copied().collect());
     let call = AdminCall::Recover {
         from,
@@ -184,7 +184,7 @@ async fn whole_node(parts: &AdminParts) -> Result<NodeId, ApiError> {
     let none = || {
         ApiError::new(
             StatusCode::SERVICE_UNAVAILABLE,
-            "no node answers with a sound metadata store",
+            "no reachable node has an intact metadata store",
         )
     };
     whole.map(|(node, _)| node).ok_or_else(none)
@@ -198,7 +198,7 @@ pub(super) async fn accept_restored(State(parts): Parts) -> Result<Json<Accepted
         client.delete_record(RESTORED_TABLE, RESTORED_KEY, ACCEPT_MAX).await?;
         "the restored metadata is accepted: the data of objects written after the backup will be deleted"
     } else {
-        "there is nothing to accept: no metadata was restored, or that was accepted before"
+        "there is nothing to accept: no metadata was restored, or the restore was already accepted"
     };
     let check = check::read_state(&parts).await.ok();
     let done = format!("{done}{}", caveat(check.as_ref()));
@@ -211,10 +211,10 @@ fn caveat(check: Option<&MetadataCheck>) -> String {
         Some((CheckState::None, _) | (CheckState::Ended, Some(0))) => return String::new(),
         Some((CheckState::Ended, Some(lost))) => format!("{lost} chunks are lost"),
         Some((CheckState::Running, Some(lost @ 1..))) => {
-            format!("the check against the disks has not ended, and {lost} chunks are lost so far")
+            format!("the check against the disks has not finished, and {lost} chunks are lost so far")
         }
-        Some((CheckState::Running, _)) => "the check against the disks has not ended".to_owned(),
-        Some((CheckState::Ended, None)) | None => "whether data is lost is not known just now".to_owned(),
+        Some((CheckState::Running, _)) => "the check against the disks has not finished".to_owned(),
+        Some((CheckState::Ended, None)) | None => "it is currently unknown whether data is lost".to_owned(),
     };
     format!("; {state}: `halo admin metadata check` lists the objects whose data is gone")
 }
@@ -235,8 +235,8 @@ mod tests {
         assert_eq!(said(CheckState::Ended, Some(0)), "");
         assert_eq!(said(CheckState::None, Some(3)), "");
         assert!(said(CheckState::Ended, Some(3)).contains("3 chunks are lost"));
-        assert!(said(CheckState::Running, Some(0)).contains("has not ended"));
-        assert!(said(CheckState::Running, Some(3)).contains("has not ended, and 3 chunks"));
-        assert!(said(CheckState::Ended, None).contains("not known") && caveat(None).contains("not known"));
+        assert!(said(CheckState::Running, Some(0)).contains("has not finished"));
+        assert!(said(CheckState::Running, Some(3)).contains("has not finished, and 3 chunks"));
+        assert!(said(CheckState::Ended, None).contains("unknown") && caveat(None).contains("unknown"));
     }
 }

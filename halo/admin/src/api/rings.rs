@@ -200,19 +200,19 @@ pub(super) async fn apply(
 pub(super) async fn pause(State(parts): Parts, Query(which): Which) -> Answer<DoneLine> {
     let client = cluster(&parts)?;
     client.pause_ring(which.find(client).await?, true, STEP_MAX).await?;
-    done("copies rest until `halo ring resume`")
+    done("data movement is paused until `halo ring resume`")
 }
 
 pub(super) async fn resume(State(parts): Parts, Query(which): Which) -> Answer<DoneLine> {
     let client = cluster(&parts)?;
     client.pause_ring(which.find(client).await?, false, STEP_MAX).await?;
-    done("copies go on")
+    done("data movement has resumed")
 }
 
 pub(super) async fn abort(State(parts): Parts, Query(which): Which) -> Answer<DoneLine> {
     let client = cluster(&parts)?;
     let state = client.abort_ring(which.find(client).await?, STEP_MAX).await?;
-    done(&format!("going back to ring version {}", state.current.version))
+    done(&format!("rolling back to ring version {}", state.current.version))
 }
 
 pub(super) async fn throttle(

@@ -122,5 +122,5 @@ fn guarded(
 }
 
 async fn nothing_here() -> ApiError {
-    ApiError::new(StatusCode::NOT_FOUND, "there is nothing under this path")
+    ApiError::new(StatusCode::NOT_FOUND, "no such path")
 }

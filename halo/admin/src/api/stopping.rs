@@ -54,9 +54,8 @@ pub(super) async fn may_stop(State(parts): Parts, Path(id): Path<String>) -> Ans
     let record = known_node(client, &id).await?;
     let node = record.node;
     if record.removed {
-        let gone = format!(
-            "node {node} was removed, and no process runs under that number: `halo admin status` shows who does"
-        );
+        let gone =
+            format!("node {node} was removed, and no process has that id: `halo admin status` lists the current nodes");
         return Err(ApiError::new(StatusCode::CONFLICT, gone));
     }
     let answers = evidence::gather(&parts).await;
@@ -85,7 +84,7 @@ pub(super) async fn lost(State(parts): Parts, Path(id): Path<String>) -> Answer<
     let begun = Instant::now();
     loop {
         match client.node_status(node, LIFE_MAX).await {
-            Ok(_) => return found(false, "it answers".to_owned()),
+            Ok(_) => return found(false, "it is still running".to_owned()),
             Err(why) if why.shows_life() => return found(false, why.to_string()),
             Err(why) if begun.elapsed() >= LOST_AFTER => return found(true, why.to_string()),
             Err(_) => tokio::time::sleep(PAUSE).await,

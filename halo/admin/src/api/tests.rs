@@ -115,15 +115,15 @@ impl Operator for Silent {
     }
 
     async fn device_failed(&self, device: DeviceId, _: bool) -> Result<String, String> {
-        Err(format!("no ring names device {device}"))
+        Err(format!("device {device} is not in any ring"))
     }
 
     async fn rebuild_index(&self, device: DeviceId) -> Result<String, String> {
-        Err(format!("no ring names device {device}"))
+        Err(format!("device {device} is not in any ring"))
     }
 
     async fn approve_orphans(&self, device: DeviceId) -> Result<String, String> {
-        Err(format!("no ring names device {device}"))
+        Err(format!("device {device} is not in any ring"))
     }
 }
 
@@ -439,7 +439,7 @@ async fn refusals_are_sentences() {
     );
     assert_eq!(
         (status, sentence.as_str()),
-        (StatusCode::BAD_REQUEST, "nine is not the number of a device")
+        (StatusCode::BAD_REQUEST, "nine is not a device number")
     );
 
     let (status, sentence) = refused(
@@ -449,7 +449,7 @@ async fn refusals_are_sentences() {
     );
     assert_eq!(
         (status, sentence.as_str()),
-        (StatusCode::CONFLICT, "no ring names device 9")
+        (StatusCode::CONFLICT, "device 9 is not in any ring")
     );
 
     let reloaded = client.post::<serde_json::Value>("/v1/certificates/reload", &none);

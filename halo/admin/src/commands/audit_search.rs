@@ -102,7 +102,7 @@ impl Found {
         for (number, line) in (1_u64..).zip(BufReader::new(file).split(b'\n')) {
             let Ok(line) = serde_json::from_slice::<Value>(&line?) else {
                 terminal::note(format!(
-                    "Line {number} of {} is incomplete and is left out.",
+                    "Line {number} of {} is incomplete and was skipped.",
                     path.display()
                 ));
                 continue;
@@ -193,7 +193,7 @@ fn summary(line: &Value) -> String {
     );
     match details["version"].as_str() {
         _ if !is_deletion || line["result"] != "success" => text(details, "name").to_owned(),
-        _ if details["delete_marker"] == true && details["by_version"] != true => "made a delete marker".to_owned(),
+        _ if details["delete_marker"] == true && details["by_version"] != true => "created a delete marker".to_owned(),
         Some(version) if details["delete_marker"] == true => format!("removed delete marker {version}"),
         Some(version) => format!("removed version {version}"),
         None => String::new(),

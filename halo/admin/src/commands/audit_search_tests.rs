@@ -36,7 +36,7 @@ fn only_control_and_bidi_characters_are_escaped() {
 #[test]
 fn the_table_says_what_a_deletion_did() {
     for (result, marker, by_version, wanted) in [
-        ("success", true, false, "made a delete marker"),
+        ("success", true, false, "created a delete marker"),
         ("success", true, true, "removed delete marker 7"),
         ("success", false, true, "removed version 7"),
         ("denied", false, true, ""),

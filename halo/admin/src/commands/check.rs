@@ -94,7 +94,7 @@ async fn await_check(client: &AdminClient, wait: bool) -> anyhow::Result<Metadat
         };
         ensure!(
             unavailable.is_empty() || (wait && available.elapsed() < UNAVAILABLE_MAX),
-            "whether data is lost is not known: {unavailable}; see `halo admin status`"
+            "it is unknown whether data is lost: {unavailable}; see `halo admin status`"
         );
         tokio::time::sleep(LOOK).await;
     }
@@ -151,9 +151,9 @@ fn conclusion(check: &MetadataCheck, lost: u64) -> String {
     };
     let backup = terminal::date(check.backup_ms.unwrap_or_default());
     match (check.state, &check.waits_for) {
-        (CheckState::None, _) => format!("{found}; `halo admin verify` asks the disks"),
+        (CheckState::None, _) => format!("{found}; `halo admin verify` checks the disks"),
         (CheckState::Ended, _) => format!("the metadata restored from {backup} was checked against the disks; {found}"),
-        (CheckState::Running, None) => format!("the check has not ended; so far {found}"),
+        (CheckState::Running, None) => format!("the check has not finished; so far {found}"),
         (CheckState::Running, Some(what)) => format!("the check waits for {what}\nso far {found}"),
     }
 }

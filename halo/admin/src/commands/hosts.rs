@@ -74,16 +74,16 @@ impl Unknown {
 
 fn table(unknown: &Unknown) {
     if unknown.machines.is_empty() {
-        terminal::line("every machine is on record");
+        terminal::line("no unknown VMs");
     } else {
-        let mut table = terminal::table(&["host", "machine"]);
+        let mut table = terminal::table(&["host", "VM"]);
         for Stranger { host, machine } in &unknown.machines {
             table.add_row([host.clone(), machine.to_string()]);
         }
         terminal::line(table.to_string());
     }
     if !unknown.silent_hosts.is_empty() {
-        terminal::note(format!("no answer from: {}", unknown.silent_hosts.join(", ")));
+        terminal::note(format!("no response from: {}", unknown.silent_hosts.join(", ")));
     }
 }
 

@@ -100,7 +100,7 @@ pub(super) async fn node(
             let own = || {
                 reach
                     .own_node()
-                    .context("say which node: none of a cluster runs on this machine")
+                    .context("specify a node: no cluster node runs on this computer")
             };
             return may_stop(client, node.map_or_else(own, Ok)?, shown).await;
         }
@@ -120,9 +120,11 @@ async fn may_stop(client: &AdminClient, node: u64, shown: &Shown) -> anyhow::Res
         answer => answer?,
     };
     shown.show(&answer, || match answer.reasons.split_first() {
-        None => terminal::line(format!("node {node} may be stopped now: the others take every write")),
+        None => terminal::line(format!(
+            "node {node} may be stopped now: the other nodes can handle all writes"
+        )),
         Some((first, others)) => {
-            terminal::line(format!("node {node} must run on: {first}"));
+            terminal::line(format!("node {node} must keep running: {first}"));
             others.iter().for_each(terminal::line);
         }
     })?;
@@ -137,7 +139,7 @@ fn by_status(node: u64, state: &Status) -> Option<MayStop> {
     if state.nodes.len() < 2 {
         reasons.push("there is no other node".to_owned());
     } else if !state.healthy && reasons.is_empty() {
-        reasons.push("the cluster is not healthy: see `halo admin status`".to_owned());
+        reasons.push("the cluster is degraded: see `halo admin status`".to_owned());
     }
     Some(MayStop {
         node,
@@ -166,9 +168,7 @@ async fn drain_node(client: &AdminClient, data: Option<&Path>, node: u64, how: &
     }
     // The rings may have changed during that wait.
     let mut rings = RingBuilders::open_where(client, data, how, of_node).await?;
-    rings
-        .forget(of_node, &format!("node {node}, which is lost, is drained"))
-        .await
+    rings.forget(of_node, &format!("draining lost node {node}")).await
 }
 
 async fn is_lost(client: &AdminClient, node: u64) -> anyhow::Result<bool> {
@@ -177,7 +177,7 @@ async fn is_lost(client: &AdminClient, node: u64) -> anyhow::Result<bool> {
         return Ok(false);
     }
     terminal::note(format!(
-        "node {node} does not answer; when it has not for half a minute, it counts as lost"
+        "node {node} is unreachable; it counts as lost after 30 s without a response"
     ));
     match client
         .get_within::<Lost>(&format!("/v1/nodes/{node}/lost"), LOST_KNOWN_WITHIN)
@@ -243,7 +243,8 @@ fn is_added(live: Option<&Device>, wanted: &NewDevices) -> anyhow::Result<bool> 
         .is_some_and(|weight| (weight - device.weight).abs() > f64::EPSILON)
     {
         bail!(
-            "device {} is in the ring already, with weight {}: leave --weight out, or change it with `halo ring FILE set_weight`",
+            "device {} is in the ring already, with weight {}: omit --weight, or change it with `halo ring FILE \
+             set_weight`",
             device.id,
             device.weight
         );
@@ -259,7 +260,7 @@ fn check_place(known: &Device, wanted: &NewDevices) -> anyhow::Result<()> {
     ] {
         if let Some(given) = given.filter(|given| *given != has) {
             bail!(
-                "node {} is in {level} {has} already, not in {given}: leave --{level} out",
+                "node {} is in {level} {has} already, not in {given}: omit --{level}",
                 known.node
             );
         }
@@ -270,8 +271,8 @@ fn check_place(known: &Device, wanted: &NewDevices) -> anyhow::Result<()> {
 fn get_shares(numbers: &BTreeSet<u32>) -> String {
     let listed: Vec<String> = numbers.iter().map(u32::to_string).collect();
     match listed.as_slice() {
-        [one] => format!("device {one} gets its share"),
-        several => format!("devices {} get their shares", several.join(", ")),
+        [one] => format!("adding device {one}"),
+        several => format!("adding devices {}", several.join(", ")),
     }
 }
 
@@ -297,7 +298,7 @@ async fn leave_former_nodes(
     if let Some(number) = numbers.iter().find(holds) {
         bail!("device {number} still has copies on its former node: see `halo ring status`");
     }
-    rings.forget(former, "its former node forgets it").await?;
+    rings.forget(former, "removing the device from its former node").await?;
     rings.settled().await?;
     Ok(true)
 }
@@ -369,7 +370,7 @@ async fn drain(mut rings: RingBuilders<'_>, leaves: impl Fn(&Device) -> bool, wh
             builder.set_weight(device, 0.0)?;
         }
     }
-    rings.apply(&format!("{who} is drained")).await
+    rings.apply(&format!("draining {who}")).await
 }
 
 /// A new device as the ring shall have it. Plain function.
@@ -381,11 +382,11 @@ fn describe(
     builder: &Builder,
 ) -> anyhow::Result<Device> {
     if builder.devices().any(|device| device.id.0 == number) {
-        bail!("device {number} is in the ring already; its share is changed with `halo ring FILE set_weight`");
+        bail!("device {number} is in the ring already; change its weight with `halo ring FILE set_weight`");
     }
     let line = status.devices.iter().find(|line| line.device == number);
     if let Some(problem) = line.and_then(|line| line.problem.as_ref()) {
-        bail!("device {number} does not serve: {problem}");
+        bail!("device {number} is out of service: {problem}");
     }
     let home = nodes.iter().find(|node| node.devices.contains(&number));
     let home = home.with_context(|| match line.filter(|line| nodes.iter().all(|known| known.node != line.node)) {
@@ -395,10 +396,10 @@ fn describe(
             line.node
         ),
         None => format!(
-            "no node has device {number}: write it into [[storage.devices]] of its node, and start that node again"
+            "no node has device {number}: add it to its node's [[storage.devices]] and restart that node"
         ),
     })?;
-    let line = line.with_context(|| format!("node {} does not answer: start it first", home.node))?;
+    let line = line.with_context(|| format!("node {} is unreachable: start it first", home.node))?;
     let sibling = builder.devices().find(|device| device.node == home.node);
     let name = format!("device-{number}");
     let (region, zone) = match sibling {
@@ -571,7 +572,7 @@ mod tests {
 
     #[test]
     fn one_disk_is_spoken_of_as_before() {
-        assert_eq!(get_shares(&BTreeSet::from([3])), "device 3 gets its share");
-        assert_eq!(get_shares(&BTreeSet::from([4, 3])), "devices 3, 4 get their shares");
+        assert_eq!(get_shares(&BTreeSet::from([3])), "adding device 3");
+        assert_eq!(get_shares(&BTreeSet::from([4, 3])), "adding devices 3, 4");
     }
 }

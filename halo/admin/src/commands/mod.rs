@@ -351,7 +351,7 @@ async fn key(client: &AdminClient, action: KeyAction, shown: &Shown) -> anyhow::
                 .delete(&format!("/v1/keys/{}", encode(&access_key, Slash::Encoded)))
                 .await?;
             let done = DoneLine {
-                done: format!("{access_key} opens nothing any more"),
+                done: format!("{access_key} is revoked"),
             };
             shown.show(&done, || terminal::line(&done.done))
         }

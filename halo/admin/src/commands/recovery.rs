@@ -58,9 +58,9 @@ pub(super) async fn join_token(
             return;
         }
         terminal::note(
-            "Copy the cluster's secrets and the [cluster] section to the new machine, give it a node id of its own and \
-             device numbers that no ring names, put the token into the file join-token beside its node.toml, start it, and \
-             give its disks data with: halo admin device add NUMBER ...",
+            "Copy the cluster's secrets and the [cluster] section to the new computer. Give it an unused node id and \
+             device numbers that are in no ring. Put the token into the file join-token next to its node.toml, start \
+             the node, and add its disks with: halo admin device add NUMBER ...",
         );
     };
     let Some(token_file) = file else {
@@ -151,7 +151,8 @@ fn describe(plan: &RecoveryPlan, now_ms: u64) -> String {
         ]);
     }
     let given_up = plan.given_up.iter();
-    let given_up = given_up.map(|(node, why)| format!("\nthe store of node {node} is given up: {}", first_clause(why)));
+    let given_up =
+        given_up.map(|(node, why)| format!("\nthe store of node {node} is abandoned: {}", first_clause(why)));
     table.to_string() + &given_up.collect::<String>()
 }
 

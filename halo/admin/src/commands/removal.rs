@@ -34,7 +34,7 @@ pub(super) async fn remove(
     while wait && let Some(ring) = change_under_way(client).await? {
         patience.sees(ring.blobs_copied + ring.partitions_copied + ring.partitions_swept);
         if !patience.bears(told(&ring)).await {
-            bail!("the change of the ring does not go on: see `halo ring status`");
+            bail!("the ring change is stalled: see `halo ring status`");
         }
     }
     let mut rings = match RingBuilders::open_where(client, data, how, of_node).await {
@@ -45,7 +45,10 @@ pub(super) async fn remove(
     };
     let held = rings.copies_on(of_node);
     if held > 0 {
-        bail!("{held} copies of partitions belong on node {node}: drain it first with `halo admin node drain {node}`");
+        bail!(
+            "{held} partition replicas are assigned to node {node}: drain it first with `halo admin node drain \
+             {node}`"
+        );
     }
     if how.dry_run() {
         let done = format!("node {node} holds nothing and can be removed once its process is stopped");
@@ -56,7 +59,9 @@ pub(super) async fn remove(
     let seats = async || if wait { seats_held(client, node).await } else { Ok(None) };
     let done = end_when_free(end, seats, &mut patience).await?;
     if !rings.is_empty() {
-        rings.forget(of_node, "its devices leave the rings").await?;
+        rings
+            .forget(of_node, "removing the node's devices from the rings")
+            .await?;
         rings.settled().await?;
     }
     if let Some(data) = data {
@@ -107,7 +112,7 @@ fn told(ring: &RingStatus) -> String {
     };
     let percent = done * 100 / ring.partitions_total.max(1);
     let rests = if ring.paused { ", paused" } else { "" };
-    format!("its copies are made elsewhere: {}, {percent} %{rests}", ring.phase)
+    format!("re-replicating the node's data: {}, {percent} %{rests}", ring.phase)
 }
 
 /// The seats that a silent node still has, which move by themselves; `None` when nothing is to be waited for.
@@ -118,7 +123,7 @@ async fn seats_held(client: &AdminClient, node: u64) -> anyhow::Result<Option<St
     }
     let votes = |shard: &&crate::api::model::ShardLine| shard.members.iter().any(|member| member.node == node);
     let seats = status.shards.iter().filter(votes).count();
-    Ok((seats > 0).then(|| format!("its seats move to other nodes: {seats} left")))
+    Ok((seats > 0).then(|| format!("moving the node's voters to other nodes: {seats} left")))
 }
 
 /// Says what is waited for, whenever that changes.

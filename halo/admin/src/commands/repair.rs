@@ -62,7 +62,7 @@ pub(super) struct Verified {
 
 pub(super) fn show_status(status: &RepairStatus) {
     let verdict = match status.healed {
-        Some(true) => "healed: nothing lacks a copy".to_owned(),
+        Some(true) => "healed: nothing is under-replicated".to_owned(),
         Some(false) if !status.unproven_devices.is_empty() => {
             let devices = status
                 .unproven_devices
@@ -75,10 +75,10 @@ pub(super) fn show_status(status: &RepairStatus) {
             } else {
                 "devices"
             };
-            format!("not healed: away, out, or not yet compared with the others: {word} {devices}")
+            format!("not healed: unreachable, offline, or not yet checked for missing copies: {word} {devices}")
         }
         Some(false) => "not healed".to_owned(),
-        None => "not known: a shard does not answer".to_owned(),
+        None => "unknown: a shard is unavailable".to_owned(),
     };
     let number = |count: Option<u64>| count.map_or("unknown".to_owned(), |count| count.to_string());
     terminal::line(format!(
@@ -86,7 +86,7 @@ pub(super) fn show_status(status: &RepairStatus) {
         terminal::date(status.taken_ms)
     ));
     terminal::line(format!(
-        "{} chunks short of a copy, {} without any, {} partitions open{}",
+        "{} chunks under-replicated, {} lost, {} partitions pending{}",
         number(status.short_chunks),
         number(status.lost_chunks),
         number(status.open_partitions),
@@ -96,7 +96,7 @@ pub(super) fn show_status(status: &RepairStatus) {
             .unwrap_or_default()
     ));
     if !status.jobs.is_empty() {
-        let mut jobs = terminal::table(&["device", "for", "open partitions", "since"]);
+        let mut jobs = terminal::table(&["device", "for", "pending partitions", "since"]);
         for job in &status.jobs {
             jobs.add_row([
                 job.device.to_string(),
@@ -118,7 +118,7 @@ pub(super) fn show_status(status: &RepairStatus) {
     }
     terminal::line(work.to_string());
     if !status.scrubs.is_empty() {
-        let mut scrubs = terminal::table(&["scrub of", "this pass", "damaged", "last whole pass", "read", "damaged"]);
+        let mut scrubs = terminal::table(&["scrub of", "this pass", "damaged", "last full pass", "read", "damaged"]);
         for scrub in &status.scrubs {
             scrubs.add_row([
                 format!("device {}", scrub.device),
@@ -196,20 +196,21 @@ pub(super) fn show(verified: &Verified) {
         verified.chunks,
         verified.copies,
         if verified.whole {
-            "all is well"
+            "no problems found"
         } else {
-            "not all is well"
+            "verification failed"
         }
     ));
     if verified.whole {
         return;
     }
     terminal::line(format!(
-        "{} objects have a chunk without any copy, {} lack copies, {} are not known because a device is silent",
+        "{} objects have a lost chunk, {} are under-replicated, {} could not be checked because a device is \
+         unreachable",
         verified.lost, verified.short, verified.unknown
     ));
     if verified.unknown > 0 {
-        terminal::line("`halo admin status` names the devices that do not serve.");
+        terminal::line("`halo admin status` lists the devices that are out of service.");
     }
     let mut table = terminal::table(&["bucket", "key", "version", "state", "chunks"]);
     for problem in &verified.problems {
@@ -268,7 +269,7 @@ fn load(path: &Path) -> anyhow::Result<Verified> {
     match std::fs::read(path) {
         Ok(bytes) => serde_json::from_slice(&bytes).with_context(|| {
             format!(
-                "{} is not the state of a verification: remove it to begin anew",
+                "{} is not a verification state file: remove it to start over",
                 path.display()
             )
         }),

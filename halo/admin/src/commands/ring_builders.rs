@@ -139,7 +139,7 @@ impl<'a> RingBuilders<'a> {
         }
         if rings.len() > 1 && how.builder.is_some() {
             bail!(
-                "{} rings are meant, and --builder names one: say which with --policy",
+                "this affects {} rings, but --builder applies to one: select it with --policy",
                 rings.len()
             );
         }
@@ -152,8 +152,8 @@ impl<'a> RingBuilders<'a> {
             Some(ring) if !self.how.dry_run => {
                 let option = ring.option();
                 bail!(
-                    "a change of the ring is under way: wait for it with `halo ring status --watch{option}`, or undo it with \
-                     `halo ring abort{option}`"
+                    "a ring change is in progress: wait for it with `halo ring status --watch{option}`, or undo it \
+                     with `halo ring abort{option}`"
                 )
             }
             _ => Ok(self),
@@ -227,8 +227,8 @@ impl<'a> RingBuilders<'a> {
             if applied.replicas_moved == 0 && waits > 0 {
                 let (policy, hours) = (&ring.policy.name, ring.builder.min_part_hours());
                 bail!(
-                    "policy {policy}: {waits} copies of partitions shall leave, and none may yet, because they moved less than \
-                     {hours} hour(s) ago: wait, or say --min-part-hours 0"
+                    "policy {policy}: {waits} partition replicas need to move, but none can yet because they moved \
+                     less than {hours} hour(s) ago: wait, or pass --min-part-hours 0"
                 );
             }
             checked.push(applied);
@@ -247,7 +247,7 @@ impl<'a> RingBuilders<'a> {
         }
         let parts = parts.join("; ");
         let done = if self.how.dry_run {
-            format!("{what} by {parts}; nothing has changed yet")
+            format!("{what} would move {parts}; nothing has changed yet")
         } else {
             let options: Vec<String> = self
                 .rings
@@ -357,13 +357,16 @@ impl RingBuilder {
         } else {
             format!(" of policy {}", self.policy.name)
         };
-        let mut told = format!("{replicas_moved} copies of partitions{policy}, about {bytes}");
+        let mut told = format!("{replicas_moved} partition replicas{policy}, about {bytes}");
         if applied.begun {
             told += &format!(", move to ring version {version}");
         }
         match waiting(&self.builder.ring()?) {
             0 => {}
-            left => told += &format!(" ({left} more wait for the next step: say it again when this one has settled)"),
+            left => {
+                told +=
+                    &format!(" ({left} more wait for the next step: run the command again when this step has settled)")
+            }
         }
         Ok(told)
     }

@@ -29,7 +29,7 @@ pub(super) fn status(status: &Status) {
             None => "not yet".to_owned(),
         };
         terminal::line(format!(
-            "last whole pass: search for missing copies {}, scrub {}",
+            "last full pass: search for missing copies {}, scrub {}",
             ago(checks.search_ended_ms),
             ago(checks.scrub_ended_ms)
         ));
@@ -39,7 +39,7 @@ pub(super) fn status(status: &Status) {
         let state = if node.up {
             coloured("up", Colour::Green)
         } else {
-            coloured("away", Colour::Red)
+            coloured("unreachable", Colour::Red)
         };
         let problem = cell(node.problem.as_deref());
         nodes.add_row([
@@ -53,7 +53,14 @@ pub(super) fn status(status: &Status) {
     terminal::line(nodes.to_string());
     devices(status);
     let mut shards = terminal::table(&[
-        "shard", "health", "leader", "members", "short", "lost", "streams", "problem",
+        "shard",
+        "health",
+        "leader",
+        "members",
+        "under-replicated",
+        "lost",
+        "streams",
+        "problem",
     ]);
     for shard in &status.shards {
         shards.add_row([
@@ -76,8 +83,8 @@ pub(super) fn status(status: &Status) {
 
 fn verdict(status: &Status) -> String {
     let short = match status.short_chunks {
-        Some(count) => format!("{count} chunks short of a copy"),
-        None => "how many chunks are short of a copy is not known, because a shard does not answer".to_owned(),
+        Some(count) => format!("{count} chunks under-replicated"),
+        None => "the number of under-replicated chunks is unknown because a shard is unavailable".to_owned(),
     };
     let lost = match status.lost_chunks {
         Some(0) | None => String::new(),
@@ -93,7 +100,7 @@ fn verdict(status: &Status) -> String {
     let word = match worst.map(|problem| problem.kind.as_str()) {
         // Nothing is worse, and nobody has to do anything: a cluster that has just started says so.
         Some("not_compared") => "being checked",
-        _ => "needs an eye",
+        _ => "degraded",
     };
     let worst = worst.map(|problem| format!(": {}", problem.sentence));
     format!(
@@ -212,7 +219,7 @@ fn number(count: Option<u64>) -> String {
 }
 
 pub(super) fn keys(keys: &Keys) {
-    let mut table = terminal::table(&["access key", "project", "made", "description"]);
+    let mut table = terminal::table(&["access key", "project", "created", "description"]);
     for key in &keys.keys {
         table.add_row([
             &key.access_key,
@@ -225,7 +232,7 @@ pub(super) fn keys(keys: &Keys) {
 }
 
 pub(super) fn projects(projects: &Projects) {
-    let mut table = terminal::table(&["project", "name", "made"]);
+    let mut table = terminal::table(&["project", "name", "created"]);
     for project in &projects.projects {
         table.add_row([&project.id, &project.name, &terminal::date(project.created_ms)]);
     }
@@ -234,7 +241,7 @@ pub(super) fn projects(projects: &Projects) {
 
 pub(super) fn buckets(buckets: &Buckets) {
     let mut table = terminal::table(&[
-        "bucket", "project", "shard", "objects", "bytes", "uploads", "made", "state", "policy",
+        "bucket", "project", "shard", "objects", "bytes", "uploads", "created", "state", "policy",
     ]);
     for bucket in &buckets.buckets {
         table.add_row([
@@ -281,7 +288,7 @@ pub(super) fn place(place: &Place) {
         "{bucket}/{key}, version {version}: {size} bytes, etag {etag}, shard {shard}"
     ));
     if place.inline {
-        terminal::line("Its bytes lie in the shard, beside the key: as many copies as the shard has members.");
+        terminal::line("The data is stored inline in the metadata, with one copy on each member of the shard.");
         return;
     }
     let mut table = terminal::table(&["part", "chunk", "partition", "copies (device:state, * = handoff)"]);

@@ -50,7 +50,7 @@ pub enum CodeError {
         needed: usize,
     },
     /// They are not equally long, no whole blocks, or of another code.
-    #[error("the fragments of a chunk do not fit together: {0}")]
+    #[error("the fragments of a chunk are inconsistent: {0}")]
     Unfit(String),
 }
 
@@ -133,7 +133,9 @@ impl Code {
         }
         let mut data = self.rebuild_data(known)?;
         if wanted < self.data {
-            return data.remove(&wanted).ok_or_else(|| unfit("the library left one out"));
+            return data
+                .remove(&wanted)
+                .ok_or_else(|| unfit("the erasure coding library did not return a fragment"));
         }
         let parity = reed_solomon_simd::encode(self.data(), self.parity(), data.values()).map_err(unfit)?;
         let parity = parity.into_iter().nth(usize::from(wanted - self.data));

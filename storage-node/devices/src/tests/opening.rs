@@ -165,7 +165,7 @@ fn an_index_older_than_a_deletion_is_rebuilt() {
         ..world
     };
     let (writer, report) = restored.open().unwrap();
-    assert!(report.rebuilt.unwrap().contains("gone"));
+    assert!(report.rebuilt.unwrap().contains("is missing"));
     model.check(&writer.core, "restored");
     audit(&writer.core, "restored");
 }
@@ -194,7 +194,7 @@ fn an_index_with_the_same_numbers_of_other_segments_is_rebuilt() {
         ..new
     };
     let (writer, report) = mixed.open().unwrap();
-    assert!(report.rebuilt.unwrap().contains("another file"));
+    assert!(report.rebuilt.unwrap().contains("not the file that was indexed"));
     assert!(writer.core.read_verified(key(2)).is_ok());
     assert!(matches!(writer.core.read_verified(key(1)), Err(DeviceError::NotFound)));
 }

@@ -144,7 +144,7 @@ impl Scheduler {
         match (apart.is_empty(), shared.len() == devices.len()) {
             (true, true) => None,
             (true, false) => Some(Err(
-                "the node has no working disk beside that of its metadata".to_owned()
+                "the node has no working disk other than its metadata disk".to_owned()
             )),
             (false, _) => Some(Ok(apart)),
         }

@@ -123,8 +123,8 @@ impl Kind {
 }
 
 /// What is left when the metadata of most nodes does not come back.
-const MAJORITY_LOST: &str = "where the metadata of most nodes is lost for good, `halo admin shard recover` \
-                             says what going on without it costs (docs/disaster-recovery.md)";
+const MAJORITY_LOST: &str = "if the metadata of most nodes is permanently lost, `halo admin shard recover` shows \
+     what a recovery would lose (docs/disaster-recovery.md)";
 
 pub(super) type Problem = (Kind, String);
 
@@ -170,21 +170,19 @@ pub(super) fn of_node(answers: &Answers, id: NodeId, said: &Result<NodeStatus, S
         // The wire names what the handshake stumbled over.
         Err(why) if why.contains("secret") => {
             let sentence = format!(
-                "node {node} has another cluster secret than this process: compare the files of `cluster.secret_file`"
+                "node {node} has a different cluster secret than this process: compare their `cluster.secret_file`"
             );
             return Some((Kind::AnotherSecret, sentence));
         }
         Err(why) if answers.drained.contains(&id) => {
             let sentence = format!(
-                "node {node} does not answer, and no ring gives it data: if it is gone for good, run `halo admin node \
-                 remove {id} --wait`; if not, start it ({why})"
+                "node {node} is unreachable and has no data assigned in any ring: if it is permanently gone, run \
+                 `halo admin node remove {id} --wait`; if not, start it ({why})"
             );
             return Some((Kind::NodeAway, sentence));
         }
         Err(why) => {
-            let sentence = format!(
-                "node {node} does not answer: start its process, after ending it if it hangs, or mend the network ({why})"
-            );
+            let sentence = format!("node {node} is unreachable: restart it or check the network ({why})");
             return Some((Kind::NodeAway, sentence));
         }
     };
@@ -192,26 +190,27 @@ pub(super) fn of_node(answers: &Answers, id: NodeId, said: &Result<NodeStatus, S
         return Some((
             Kind::Quarantined,
             // The first piece of advice; the node's own line has all.
-            format!("the metadata of node {node} is left out: {}", first_clause(why)),
+            format!("the metadata of node {node} is quarantined: {}", first_clause(why)),
         ));
     }
     if metadata_disk_is_full(&report.shards) {
-        let sentence = format!("the metadata disk of node {node} is full: make room on it");
+        let sentence = format!("the metadata disk of node {node} is full: free some space on it");
         return Some((Kind::MetadataDiskFull, sentence));
     }
     if metadata_disk_hangs(&report.shards) {
         let sentence = format!(
-            "the metadata disk of node {node} hangs: look at the disk and its cable; the node goes on once it answers"
+            "the metadata disk of node {node} hangs: check the disk and its cable; the node resumes once the disk \
+             responds"
         );
         return Some((Kind::MetadataDiskHangs, sentence));
     }
     let why = report.shards.store_failed.as_ref()?;
     let then = if why.contains("does not open") {
-        "the node goes on once it opens"
+        "and the node resumes once the store opens"
     } else {
-        "then start it again"
+        "then restart the node"
     };
-    let sentence = format!("the metadata store of node {node} has failed: look at its disk, {then} ({why})");
+    let sentence = format!("the metadata store of node {node} has failed: check its disk, {then} ({why})");
     Some((Kind::StoreFailed, sentence))
 }
 
@@ -263,7 +262,7 @@ fn clocks(answers: &Answers) -> Vec<Problem> {
             let node = answers.label(node);
             let way = if median < 0 { "behind" } else { "ahead of" };
             let sentence =
-                format!("the clock of node {node} is {seconds} s {way} the others: set it, and have NTP keep it");
+                format!("the clock of node {node} is {seconds} s {way} the others: correct it and enable NTP");
             (Kind::ClockOff, sentence)
         })
     });
@@ -285,7 +284,7 @@ fn another_time(answers: &Answers) -> Option<Problem> {
     let off: Vec<_> = shown.iter().filter(|(ms, _)| *ms > CLOCK_SKEW_MAX_MS).collect();
     let (least_ms, _) = off.iter().min().filter(|_| off.len() * 2 > shown.len())?;
     let sentence = format!(
-        "the clocks of this process and of {} are {} s apart: set those that are wrong, and have NTP keep them",
+        "the clocks of this process and of {} are {} s apart: correct the wrong ones and enable NTP",
         nodes(answers, off.iter().map(|(_, node)| *node)),
         least_ms.div_ceil(1000)
     );
@@ -301,29 +300,28 @@ fn no_majority(shards: &[ShardLine], cause: Option<&Problem>) -> Option<Problem>
     let why = match (cause, &first.problem) {
         (Some((kind, cause)), _) if kind.may_be_for_good() => format!("first, {cause}; {MAJORITY_LOST}"),
         (Some((_, cause)), _) => format!("first, {cause}"),
-        (None, Some(why)) => format!("an election takes seconds; ask again ({why})"),
-        (None, None) => "an election takes seconds; ask again".to_owned(),
+        (None, Some(why)) => format!("a leader election takes a few seconds; retry ({why})"),
+        (None, None) => "a leader election takes a few seconds; retry".to_owned(),
     };
     let which = named("shard", "shards", down.iter().map(|shard| shard.shard));
     Some((
         Kind::NoMajority,
-        format!("no majority answers in {which}, so its buckets are not served: {why}"),
+        format!("no majority is reachable in {which}, so the buckets there are unavailable: {why}"),
     ))
 }
 
 /// Without these nobody knows whom and what to ask.
 pub(super) fn unknown(answers: &Answers) -> Vec<Problem> {
     let members = answers.members_unknown.as_ref().map(|why| {
-        let sentence =
-            format!("which nodes belong to the cluster is not known: ask again, or ask another process ({why})");
+        let sentence = format!("cluster membership is unknown: retry, or query another process ({why})");
         (Kind::Unknown, sentence)
     });
     let rings = answers.named.is_none().then(|| {
-        let sentence = "which disks are in use is not known, because this process knows no ring yet: ask again";
+        let sentence = "the disks in use are unknown because this process has not loaded a ring yet: retry";
         (Kind::Unknown, sentence.to_owned())
     });
     let repair = answers.open_partitions.is_none().then(|| {
-        let sentence = "what repair still has to bring is not known, because the system shard does not say: ask again";
+        let sentence = "the repair backlog is unknown because the system shard did not report it: retry";
         (Kind::Unknown, sentence.to_owned())
     });
     members.into_iter().chain(rings).chain(repair).collect()
@@ -343,7 +341,7 @@ fn of_device(found: Option<&DeviceStatus>) -> Option<(Kind, String)> {
     match &found.usage {
         Err(why) => Some(out(why)),
         Ok(usage) => {
-            let why = usage.why.as_deref().unwrap_or("no reason is known");
+            let why = usage.why.as_deref().unwrap_or("reason unknown");
             match usage.state {
                 DeviceState::Out => Some(out(why)),
                 DeviceState::ReadOnly => Some((Kind::DeviceReadOnly, why.to_owned())),
@@ -376,7 +374,7 @@ fn devices(answers: &Answers) -> Vec<Problem> {
     let no_room = answered > 0 && full == answered;
     let told = found.into_iter().map(|((kind, why), devices)| match kind {
         Kind::DeviceFull if no_room => {
-            let sentence = "every disk is full, so no new objects are taken: add disks, or delete objects";
+            let sentence = "every disk is full, so new objects are rejected: add disks, or delete objects";
             (Kind::NoRoom, sentence.to_owned())
         }
         _ => (kind, of_devices(answers, kind, &why, &devices)),
@@ -441,8 +439,8 @@ fn metadata_beside_disks(answers: &Answers) -> Option<Problem> {
     let found: Vec<u64> = found.map(|(node, _)| node.0).collect();
     (!found.is_empty()).then(|| {
         let sentence = format!(
-            "the metadata of {} lies beside its disk, which was not mounted at the start: when all other nodes \
-             are well, stop the node, mount the disk, start the node",
+            "the metadata of {} is not on its disk, which was not mounted at startup: when no other node has a \
+             problem, stop the node, mount the disk, start the node",
             nodes(answers, found.into_iter())
         );
         (Kind::MetadataBesideDisk, sentence)
@@ -486,32 +484,32 @@ fn of_devices(answers: &Answers, kind: Kind, why: &str, devices: &BTreeSet<(Devi
     );
     let which = format!("{which} on {}", nodes(answers, homes.into_iter()));
     match kind {
-        Kind::DiskNotMounted => format!("not mounted: {which}; mount the disk, and it is opened by itself"),
+        Kind::DiskNotMounted => format!("not mounted: {which}; mount the disk, and the device opens automatically"),
         Kind::DeviceReadOnly | Kind::DeviceOut if lacks_room(why) => {
             format!("no space is left on {which}: delete objects, or other files on the disk ({why})")
         }
-        Kind::DeviceReadOnly => format!("no write works on {which}: look at the disk, or replace it ({why})"),
+        Kind::DeviceReadOnly => format!("writes fail on {which}: check or replace the disk ({why})"),
         Kind::DeviceReadsFail => {
             format!(
-                "the last reads have failed on {which}: look at the disk, or replace it; copies elsewhere serve meanwhile"
+                "the last reads have failed on {which}: check or replace the disk; reads use other copies meanwhile"
             )
         }
         Kind::DeviceElsewhere => format!(
-            "the ring expects {which}, and node {why} has it configured, so larger objects may not be stored: correct the \
-             numbers in `[[storage.devices]]`"
+            "the ring expects {which}, but node {why} has it configured, so larger objects may not be stored: \
+             correct the numbers in `[[storage.devices]]`"
         ),
         Kind::DeviceMissing => {
             format!(
-                "the ring names {which}, where it is not configured: enter it in `[[storage.devices]]`, or drain it"
+                "the ring expects {which}, where it is not configured: add it to `[[storage.devices]]`, or drain it"
             )
         }
         Kind::DeviceFull => {
             format!("no new objects fit on {which}, so uploads may be refused: add disks, or delete objects")
         }
         Kind::NotCompared => {
-            format!("not yet compared with the others since the last opening: {which}; that takes care of itself, wait")
+            format!("not yet checked for missing copies since coming online: {which}; the check runs automatically")
         }
-        _ => format!("out of service: {which}; look at the disk, or replace it ({why})"),
+        _ => format!("out of service: {which}; check or replace the disk ({why})"),
     }
 }
 
@@ -536,12 +534,12 @@ fn members(answers: &Answers, shards: &[ShardLine]) -> Vec<Problem> {
         // Release 0.1 takes a command that it does not know for damage.
         let is_earlier = matches!(answers.details.get(&node), Some(None));
         let why = match is_earlier && fault.contains("applying an entry") {
-            true => "it runs an earlier release, which does not know what was used since: start the newer one",
+            true => "it runs an earlier release that lacks a feature now in use: start the newer release",
             false => fault,
         };
         (
             Kind::ShardFault,
-            format!("node {} does not do its part in {which}: {why}", answers.label(node)),
+            format!("node {} has a faulty replica in {which}: {why}", answers.label(node)),
         )
     });
     let behind = shards
@@ -550,7 +548,9 @@ fn members(answers: &Answers, shards: &[ShardLine]) -> Vec<Problem> {
     let behind: Vec<u64> = behind.map(|shard| shard.shard).collect();
     let behind = (!behind.is_empty()).then(|| {
         let which = named("shard", "shards", behind.into_iter());
-        let sentence = format!("a member is away or behind in {which}: it catches up by itself once its node is well");
+        let sentence = format!(
+            "a member is unreachable or lagging in {which}: it catches up automatically once its node recovers"
+        );
         (Kind::ShardBehind, sentence)
     });
     faults.chain(behind).collect()
@@ -591,7 +591,8 @@ fn chunks(answers: &Answers, shards: &[ShardLine], obstacle: Option<&str>) -> Ve
     if short > lost || answers.open_partitions.is_some_and(|open| open > 0) {
         let sentence = match obstacle {
             Some(obstacle) => format!("chunks are under-replicated, and repair may not finish until {obstacle}"),
-            None => "copies are being made anew: wait; `halo admin repair status` shows how far that is".to_owned(),
+            None => "under-replicated chunks are being repaired: wait; `halo admin repair status` shows the progress"
+                .to_owned(),
         };
         found.push((Kind::ShortChunks, sentence));
     }
@@ -603,11 +604,12 @@ pub(super) fn made_anew(copies: &MadeAnew) -> Option<Problem> {
     let MadeAnew { copied, partitions, .. } = copies;
     let which = named("device", "devices", copies.devices.iter().copied().map(u64::from));
     let then = match &copies.waiting {
-        _ if copies.paused => "they rest until `halo ring resume`".to_owned(),
-        Some(why) => format!("some wait: {why}"),
+        _ if copies.paused => "paused until `halo ring resume`".to_owned(),
+        Some(why) => format!("some are blocked: {why}"),
         None => "wait, and see `halo ring status`".to_owned(),
     };
-    let sentence = format!("copies of {which} are being made anew, {copied} of {partitions} partitions so far; {then}");
+    let sentence =
+        format!("copies of {which} are being re-replicated, {copied} of {partitions} partitions so far; {then}");
     (!copies.devices.is_empty()).then_some((Kind::ShortChunks, sentence))
 }
 

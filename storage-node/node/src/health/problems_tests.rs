@@ -54,7 +54,7 @@ const CASES: &[Case] = &[
     (
         |a| a.shards[0].1 = Err("no leader".into()),
         "no_majority",
-        "shard 1, so its buckets are not served: an election takes seconds",
+        "shard 1, so the buckets there are unavailable: a leader election takes a few seconds",
     ),
     (
         |a| {
@@ -62,7 +62,7 @@ const CASES: &[Case] = &[
             (a.nodes[0], a.nodes[1]) = (away(1), away(2));
         },
         "no_majority",
-        "first, node 1 does not answer: start its process",
+        "first, node 1 is unreachable: restart it",
     ),
     (
         |a| {
@@ -71,7 +71,7 @@ const CASES: &[Case] = &[
             (0..2).for_each(|at| report(a, at).shards.quarantine = Some(lost.into()));
         },
         "no_majority",
-        "mount its disk; where the metadata of most nodes is lost for good, `halo admin shard recover`",
+        "mount its disk; if the metadata of most nodes is permanently lost, `halo admin shard recover`",
     ),
     (
         |a| a.shards[0].1.as_mut().unwrap().lost_chunks = 4,
@@ -81,22 +81,22 @@ const CASES: &[Case] = &[
     (
         |a| report(a, 1).shards.store_failed = Some("the metadata disk is full: no room (while syncing)".into()),
         "metadata_disk_full",
-        "the metadata disk of node 2 is full: make room",
+        "the metadata disk of node 2 is full: free some space",
     ),
     (
         |a| report(a, 1).shards.store_failed = Some("the store does not open: Disk quota exceeded".into()),
         "metadata_disk_full",
-        "the metadata disk of node 2 is full: make room",
+        "the metadata disk of node 2 is full: free some space",
     ),
     (
         |a| report(a, 1).shards.shards[0].fault = Some("the metadata disk is full: 97 % are taken".into()),
         "metadata_disk_full",
-        "the metadata disk of node 2 is full: make room",
+        "the metadata disk of node 2 is full: free some space",
     ),
     (
         |a| hang(a, 1),
         "metadata_disk_hangs",
-        "the metadata disk of node 2 hangs: look at the disk",
+        "the metadata disk of node 2 hangs: check the disk",
     ),
     (
         |a| {
@@ -104,37 +104,37 @@ const CASES: &[Case] = &[
             (0..2).for_each(|at| hang(a, at));
         },
         "no_majority",
-        "first, the metadata disk of node 1 hangs: look at the disk",
+        "first, the metadata disk of node 1 hangs: check the disk",
     ),
     (
         |a| report(a, 1).shards.store_failed = Some("a sync failed".into()),
         "store_failed",
-        "node 2 has failed: look at its disk, then start it again",
+        "node 2 has failed: check its disk, then restart the node",
     ),
     (
         |a| report(a, 1).shards.store_failed = Some("the store does not open: Read-only file system".into()),
         "store_failed",
-        "node 2 has failed: look at its disk, the node goes on once it opens",
+        "node 2 has failed: check its disk, and the node resumes once the store opens",
     ),
     (
         |a| report(a, 2).shards.quarantine = Some("its store is another one".into()),
         "quarantined",
-        "node 3 is left out: its store is another one",
+        "node 3 is quarantined: its store is another one",
     ),
     (
         |a| a.nodes[2].1 = Err("the other side could not prove that it knows the cluster's secret".into()),
         "another_secret",
-        "node 3 has another cluster secret than this process: compare",
+        "node 3 has a different cluster secret than this process: compare",
     ),
     (
         |a| (0..3).for_each(|at| usage(a, at).used_bytes = 900),
         "no_room",
-        "every disk is full, so no new objects are taken: add disks",
+        "every disk is full, so new objects are rejected: add disks",
     ),
     (
         |a| a.nodes[2] = away(3),
         "node_away",
-        "node 3 does not answer: start its process",
+        "node 3 is unreachable: restart it",
     ),
     (
         |a| {
@@ -143,22 +143,22 @@ const CASES: &[Case] = &[
             report(a, 0).shards.shards[0].fault = Some("this node's clock is off".into());
         },
         "clock_off",
-        "the clock of node 1 is 300 s behind the others: set it",
+        "the clock of node 1 is 300 s behind the others: correct it",
     ),
     (
         |a| (a.asked_ms, a.taken_ms) = (300_007, 300_900),
         "clock_off",
-        "of this process and of nodes 1, 2, 3 are 300 s apart: set those",
+        "of this process and of nodes 1, 2, 3 are 300 s apart: correct the wrong ones",
     ),
     (
         |a| (0..2).for_each(|at| report(a, at).now_ms = 86_400_007),
         "clock_off",
-        "of this process and of nodes 1, 2 are 86400 s apart: set those",
+        "of this process and of nodes 1, 2 are 86400 s apart: correct the wrong ones",
     ),
     (
         |a| details(a, 3).metadata_beside_disk = true,
         "metadata_beside_disk",
-        "the metadata of node 3 lies beside its disk",
+        "the metadata of node 3 is not on its disk",
     ),
     (
         |a| report(a, 1).devices[0].usage = Err("its disk is not mounted: mount it".into()),
@@ -168,12 +168,12 @@ const CASES: &[Case] = &[
     (
         |a| report(a, 1).devices[0].usage = Err("its reads fail".into()),
         "device_out",
-        "device 2 on node 2; look at the disk, or replace it (its reads fail)",
+        "device 2 on node 2; check or replace the disk (its reads fail)",
     ),
     (
         |a| usage(a, 0).state = DeviceState::ReadOnly,
         "device_read_only",
-        "no write works on device 1 on node 1",
+        "writes fail on device 1 on node 1",
     ),
     (
         |a| usage(a, 0).why = Some("its last reads have failed".into()),
@@ -186,7 +186,7 @@ const CASES: &[Case] = &[
             (0..2).for_each(|at| report(a, at).devices.clone_from(&swapped[at]));
         },
         "device_elsewhere",
-        "the ring expects device 2 on node 2, and node 1 has it configured",
+        "the ring expects device 2 on node 2, but node 1 has it configured",
     ),
     (
         |a| report(a, 0).devices.clear(),
@@ -201,14 +201,10 @@ const CASES: &[Case] = &[
     (
         |a| a.members_unknown = Some("no leader".into()),
         "unknown",
-        "which nodes belong to the cluster",
+        "cluster membership is unknown",
     ),
-    (|a| a.named = None, "unknown", "knows no ring yet"),
-    (
-        |a| a.open_partitions = None,
-        "unknown",
-        "what repair still has to bring",
-    ),
+    (|a| a.named = None, "unknown", "has not loaded a ring yet"),
+    (|a| a.open_partitions = None, "unknown", "the repair backlog is unknown"),
     (
         |a| {
             a.directories
@@ -225,7 +221,7 @@ const CASES: &[Case] = &[
     (
         |a| report(a, 1).shards.shards[0].fault = Some("this node's clock is off".into()),
         "shard_fault",
-        "node 2 does not do its part in shard 1: this node's clock is off",
+        "node 2 has a faulty replica in shard 1: this node's clock is off",
     ),
     (
         |a| {
@@ -233,7 +229,7 @@ const CASES: &[Case] = &[
             report(a, 1).shards.shards[0].fault = Some("failed while applying an entry: the bytes are damaged".into());
         },
         "shard_fault",
-        "node 2 does not do its part in shard 1: it runs an earlier release",
+        "node 2 has a faulty replica in shard 1: it runs an earlier release",
     ),
     (
         |a| report(a, 1).shards.shards[0].quorum_age_ms = Some(SILENCE_TOLD_MS + 1),
@@ -248,7 +244,7 @@ const CASES: &[Case] = &[
     (
         |a| details(a, 3).devices[0].compared_ms = None,
         "not_compared",
-        "device 3 on node 3; that takes care of itself",
+        "device 3 on node 3; the check runs automatically",
     ),
     (
         |a| drop(a.details.remove(&NodeId(3))),
@@ -268,12 +264,12 @@ const CASES: &[Case] = &[
     (
         |a| a.made_anew = two_of_nine(None),
         "short_chunks",
-        "copies of device 2 are being made anew, 2 of 9 partitions so far; wait, and see `halo ring status`",
+        "copies of device 2 are being re-replicated, 2 of 9 partitions so far; wait, and see `halo ring status`",
     ),
     (
         |a| a.made_anew = two_of_nine(Some("device 5 is silent")),
         "short_chunks",
-        "some wait: device 5 is silent",
+        "some are blocked: device 5 is silent",
     ),
 ];
 
@@ -358,7 +354,7 @@ fn a_drained_node_that_is_down_is_named_and_is_to_be_removed() {
     nodes.push(away(4));
     let mut asked = answers(nodes, Ok(Summary::default()));
     asked.names.insert(NodeId(4), "d".into());
-    assert!(sentences(&asked)[0].starts_with("node 4 (d) does not answer: start"));
+    assert!(sentences(&asked)[0].starts_with("node 4 (d) is unreachable: restart"));
     asked.drained.insert(NodeId(4));
     assert!(sentences(&asked)[0].contains("`halo admin node remove 4 --wait`"));
     assert_eq!(status(&asked).nodes[3].name.as_deref(), Some("d"));

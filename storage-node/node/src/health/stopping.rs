@@ -30,9 +30,7 @@ pub fn against_stopping(node: NodeId, answers: &Answers, rings: &[Arc<LiveRings>
     }
     found.extend(made_anew(&answers.made_anew).map(|(_, why)| why));
     if answers.open_partitions.is_some_and(|open| open > 0) {
-        found.push(
-            "a disk lacks copies that are being made anew: `halo admin repair status` shows how far that is".into(),
-        );
+        found.push("a disk's missing copies are being repaired: `halo admin repair status` shows the progress".into());
     }
     let short = state
         .short_chunks
@@ -41,7 +39,7 @@ pub fn against_stopping(node: NodeId, answers: &Answers, rings: &[Arc<LiveRings>
     // Copies that were acknowledged are on two nodes at least; of fragments a single one more may be too few.
     if short > 0 && rings.iter().any(|live| live.code.is_some()) {
         found.push(format!(
-            "{short} chunks lack a fragment or copy, which is being made anew: wait"
+            "{short} chunks are under-replicated: wait for repair to finish"
         ));
     }
     found
@@ -67,7 +65,7 @@ fn majorities(node: NodeId, answers: &Answers, shards: &[ShardLine]) -> Option<S
     let stuck: Vec<u64> = stuck.map(|shard| shard.shard).collect();
     (!stuck.is_empty()).then(|| {
         format!(
-            "{} would have no majority of members that are there and have caught up",
+            "{} would have no majority of reachable, up-to-date members",
             named("shard", "shards", stuck.into_iter())
         )
     })
@@ -103,10 +101,10 @@ fn partitions(node: NodeId, answers: &Answers, rings: &[Arc<LiveRings>]) -> Opti
     }
     (stuck > 0).then(|| {
         let why = if out.is_empty() {
-            "the other nodes are too few for that".to_owned()
+            "there are too few other nodes".to_owned()
         } else {
             let devices = named("device", "devices", out.into_iter());
-            format!("no write works on {devices}")
+            format!("writes fail on {devices}")
         };
         format!("writes to {stuck} partitions would find too few disks: {why}")
     })
@@ -165,14 +163,14 @@ mod tests {
             change(a.nodes[at].1.as_mut().unwrap());
         };
         let cases: [(Fault, &str); 7] = [
-            (|a| a.nodes[2] = away(3), "node 3 does not answer"),
-            (|a| a.named = None, "knows no ring yet"),
-            (|a| a.members_unknown = Some("no leader".into()), "which nodes belong"),
+            (|a| a.nodes[2] = away(3), "node 3 is unreachable"),
+            (|a| a.named = None, "has not loaded a ring yet"),
+            (|a| a.members_unknown = Some("no leader".into()), "cluster membership"),
             (
                 |a| a.shards[0].1 = Err("no leader".into()),
                 "shard 1 would have no majority",
             ),
-            (|a| a.open_partitions = Some(3), "a disk lacks copies"),
+            (|a| a.open_partitions = Some(3), "a disk's missing copies"),
             (
                 |a| {
                     let replica = &mut a.nodes[0].1.as_mut().unwrap().shards.shards[0];
@@ -195,7 +193,7 @@ mod tests {
         let out = after(|a| report(a, 0, |said| said.devices[0].usage = Err("its reads fail".into())));
         assert_eq!(
             out,
-            ["writes to 16 partitions would find too few disks: no write works on device 1"]
+            ["writes to 16 partitions would find too few disks: writes fail on device 1"]
         );
     }
 

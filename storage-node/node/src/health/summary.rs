@@ -174,7 +174,7 @@ fn unheard(node: NodeId, answers: &Answers) -> Vec<DeviceLine> {
         let status = DeviceStatus {
             device: *device,
             path: String::new(),
-            usage: Err("its node does not answer".to_owned()),
+            usage: Err("its node is unreachable".to_owned()),
         };
         device_line(node, &status)
     };
@@ -196,7 +196,7 @@ fn device_line(node: NodeId, device: &DeviceStatus) -> DeviceLine {
         problem: match usage.state {
             DeviceState::Ok => usage.why.clone(),
             DeviceState::ReadOnly | DeviceState::Out => {
-                Some(said.cloned().unwrap_or_else(|| "no reason is known".to_owned()))
+                Some(said.cloned().unwrap_or_else(|| "reason unknown".to_owned()))
             }
         },
         capacity_bytes: usage.capacity_bytes,

@@ -154,7 +154,7 @@ impl Shards {
             join_all(open.map(|view| self.step(view, ExportStep::Abort))).await;
             Output::discard(&file, scheduled.clone()).await;
             match failure {
-                Failure::Source(why) if attempts < ATTEMPTS_MAX => tracing::warn!(why, "the backup starts again"),
+                Failure::Source(why) if attempts < ATTEMPTS_MAX => tracing::warn!(why, "restarting the backup"),
                 Failure::Source(why) | Failure::Final(why) => return Err(ShardFault::Unavailable(why)),
             }
             attempts += 1;
@@ -214,7 +214,7 @@ impl Shards {
             }
             if Instant::now() >= until {
                 return Err(Failure::Final(format!(
-                    "no node gave a current copy of shard {shard}: check `halo admin status` ({})",
+                    "no node returned a current copy of shard {shard}: check `halo admin status` ({})",
                     reasons.join("; ")
                 )));
             }
@@ -235,7 +235,7 @@ impl Shards {
         let (kind, message) = (CallKind::RaftUpkeep, UpkeepMessage::Export { id, step });
         match group.node.call_peer(node, shard, kind, &message, STEP_WITHIN).await {
             Ok(UpkeepAnswer::Export(part)) => Ok(part),
-            Ok(_) => Err("its response is of another kind".to_owned()),
+            Ok(_) => Err("it sent an unexpected response type".to_owned()),
             Err(PeerFault::Refused(RaftFault::Stopped(why))) => Err(why),
             Err(PeerFault::Refused(RaftFault::Malformed(_))) => Err("it needs an upgrade for this".to_owned()),
             Err(why) => Err(why.to_string()),

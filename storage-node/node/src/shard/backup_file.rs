@@ -91,7 +91,7 @@ pub(crate) fn read_magic(from: &mut dyn Read) -> io::Result<()> {
     }
     if head[8..] != BACKUP_FORMAT.to_le_bytes() {
         return Err(damaged(
-            "it was written by a newer release of Halo: restore it with that one",
+            "it was written by a newer release of Halo: restore it with that release",
         ));
     }
     Ok(())
@@ -100,7 +100,7 @@ pub(crate) fn read_magic(from: &mut dyn Read) -> io::Result<()> {
 /// Reads one frame.
 pub(crate) fn read_frame(from: &mut dyn Read) -> io::Result<Frame> {
     let mut head = [0; 12];
-    from.read_exact(&mut head).map_err(|_| damaged("it ends too early"))?;
+    from.read_exact(&mut head).map_err(|_| damaged("it is truncated"))?;
     let (length, sum) = head.split_at(4);
     let length = length
         .iter()
@@ -110,11 +110,11 @@ pub(crate) fn read_frame(from: &mut dyn Read) -> io::Result<Frame> {
         return Err(damaged("a frame's length is wrong"));
     }
     let mut body = vec![0; length];
-    from.read_exact(&mut body).map_err(|_| damaged("it ends too early"))?;
+    from.read_exact(&mut body).map_err(|_| damaged("it is truncated"))?;
     if sum != checksum(&body).to_le_bytes() {
         return Err(damaged("a frame's checksum is wrong"));
     }
-    postcard::from_bytes(&body).map_err(|_| damaged("a frame has no meaning"))
+    postcard::from_bytes(&body).map_err(|_| damaged("a frame cannot be decoded"))
 }
 
 pub(crate) fn damaged(what: &str) -> io::Error {

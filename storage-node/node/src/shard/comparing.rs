@@ -99,11 +99,15 @@ impl ShardGroup {
         let Difference { leader, verdict, .. } = self.difference()?;
         Some(match verdict {
             Verdict::Wait => format!(
-                "{ROWS_DIFFER} from those of its leader, node {leader}: it waits until a majority can say which are wrong"
+                "{ROWS_DIFFER} from those of its leader, node {leader}: waiting for a majority to determine which \
+                 are wrong"
             ),
-            Verdict::TakeRows => format!("{ROWS_DIFFER} and are wrong: it takes them anew from node {leader}"),
+            Verdict::TakeRows => format!("{ROWS_DIFFER} and are wrong: resyncing them from node {leader}"),
             Verdict::ReplaceLeader => {
-                format!("{ROWS_DIFFER} from wrong ones of its leader, node {leader}: another one is to be elected")
+                format!(
+                    "{ROWS_DIFFER} from those of its leader, node {leader}, which are wrong: a new leader will be \
+                     elected"
+                )
             }
         })
     }
@@ -148,7 +152,7 @@ impl ShardGroup {
             difference.verdict = verdict;
         }
         if verdict != found.verdict {
-            tracing::error!(shard = %self.shard, leader = %found.leader, ?verdict, "a majority shows who is wrong");
+            tracing::error!(shard = %self.shard, leader = %found.leader, ?verdict, "found the diverged replica");
         }
         if verdict == Verdict::TakeRows {
             self.ask_for_rows(found).await;
@@ -180,7 +184,7 @@ impl ShardGroup {
         match self.tell(found.leader, &UpkeepMessage::SendRows).await {
             Ok(_) => {}
             Err(PeerFault::Wire(WireError::UnknownCall { .. })) => self.stop_for_difference(found),
-            Err(why) => tracing::warn!(shard = %self.shard, %why, "the leader does not send its rows yet"),
+            Err(why) => tracing::warn!(shard = %self.shard, %why, "the leader has not sent its rows yet"),
         }
     }
 
@@ -230,11 +234,11 @@ impl ShardGroup {
         let group = Arc::clone(self);
         tokio::spawn(async move {
             let sent = tokio::select! {
-                () = leads_no_more(group.raft.metrics()) => Err("this replica leads no more".to_owned()),
+                () = leads_no_more(group.raft.metrics()) => Err("this replica is no longer the leader".to_owned()),
                 sent = group.send_rows(to) => sent,
             };
             match sent {
-                Ok(()) => tracing::warn!(shard = %group.shard, %to, "a replica with wrong rows has taken them anew"),
+                Ok(()) => tracing::warn!(shard = %group.shard, %to, "a diverged replica has been resynced"),
                 Err(why) => tracing::warn!(shard = %group.shard, %to, why, "the rows were not sent"),
             }
             group.comparison.sending.lock().remove(&to);

@@ -22,7 +22,8 @@ impl ShardGroup {
     pub(super) fn damage_fault(&self) -> Option<String> {
         let damage = self.node.writer.damage()?;
         Some(format!(
-            "its metadata store is damaged: it begins a new one by itself once all other nodes are well ({damage})"
+            "its metadata store is damaged: the node rebuilds it automatically once no other node has a problem \
+             ({damage})"
         ))
     }
 }

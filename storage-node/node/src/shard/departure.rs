@@ -126,7 +126,7 @@ impl Shards {
             if group.may_have_left()
                 && let Err(e) = group.went_on_without(me).await
             {
-                tracing::warn!(shard = %group.shard, error = %e, "that this node left the shard was not noted");
+                tracing::warn!(shard = %group.shard, error = %e, "could not record that this node left the shard");
             }
         });
         futures::future::join_all(looks).await;
@@ -173,7 +173,7 @@ impl ShardGroup {
         if departures.of(self.shard).is_some_and(|known| known.at >= confirmed) {
             return Ok(());
         }
-        tracing::error!(shard = %self.shard, %confirmed, "this replica lacks what it had confirmed, and gives no vote");
+        tracing::error!(shard = %self.shard, %confirmed, "this replica has lost acknowledged entries and will not vote");
         self.raft.runtime_config().elect(false);
         let nodes = self.voters();
         departures.note(self.shard, Members { at: confirmed, nodes }).await

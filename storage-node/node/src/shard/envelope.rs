@@ -65,7 +65,7 @@ pub(crate) enum RaftFault {
     #[error("the node is quarantined")]
     Quarantined,
     /// The sender's store is not the one the receiver knows under this node id.
-    #[error("the node knows the sender with another store")]
+    #[error("the node has a different store registered for the sender")]
     SenderReplaced,
     /// The receiver's store is not the one the sender expects.
     #[error("the node's store was replaced")]
@@ -80,11 +80,11 @@ pub(crate) enum RaftFault {
     #[error("the message is malformed: {0}")]
     Malformed(String),
     /// Too much that is committed is not applied yet: to be sent again after a pause.
-    #[error("the node has not yet applied what it was sent")]
+    #[error("the node has not yet applied the entries it received")]
     Behind,
     /// An operator has given up the sender's store (see `recovery`). Only an [`UpkeepMessage`] is answered so; to all
     /// others it is [`RaftFault::SenderReplaced`], which every release understands.
-    #[error("the sender's store was given up")]
+    #[error("the sender's store was abandoned")]
     SenderGivenUp,
 }
 

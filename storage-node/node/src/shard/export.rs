@@ -76,11 +76,11 @@ impl ShardGroup {
     async fn open_view(&self) -> Result<mpsc::Receiver<Part>, String> {
         let votes = self.voters().contains(&self.node.identity.node);
         if !votes || self.node.departures.of(self.shard).is_some() {
-            return Err("the node is no voter".to_owned());
+            return Err("the node is not a voter".to_owned());
         }
         self.catch_up().await.map_err(|e| e.to_string())?;
         if self.exports.0.lock().len() >= OPEN_MAX {
-            return Err(format!("{OPEN_MAX} other backups are under way"));
+            return Err(format!("{OPEN_MAX} other backups are in progress"));
         }
         let (sender, parts) = mpsc::channel(threads::queue_bound(1));
         let state = Arc::clone(&self.state);

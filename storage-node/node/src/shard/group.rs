@@ -253,7 +253,7 @@ impl ShardGroup {
         // The same words as long as it lasts, so that shards which say the same are named in one sentence.
         hangs.then(|| {
             format!(
-                "{DISK_HANGS}: a write has been under way for more than {} s",
+                "{DISK_HANGS}: a write has been pending for more than {} s",
                 after.as_secs()
             )
         })
@@ -271,7 +271,7 @@ impl ShardGroup {
         }
         let followed = self.followed_since(&metrics);
         if followed.is_some_and(|since| since.elapsed() > QUORUM_SILENCE_MAX) {
-            return Err(ShardFault::Unavailable("the leader does not reach a majority".into()));
+            return Err(ShardFault::Unavailable("the leader cannot reach a majority".into()));
         }
         Ok(())
     }
@@ -300,7 +300,7 @@ impl ShardGroup {
         self.check_leads()?;
         if self.node.peers.is_dismissed(node) {
             self.node.tell_if_given_up(node, self.shard).await;
-            let reason = format!("the metadata store of node {node} is gone and no other one is known here yet");
+            let reason = format!("the metadata store of node {node} is gone and no replacement is registered here yet");
             return Err(ShardFault::Unavailable(reason));
         }
         let added = self.raft.add_learner(node.0, EmptyNode::default(), false).await;
@@ -322,7 +322,7 @@ impl ShardGroup {
             }
             if heard.elapsed() > LEARNER_SILENCE_MAX {
                 return Err(ShardFault::Unavailable(format!(
-                    "node {node} does not answer and has not caught up"
+                    "node {node} is unreachable and has not caught up"
                 )));
             }
             tokio::time::sleep(LEARNER_LOOK).await;
@@ -360,7 +360,7 @@ impl ShardGroup {
 
     /// Stops this replica for good, with a reason for the operator.
     pub(crate) fn stop(&self, reason: String) {
-        tracing::error!(shard = %self.shard, %reason, "this replica stops");
+        tracing::error!(shard = %self.shard, %reason, "this replica is stopping");
         if self.stopped.set(reason).is_ok() {
             let raft = self.raft.clone();
             tokio::spawn(async move { raft.shutdown().await });
@@ -474,7 +474,7 @@ pub(super) fn time_of(state: &ShardState, shard: ShardId) -> Result<u64, StoreFa
 }
 
 fn answer_from(state: &ShardState, shard: ShardId, query: &Query) -> Result<Answer, String> {
-    let mut answered = Err("the store gave no view".to_owned());
+    let mut answered = Err("the store returned no read view".to_owned());
     state.store.with_view(ReadPurpose::Serve, &mut |view| {
         let rows = ShardRows::live(view, shard).map_err(|e| e.to_string());
         answered = rows.and_then(|rows| answer(&rows, query).map_err(|e| e.to_string()));
@@ -485,7 +485,7 @@ fn answer_from(state: &ShardState, shard: ShardId, query: &Query) -> Result<Answ
 fn fault_of_pool(fault: PoolFault) -> ShardFault {
     match fault {
         PoolFault::Full => ShardFault::Busy,
-        PoolFault::Panicked => ShardFault::Fatal("the query could not be answered".into()),
+        PoolFault::Panicked => ShardFault::Fatal("the query failed".into()),
     }
 }
 
@@ -504,7 +504,7 @@ fn membership_fault(error: &RaftError<u64, openraft::error::ClientWriteError<u64
 fn ended(metrics: &watch::Receiver<RaftMetrics>) -> Option<String> {
     let said = metrics.borrow().running_state.as_ref().err().map(ToString::to_string);
     let panicked = || metrics.has_changed().is_err();
-    said.or_else(|| panicked().then(|| "it broke off: see this node's log, and start the node again".to_owned()))
+    said.or_else(|| panicked().then(|| "it aborted: check this node's log and restart the node".to_owned()))
 }
 
 fn role(metrics: &RaftMetrics, stopped: bool) -> ShardRole {
@@ -527,6 +527,6 @@ mod tests {
         let (metrics, seen) = watch::channel(RaftMetrics::new_initial(1));
         assert_eq!(ended(&seen), None);
         drop(metrics);
-        assert!(ended(&seen).is_some_and(|why| why.contains("start the node again")));
+        assert!(ended(&seen).is_some_and(|why| why.contains("restart the node")));
     }
 }

@@ -73,7 +73,7 @@ impl ShardGroup {
             self.raft.runtime_config().heartbeat(true);
         }
         self.handover.phase.send_replace(Phase::None);
-        tracing::info!(shard = %self.shard, %target, done, "handed leadership over");
+        tracing::info!(shard = %self.shard, %target, done, "transferred leadership");
         done
     }
 

@@ -74,7 +74,7 @@ impl ShardGroup {
         let near = |next: &u64| self.log.bytes_between(*next, committed_next) <= UNAPPLIED_BYTES_MAX;
         match tokio::time::timeout(UNAPPLIED_WAIT_MAX, applied.wait_for(near)).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) => Err(RaftFault::Stopped("nothing is applied any more".into())),
+            Ok(Err(_)) => Err(RaftFault::Stopped("the replica no longer applies entries".into())),
             Err(_) => Err(RaftFault::Behind),
         }
     }
@@ -87,7 +87,7 @@ impl ShardGroup {
                 Err(RaftFault::Stopped("the candidate's rows are wrong".into()))
             }
             VoteMessage::Vote(request) if self.lets_forget(request.last_log_id).await => Err(RaftFault::Stopped(
-                "it has yet to hear what the shard decided without it".into(),
+                "it has not yet caught up with the entries committed without it".into(),
             )),
             VoteMessage::Vote(request) => self
                 .raft
@@ -112,7 +112,7 @@ impl ShardGroup {
         let taken = tokio::spawn(async move { group.take_part(message).await });
         taken
             .await
-            .unwrap_or_else(|_| Err(RaftFault::Stopped("the snapshot could not be taken".into())))
+            .unwrap_or_else(|_| Err(RaftFault::Stopped("the snapshot could not be received".into())))
     }
 
     async fn take_part(&self, message: SnapshotMessage) -> Result<SnapshotAnswer, RaftFault> {
@@ -216,7 +216,7 @@ impl ShardGroup {
         let (shard, bulk) = (self.shard, self.node.pools.bulk.clone());
         tokio::spawn(async move {
             let removed = bulk.run_patiently(move || abandoned.receiving.give_up()).await;
-            tracing::info!(%shard, ?removed, "the sender of a snapshot has gone; what came is removed");
+            tracing::info!(%shard, ?removed, "the sender of a snapshot is gone; removing the partial snapshot");
         });
     }
 
@@ -239,7 +239,7 @@ fn take(slot: &mut Option<Transfer>, id: u128) -> Result<Transfer, RaftFault> {
         Some(transfer) if transfer.id == id => Ok(transfer),
         other => {
             *slot = other;
-            Err(RaftFault::Malformed("no such transfer is under way".into()))
+            Err(RaftFault::Malformed("no such transfer is in progress".into()))
         }
     }
 }

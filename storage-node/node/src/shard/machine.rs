@@ -71,7 +71,7 @@ fn copy_rows(source: &ShardState, target: &Arc<ShardState>) -> Result<(u32, Appl
     let mut receiving = None;
     let mut outcome = Err(StoreFailed {
         doing: "copying a replica",
-        reason: "no parts came".into(),
+        reason: "no parts were received".into(),
     });
     snapshot::read_parts(source, openraft::Vote::default(), &mut |part| {
         let step = receive(&mut receiving, target, part);

@@ -196,7 +196,7 @@ impl Link {
             let told = link
                 .call::<_, AppendEntriesResponse<u64>>(kind, &message, deadline)
                 .await;
-            tracing::warn!(node = %link.target, shard = %link.shard(), ?told, "a replica lacks what it had confirmed");
+            tracing::warn!(node = %link.target, shard = %link.shard(), ?told, "a replica has lost acknowledged entries");
         });
     }
 
@@ -239,7 +239,7 @@ impl Link {
             match self.call(CallKind::RaftSnapshot, message, deadline).await {
                 Ok(answer) => return Ok(answer),
                 Err(PeerFault::Wire(e)) if attempt < attempts => {
-                    tracing::debug!(error = %e, "a part of a snapshot is sent again");
+                    tracing::debug!(error = %e, "resending a part of a snapshot");
                     attempt += 1;
                     tokio::time::sleep(UNREACHABLE_PAUSE).await;
                 }
@@ -291,7 +291,7 @@ impl RaftNetwork<ShardTypes> for Link {
         {
             VoteAnswer::Vote(response) => Ok(response),
             VoteAnswer::TakingOver(_) | VoteAnswer::Room(_) => {
-                Err(NetworkError::new(&AnyError::error("the answer is not one to a vote")).into())
+                Err(NetworkError::new(&AnyError::error("unexpected response to a vote request")).into())
             }
         }
     }

@@ -74,7 +74,7 @@ pub(crate) enum PeerFault {
     #[error(transparent)]
     Refused(#[from] RaftFault),
     /// Not sent: this node has nothing to say in the shard (see `departure`).
-    #[error("the shard has gone on without this node")]
+    #[error("the shard has continued without this node")]
     LeftBehind,
 }
 
@@ -199,7 +199,9 @@ impl Node {
             )));
         }
         if proven != Some(header.from) {
-            return Err(RaftFault::Misdirected("the sender is not the node it says".into()));
+            return Err(RaftFault::Misdirected(
+                "the sender is not the node it claims to be".into(),
+            ));
         }
         if self.quarantined().is_some() {
             return Err(RaftFault::Quarantined);

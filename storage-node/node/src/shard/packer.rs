@@ -91,7 +91,11 @@ impl Packer {
             }
             Ok(replies)
         };
-        let late = |_| Err(ShardFault::Unavailable("no majority decided in time".into()));
+        let late = |_| {
+            Err(ShardFault::Unavailable(
+                "no majority committed the command in time".into(),
+            ))
+        };
         tokio::time::timeout(self.limits.wait_max, all)
             .await
             .unwrap_or_else(late)
@@ -236,7 +240,9 @@ impl PackerTask {
                     Ok(Ok(Ok(written))) => Ok(written.data.0),
                     Ok(Ok(Err(refused))) => Err(fault_of(&refused)),
                     Ok(Err(_)) => Err(stopped()),
-                    Err(_) => Err(ShardFault::Unavailable("no majority decided in time".into())),
+                    Err(_) => Err(ShardFault::Unavailable(
+                        "no majority committed the command in time".into(),
+                    )),
                 },
                 Err(fatal) => Err(ShardFault::Fatal(fatal.to_string())),
             };

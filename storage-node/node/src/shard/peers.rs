@@ -244,14 +244,14 @@ impl Peers {
     /// A call to a node failed: said once in an outage, not at every message.
     pub(crate) fn note_silence(&self, node: NodeId, why: &dyn std::fmt::Display) {
         if !self.heard_within(node, SILENCE_MAX) && self.away.lock().insert(node) {
-            tracing::warn!(%node, %why, "the node does not answer");
+            tracing::warn!(%node, %why, "the node is unreachable");
         }
     }
 
     /// A call to a node was answered.
     pub(crate) fn note_answer(&self, node: NodeId) {
         if self.away.lock().remove(&node) {
-            tracing::info!(%node, "the node answers again");
+            tracing::info!(%node, "the node is reachable again");
         }
     }
 

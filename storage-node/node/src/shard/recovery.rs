@@ -120,7 +120,7 @@ impl Shards {
         tracing::error!(
             ?shards,
             ?given_up,
-            "an operator has accepted a loss: these shards go on with this node alone"
+            "an operator has accepted data loss: these shards continue with only this node"
         );
         self.set_life(Life::Quarantined("its shards are being recovered".into()));
         running.end().await;
@@ -284,7 +284,7 @@ async fn tell_others(node: &Node, stores: BTreeMap<NodeId, Option<u128>>, plan: 
             match told {
                 Ok((_, Ok(UpkeepAnswer::GivenUp(silent)))) if silent == *given_up => return None,
                 answer if Instant::now() >= until => {
-                    tracing::warn!(node = %other, ?answer, "the node may still listen to the lost ones");
+                    tracing::warn!(node = %other, ?answer, "the node may still accept messages from the lost nodes");
                     return Some(other);
                 }
                 _ => tokio::time::sleep(TOLD_AGAIN).await,
@@ -308,7 +308,7 @@ async fn released(running: &Running) -> Result<(), ShardFault> {
 }
 
 fn still_in_use() -> ShardFault {
-    ShardFault::Fatal("the stopped shards are still in use: restart this process and ask again".into())
+    ShardFault::Fatal("the stopped shards are still in use: restart this process and retry".into())
 }
 
 /// Applies all that a shard's log holds; returns the rows that make this node its only voter from then on.

@@ -122,7 +122,7 @@ impl RecoveryPlan {
         let nodes: Vec<String> = self.given_up.keys().map(ToString::to_string).collect();
         if !nodes.is_empty() {
             clauses.push(format!(
-                "the metadata stores of nodes {} are given up",
+                "the metadata stores of nodes {} are abandoned",
                 nodes.join(", ")
             ));
         }
@@ -138,14 +138,14 @@ pub enum NoPlan {
     NotNeeded,
     /// An election may be under way.
     #[error(
-        "most voters of shard {0} are running but have no leader: check the network between them, or stop the nodes whose \
-         stores are to be given up"
+        "most voters of shard {0} are running but have no leader: check the network between them, or stop the nodes \
+         whose stores you want to abandon"
     )]
     Leaderless(ShardId),
     /// A better replica may be there.
     #[error(
-        "{why}; its metadata store may hold the newest copy: fix that, or stop the process of node {node} when its store \
-         is to be given up"
+        "{why}; its metadata store may hold the newest copy: fix that, or stop the process of node {node} to abandon \
+         its store"
     )]
     Hidden {
         /// The node.

@@ -203,17 +203,15 @@ impl Shards {
             return Ok(());
         }
         if peers.has_given_up(node, incarnation) {
-            let reason = format!("the metadata store that node {node} has was given up here: it must start over");
+            let reason =
+                format!("the metadata store of node {node} is marked as abandoned here: that node must start over");
             return Err(ShardFault::Unavailable(reason));
         }
         refuse_living(&running.node, node)?;
         for group in running.groups.iter() {
             let counted = group.metrics().membership_config.nodes().any(|(id, _)| *id == node.0);
             if counted && !votes_in.contains(&group.shard) && !group.went_on_without(node).await.map_err(fatal)? {
-                let reason = format!(
-                    "shard {} still counts the former store of node {node} here",
-                    group.shard
-                );
+                let reason = format!("shard {} still lists the former store of node {node} here", group.shard);
                 return Err(ShardFault::Unavailable(reason));
             }
         }
@@ -279,8 +277,8 @@ pub(super) fn refuse_living(me: &Node, node: NodeId) -> Result<(), ShardFault> {
     }
     if me.peers.heard_within(node, ALIVE_WITHIN) {
         return Err(ShardFault::Unavailable(format!(
-            "node {node} is alive with the metadata store known here: if that is another machine, give this one a node \
-             id of its own"
+            "node {node} is already running with its registered metadata store: if that is another computer, give \
+             this one a node id of its own"
         )));
     }
     Ok(())

@@ -23,7 +23,8 @@ use super::shards::{Inner, Life, Shards};
 use crate::shard::StoreFailed;
 
 /// What is said until it is known what lies there.
-const COVERED: &str = "another disk lies where the metadata store was opened: it was mounted, or unmounted, meanwhile";
+const COVERED: &str = "the metadata store's folder is now on a different disk: a disk was mounted or unmounted after \
+     the store was opened";
 /// The pause between two looks.
 const LOOK: Duration = Duration::from_secs(1);
 /// The pause after the first attempt to open a store; it doubles with each that comes soon after the one before.

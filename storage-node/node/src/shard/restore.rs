@@ -71,7 +71,7 @@ pub fn restore(options: &ShardOptions, nodes: &[NodeId], from: &mut dyn Read, di
         return Err(io::Error::new(
             io::ErrorKind::AlreadyExists,
             format!(
-                "{} holds a metadata store: stop all nodes, then set it aside",
+                "{} holds a metadata store: stop all nodes, then move it elsewhere",
                 options.dir.display()
             ),
         ));
@@ -146,7 +146,7 @@ impl Restoring<'_> {
             ..
         } = read_frame(from)?
         else {
-            return Err(damaged("it does not begin with its head"));
+            return Err(damaged("it does not start with a header"));
         };
         self.check(cluster, key_shards)?;
         let mut seen = BTreeSet::new();
@@ -171,8 +171,8 @@ impl Restoring<'_> {
         let wrong = |sentence: String| Err(io::Error::new(io::ErrorKind::InvalidInput, sentence));
         if cluster != self.options.cluster {
             return wrong(format!(
-                "the backup is of cluster {cluster}, the configuration of {}: take another file, or use that cluster's \
-                 configuration and secrets",
+                "the backup is of cluster {cluster}, but the configuration is for {}: choose another file, or use \
+                 that cluster's configuration and secrets",
                 self.options.cluster
             ));
         }
@@ -257,7 +257,7 @@ impl Restoring<'_> {
         match replies.first().and_then(|replies| replies.0.first()) {
             Some(Ok(_)) => Ok(log_id),
             other => Err(io::Error::other(format!(
-                "the record of the restore was not taken: {other:?}"
+                "the restore could not be recorded: {other:?}"
             ))),
         }
     }

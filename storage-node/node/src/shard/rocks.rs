@@ -175,7 +175,7 @@ impl RowStore for RocksStore {
 
     fn shrink(&self, spare: &dyn Fn() -> Option<u64>) {
         if let Err(error) = shrink(&self.db, &mut self.blob_files_copied.lock(), spare) {
-            tracing::warn!(%error, "the metadata store does not shrink");
+            tracing::warn!(%error, "could not shrink the metadata store");
         }
     }
 
@@ -233,7 +233,7 @@ fn why_not_open(error: &rocksdb::Error) -> OpenFailed {
     match error.kind() {
         // Nothing is damaged, so nothing may be set aside.
         _ if said.contains(NOT_ASKED_FOR) => OpenFailed::Other(format!(
-            "a newer release of Halo has written to it: start that one ({said})"
+            "a newer release of Halo has written to it: run that release ({said})"
         )),
         rocksdb::ErrorKind::Corruption | rocksdb::ErrorKind::InvalidArgument => OpenFailed::Damaged(said),
         _ if LOCKED.iter().any(|words| said.contains(words)) => OpenFailed::InUse(said),

@@ -116,8 +116,8 @@ impl Room {
     fn sentence(self) -> Option<&'static str> {
         match self {
             Self::Plenty => None,
-            Self::Short => Some("only what adds no data is taken"),
-            Self::Spent => Some("nothing is taken until there is room"),
+            Self::Short => Some("only requests that add no data are accepted"),
+            Self::Spent => Some("all writes are rejected until space is freed"),
         }
     }
 }
@@ -164,7 +164,7 @@ impl Rooms {
         match room.sentence() {
             _ if before == room => {}
             Some(taken) => tracing::error!("the metadata disk is full: {taken}"),
-            None => tracing::info!("the metadata disk has room again"),
+            None => tracing::info!("the metadata disk has free space again"),
         }
     }
 
@@ -174,7 +174,7 @@ impl Rooms {
         if brought_bytes < free_bytes / BROUGHT_PART {
             return;
         }
-        tracing::error!(%shard, "the metadata disk is full: a snapshot does not fit beside the rows that it replaces");
+        tracing::error!(%shard, "the metadata disk is full: a snapshot does not fit alongside the rows that it replaces");
         let since = Instant::now();
         self.cramped.lock().insert(shard, Cramped { since, free_bytes });
     }

@@ -68,7 +68,7 @@ impl Round for AnyRound {
             .await;
         let answer = asked.map_err(|e| ShardFault::Unavailable(e.to_string()))?;
         let answer: ReadIndexAnswer =
-            calls::decode(&answer).map_err(|e| ShardFault::Unavailable(format!("the leader's answer: {e}")))?;
+            calls::decode(&answer).map_err(|e| ShardFault::Unavailable(format!("the leader's response: {e}")))?;
         answer
     }
 }

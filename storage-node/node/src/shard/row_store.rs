@@ -164,7 +164,7 @@ impl StoreFailed {
 
 fn sentence(doing: &str, reason: &str) -> String {
     if lacks_room(reason) {
-        format!("{DISK_FULL}: this node's shards open again once there is room (while {doing}: {reason})")
+        format!("{DISK_FULL}: this node's shards reopen once space is freed (while {doing}: {reason})")
     } else {
         format!("the store failed while {doing}: {reason}")
     }

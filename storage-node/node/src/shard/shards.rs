@@ -218,7 +218,7 @@ impl Shards {
     pub(super) fn options(&self, damage: Damage) -> ShardOptions {
         let (options, was_open) = (self.inner.options.clone(), *self.inner.was_open.lock());
         let as_at_start = !self.inner.renewed.load(Ordering::Relaxed);
-        let had_one = || was_open.map(|_| "this process had one open".to_owned());
+        let had_one = || was_open.map(|_| "this process had a store open earlier".to_owned());
         ShardOptions {
             damage,
             expected: options.expected.filter(|_| as_at_start).or_else(had_one),
@@ -443,7 +443,7 @@ impl Running {
         for group in self.groups.iter() {
             group.exports.close_all();
             if let Err(e) = group.raft.shutdown().await {
-                tracing::warn!(shard = %group.shard, error = %e, "raft did not stop in good order");
+                tracing::warn!(shard = %group.shard, error = %e, "raft did not stop cleanly");
             }
         }
         self.node.store.end_background_work();
@@ -539,7 +539,7 @@ async fn look_after(node: Arc<Node>, groups: Arc<Groups>, stop: CancellationToke
             let offsets = node.peers.clock_offsets(node.clock.now_ms());
             tracing::warn!(
                 ?offsets,
-                "this node's clock is off: set it right; others lead its shards meanwhile"
+                "this node's clock is off: correct it; other nodes lead its shards meanwhile"
             );
         }
         clock_off = off;

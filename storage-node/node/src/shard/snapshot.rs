@@ -229,10 +229,10 @@ pub(crate) enum ReceiveFault {
     #[error(transparent)]
     Store(#[from] StoreFailed),
     /// A part is missing, twice there, or damaged: the sender starts again.
-    #[error("the snapshot came damaged: {0}")]
+    #[error("the snapshot arrived damaged: {0}")]
     Damaged(&'static str),
     /// Its rows do not fit on the disk.
-    #[error("the metadata disk has no room for a snapshot")]
+    #[error("the metadata disk has no space for a snapshot")]
     NoRoom,
 }
 
@@ -262,7 +262,7 @@ impl Receiving {
         for row in rows {
             self.hasher.row(&row);
             let space = Space::from_number(row.space).filter(|space| layout::ROW_SPACES.contains(space));
-            let space = space.ok_or(ReceiveFault::Damaged("a row of no shard's space"))?;
+            let space = space.ok_or(ReceiveFault::Damaged("a row is outside the key space of any shard"))?;
             changes.push(SpaceRow {
                 space,
                 key: row.key.to_vec(),

@@ -23,8 +23,8 @@ use serde::{Deserialize, Serialize};
 use super::synced_note::Noted;
 
 /// What to tell the operator to do about a quarantined store.
-const WHAT_TO_DO: &str = "where the other nodes have a majority this node joins again by itself, with an empty store; \
-                          where they have not, run `halo admin shard recover` to see a plan, or restore a backup (docs/disaster-recovery.md)";
+const WHAT_TO_DO: &str = "if the other nodes have a majority, this node rejoins automatically with an empty store; \
+     if not, run `halo admin shard recover` to see a plan, or restore a backup (docs/disaster-recovery.md)";
 
 /// Names one life of one node's metadata store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,16 +74,16 @@ pub(crate) fn judge(found: &Found, wanted: StoreIdentity) -> Verdict {
         (None, None) => Verdict::Born(wanted),
         (Some(noted), None) if noted.sequence == 0 => Verdict::Born(noted.identity),
         (Some(_), None) => quarantined("the metadata store was emptied"),
-        (None, Some(_)) => quarantined("the file that notes what was synced is gone"),
+        (None, Some(_)) => quarantined("the file that records the last synced write is missing"),
         (Some(noted), Some(stored)) if noted.identity != stored => quarantined("the metadata store was replaced"),
         (Some(noted), Some(_)) if noted.sequence > found.sequence => quarantined(&format!(
             "the metadata store lost synced writes (it ends at {}, {} were synced)",
             found.sequence, noted.sequence
         )),
         (Some(_), Some(_)) if found.replaced => quarantined(
-            "this metadata store is an old one: its disk was missing for a while, and the node has had another store \
-             since, which may lie in the folder below that disk: while the other nodes have no majority, stop the \
-             node, unmount the disk and start the node, and nothing is lost",
+            "this metadata store is outdated: the node used another store while this disk was missing, and that \
+             store may be hidden under the mount point: if the other nodes have no majority, stop the node, unmount \
+             the disk and start the node, and nothing is lost",
         ),
         (Some(_), Some(stored)) => Verdict::Sound(stored),
     }
@@ -102,14 +102,14 @@ pub(crate) fn emptied(expected: &str) -> String {
 /// The sentence for a store that peers know under another incarnation.
 pub(crate) fn refused_by(peer: NodeId) -> String {
     sentence(&format!(
-        "node {peer} knows this node with another metadata store than the one it has now"
+        "node {peer} has a different metadata store registered for this node than its current one"
     ))
 }
 
 /// The sentence for a store that an operator has given up while its node was away.
 pub(crate) fn given_up_by(peer: NodeId) -> String {
     sentence(&format!(
-        "node {peer} went on without this node: an operator has given up the metadata store it has"
+        "node {peer} continued without this node: an operator has abandoned this node's metadata store"
     ))
 }
 

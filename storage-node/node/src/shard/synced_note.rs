@@ -123,7 +123,7 @@ impl SyncedNote {
         self.noted.counter += 1;
         let slot = 1 - self.kept;
         if let Err(e) = file.write_at(slot * SLOT_BYTES as u64, &[&self.noted.encode()]) {
-            tracing::warn!(error = %e, "the note of what is synced was not written");
+            tracing::warn!(error = %e, "could not write the sync marker file");
             return;
         }
         self.dirty = true;
@@ -143,7 +143,7 @@ impl SyncedNote {
         };
         match file.sync() {
             Ok(()) => self.kept = 1 - self.kept,
-            Err(e) => tracing::warn!(error = %e, "the note of what is synced was not synced"),
+            Err(e) => tracing::warn!(error = %e, "could not sync the sync marker file"),
         }
         self.synced_at = Instant::now();
         self.dirty = false;
@@ -184,7 +184,7 @@ impl Noted {
         match u16::from_le_bytes([body[8], body[9]]) {
             NOTE_FORMAT => Self::decode_body(body).map(Ok),
             format => Some(Err(io::Error::other(format!(
-                "the file `{NAME}` was written by a newer release of Halo (format {format}): start that one"
+                "the file `{NAME}` was written by a newer release of Halo (format {format}): run that release"
             )))),
         }
     }

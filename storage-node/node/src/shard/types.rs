@@ -99,7 +99,7 @@ pub(crate) fn from_value<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, StoreFa
     match bytes.split_first() {
         Some((&VALUE_FORMAT, rest)) => postcard::from_bytes(rest).map_err(|e| bad(e.to_string())),
         Some((format, _)) => Err(bad(format!(
-            "it was written by a newer release of Halo (format {format}): start that one"
+            "it was written by a newer release of Halo (format {format}): run that release"
         ))),
         None => Err(bad("it is empty".to_owned())),
     }

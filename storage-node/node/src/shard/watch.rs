@@ -73,7 +73,7 @@ fn changed(group: &ShardGroup, rows: Vec<WatchRow>, upto: u64, all: bool) -> Wat
 async fn dump(group: &ShardGroup, feed: &SystemFeed, after: Option<(u64, u8, Bytes)>) -> Result<WatchPage, ShardFault> {
     let state = std::sync::Arc::clone(&group.state);
     let read = group.node.pools.reads.run(move || {
-        let mut page = Err("the store gave no view".to_owned());
+        let mut page = Err("the store returned no read view".to_owned());
         state.store.with_view(ReadPurpose::Bulk, &mut |view| {
             page = dump_page(view, state.shard, after.clone())
         });
@@ -83,7 +83,7 @@ async fn dump(group: &ShardGroup, feed: &SystemFeed, after: Option<(u64, u8, Byt
     let mut last = feed.last();
     let reached = last.wait_for(|last| last.unwrap_or(0) >= shown);
     if tokio::time::timeout(WAIT_MAX, reached).await.is_err() {
-        return Err(ShardFault::Unavailable("the feed of changes is behind".into()));
+        return Err(ShardFault::Unavailable("the change feed is lagging".into()));
     }
     page.behind_ms = group.behind_ms();
     Ok(page)

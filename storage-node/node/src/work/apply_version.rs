@@ -119,7 +119,7 @@ async fn upgrade(context: &WorkContext) -> Result<(), String> {
         Step::Rest => return Ok(()),
         Step::Wait(behind) => {
             let behind: Vec<String> = behind.iter().map(ToString::to_string).collect();
-            let line = format!("waits for the upgrade of node {}", behind.join(", "));
+            let line = format!("waiting for the upgrade of node {}", behind.join(", "));
             context.board.state(NAME, line);
             if noted.is_some() {
                 let deleted = client.delete_record(UPGRADES_TABLE, &key, SHARD_DEADLINE).await;
@@ -145,7 +145,7 @@ async fn upgrade(context: &WorkContext) -> Result<(), String> {
             }
         }
     };
-    context.board.state(NAME, "every node knows the newest");
+    context.board.state(NAME, "every node supports the newest version");
     let value = serde_json::to_vec(&known).expect("two numbers are JSON");
     let put = client.put_record(UPGRADES_TABLE, &key, RecordCondition::Any, value.into(), SHARD_DEADLINE);
     put.await.map(|_| ()).map_err(|e| e.to_string())
@@ -155,7 +155,7 @@ async fn upgrade(context: &WorkContext) -> Result<(), String> {
 async fn system_time_ms(context: &WorkContext) -> Result<u64, String> {
     match context.ask(ShardId::SYSTEM, Query::Summary).await? {
         Found::Summary(summary) => Ok(summary.time_ms),
-        _ => Err("the system shard's answer has the wrong kind".to_owned()),
+        _ => Err("unexpected response type from the system shard".to_owned()),
     }
 }
 

@@ -199,7 +199,7 @@ async fn heal_1_lost_chunks_hold_up_neither_repair_nor_the_search_for_missing_co
     // Its disks have opened empty. What is lost later is not theirs.
     until("nothing is looked for that was on them", async || {
         let lines = bench.node.status().work;
-        let searched = lines.iter().filter(|line| line.state == "all streams were looked at");
+        let searched = lines.iter().filter(|line| line.state == "all streams were checked");
         searched.count() == 4
     })
     .await;

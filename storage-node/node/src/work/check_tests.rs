@@ -156,7 +156,7 @@ async fn heal_1_data_on_a_disk_outside_the_restored_ring_is_found_and_stays_ther
     bench.replace_with(OUTSIDE, Arc::clone(&joined));
     until("it has sent its copy home", async || {
         let mut lines = bench.node.status().work.into_iter();
-        lines.any(|line| line.state.contains("queued 0 chunks, sent 3 home"))
+        lines.any(|line| line.state.contains("queued 0 chunks, moved 3 to their primaries"))
     })
     .await;
     assert!(bench.all_hold(&primaries, other.key).await && bench.holds(OUTSIDE, other.key).await);

@@ -180,7 +180,8 @@ impl ComparePass<'_> {
         self.context.board.state(
             &self.name,
             format!(
-                "compared {compared} partitions, queued {queued} chunks, sent {sent} home, dropped {dropped} surplus"
+                "compared {compared} partitions, queued {queued} chunks, moved {sent} to their primaries, dropped \
+                 {dropped} surplus"
             ),
         );
         waits.map_or(Ok(()), Err)
@@ -226,7 +227,11 @@ impl ComparePass<'_> {
                 }
             }
             if tally.compared.is_multiple_of(64) {
-                let state = format!("compared {} partitions, {} open", tally.compared, open.partitions.len());
+                let state = format!(
+                    "compared {} partitions, {} pending",
+                    tally.compared,
+                    open.partitions.len()
+                );
                 context.board.state(&self.name, state);
             }
             tokio::time::sleep(context.options.repair_pause).await;
@@ -249,7 +254,7 @@ impl ComparePass<'_> {
         before: Option<&BTreeSet<DeviceId>>,
         silent: &mut BTreeSet<DeviceId>,
     ) -> Result<Compared, String> {
-        let does_not_answer = |device: &DeviceId| format!("device {device} does not answer");
+        let does_not_answer = |device: &DeviceId| format!("device {device} is unreachable");
         if silent.contains(&self.device) {
             return Err(does_not_answer(&self.device));
         }

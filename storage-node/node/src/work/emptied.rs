@@ -125,7 +125,7 @@ impl Search {
                 }
                 let needed = is_needed(context, device, policy).await?;
                 if needed {
-                    context.board.state(&line(device, policy), "under way");
+                    context.board.state(&line(device, policy), "in progress");
                 } else {
                     note_searched(context, device, policy, &store);
                 }
@@ -148,7 +148,7 @@ impl Search {
             ended.map_err(|e| e.to_string())?;
             opened.until = None;
             note_searched(context, device, policy, &opened.store);
-            context.board.state(&line(device, policy), "all streams were looked at");
+            context.board.state(&line(device, policy), "all streams were checked");
             context.board.state(NAME, "idle");
         }
         Ok(())

@@ -153,7 +153,7 @@ impl WorkContext {
             mut waiting,
             surplus,
         } = plan(&stripe, &homes, listed);
-        let mut why = waiting.first().map(|home| format!("device {home} does not answer"));
+        let mut why = waiting.first().map(|home| format!("device {home} is unreachable"));
         let mut gather = Gather::new(self, code, chunk, live.piece_len(chunk_len), stripe);
         loop {
             while let Some((number, home)) = targets.pop() {
@@ -253,7 +253,7 @@ impl<'a> Gather<'a> {
             return Ok(());
         }
         if self.bad.contains(&(number, device)) {
-            return Err(Fetch::Bad("it was read before, and is no good".to_owned()));
+            return Err(Fetch::Bad("an earlier read found it unusable".to_owned()));
         }
         let proven = self.context.prove(device, self.chunk.piece(number), self.len).await;
         if let Err(fault) = &proven {

@@ -158,7 +158,7 @@ async fn look(context: &WorkContext, policy: PolicyId, seen: &mut Sightings) -> 
     let out = watched.iter().filter(|one| one.condition != Condition::Serves).count();
     context.board.state(
         &name(policy),
-        format!("{out} of {} devices do not serve", watched.len()),
+        format!("{out} of {} devices are out of service", watched.len()),
     );
     carry_out(context, policy, &live, verdict).await
 }
@@ -172,8 +172,8 @@ async fn carry_out(context: &WorkContext, policy: PolicyId, live: &LiveRings, ve
         }
         Verdict::TooMany(count) => {
             let what = format!(
-                "{count} devices are out, more than a disk or two: mend what they have in common, or say `halo admin \
-                 device fail` for each that is lost"
+                "{count} devices are offline, more than a disk or two: fix the common cause, or run `halo admin \
+                 device fail` for each lost device"
             );
             asks(context, policy, Some(what));
             return Ok(());
@@ -188,7 +188,7 @@ async fn carry_out(context: &WorkContext, policy: PolicyId, live: &LiveRings, ve
                 asks(
                     context,
                     policy,
-                    Some(format!("device {} is out, and {why}", names(&devices))),
+                    Some(format!("device {} is offline, and {why}", names(&devices))),
                 );
                 return Ok(());
             }
@@ -201,10 +201,13 @@ async fn carry_out(context: &WorkContext, policy: PolicyId, live: &LiveRings, ve
     if failed {
         tracing::error!(
             devices = devices_named,
-            "devices are out for too long: others stand in for them"
+            "devices have been offline too long: failing over to other devices"
         );
     } else {
-        tracing::info!(devices = devices_named, "devices serve again and are taken back");
+        tracing::info!(
+            devices = devices_named,
+            "devices are back in service and rejoin the ring"
+        );
     }
     asks(context, policy, None);
     context.board.done(&name(policy), devices.len() as u64);

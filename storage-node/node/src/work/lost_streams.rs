@@ -29,7 +29,7 @@ pub async fn lost_among(
         });
         let found = metadata.query(shard, Query::ShortPage { after, limit: PAGE }, deadline);
         let Found::Short(mut ranges) = found.await.map_err(|e| e.to_string())?.map_err(|e| e.to_string())? else {
-            return Err(format!("shard {shard} gave an answer of another kind"));
+            return Err(format!("unexpected response type from shard {shard}"));
         };
         ranges.retain(|range| range.devices.is_empty());
         let streams = ranges.iter().map(|range| range.stream.write);

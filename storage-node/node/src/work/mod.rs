@@ -269,7 +269,7 @@ impl WorkContext {
     /// Asks this node's own replica of a shard that it leads. During an upgrade others may not know the newest questions.
     async fn ask_here(&self, shard: ShardId, query: Query) -> Result<Found, String> {
         let answer = tokio::time::timeout(SHARD_DEADLINE, self.shards.query(shard, query, ReadFrom::Leader)).await;
-        let answer = answer.map_err(|_| format!("shard {shard} did not answer in time"))?;
+        let answer = answer.map_err(|_| format!("shard {shard} did not respond in time"))?;
         answer
             .map_err(|fault| fault.to_string())?
             .map_err(|refusal| refusal.to_string())
@@ -303,7 +303,7 @@ impl WorkContext {
                     writes: writes.to_vec(),
                 };
                 let Found::Lives(found) = self.ask(shard, query).await? else {
-                    return Err(format!("shard {shard} gave an answer of another kind"));
+                    return Err(format!("unexpected response type from shard {shard}"));
                 };
                 lives.extend(writes.iter().copied().zip(found));
             }
@@ -315,7 +315,7 @@ impl WorkContext {
     async fn short_of(&self, shard: ShardId, write: WriteId) -> Result<Vec<ShortChunks>, String> {
         match self.ask(shard, Query::ShortOf { write }).await? {
             Found::ShortOf(ranges) => Ok(ranges),
-            _ => Err(format!("shard {shard} gave an answer of another kind")),
+            _ => Err(format!("unexpected response type from shard {shard}")),
         }
     }
 

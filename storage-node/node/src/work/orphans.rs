@@ -161,7 +161,7 @@ async fn walk(context: &WorkContext, device: DeviceId, blobs: u64, name: &str) -
         }
         context.board.state(
             name,
-            format!("looked at {looked} of {blobs}, {} unreferenced", collected.len()),
+            format!("scanned {looked} of {blobs}, {} unreferenced", collected.len()),
         );
         tokio::time::sleep(context.options.orphan_pause).await;
     }
@@ -169,16 +169,16 @@ async fn walk(context: &WorkContext, device: DeviceId, blobs: u64, name: &str) -
     context.board.change(name, |line| line.asks = None);
     context
         .board
-        .state(name, format!("looked at {looked} blobs, removed {removed}"));
+        .state(name, format!("scanned {looked} blobs, removed {removed}"));
     Ok(removed)
 }
 
 fn stop_and_ask(context: &WorkContext, device: DeviceId, name: &str, found: u64, blobs: u64) -> u64 {
     let asks = format!(
-        "at least {found} of {blobs} blobs look unreferenced and nothing was removed: check that the metadata is whole \
-         and newest, then approve with `halo admin device approve-orphans {device}`"
+        "at least {found} of {blobs} blobs look unreferenced and nothing was removed: check that the metadata is \
+         complete and current, then approve with `halo admin device approve-orphans {device}`"
     );
-    tracing::error!(%device, found, blobs, "too much looks unreferenced; orphan collection stops and asks");
+    tracing::error!(%device, found, blobs, "too many blobs look unreferenced; orphan collection is waiting for approval");
     context.board.change(name, |line| line.asks = Some(asks));
     context.board.state(name, "stopped");
     0
@@ -193,14 +193,15 @@ async fn metadata_was_restored(context: &WorkContext) -> Result<bool, String> {
     };
     match context.ask(ShardId::SYSTEM, query).await? {
         Found::Record(record) => Ok(record.is_some()),
-        _ => Err("the system shard's answer has the wrong kind".to_owned()),
+        _ => Err("unexpected response type from the system shard".to_owned()),
     }
 }
 
 fn ask_after_restore(context: &WorkContext, device: DeviceId, name: &str) -> u64 {
     let asks = format!(
-        "the metadata was restored from a backup and nothing is collected: check that all is there, then run `halo admin \
-         metadata accept`, or `halo admin device approve-orphans {device}` for one walk over this device"
+        "the metadata was restored from a backup, so orphan collection is paused: check that no objects are missing, \
+         then run `halo admin metadata accept`, or `halo admin device approve-orphans {device}` for one scan of this \
+         device"
     );
     context.board.change(name, |line| line.asks = Some(asks));
     context.board.state(name, "stopped");

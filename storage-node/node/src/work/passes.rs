@@ -120,8 +120,9 @@ fn waits_for(notes: &[ShardCheck], not_begun: &[ShardId]) -> Option<String> {
     let silent: BTreeSet<&DeviceId> = notes.iter().flat_map(|note| &note.silent).collect();
     if !silent.is_empty() {
         return Some(format!(
-            "a response from {}, which may hold data that no other disk has: bring each back, or give it up with `halo \
-             admin device fail NUMBER`, or put an empty disk in its place and run `halo admin device replace NUMBER`",
+            "a response from {}, which may hold data that no other disk has: bring each back, or mark it as failed \
+             with `halo admin device fail NUMBER`, or put an empty disk in its place and run `halo admin device \
+             replace NUMBER`",
             named("device", silent.into_iter())
         ));
     }

@@ -120,7 +120,7 @@ impl WorkContext {
             seen,
             ..Copies::default()
         };
-        let (mut good, mut why) = (None, "it does not answer".to_owned());
+        let (mut good, mut why) = (None, "it is unreachable".to_owned());
         loop {
             match copies.next() {
                 Step::Fetch(device) => match self.fetch(device, key, length).await {

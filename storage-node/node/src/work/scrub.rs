@@ -269,9 +269,9 @@ async fn hand_to_repair(
 /// The status line of a device's scrub.
 fn line(note: &ScrubNote) -> String {
     let last = match &note.last {
-        None => "no whole pass yet".to_owned(),
+        None => "no full pass yet".to_owned(),
         Some(last) => format!(
-            "the last whole pass read {} blobs, {} bytes, {} damaged",
+            "the last full pass read {} blobs, {} bytes, {} damaged",
             last.blobs, last.bytes, last.damaged
         ),
     };

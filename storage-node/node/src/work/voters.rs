@@ -144,7 +144,7 @@ async fn round(cluster: &impl Cluster, board: &WorkBoard) {
 /// The status line when nothing can be changed.
 fn resting(view: &View) -> String {
     match view.topology.misplaced(&view.shards) {
-        0 => format!("{} shards are in their places", view.shards.len()),
+        0 => format!("the voters of {} shards are placed correctly", view.shards.len()),
         count => format!("the voters of {count} shards cannot move until another node is up or added"),
     }
 }

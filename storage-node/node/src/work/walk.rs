@@ -62,7 +62,7 @@ impl WorkContext {
     pub(super) async fn summary_unless_busy(&self, shard: ShardId) -> Result<Summary, String> {
         let summary = self.summary(shard).await?;
         if summary.short_chunks.saturating_sub(summary.lost_chunks) >= SHORT_MAX {
-            return Err(format!("resting while repair of shard {shard} is busy"));
+            return Err(format!("paused while repair of shard {shard} is busy"));
         }
         Ok(summary)
     }

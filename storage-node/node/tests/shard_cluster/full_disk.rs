@@ -306,5 +306,5 @@ async fn dur_5_another_store_is_not_opened_in_place_of_the_one_that_was_full() {
     faults.set_full(false);
     set_space(&cluster, id, Some(DiskSpace::UNKNOWN));
     let why = cluster.until("it is looked at", || node.status().quarantine).await;
-    assert!(why.contains("is an old one"), "{why}");
+    assert!(why.contains("is outdated"), "{why}");
 }

@@ -175,7 +175,7 @@ async fn sec_1_a_raft_message_counts_only_from_the_node_that_it_names() {
         for node in others {
             let peer = Peer { node, process: 1 };
             let answer = cluster.node(to).serve(&peer, kind, body.clone()).await.unwrap();
-            taken += usize::from(!String::from_utf8_lossy(&answer).contains("not the node it says"));
+            taken += usize::from(!String::from_utf8_lossy(&answer).contains("not the node it claims to be"));
         }
         assert_eq!(taken, 1, "{kind:?}");
     }

@@ -114,7 +114,7 @@ async fn dur_5_a_node_that_had_joined_again_before_is_given_up_as_well() {
     overwrite(&cluster, "after").await;
     let shards = cluster.open(joined).await;
     let reason = quarantined(&cluster, joined).await;
-    assert!(reason.contains("given up"), "{reason}");
+    assert!(reason.contains("abandoned"), "{reason}");
     let incarnation = shards.identity().unwrap().incarnation;
     let welcomed = cluster
         .node(KEPT)
@@ -188,7 +188,7 @@ async fn dur_5_all_nodes_refuse_the_stores_that_a_recovery_gives_up() {
         for (lost, store) in gone.into_iter().zip(stores) {
             let welcomed = cluster.node(node).welcome(lost, store, &BTreeSet::new()).await;
             let refused = welcomed.expect_err("the store that was given up is known").to_string();
-            assert!(refused.contains("given up"), "{refused}");
+            assert!(refused.contains("abandoned"), "{refused}");
         }
     }
     cluster.stop(SURVIVOR).await;

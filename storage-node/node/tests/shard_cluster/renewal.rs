@@ -198,7 +198,7 @@ async fn dur_5_a_living_store_is_not_dismissed() {
     assert!(
         refused
             .as_ref()
-            .is_err_and(|fault| fault.to_string().contains("is alive")),
+            .is_err_and(|fault| fault.to_string().contains("is already running")),
         "{refused:?}"
     );
     let refused = cluster.node(leader).welcome(living, 1, &BTreeSet::new()).await;

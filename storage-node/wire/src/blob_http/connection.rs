@@ -103,7 +103,7 @@ impl Connection {
     async fn read_ahead(&mut self) -> io::Result<()> {
         let room = AHEAD_BYTES_MAX - self.ahead.len();
         if room == 0 {
-            return Err(malformed("a head is too long"));
+            return Err(malformed("the HTTP headers are too long"));
         }
         self.ahead.reserve(room);
         match self.socket.read_buf(&mut (&mut self.ahead).limit(room)).await? {
@@ -248,7 +248,7 @@ pub fn fuzz(bytes: &[u8]) -> String {
         (Ok(Some((request, _))), _) => request.into_parts().0.headers,
         (_, Ok(Some((answer, _)))) => answer.into_parts().0.headers,
         (Err(request), Err(answer)) => return format!("{request}, {answer}"),
-        _ => return "not whole".to_owned(),
+        _ => return "incomplete headers".to_owned(),
     };
     let again = parse_answer(&encode_head("HTTP/1.1 200 OK".to_owned(), &headers, None));
     assert!(matches!(again, Ok(Some((again, _))) if *again.headers() == headers));

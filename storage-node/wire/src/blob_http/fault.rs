@@ -10,7 +10,7 @@ pub enum BlobClientError {
     #[error("no connection: {0}")]
     Refused(String),
     /// The connection broke, or the answer makes no sense; a write may have happened.
-    #[error("no answer: {0}")]
+    #[error("no response: {0}")]
     Broken(String),
     /// The node answered with a fault.
     #[error("{1}")]

@@ -51,7 +51,7 @@ impl From<io::Error> for Failure {
         match error.kind() {
             io::ErrorKind::TimedOut => Self(Fault::Slow, "the body did not arrive in time".to_owned()),
             io::ErrorKind::InvalidData => Self(Fault::Malformed, error.to_string()),
-            _ => bad(&format!("the body broke off: {error}")),
+            _ => bad(&format!("the body was interrupted: {error}")),
         }
     }
 }
@@ -129,10 +129,14 @@ impl Handlers {
         let path = request.uri().path();
         let rest = path.strip_prefix("/v1/devices/").ok_or_else(|| bad("no such path"))?;
         let (id, what) = rest.split_once('/').ok_or_else(|| bad("no such path"))?;
-        let id = DeviceId(id.parse().map_err(|_| bad("the device id is no number"))?);
+        let id = DeviceId(id.parse().map_err(|_| bad("the device id is not a number"))?);
         let device = self.devices.get(id);
-        let device =
-            device.ok_or_else(|| Failure(Fault::NoSuchDevice, format!("device {id} does not serve on this node")))?;
+        let device = device.ok_or_else(|| {
+            Failure(
+                Fault::NoSuchDevice,
+                format!("device {id} is not in service on this node"),
+            )
+        })?;
         let key = what.strip_prefix("blobs/").map(parse_key);
         let key = key.map(|key| key.ok_or_else(|| bad("the key is malformed")));
         let work = match (request.method(), key.transpose()?) {
@@ -297,7 +301,7 @@ fn body_length(from: &Connection, at_most: usize) -> Result<usize, Failure> {
         length if length <= at_most => Ok(length),
         length => Err(Failure(
             Fault::TooLarge,
-            format!("{length} bytes are more than {at_most}"),
+            format!("{length} bytes exceed the limit of {at_most}"),
         )),
     }
 }
@@ -309,7 +313,7 @@ async fn admit(pool: &Arc<Semaphore>, bytes: usize) -> Result<OwnedSemaphorePerm
         Ok(Ok(room)) => Ok(room),
         _ => Err(Failure(
             Fault::Busy,
-            "the node's pool of body bytes is empty".to_owned(),
+            "the node's memory pool for bodies is exhausted".to_owned(),
         )),
     }
 }
@@ -320,7 +324,7 @@ async fn read_blob(key: BlobKey, from: &mut Connection) -> Result<Blob, Failure>
     let len = head.header.len;
     // MEM-1: memory is taken for bytes that were admitted only, whatever the head says.
     if head.first_frame != 0 || head.frame_crcs.len() != frames_of(len) || from.unread() != Some(len as usize) {
-        let why = "head and payload do not fit each other";
+        let why = "the header and payload do not match";
         return Err(Failure(Fault::Malformed, why.to_owned()));
     }
     let mut payload = ArrivingPayload::new(key.id, len);
@@ -337,7 +341,7 @@ async fn read_blob(key: BlobKey, from: &mut Connection) -> Result<Blob, Failure>
 
 async fn read_blob_head(from: &mut Connection) -> Result<Head, Failure> {
     let malformed = || {
-        let why = "the body does not begin with a blob's head";
+        let why = "the body does not begin with a blob header";
         Failure(Fault::Malformed, why.to_owned())
     };
     let fixed = from.read_exact(FIXED_BYTES).await?;

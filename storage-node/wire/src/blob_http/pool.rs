@@ -101,9 +101,9 @@ impl Pool {
         };
         let length = connection.unread().filter(|length| *length <= at_most);
         let length =
-            length.ok_or_else(|| BlobClientError::Broken("the answer has no length, or is too long".to_owned()))?;
+            length.ok_or_else(|| BlobClientError::Broken("the response has no length, or is too long".to_owned()))?;
         let body = connection.read_exact(length).await;
-        let body = body.map_err(|e| BlobClientError::Broken(format!("the answer broke off: {e}")))?;
+        let body = body.map_err(|e| BlobClientError::Broken(format!("the response was interrupted: {e}")))?;
         node.keep(connection);
         Ok(answer.map(|()| body))
     }

@@ -292,7 +292,7 @@ fn header_of(answer: &http::response::Parts) -> Result<BlobHeader, BlobClientErr
 }
 
 fn senseless() -> BlobClientError {
-    BlobClientError::Broken("the answer makes no sense".to_owned())
+    BlobClientError::Broken("the response is invalid".to_owned())
 }
 
 fn fault_of(response: &Response<Bytes>) -> Option<BlobClientError> {

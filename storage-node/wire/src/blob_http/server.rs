@@ -177,14 +177,14 @@ async fn connection(tcp: TcpStream, server: Arc<Server>, stop: CancellationToken
     };
     let socket = match accepted(tcp, &door).await {
         Ok((socket, _, Channel::Blobs)) => socket,
-        Ok(_) => return tracing::debug!("calls are taken at another port"),
+        Ok(_) => return tracing::debug!("RPC requests use another port"),
         Err(why) => return tracing::debug!(%why, "a blob connection was refused"),
     };
     let Some(Ok(_place)) = stop.run_until_cancelled(server.places.acquire()).await else {
         return;
     };
     if let Err(e) = converse(Connection::new(socket), &server.handlers, &stop).await {
-        tracing::debug!(error = %e, "a blob connection ended");
+        tracing::debug!(error = %e, "a blob connection closed");
     }
 }
 

@@ -46,7 +46,11 @@ async fn a_certificate_that_keeps_processes_apart_is_named_with_what_to_do() {
     let (node, proxy) = (Role::Storage(NODE), Role::Proxy);
     let good = |role| certified(&ours, role, |_| {});
     for (me, service, words) in [
-        (good(proxy), certified(&ours, node, ended), "its certificate has ended"),
+        (
+            good(proxy),
+            certified(&ours, node, ended),
+            "its certificate has expired",
+        ),
         (
             good(proxy),
             certified(&ours, node, future),
@@ -55,7 +59,7 @@ async fn a_certificate_that_keeps_processes_apart_is_named_with_what_to_do() {
         (
             good(proxy),
             certified(&theirs, node, |_| {}),
-            "not of this process's CA",
+            "not signed by this process's CA",
         ),
         (
             good(proxy),
@@ -65,12 +69,12 @@ async fn a_certificate_that_keeps_processes_apart_is_named_with_what_to_do() {
         (
             certified(&ours, proxy, ended),
             good(node),
-            "this process's certificate has ended",
+            "this process's certificate has expired",
         ),
         (
             theirs.credentials(proxy, proxy, &ours),
             good(node),
-            "this process's certificate is not of its CA",
+            "this process's certificate is not signed by its CA",
         ),
         (
             ours.credentials(proxy, node, &ours),
@@ -98,8 +102,8 @@ async fn whoever_does_not_answer_is_named_with_all_addresses() {
     caller.book().record(NODE, address);
     let said = echo(&caller, CallKind::Propose, "x").await.unwrap_err().at(&[]);
     assert!(
-        said.starts_with(&format!("node 3 at {configured} does not answer: ")),
+        said.starts_with(&format!("node 3 at {configured} is unreachable: ")),
         "{said}"
     );
-    assert!(said.contains(&format!("; {recorded} does not answer: ")), "{said}");
+    assert!(said.contains(&format!("; {recorded} is unreachable: ")), "{said}");
 }

@@ -61,7 +61,10 @@ impl ComparePass<'_> {
             }
             context.board.state(
                 &self.name,
-                format!("surplus: sent {} home, dropped {}", tally.sent, tally.dropped),
+                format!(
+                    "surplus: moved {} to their primaries, dropped {}",
+                    tally.sent, tally.dropped
+                ),
             );
             tokio::time::sleep(context.options.repair_pause).await;
         }

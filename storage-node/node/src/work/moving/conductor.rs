@@ -84,7 +84,7 @@ async fn look(context: &WorkContext, policy: PolicyId, known: &mut Option<Receiv
     let epoch = state.current.epoch;
     if state.phase == Phase::Settled {
         *known = None;
-        context.board.state(&name(policy), "no change is under way");
+        context.board.state(&name(policy), "no change is in progress");
         return Ok(());
     }
     if known.as_ref().is_none_or(|(of, _)| *of != epoch) {
@@ -130,7 +130,8 @@ async fn raise_fences(context: &WorkContext, policy: PolicyId, epoch: u64) -> Re
     if !behind.is_empty() {
         let behind: Vec<String> = behind.iter().map(ToString::to_string).collect();
         return Err(format!(
-            "node {} runs a release that does not know fences: upgrade it, or remove it with `halo admin node remove`",
+            "node {} runs a release that does not support fences: upgrade it, or remove it with `halo admin node \
+             remove`",
             behind.join(", ")
         ));
     }
@@ -147,7 +148,7 @@ async fn raise_fences(context: &WorkContext, policy: PolicyId, epoch: u64) -> Re
     changed.await.map_err(|e| e.to_string())?;
     tracing::info!(
         epoch,
-        "all copies are made and no shard takes commits of the ring before; sweeping"
+        "all copies are in place and no shard accepts commits for the previous ring; sweeping"
     );
     Ok(())
 }
@@ -160,7 +161,7 @@ async fn retire(context: &WorkContext, policy: PolicyId, epoch: u64) -> Result<(
         .map_err(|e| e.to_string())?;
     let changed = client.change_ring(policy, SHARD_DEADLINE, |state, now_ms| Ok(state.retired(epoch, now_ms)));
     let state = changed.await.map_err(|e| e.to_string())?;
-    tracing::info!(epoch, "the change of the ring is done");
+    tracing::info!(epoch, "the ring change is complete");
     context.board.done(&name(policy), 1);
     tidy(context, policy, &old, &state).await
 }

@@ -184,7 +184,7 @@ fn enough(scope: &Scope, answering: &[DeviceId]) -> Result<(), String> {
             ),
         };
         Err(format!(
-            "only {counted} of {} needed holders answer: {way_out}",
+            "only {counted} of {} required source devices respond: {way_out}",
             scope.needed
         ))
     }
@@ -328,7 +328,7 @@ async fn copy_one(
     }
     if job.store.usage().fill_permille() >= FULL_PERMILLE {
         return Err(format!(
-            "device {} is 85 % full: make room, or abort the change",
+            "device {} is 85 % full: free some space, or abort the change",
             job.device
         ));
     }

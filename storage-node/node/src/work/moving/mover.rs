@@ -185,7 +185,7 @@ impl Turn {
         context.board.state(
             &name,
             format!(
-                "{phase:?}: {done} of {} partitions, {} wait",
+                "{phase:?}: {done} of {} partitions, {} waiting",
                 self.progress.total,
                 self.waiting.len()
             ),

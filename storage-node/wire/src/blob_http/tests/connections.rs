@@ -211,7 +211,7 @@ async fn a_node_of_release_0_1_that_closes_behind_its_refusal_is_understood() {
 
 #[tokio::test]
 async fn mem_1_an_answer_that_is_too_long_or_breaks_off_is_none() {
-    for (length, why) in [(BODY_BYTES_MAX + 1, "too long"), (100, "broke off")] {
+    for (length, why) in [(BODY_BYTES_MAX + 1, "too long"), (100, "was interrupted")] {
         let client = curt_node(format!("HTTP/1.1 200 OK\r\ncontent-length: {length}\r\n\r\nab")).await;
         let read = client.read(NODE, DEVICE, blob(0, 1).key, 0..1, Purpose::Serve).await;
         assert!(
