@@ -164,7 +164,7 @@ impl Store {
         let metadata = &self.inner.planes.metadata;
         if let Some(old) = metadata.nodes_below(LEVEL_OF_RECORDS, cx.deadline).await?.first() {
             return Err(StoreError::Unavailable(format!(
-                "node {old} runs a release that does not know records of buckets: update it first; nothing was changed"
+                "node {old} runs a release without bucket records: upgrade it first; nothing was changed"
             )));
         }
         self.inner.records_known.store(true, Ordering::Relaxed);

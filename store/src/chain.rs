@@ -97,7 +97,9 @@ impl<R: ReadsAlong> Chain<R> {
         match std::mem::replace(&mut self.link, Link::Broken) {
             Link::Idle(reader) => Ok(reader),
             Link::Busy(task) => task.await.map_err(|_| stopped())?,
-            Link::Broken => Err(StoreError::Internal("whoever read along was given up".into())),
+            Link::Broken => Err(StoreError::Internal(
+                "a task that inspects the body was cancelled".into(),
+            )),
         }
     }
 
@@ -117,7 +119,7 @@ impl<R: ReadsAlong> Chain<R> {
 }
 
 fn stopped() -> StoreError {
-    StoreError::Internal("a task that read along stopped".into())
+    StoreError::Internal("a task that inspects the body stopped".into())
 }
 
 /// A body's digests, taken chunk by chunk, each chunk while it is on its way to the devices.

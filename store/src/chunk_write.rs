@@ -167,7 +167,7 @@ impl ChunkWrite {
         let outcome = if result.is_ok() { "stored" } else { "failed" };
         metrics::counter!(REPLICA_WRITES, "outcome" => outcome).increment(1);
         if let Err(error) = &result {
-            tracing::debug!(%device, %error, "a device did not take a chunk");
+            tracing::debug!(%device, %error, "a chunk could not be written to a device");
         }
         (device, result)
     }
@@ -181,7 +181,7 @@ impl ChunkWrite {
 
     fn fail(&self, copies: usize, last: Option<BlobError>) {
         metrics::counter!(NO_QUORUM).increment(1);
-        let why = last.map_or_else(|| "no device takes writes".to_owned(), |error| error.to_string());
+        let why = last.map_or_else(|| "no device accepts writes".to_owned(), |error| error.to_string());
         let text = match self.placement.rule() {
             None => {
                 let needed = self.placement.required();

@@ -106,7 +106,7 @@ pub(crate) fn of_parts<'a>(
 fn combined<'a>(algorithm: ChecksumAlgorithm, parts: impl Iterator<Item = &'a PartRow>) -> Result<Vec<u8>, StoreError> {
     let Sum::Crc(crc, empty) = Sum::new(algorithm) else {
         return Err(StoreError::InvalidRequest(
-            "this checksum cannot cover the whole of a multipart object".into(),
+            "this checksum algorithm does not support full-object checksums of multipart uploads".into(),
         ));
     };
     let mut whole = empty.finalize();

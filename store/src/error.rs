@@ -35,7 +35,7 @@ pub enum StoreError {
     #[error("no such upload")]
     NoSuchUpload,
     /// The condition did not hold.
-    #[error("the precondition does not hold")]
+    #[error("the precondition failed")]
     PreconditionFailed,
     /// The bucket's name belongs to another project.
     #[error("the bucket name is taken")]
@@ -64,7 +64,7 @@ pub enum StoreError {
     #[error("the body is too large")]
     EntityTooLarge,
     /// The checksum expected at Complete differs from the parts' bytes.
-    #[error("the checksum differs")]
+    #[error("the checksum does not match")]
     BadDigest,
     /// The request breaks a rule that no state can cure.
     #[error("the request is invalid: {0}")]
@@ -73,10 +73,10 @@ pub enum StoreError {
     #[error("the range is not within the object")]
     InvalidRange,
     /// The request does not fit the state of the bucket or upload.
-    #[error("the state does not allow it: {0}")]
+    #[error("not allowed in the current state: {0}")]
     InvalidState(String),
     /// The body was shorter or longer than declared; nothing was stored.
-    #[error("the body is not as long as declared")]
+    #[error("the body does not match its declared length")]
     IncompleteBody,
     /// The edge refused the body at its end; nothing was stored.
     #[error(transparent)]
@@ -88,7 +88,7 @@ pub enum StoreError {
     #[error(transparent)]
     Body(#[from] BodyError),
     /// The bucket, or its project, may not hold that much.
-    #[error("the quota has no room for it")]
+    #[error("the quota is exceeded")]
     QuotaExceeded,
     /// A record stands otherwise than expected; its version now, 0 = absent.
     #[error("the record has version {version}")]
@@ -97,7 +97,7 @@ pub enum StoreError {
         version: u64,
     },
     /// A record of the bucket does not allow the change; nothing was changed.
-    #[error("a record does not allow it: {why}")]
+    #[error("the change conflicts with a bucket record: {why}")]
     RecordRefused {
         /// The first that did not, in the order of the changes.
         name: Vec<u8>,
@@ -105,13 +105,13 @@ pub enum StoreError {
         why: RecordRefusal,
     },
     /// Memory or a queue is at its limit; come back later. Nothing was done.
-    #[error("the limit of work in progress is reached")]
+    #[error("too many requests are in progress")]
     SlowDown,
     /// No quorum could be reached in time. A change may have happened or not, unless the text says otherwise.
     #[error("not available: {0}")]
     Unavailable(String),
     /// No good copy of some bytes is left; they are listed for the operator.
-    #[error("no good copy of the bytes is left")]
+    #[error("no good copy of the data is left")]
     Lost,
     /// A rule of ours is broken: a bug.
     #[error("internal error: {0}")]

@@ -232,7 +232,7 @@ impl Learned {
         match error {
             BlobError::Corrupt(_) | BlobError::BadFrames(_) => {
                 metrics::counter!(CORRUPT_COPIES).increment(1);
-                tracing::warn!(%device, blob = %key.id, "a damaged copy was met and not served");
+                tracing::warn!(%device, blob = %key.id, "a read skipped a corrupt copy");
                 self.bad.push(device);
             }
             BlobError::Absent(_) => {
@@ -244,7 +244,7 @@ impl Learned {
             }
             BlobError::Unreadable(..) => {
                 metrics::counter!(UNREADABLE_COPIES).increment(1);
-                tracing::warn!(%device, blob = %key.id, %error, "a copy was met that its disk does not read");
+                tracing::warn!(%device, blob = %key.id, %error, "a read skipped a copy that its disk cannot read");
                 self.bad.push(device);
                 // The next attempt may read it, so without another copy the chunk is not available, and not lost.
                 self.unreachable = Some(error);

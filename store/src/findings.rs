@@ -98,7 +98,7 @@ impl Findings {
                 .propose(finding.shard, request, command, TELLING_DEADLINE)
                 .await;
             if let Err(error) = told {
-                tracing::debug!(%blob, %error, "a finding could not be told");
+                tracing::debug!(%blob, %error, "could not report a bad copy for repair");
                 findings.told_ms.remove(&blob);
             }
             drop(turn);

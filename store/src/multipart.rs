@@ -145,7 +145,7 @@ impl Store {
         let kept = match (put.finish)(&written.digests)? {
             Some(kept) if checksum.is_some_and(|algorithm| algorithm != kept.algorithm) => {
                 return Err(StoreError::InvalidRequest(
-                    "the part's checksum is not of the upload's algorithm".into(),
+                    "the part's checksum does not use the upload's algorithm".into(),
                 ));
             }
             Some(kept) => Some(kept),
@@ -208,7 +208,9 @@ impl Store {
         number: u16,
     ) -> Result<Option<ChecksumAlgorithm>, StoreError> {
         if !(1..=PARTS_MAX).contains(&number) {
-            return Err(StoreError::InvalidRequest(format!("a part number is 1 to {PARTS_MAX}")));
+            return Err(StoreError::InvalidRequest(format!(
+                "the part number must be 1 to {PARTS_MAX}"
+            )));
         }
         let row = self.upload(cx, bucket, key, upload).await?;
         if row.state != UploadState::Open {
@@ -279,7 +281,7 @@ impl Store {
     ) -> Result<CompleteOutcome, StoreError> {
         if parts.is_empty() || parts.len() > usize::from(PARTS_MAX) {
             return Err(StoreError::InvalidRequest(format!(
-                "an object is made of 1 to {PARTS_MAX} parts"
+                "an object must have 1 to {PARTS_MAX} parts"
             )));
         }
         let row = self.upload(cx, bucket, &key, upload).await?;
@@ -370,12 +372,12 @@ impl Store {
         };
         if wanted.is_some_and(|wanted| wanted != (algorithm, kind)) {
             return Err(StoreError::InvalidRequest(
-                "the checksum is not of the upload's algorithm and type".into(),
+                "the checksum does not use the upload's algorithm and type".into(),
             ));
         }
         if kind == ChecksumKind::Composite && named.iter().any(|part| part.checksum.is_none()) {
             return Err(StoreError::InvalidRequest(
-                "the request names no checksum for some part".into(),
+                "the request lacks the checksum of a part".into(),
             ));
         }
         let rows = self.named_parts(cx, bucket, upload.id, named).await?;

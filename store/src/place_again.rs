@@ -72,7 +72,7 @@ impl Store {
                 Err(reason) => return Err(PlaneError::Unavailable { shard, reason }),
             }
         }
-        let reason = "the ring changed again and again".to_owned();
+        let reason = "the ring changed too often during the write".to_owned();
         Err(PlaneError::Unavailable { shard, reason })
     }
 
@@ -92,7 +92,7 @@ impl Store {
         let mut marks = std::pin::pin!(marks.buffer_unordered(MARKS_AT_ONCE));
         while let Some(marked) = marks.next().await {
             if let Err(error) = marked {
-                tracing::warn!(%write, %error, "chunks that lack copies are left for the nodes to find");
+                tracing::warn!(%write, %error, "could not mark under-replicated chunks for repair; the nodes will find them later");
                 return;
             }
         }
@@ -114,7 +114,7 @@ impl Store {
             return Ok(stored);
         }
         let again = self.place_again(&stored, stored.stream.ring_version).await;
-        again.map_err(|why| StoreError::Unavailable(format!("a disk was emptied while the body came in: {why}")))
+        again.map_err(|why| StoreError::Unavailable(format!("a disk was drained during the upload: {why}")))
     }
 
     async fn place_again(&self, stored: &Stored, fence: u64) -> Result<Stored, String> {
@@ -123,7 +123,7 @@ impl Store {
             .await
             .map_err(|e| e.to_string())?;
         if placement.ring_version() < fence {
-            return Err(format!("this process does not know ring {fence} yet"));
+            return Err(format!("this process has not received ring {fence} yet"));
         }
         let stream = Stream {
             ring_version: placement.ring_version(),
@@ -196,14 +196,14 @@ impl Store {
                 let deadline = self.inner.options.write_deadline;
                 match self.inner.planes.data.put_blob(device, blob.clone(), deadline).await {
                     Ok(()) => holders.push((number, device)),
-                    Err(error) => tracing::debug!(%device, %error, "a chunk could not be placed again here"),
+                    Err(error) => tracing::debug!(%device, %error, "a chunk could not be re-replicated to this device"),
                 }
             }
         }
         if placement.is_quorum(&holders) {
             Ok(holders)
         } else {
-            Err("a chunk could not be placed again on a write quorum of the live ring".to_owned())
+            Err("a chunk could not be re-replicated to a write quorum of the live ring".to_owned())
         }
     }
 
@@ -242,7 +242,7 @@ impl Store {
                         payload: slice.payload.into(),
                     });
                 }
-                Ok(_) => why = format!("device {device} holds a damaged copy"),
+                Ok(_) => why = format!("device {device} holds a corrupt copy"),
                 Err(error) => why = error.to_string(),
             }
         }

@@ -131,7 +131,7 @@ fn body_stream(store: Store, cx: RequestContext, bucket: Bucket, source: Source)
 
 fn inline(bytes: Option<Bytes>, range: &Range<u64>, size: u64) -> BodyStream {
     let bytes = bytes.filter(|bytes| bytes.len() as u64 == size);
-    let bytes = bytes.ok_or_else(|| StoreError::Internal("an inline object came without its bytes".into()));
+    let bytes = bytes.ok_or_else(|| StoreError::Internal("an inline object was returned without its data".into()));
     // An inline object's size fits a usize, and the range lies within it.
     let range = range.start as usize..range.end as usize;
     Box::pin(futures::stream::iter([bytes.map(|bytes| bytes.slice(range))]))

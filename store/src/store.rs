@@ -196,5 +196,5 @@ impl Inner {
 
 /// The answer of a shard to another question than the one asked.
 pub(crate) fn unexpected(what: &str) -> StoreError {
-    StoreError::Internal(format!("the shard's answer to {what} has the wrong kind"))
+    StoreError::Internal(format!("the shard's response to {what} has the wrong type"))
 }

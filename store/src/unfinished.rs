@@ -123,7 +123,7 @@ async fn take_back(started: &Started, data: &dyn DataPlane) {
         for batch in chunks.chunks(REMOVAL_BATCH) {
             let keys = batch.iter().map(|chunk| started.key(*chunk)).collect();
             if let Err(error) = data.remove_blobs(device, keys, REMOVAL_DEADLINE).await {
-                tracing::debug!(write = %started.write, %error, "blobs of a broken-off body are left to the collector");
+                tracing::debug!(write = %started.write, %error, "the blobs of an interrupted upload are left for garbage collection");
                 break;
             }
         }

@@ -31,8 +31,8 @@ pub fn end_old_uploads(
             let cx = RequestContext::new(id, String::new(), DEADLINE);
             match store.end_old_uploads(&cx, age).await {
                 Ok(0) => {}
-                Ok(count) => tracing::info!(count, "old uploads were ended that nobody finished"),
-                Err(error) => tracing::warn!(%error, "old uploads were not all ended"),
+                Ok(count) => tracing::info!(count, "aborted old incomplete multipart uploads"),
+                Err(error) => tracing::warn!(%error, "could not abort all old incomplete multipart uploads"),
             }
         }
     })

@@ -130,7 +130,7 @@ pub(crate) async fn create(
         .map_err(from_store)?;
     if policy.is_some_and(|policy| policy != bucket.info.policy) {
         let its = edge.store.policies().name_of(bucket.info.policy);
-        let text = format!("You own this bucket already, and it keeps its storage policy {its}");
+        let text = format!("You already own this bucket, and it keeps its storage policy {its}");
         return Err(error_with("BucketAlreadyOwnedByYou", text));
     }
     if created == Created::AlreadyOwned && &*edge.region != DEFAULT_REGION {

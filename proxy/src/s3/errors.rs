@@ -90,16 +90,16 @@ pub(crate) fn from_store(store_error: StoreError) -> S3Error {
         StoreError::Body(body) => error_with(body.code, body.message),
         StoreError::SlowDown => error("SlowDown"),
         StoreError::Unavailable(why) => {
-            tracing::debug!(why, "the cluster did not answer in time");
+            tracing::debug!(why, "a request to the cluster timed out");
             error("ServiceUnavailable")
         }
         StoreError::RecordConflict { .. } | StoreError::RecordRefused { .. } => error("OperationAborted"),
         StoreError::Lost => {
-            tracing::error!("no good copy of an object's bytes is left");
+            tracing::error!("an object's data is lost: no intact copy is left");
             error("InternalError")
         }
         StoreError::Internal(why) => {
-            tracing::error!(why, "the store broke a rule");
+            tracing::error!(why, "internal error in the object store");
             error("InternalError")
         }
     }
@@ -161,7 +161,9 @@ pub(crate) fn message(code: &str) -> &'static str {
         "InternalError" => "We encountered an internal error. Please try again.",
         "InvalidAccessKeyId" => "The access key ID you provided does not exist in our records.",
         "InvalidBucketName" => "The specified bucket is not valid.",
-        "InvalidChunkSizeError" => "A chunk of the request body is not as long as it says, or says no valid length.",
+        "InvalidChunkSizeError" => {
+            "A chunk of the request body does not match its declared length, or declares no valid length."
+        }
         "InvalidDigest" => "The Content-MD5 you specified was invalid.",
         "InvalidPart" => {
             "One or more of the specified parts could not be found. The part might not have been uploaded, or the specified entity tag might not have matched the part's entity tag."

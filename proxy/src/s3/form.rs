@@ -36,7 +36,7 @@ const MALFORMED: FormFault = FormFault(
 const NO_FILE: FormFault = FormFault("InvalidArgument", "POST requires exactly one file upload per request.");
 const TWICE: FormFault = FormFault(
     "InvalidArgument",
-    "Your POST request names a field twice; what its policy says of one could not hold for the other.",
+    "Your POST request contains a field twice; the policy can be checked against only one value.",
 );
 const TOO_LARGE: FormFault = FormFault(
     "MaxPostPreDataLengthExceededError",

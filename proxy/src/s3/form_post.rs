@@ -161,10 +161,10 @@ impl Forms {
 fn headers(fields: &Fields, host: &str) -> S3Result<HeaderMap> {
     let mut headers = HeaderMap::new();
     let mut put = |name: &str, value: &str| -> S3Result<()> {
-        let wrong = |_| invalid_argument(format!("The field {name} cannot be a header."));
+        let wrong = |_| invalid_argument(format!("The field {name} is not valid as an HTTP header."));
         let name: HeaderName = name
             .parse()
-            .map_err(|_| invalid_argument(format!("The field {name} cannot be a header.")))?;
+            .map_err(|_| invalid_argument(format!("The field {name} is not valid as an HTTP header.")))?;
         headers.insert(name, HeaderValue::from_bytes(value.as_bytes()).map_err(wrong)?);
         Ok(())
     };

@@ -157,7 +157,7 @@ impl Interpreter {
         let answer = async move {
             operations.call(inner).await.map_err(|cause| {
                 let cause: s3s::StdError = cause.into();
-                tracing::error!(%cause, "s3s could not answer");
+                tracing::error!(%cause, "s3s could not produce a response");
                 error("InternalError")
             })
         };

@@ -59,7 +59,7 @@ fn in_location(policies: &PolicyList, our_region: &str, location: &str) -> S3Res
     if region != our_region && (!region.bytes().all(plain) || region.starts_with('-')) {
         return Err(invalid_location("The specified location-constraint is not valid"));
     }
-    let unknown = "No storage policy of this cluster has the name behind the colon of the location-constraint";
+    let unknown = "No storage policy of this cluster has the name after the colon in the location-constraint";
     match name {
         Some(name) => named(policies, name).map(Some).ok_or_else(|| invalid_location(unknown)),
         // A bucket keeps its policy for life, so a forgotten colon must not pass.

@@ -365,7 +365,7 @@ impl http_body::Body for Bytes {
                         self.left = self.left.saturating_sub(bytes.len() as u64);
                         Frame::data(bytes)
                     })
-                    .inspect_err(|cause| tracing::warn!(%cause, "an answer was cut"))
+                    .inspect_err(|cause| tracing::warn!(%cause, "a response body was truncated"))
             })
         })
     }

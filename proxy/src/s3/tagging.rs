@@ -123,7 +123,7 @@ pub(crate) async fn set_first(edge: &Edge, caller: &Caller, bucket: &Bucket, tag
         Some(stored) if tags.iter().all(|tag| stored.contains(tag)) => Ok(()),
         Some(_) => Err(error_with(
             "BucketAlreadyOwnedByYou",
-            "You own this bucket already, and it keeps its tags. Change them with PutBucketTagging.",
+            "You already own this bucket, and it keeps its tags. Change them with PutBucketTagging.",
         )),
         None => {
             let set = edge.store.set_document(&caller.cx, bucket, DOCUMENT, Some(document));

@@ -181,7 +181,7 @@ impl<'a> Parser<'a> {
                     let encoding = declaration.encoding().transpose().map_err(|cause| cause.to_string())?;
                     let is_utf8 = encoding.is_none_or(|name| name.replace('-', "").eq_ignore_ascii_case("utf8"));
                     if !is_utf8 && !self.is_ascii {
-                        return Err("the document declares another encoding than UTF-8".to_owned());
+                        return Err("the document declares an encoding other than UTF-8".to_owned());
                     }
                     continue;
                 }

@@ -73,7 +73,7 @@ fn step(mut decoder: Decompress, packed: &[u8]) -> Result<(Option<Decompress>, u
     let used = usize::try_from(decoder.total_in() - before).unwrap_or(packed.len());
     let ended = status == Status::StreamEnd;
     if used == 0 && bytes.is_empty() && !ended {
-        return Err(damaged("the archive does not go on"));
+        return Err(damaged("decompression makes no progress"));
     }
     Ok(((!ended).then_some(decoder), used, bytes.into()))
 }
@@ -81,7 +81,7 @@ fn step(mut decoder: Decompress, packed: &[u8]) -> Result<(Option<Decompress>, u
 fn damaged(why: &str) -> BodyError {
     BodyError {
         code: "archive",
-        message: format!("the compression is damaged: {why}"),
+        message: format!("the compressed data is corrupt: {why}"),
     }
 }
 

@@ -270,7 +270,7 @@ fn range_of(request: &SwiftRequest, row: &ObjectRow, bytes: &Bytes) -> Result<Op
         Wanted::All => Ok(None),
         Wanted::Nothing => Err(refuse(StatusCode::RANGE_NOT_SATISFIABLE)),
         Wanted::Some(mut ranges) if ranges.len() == 1 => Ok(ranges.pop()),
-        Wanted::Some(_) => Err(bad_request("A copy takes one range")),
+        Wanted::Some(_) => Err(bad_request("A copy request accepts only one range")),
     }
 }
 

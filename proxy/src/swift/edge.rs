@@ -304,7 +304,7 @@ impl SwiftEdge {
 
 /// Told to who asks for an old token where there are none. `swift` shows the first 60 characters.
 const V1_IS_OFF: &str =
-    "v1_access_keys is off and v1_users_file is not set in [proxy.swift], so there are no tokens of this kind";
+    "v1 authentication is disabled: v1_access_keys is off and v1_users_file is not set in [proxy.swift]";
 
 /// Whose part of the room a request takes. A form is read before its signature is judged, so it names an account for
 /// nothing: all forms share one part, and leave room for others however many accounts they name (MEM-1).
@@ -467,7 +467,7 @@ impl Body for ResponseBody {
         };
         let piece = std::task::ready!(stream.poll_next_unpin(cx));
         Poll::Ready(piece.map(|piece| {
-            let bytes = piece.inspect_err(|cause| tracing::warn!(%cause, "an answer was cut"))?;
+            let bytes = piece.inspect_err(|cause| tracing::warn!(%cause, "a response body was truncated"))?;
             self.left = self.left.map(|left| left.saturating_sub(bytes.len() as u64));
             Ok(Frame::data(bytes))
         }))

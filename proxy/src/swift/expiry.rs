@@ -143,7 +143,7 @@ pub(crate) async fn sweep_forever(sweeper: Sweeper, every: Duration) {
         match sweep(&sweeper).await {
             Ok(0) => {}
             Ok(count) => tracing::info!(count, "expired objects were removed"),
-            Err(error) => tracing::warn!(%error, "expired objects were not all removed"),
+            Err(error) => tracing::warn!(%error, "could not remove all expired objects"),
         }
     }
 }

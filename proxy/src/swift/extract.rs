@@ -125,7 +125,9 @@ async fn make_container(
 ) -> Result<(), Refused> {
     if !known.contains_key(name) {
         if known.len() >= CONTAINERS_MAX {
-            return Err(bad_request("More than the allowed containers were made"));
+            return Err(bad_request(
+                "The archive has more containers than one request may create",
+            ));
         }
         let made = match request.swift.bucket(&request.cx, name).await {
             Ok(Some(_)) => Ok(()),
@@ -197,7 +199,7 @@ fn describe(file: &File, headers: &mut HeaderMap) -> Result<(), Refused> {
         };
         let (header, value) = (HeaderName::try_from(header), HeaderValue::from_bytes(value));
         let (Ok(header), Ok(value)) = (header, value) else {
-            return Err(bad_request("an attribute of the file cannot be metadata"));
+            return Err(bad_request("an attribute of the file is not valid as metadata"));
         };
         headers.insert(header, value);
     }
@@ -258,6 +260,6 @@ fn gunzip(body: Body) -> Body {
 fn unpacked(error: &std::io::Error) -> BodyError {
     BodyError {
         code: "archive",
-        message: format!("the compression is damaged: {error}"),
+        message: format!("the compressed data is corrupt: {error}"),
     }
 }

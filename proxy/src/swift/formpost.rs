@@ -90,7 +90,10 @@ impl Terms {
             _ => {
                 let header = HeaderName::try_from(name.replace('_', "-"));
                 let (Ok(header), Ok(value)) = (header, HeaderValue::from_str(&value)) else {
-                    return Err(refused(StatusCode::BAD_REQUEST, &format!("{name} is no header value")));
+                    return Err(refused(
+                        StatusCode::BAD_REQUEST,
+                        &format!("{name} is not a valid header value"),
+                    ));
                 };
                 self.headers.insert(header, value);
             }

@@ -275,7 +275,9 @@ pub(crate) async fn tell_when_kept(swift: Swift) {
         match tell_all_shards(&swift).await {
             Ok(true) => return,
             Ok(false) => {}
-            Err(error) => tracing::warn!(%error, "quotas and archives of containers are not known over S3 yet"),
+            Err(error) => {
+                tracing::warn!(%error, "container quotas and archive settings do not apply to S3 requests yet")
+            }
         }
         tokio::time::sleep(swift.options.sweep_every).await;
     }

@@ -208,7 +208,7 @@ pub(crate) async fn put_synced(request: &Arc<SwiftRequest>) -> Answer {
         |entry: &Entry| entry.data.is_some() || super::path::container_and_object(&quote(&entry.name)).is_some();
     let objects = entries.iter().filter(|entry| entry.data.is_none()).count();
     if entries.is_empty() || objects > SEGMENTS_MAX || !entries.iter().all(stands) {
-        return Err(bad_request("The manifest's lines name no segments.\n"));
+        return Err(bad_request("The manifest is not a valid list of segments.\n"));
     }
     let manifest = MadeManifest {
         etag: slo_etag(&entries),

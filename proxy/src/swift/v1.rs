@@ -59,7 +59,7 @@ struct Claims {
 
 /// Why a file of users is not one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("line {0} of the users is not `account user key [group …]`")]
+#[error("line {0} of the users file is not `account user key [group …]`")]
 pub struct BadUsers(usize);
 
 impl V1Auth {

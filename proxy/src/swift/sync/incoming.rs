@@ -58,7 +58,7 @@ pub(crate) async fn judge(request: &mut SwiftRequest) -> Result<(), Refused> {
         .find(|name| request.headers.contains_key(*name));
     if let Some(name) = other.or((!request.bare).then_some("a query")) {
         return Err(bad_request(format!(
-            "{name} is not allowed in a request of container sync"
+            "{name} is not allowed in a container sync request"
         )));
     }
     let written_ms = match request.header("x-timestamp") {

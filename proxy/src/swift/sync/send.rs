@@ -162,7 +162,7 @@ impl Errand {
 
 /// What the other side's refusal means for the rest of the queue.
 fn refused(method: &str, status: StatusCode) -> Failure {
-    let why = format!("{method} was answered with {}", status.as_u16());
+    let why = format!("{method} returned {}", status.as_u16());
     let everything = status.is_server_error()
         || matches!(
             status,

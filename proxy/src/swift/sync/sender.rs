@@ -40,10 +40,10 @@ pub(super) enum SendError {
     #[error("cannot connect to {0}: {1}")]
     Connect(String, std::io::Error),
     /// No connection in time.
-    #[error("no connection to {0} in time")]
+    #[error("connecting to {0} timed out")]
     Slow(String),
     /// The connection broke.
-    #[error("the connection broke: {0}")]
+    #[error("the connection failed: {0}")]
     Broken(#[from] hyper::Error),
     /// Nothing moved for too long.
     #[error("no progress for {} s", STALL_MAX.as_secs())]
@@ -52,7 +52,7 @@ pub(super) enum SendError {
     #[error("the request cannot be sent: {0}")]
     Request(#[from] http::Error),
     /// The authorities cannot be read, or the host's name cannot be in a certificate.
-    #[error("no TLS: {0}")]
+    #[error("cannot set up TLS: {0}")]
     Tls(String),
 }
 

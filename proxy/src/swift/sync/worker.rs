@@ -80,7 +80,7 @@ pub(crate) async fn round(swift: &Swift, holder: &str) -> Result<usize, StoreErr
                 let name = synced.name();
                 let work = Work::new(swift, holder, synced, version);
                 work.run().await.unwrap_or_else(|error| {
-                    tracing::warn!(bucket = name, %error, "container sync: the cluster itself did not answer");
+                    tracing::warn!(bucket = name, %error, "container sync: a request to the local cluster failed");
                     0
                 })
             })
@@ -324,7 +324,7 @@ impl<'a> Work<'a> {
                     .min(RETRY_MAX_MS);
                 if self.synced.failures == 0 {
                     let (project, container) = (&self.synced.project, &self.synced.container);
-                    tracing::warn!(project, container, why, "container sync does not get on");
+                    tracing::warn!(project, container, why, "container sync is stalled");
                 }
                 self.synced.failures = self.synced.failures.saturating_add(1);
                 // Not all at once after an outage: up to a quarter more.
