@@ -94,12 +94,13 @@ pub(crate) enum BadLine {
     #[error("has a byte-order mark (BOM), which hides the key from sshd; save the file as UTF-8 without BOM")]
     ByteOrderMark,
     #[error(
-        "has a no-break space (U+00A0), which sshd does not take for a space; use the .pub file, not a copy from a web page or document"
+        "has a no-break space (U+00A0), which sshd does not treat as a space; use the .pub file, not a copy from a \
+         web page or document"
     )]
     NoBreakSpace,
     #[error("has the character U+{:04X}, which sshd cannot read there; use the .pub file as ssh-keygen wrote it", u32::from(*.0))]
     Character(char),
-    #[error("has a key that is damaged or cut off; a key must stand on one line, as in its .pub file")]
+    #[error("has a key that is damaged or cut off; a key must be on one line, as in its .pub file")]
     Damaged,
     #[error(
         "has a DSA key or an RSA key of under 1024 bits, which sshd refuses; make a new one with `ssh-keygen -t ed25519`"

@@ -74,7 +74,7 @@ pub struct ImageTicket {
 
 /// The image service does not answer; another try may help.
 #[derive(Debug, thiserror::Error)]
-#[error("the image service does not answer: {0}")]
+#[error("the image service is unavailable: {0}")]
 pub struct CatalogUnavailable(pub String);
 
 /// The image as a machine of this flavor keeps it, or why it cannot be one of it.
@@ -82,7 +82,7 @@ pub(crate) fn bootable(image: &ImageFacts, flavor: &Flavor) -> Result<Image, Ref
     let refused = |why: String| Err(Refusal::BadRequest(why));
     if !image.active {
         return refused(format!(
-            "Image {} is not active: it has no data yet, or no more.",
+            "Image {} is not active: its data has not been uploaded yet, or is no longer available.",
             image.id
         ));
     }

@@ -45,7 +45,7 @@ pub(crate) enum LedgerError {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Uncommitted {
     /// A record stood in the way.
-    #[error("a record stands in the way: {0:?}")]
+    #[error("conflict with a record: {0:?}")]
     Obstacle(Obstacle),
     /// It holds more than one entry can.
     #[error("the entry is too large")]

@@ -26,10 +26,10 @@ pub(crate) enum Outcome {
 /// Judges a report of `host` about `server`.
 pub(crate) fn reported(server: &Server, host: &str, report: &Report, now_ms: u64) -> Outcome {
     let Some(placement) = server.placement.as_ref().filter(|_| server.is_on(host)) else {
-        return Outcome::Refused("the machine is on another host");
+        return Outcome::Refused("the VM is on another host");
     };
     if report.generation != placement.generation {
-        return Outcome::Refused("the machine has another generation by now");
+        return Outcome::Refused("the VM's generation has changed");
     }
     let mut after = Box::new(server.clone());
     after.updated_ms = now_ms;
@@ -49,8 +49,8 @@ pub(crate) fn reported(server: &Server, host: &str, report: &Report, now_ms: u64
             fail(&mut after, reason.clone(), now_ms);
         }
         Event::Deleted if server.wish == Wish::Delete => return Outcome::Gone,
-        Event::Deleted => return Outcome::Refused("the machine is not to be deleted"),
-        Event::Other => return Outcome::Refused("the report is about something that this release does not know"),
+        Event::Deleted => return Outcome::Refused("the VM is not marked for deletion"),
+        Event::Other => return Outcome::Refused("this release does not support the reported event"),
     }
     after.updated_ms = server.updated_ms;
     if *after == *server {
@@ -85,10 +85,10 @@ pub(crate) fn fail(server: &mut Server, message: String, now_ms: u64) {
 /// Only what is accepted here is ever started. From then on the machine may run, so it stays on this host.
 fn starting(server: &Server, mut placement: Placement, mut after: Box<Server>) -> Outcome {
     if server.wish != Wish::Run {
-        return Outcome::Refused("the machine is not to run");
+        return Outcome::Refused("the VM's desired state is not running");
     }
     if server.has_failed() {
-        return Outcome::Refused("this generation of the machine has failed");
+        return Outcome::Refused("this generation of the VM has failed");
     }
     if placement.started {
         return Outcome::Known;

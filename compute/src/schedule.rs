@@ -171,7 +171,7 @@ impl fmt::Display for NoHost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoneKnown => f.write_str("This cluster has no compute host yet."),
-            Self::NoneAnswers => f.write_str("No compute host answers at the moment."),
+            Self::NoneAnswers => f.write_str("No compute host is reachable at the moment."),
             Self::Unsupported(missing) => write!(
                 f,
                 "No compute host supports the image's {}. An operator can upgrade a host's agent, or install its UEFI firmware.",

@@ -77,8 +77,8 @@ pub(crate) const IMAGE_PROPERTIES: [&str; 2] = ["kernel_id", "ramdisk_id"];
 /// the body names another project.
 pub(crate) fn created(given: &Value, owner: &str, now_ms: u64) -> Result<(Option<ImageId>, About), Refusal> {
     let given = given.as_object();
-    let given =
-        given.ok_or_else(|| Refusal::BadRequest("The body is a JSON object that describes an image.".into()))?;
+    let given = given
+        .ok_or_else(|| Refusal::BadRequest("The request body must be a JSON object that describes an image.".into()))?;
     let id = given.get("id").map(|id| {
         let id = id.as_str().and_then(ImageId::parse);
         id.ok_or_else(|| Refusal::invalid("id", "it is not a UUID"))
@@ -109,7 +109,7 @@ pub(crate) fn is_own(name: &str) -> bool {
 
 /// Refuses more than may be said about one image.
 pub(crate) fn check_said(about: &About) -> Result<(), Refusal> {
-    let many = |what: &str| Refusal::TooLarge(format!("An image has {PROPERTIES_MAX} {what} at most."));
+    let many = |what: &str| Refusal::TooLarge(format!("An image can have at most {PROPERTIES_MAX} {what}."));
     if about.properties.len() > PROPERTIES_MAX {
         return Err(many("properties"));
     }
@@ -124,7 +124,7 @@ pub(crate) fn check_said(about: &About) -> Result<(), Refusal> {
     {
         let most = SAID_BYTES_MAX >> 10;
         return Err(Refusal::TooLarge(format!(
-            "The properties of an image have {most} KiB at most, and so have its tags."
+            "An image's properties are limited to {most} KiB, and so are its tags."
         )));
     }
     Ok(())
@@ -137,7 +137,7 @@ pub(crate) fn say(about: &mut About, name: &str, value: &Value) -> Result<(), Re
         "name" => about.name = text_or_null(name, value)?,
         "owner" => {
             let owner = text_or_null(name, value)?.filter(|owner| !owner.is_empty());
-            about.owner = owner.ok_or_else(|| invalid("it is not a project's id"))?;
+            about.owner = owner.ok_or_else(|| invalid("it is not a valid project id"))?;
             about.members.remove(&about.owner);
         }
         "visibility" => {
@@ -164,7 +164,7 @@ pub(crate) fn say(about: &mut About, name: &str, value: &Value) -> Result<(), Re
 fn say_more(properties: &mut BTreeMap<String, String>, name: &str, value: &Value) -> Result<(), Refusal> {
     if !(1..=NAME_CHARS_MAX).contains(&name.chars().count()) {
         return Err(Refusal::BadRequest(format!(
-            "The name of a property has 1 to {NAME_CHARS_MAX} characters."
+            "A property name must have 1 to {NAME_CHARS_MAX} characters."
         )));
     }
     let names_image = IMAGE_PROPERTIES.contains(&name);
@@ -172,10 +172,10 @@ fn say_more(properties: &mut BTreeMap<String, String>, name: &str, value: &Value
         // No image: as good as not said.
         Value::Null if names_image => drop(properties.remove(name)),
         Value::String(text) if names_image && ImageId::parse(text).is_none() => {
-            return Err(Refusal::invalid(name, "it is not the id of an image"));
+            return Err(Refusal::invalid(name, "it is not a valid image id"));
         }
         Value::String(text) => drop(properties.insert(name.to_owned(), text.clone())),
-        _ => return Err(Refusal::invalid(name, "the value of a property is a text")),
+        _ => return Err(Refusal::invalid(name, "a property value must be a string")),
     }
     Ok(())
 }
@@ -188,7 +188,7 @@ fn text_or_null(name: &str, value: &Value) -> Result<Option<String>, Refusal> {
             name,
             &format!("it has more than {NAME_CHARS_MAX} characters"),
         )),
-        _ => Err(Refusal::invalid(name, "it is not a text")),
+        _ => Err(Refusal::invalid(name, "it must be a string")),
     }
 }
 
@@ -236,14 +236,14 @@ pub(crate) fn disk_formats() -> Vec<&'static str> {
 pub(crate) fn tags(value: &Value) -> Result<BTreeSet<String>, Refusal> {
     let tags = value.as_array().map(|tags| tags.iter().map(Value::as_str));
     let tags: Option<BTreeSet<&str>> = tags.and_then(Iterator::collect);
-    let tags = tags.ok_or_else(|| Refusal::invalid("tags", "it is not a list of texts"))?;
+    let tags = tags.ok_or_else(|| Refusal::invalid("tags", "it must be a list of strings"))?;
     if tags
         .iter()
         .any(|tag| !(1..=NAME_CHARS_MAX).contains(&tag.chars().count()))
     {
         return Err(Refusal::invalid(
             "tags",
-            &format!("a tag has 1 to {NAME_CHARS_MAX} characters"),
+            &format!("a tag must have 1 to {NAME_CHARS_MAX} characters"),
         ));
     }
     Ok(tags.into_iter().map(str::to_owned).collect())
@@ -251,14 +251,15 @@ pub(crate) fn tags(value: &Value) -> Result<BTreeSet<String>, Refusal> {
 
 /// The format that the bytes are held to.
 pub(crate) fn declared(about: &About) -> Result<DiskFormat, Refusal> {
-    let lacks = |what: &str| Refusal::BadRequest(format!("The image needs a {what} before it takes data."));
+    let lacks = |what: &str| Refusal::BadRequest(format!("The image needs a {what} before data can be uploaded."));
     about
         .container_format
         .as_ref()
         .ok_or_else(|| lacks("container_format"))?;
     if SIGNATURE.iter().all(|name| about.properties.contains_key(*name)) {
         return Err(Refusal::BadRequest(
-            "The image is signed, and signatures are not verified here: make it without the img_signature properties."
+            "The image is signed, but signatures are not verified by this service: create it without the \
+             img_signature properties."
                 .into(),
         ));
     }

@@ -111,7 +111,7 @@ impl Images {
         if let (Some(report), Ok(None)) = (&upload.report, self.find(upload.image.id).await) {
             let failed = report.failed(&refusal.to_string(), self.clock.now_ms());
             if let Err(error) = self.change(vec![failed], None).await {
-                tracing::debug!(image = %upload.image.id, %error, "a task could not be ended");
+                tracing::debug!(image = %upload.image.id, %error, "could not mark a task as failed");
             }
         }
     }
@@ -129,7 +129,7 @@ impl Images {
         };
         let ends = |report: &Report, why: &str| Resumed::Ends(Some(report.failed(why, self.clock.now_ms())));
         if task.tries >= TRIES_MAX {
-            let why = "The process that fetched the image ended, three times.";
+            let why = "The import was interrupted three times because the process that ran it exited.";
             return Ok(ends(&Report::new(id, task), why));
         }
         let Some(seat) = self.fetches.admit(&image.about.owner, 0) else {
@@ -159,7 +159,7 @@ impl Images {
             Err(refusal @ Refusal::TooLarge(_)) => return Ok(ends(&report, &refusal.to_string())),
             Err(refusal) => return Err(refusal),
         };
-        tracing::info!(image = %upload.image.id, "an import whose process is gone begins anew");
+        tracing::info!(image = %upload.image.id, "restarting an import whose process is gone");
         let service = self.clone();
         self.options.running.spawn(async move {
             service.fetch_again(&upload, &limits).await;
@@ -202,7 +202,7 @@ fn bounded(body: Body, report: Option<Arc<Report>>) -> Body {
             let hours = TOTAL_MAX.as_secs() / 3600;
             return Err(BodyError {
                 code: "too-slow",
-                message: format!("The image did not come within {hours} h."),
+                message: format!("The image download did not finish within {hours} h."),
             });
         }
         if let Some(report) = &report {

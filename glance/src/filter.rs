@@ -52,7 +52,8 @@ impl Time {
             Some((*ways, time))
         });
         let (ways, time) = asked.unwrap_or((&[Ordering::Equal], text));
-        let why = "it is not a moment like 2026-01-31T12:00:00Z, behind one of gt: gte: lt: lte: eq: neq: or nothing";
+        let why = "it must be a timestamp such as 2026-01-31T12:00:00Z, optionally prefixed with \
+                   gt: gte: lt: lte: eq: or neq:";
         let ms = parse_moment(time).ok_or_else(|| Refusal::invalid(field, why))?;
         Ok(Self { ways, ms })
     }

@@ -39,8 +39,8 @@ fn not_staged(image: &Image) -> Refusal {
     let (id, status) = (image.id, image.content.state.status());
     let why = match status {
         "queued" => "stage its data first (PUT /v2/images/ID/stage)",
-        "uploading" => "its data still comes in",
-        _ => "only staged data is imported",
+        "uploading" => "its upload is still in progress",
+        _ => "only staged data can be imported",
     };
     Refusal::Conflict(format!("Image {id} is {status}: {why}."))
 }

@@ -78,7 +78,7 @@ impl Order {
         if !sort.is_empty() {
             if !keys.is_empty() || !directions.is_empty() {
                 return Err(Refusal::BadRequest(
-                    "Say the order with 'sort', or with 'sort_key' and 'sort_dir', not with both.".into(),
+                    "Use either 'sort', or 'sort_key' and 'sort_dir', but not both.".into(),
                 ));
             }
             let asked = sort.iter().flat_map(|sort| sort.split(',')).map(|asked| {
@@ -90,7 +90,7 @@ impl Order {
         let keys = if keys.is_empty() { vec!["created_at"] } else { keys };
         if directions.len() > 1 && directions.len() != keys.len() {
             return Err(Refusal::BadRequest(
-                "There must be one 'sort_dir', or as many as there are of 'sort_key'.".into(),
+                "There must be one 'sort_dir', or one for each 'sort_key'.".into(),
             ));
         }
         let direction = |at: usize| directions.get(at).or(directions.first()).copied().unwrap_or("desc");

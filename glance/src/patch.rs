@@ -68,7 +68,7 @@ pub(crate) struct Patch {
 impl Patch {
     pub(crate) fn parse(form: Form, body: &Value) -> Result<Self, Refusal> {
         let operations = body.as_array();
-        let operations = operations.ok_or_else(|| bad("The body is a JSON list of operations."))?;
+        let operations = operations.ok_or_else(|| bad("The request body must be a JSON list of operations."))?;
         let read = operations.iter().map(|operation| read(form, operation));
         Ok(Self {
             form,
@@ -86,7 +86,7 @@ impl Patch {
             match operation {
                 Operation::Add(place, value) => {
                     if self.form == Form::V20 && draft.has(place) {
-                        return Err(Refusal::Conflict(format!("{place} is already there: replace it.")));
+                        return Err(Refusal::Conflict(format!("{place} already exists: use 'replace'.")));
                     }
                     draft.put(place, value)?;
                 }
@@ -118,7 +118,7 @@ impl std::fmt::Display for Place {
         match self {
             Self::Field(name) => write!(f, "Property {name}"),
             Self::Tag(Some(at)) => write!(f, "Tag number {at}"),
-            Self::Tag(None) => write!(f, "The tag behind the last one"),
+            Self::Tag(None) => write!(f, "The tag after the last one"),
         }
     }
 }
@@ -126,10 +126,10 @@ impl std::fmt::Display for Place {
 fn read(form: Form, operation: &Value) -> Result<Operation, Refusal> {
     let given = operation
         .as_object()
-        .ok_or_else(|| bad("An operation is a JSON object."))?;
+        .ok_or_else(|| bad("An operation must be a JSON object."))?;
     let text = |name: &str| {
         let text = given.get(name).and_then(Value::as_str);
-        text.ok_or_else(|| Refusal::BadRequest(format!("An operation lacks '{name}', or it is not a text.")))
+        text.ok_or_else(|| Refusal::BadRequest(format!("An operation's '{name}' is missing or is not a string.")))
     };
     let (name, path) = match form {
         Form::V21 => (text("op")?, text("path")?),
@@ -139,7 +139,7 @@ fn read(form: Form, operation: &Value) -> Result<Operation, Refusal> {
                 .filter(|name| given.contains_key(*name));
             match (named.next(), named.next()) {
                 (Some(name), None) => (name, text(name)?),
-                _ => return Err(bad("An operation has exactly one of 'add', 'replace', 'remove'.")),
+                _ => return Err(bad("An operation must have exactly one of 'add', 'replace', 'remove'.")),
             }
         }
     };
@@ -157,7 +157,7 @@ fn read(form: Form, operation: &Value) -> Result<Operation, Refusal> {
             to: place,
         }),
         _ => Err(Refusal::BadRequest(format!(
-            "There is no operation '{name}': it is one of add, replace, remove, move."
+            "Unknown operation '{name}': use add, replace, remove or move."
         ))),
     }
 }
@@ -223,7 +223,7 @@ impl Draft {
                 }
                 let tag = value
                     .as_str()
-                    .ok_or_else(|| Refusal::invalid("tags", "a tag is a text"))?;
+                    .ok_or_else(|| Refusal::invalid("tags", "a tag must be a string"))?;
                 self.tags.insert(at, tag.to_owned());
                 Ok(())
             }

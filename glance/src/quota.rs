@@ -185,7 +185,7 @@ impl Images {
             after = records.last().map(|(name, _)| name.clone());
             for (name, record) in records {
                 if let Err(error) = self.release_if_stale(name, &record).await {
-                    tracing::debug!(%error, "a claim could not be looked at");
+                    tracing::debug!(%error, "could not check a quota claim");
                 }
             }
             if !more || after.is_none() {

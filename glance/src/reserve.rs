@@ -57,7 +57,7 @@ async fn ask(asks: &mpsc::Sender<RoomRequest>, needed: u64) -> Option<u64> {
 fn refused() -> BodyError {
     BodyError {
         code: "no-room",
-        message: "There is no room for the rest of the body.".to_owned(),
+        message: "Could not reserve quota for the rest of the upload.".to_owned(),
     }
 }
 

@@ -157,7 +157,7 @@ pub(crate) fn claimant(name: &[u8]) -> Result<(ImageId, Attempt), Unreadable> {
         .strip_prefix(CLAIMS)
         .and_then(|ids| ids.split_first_chunk::<ID_BYTES>());
     let ids = ids.and_then(|(id, attempt)| Some((*id, attempt.try_into().ok()?)));
-    let (id, attempt) = ids.ok_or_else(|| unreadable(name, "its name has another form"))?;
+    let (id, attempt) = ids.ok_or_else(|| unreadable(name, "its name is malformed"))?;
     Ok((ImageId::from_bytes(id), Attempt::from_bytes(attempt)))
 }
 
@@ -414,7 +414,7 @@ impl Assembly {
     /// Takes the next record; answers the image that it completes.
     pub(crate) fn add(&mut self, name: &[u8], record: &Record) -> Result<Option<Image>, Unreadable> {
         let Some((id, part)) = parts_of(name) else {
-            return Err(unreadable(name, "its name has another form"));
+            return Err(unreadable(name, "its name is malformed"));
         };
         match part {
             ABOUT => {
@@ -450,7 +450,7 @@ fn parts_of(name: &[u8]) -> Option<(ImageId, u8)> {
 /// The image that a lease is for.
 pub(crate) fn leased(name: &[u8]) -> Result<ImageId, Unreadable> {
     let id = name.strip_prefix(LEASES).and_then(|id| id.try_into().ok());
-    let id = id.ok_or_else(|| unreadable(name, "its name has another form"))?;
+    let id = id.ok_or_else(|| unreadable(name, "its name is malformed"))?;
     Ok(ImageId::from_bytes(id))
 }
 

@@ -182,7 +182,7 @@ impl Images {
             return Ok(bucket.clone());
         };
         let policy = self.store.policies().id_of(name).ok_or_else(|| {
-            let why = format!("there is no storage policy {name}, which [image] names: see `halo admin policy list`");
+            let why = format!("the storage policy {name} set in [image] does not exist: see `halo admin policy list`");
             StoreError::Unavailable(why)
         })?;
         Ok(bucket.storing_under(policy))
@@ -230,9 +230,9 @@ impl Images {
                 },
             }),
             Err(error) => Err(over(&error).unwrap_or_else(|| match error {
-                StoreError::RecordRefused { .. } => Refusal::Conflict(format!(
-                    "The id {id} is taken: there is such an image, or there was one."
-                )),
+                StoreError::RecordRefused { .. } => {
+                    Refusal::Conflict(format!("The id {id} is taken by an existing or deleted image."))
+                }
                 error => error.into(),
             })),
         }
@@ -260,7 +260,7 @@ impl Images {
             if image.content.state.way() == Some(Way::Import)
                 && let Some((task_id, task)) = self.processing_task(id).await?
             {
-                let why = format!("Image {id} was deleted while its data came in; nothing of it is kept.");
+                let why = format!("Image {id} was deleted during its upload; the data was discarded.");
                 changes.push(Report::new(task_id, task).failed(&why, self.clock.now_ms()));
             }
             match self.change(changes, object).await {
@@ -326,7 +326,7 @@ impl Images {
             let status = image.content.state.status();
             let state = image.content.state.after(event.clone()).map_err(|_| {
                 Refusal::Forbidden(format!(
-                    "Image {id} is {status}; only one with data is deactivated or reactivated."
+                    "Image {id} is {status}; only an image with data can be deactivated or reactivated."
                 ))
             })?;
             if state == image.content.state {
@@ -414,7 +414,7 @@ pub(crate) fn key_of(id: ImageId) -> store::Key {
 }
 
 pub(crate) fn busy(id: ImageId) -> Refusal {
-    Refusal::Conflict(format!("The image {id} is being changed by others; try again."))
+    Refusal::Conflict(format!("The image {id} is being changed concurrently; try again."))
 }
 
 /// There is no such image, or none that the caller may know of.

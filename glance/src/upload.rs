@@ -89,7 +89,7 @@ impl Upload {
     fn gone(&self) -> Refusal {
         let id = self.image.id;
         Refusal::Gone(format!(
-            "Image {id} was deleted while its data came in, or its upload was given up; nothing of it is kept."
+            "Image {id} was deleted during its upload, or the upload was aborted; the data was discarded."
         ))
     }
 }
@@ -196,7 +196,7 @@ impl Images {
         match self.find(image.id).await {
             // Its format or owner is another one since it was read.
             Ok(Some(now)) if now.content.state == State::Queued => Refusal::Conflict(format!(
-                "Image {} was changed just now; begin the upload anew.",
+                "Image {} was changed concurrently; retry the upload.",
                 image.id
             )),
             Ok(Some(now)) => not_queued(&now),
@@ -284,7 +284,7 @@ impl Images {
                     None => {}
                 },
                 Err(error) => {
-                    tracing::warn!(image = %upload.image.id, %error, "a failed upload could not be ended yet");
+                    tracing::warn!(image = %upload.image.id, %error, "could not clean up a failed upload yet");
                 }
             }
             sleep(PAUSE).await;
@@ -328,7 +328,10 @@ impl Images {
     /// What is told about an image that has too many bytes.
     pub(crate) fn too_large(&self) -> Refusal {
         let most = self.options.image_bytes_max;
-        Refusal::TooLarge(format!("An image may have {most} bytes ({} GiB) at most.", most >> 30))
+        Refusal::TooLarge(format!(
+            "The image size is limited to {most} bytes ({} GiB).",
+            most >> 30
+        ))
     }
 }
 

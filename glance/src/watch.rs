@@ -39,7 +39,7 @@ impl Images {
                 self.forget_old_notes().await,
             ] {
                 if let Err(error) = tidied {
-                    tracing::debug!(%error, "what is left over could not be removed yet");
+                    tracing::debug!(%error, "could not remove leftover image records or data yet");
                 }
             }
         }
@@ -56,7 +56,7 @@ impl Images {
             looks.tick().await;
             if let Err(error) = self.look(&mut watch).await {
                 // As long as it lasts, every request says so too.
-                tracing::debug!(%error, "the uploads under way could not be looked at");
+                tracing::debug!(%error, "could not check the uploads in progress");
             }
         }
     }
@@ -67,7 +67,7 @@ impl Images {
         let ended = over.for_each_concurrent(ENDS_AT_ONCE, |(id, version)| async move {
             if let Err(error) = self.end(id, version).await {
                 // The others do not wait for it: it may never end.
-                tracing::debug!(image = %id, %error, "an upload whose process is gone could not be given up yet");
+                tracing::debug!(image = %id, %error, "could not yet abort an upload whose process is gone");
             }
         });
         ended.await;
@@ -96,7 +96,7 @@ impl Images {
             changes.extend(self.released(id).await?);
         }
         match self.change(changes, None).await {
-            Ok(_) => tracing::info!(image = %id, "an upload whose process is gone was given up"),
+            Ok(_) => tracing::info!(image = %id, "aborted an upload whose process is gone"),
             // It lives after all, or ended by itself.
             Err(StoreError::RecordRefused { .. }) => {}
             Err(error) => return Err(error.into()),

@@ -135,11 +135,11 @@ impl Directory {
             || !id.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b))
         {
             return Err(IdentityError::Invalid(
-                "a project id is 1 to 255 letters, digits, '-' and '_'",
+                "a project id must be 1 to 255 letters, digits, '-' and '_'",
             ));
         }
         if name.is_empty() || name.len() > NAME_BYTES_MAX {
-            return Err(IdentityError::Invalid("a project name is 1 to 255 bytes long"));
+            return Err(IdentityError::Invalid("a project name must be 1 to 255 bytes long"));
         }
         names::take(&self.records, PROJECTS, DEFAULT_DOMAIN, name, &id).await?;
         let created_ms = self.records.now_ms();
@@ -247,12 +247,12 @@ impl Directory {
             .all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b));
         if !plain || !ACCESS_KEY_CHARS_ALLOWED.contains(&access_key.len()) {
             return Err(IdentityError::Invalid(
-                "an access key is 3 to 128 letters, digits, '-', '_' and '.'",
+                "an access key must be 3 to 128 letters, digits, '-', '_' and '.'",
             ));
         }
         if !secret.bytes().all(|b| b.is_ascii_graphic()) || !SECRET_CHARS_ALLOWED.contains(&secret.len()) {
             return Err(IdentityError::Invalid(
-                "a secret key is 8 to 256 printable ASCII characters",
+                "a secret key must be 8 to 256 printable ASCII characters",
             ));
         }
         if is_service_project(project) || self.records.get::<ProjectRow>(PROJECTS, project).await?.is_none() {
@@ -315,7 +315,7 @@ impl Directory {
         };
         let sealed = Sealed::from_text(&row.secret).ok_or_else(|| unreadable("it is damaged"))?;
         let opened = self.sealer.open(access_key, &sealed);
-        opened.ok_or_else(|| unreadable("its secret is sealed with another key"))
+        opened.ok_or_else(|| unreadable("its secret is encrypted with another key"))
     }
 
     /// Who acts with a key now: its user with the roles they have in its project; the project itself, as a member, when

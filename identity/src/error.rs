@@ -35,7 +35,7 @@ pub enum IdentityError {
     #[error("too many passwords are being checked")]
     Busy,
     /// The directory of a domain did not answer; the caller may try again.
-    #[error("the directory of the domain did not answer: {0}")]
+    #[error("the request to the domain's LDAP directory failed: {0}")]
     Directory(String),
     /// The cluster did not answer; the caller may try again.
     #[error("reading or writing identity's records")]

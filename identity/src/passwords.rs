@@ -225,7 +225,7 @@ fn wait(queue: &Queue) -> Option<Job> {
 fn work_off(queue: &Queue, cost: HashCost) {
     // On Linux a thread has a priority of its own.
     if let Err(error) = rustix::process::nice(NICE) {
-        tracing::debug!(%error, "password hashing keeps its priority");
+        tracing::debug!(%error, "cannot lower the priority of password hashing");
     }
     while let Some(Job { password, work }) = wait(queue) {
         match work {

@@ -38,7 +38,7 @@ impl Identity {
         let opened = Sealed::from_text(&row.blob).and_then(|sealed| self.sealer.open(&name(id), &sealed));
         opened.ok_or_else(|| IdentityError::Unreadable {
             what: format!("credential {id}"),
-            why: "it is damaged or sealed with another key",
+            why: "it is damaged or encrypted with another key",
         })
     }
 }

@@ -30,7 +30,7 @@ impl Identity {
         loop {
             tokio::time::sleep(EVERY).await;
             if let Err(error) = self.sweep_once().await {
-                tracing::warn!(%error, "old revocations stay for now");
+                tracing::warn!(%error, "could not remove old revocations yet");
             }
         }
     }

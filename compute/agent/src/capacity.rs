@@ -59,7 +59,7 @@ pub fn virt_type(choice: VirtChoice) -> Result<VirtType, &'static str> {
     match choice {
         VirtChoice::Qemu => Ok(VirtType::Qemu),
         VirtChoice::Kvm if opens() => Ok(VirtType::Kvm),
-        VirtChoice::Kvm => Err("/dev/kvm does not open: virt_type must be auto or qemu here"),
+        VirtChoice::Kvm => Err("cannot open /dev/kvm: set virt_type to auto or qemu on this host"),
         VirtChoice::Auto if accelerates(&processor) && opens() => Ok(VirtType::Kvm),
         VirtChoice::Auto => Ok(VirtType::Qemu),
     }

@@ -105,7 +105,7 @@ pub enum ConfigError {
         source: std::io::Error,
     },
     /// It is no such TOML.
-    #[error("{path} is not a configuration of halo-agent")]
+    #[error("{path} is not a valid halo-agent configuration")]
     Syntax {
         /// The file.
         path: PathBuf,
@@ -199,21 +199,23 @@ impl Config {
         let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
         let cluster = &self.cluster;
         if !(1..=64).contains(&cluster.len()) || !cluster.bytes().all(plain) || cluster.starts_with('.') {
-            let problem = "1 to 64 letters, digits, '-', '_' and '.' are needed";
+            let problem = "must be 1 to 64 letters, digits, '-', '_' and '.'";
             return Err(value("cluster", problem.into()));
         }
         if !is_host_name(&self.host) {
-            let problem = "1 to 63 letters, digits, '-' and '_' are needed, as the compute service knows it";
+            let problem = "must be the name registered with the compute service: 1 to 63 letters, digits, '-' and '_'";
             return Err(value("host", problem.into()));
         }
         if !(1..=COMPUTE_MAX).contains(&self.compute.len()) {
-            return Err(value("compute", format!("1 to {COMPUTE_MAX} addresses are needed")));
+            return Err(value("compute", format!("must list 1 to {COMPUTE_MAX} addresses")));
         }
         for url in &self.compute {
-            let uri = url.parse().map_err(|_| value("compute", format!("{url} is no URL")))?;
+            let uri = url
+                .parse()
+                .map_err(|_| value("compute", format!("{url} is not a valid URL")))?;
             may_dial(&uri).map_err(|problem| value("compute", format!("{url}: {problem}")))?;
             if uri.scheme_str() == Some("https") && self.ca_file.is_none() {
-                return Err(value("ca_file", format!("{url} needs the authority that signed it")));
+                return Err(value("ca_file", format!("{url} needs the certificate of its CA")));
             }
         }
         for (key, path) in [("data", self.data()), ("runtime", self.runtime())] {
@@ -234,16 +236,16 @@ impl Config {
 /// # Errors
 /// With what is wrong with the address.
 pub fn may_dial(uri: &Uri) -> Result<(), &'static str> {
-    let host = uri.host().ok_or("the host is missing")?;
+    let host = uri.host().ok_or("the URL has no host")?;
     match uri.scheme_str() {
         Some("https") => Ok(()),
         Some("http") => {
             let address: Result<IpAddr, _> = host.trim_matches(['[', ']']).parse();
             let here = host == "localhost" || address.is_ok_and(|address| address.is_loopback());
             here.then_some(())
-                .ok_or("plain http works on this machine only, use https")
+                .ok_or("plain http is allowed only on loopback; use https")
         }
-        _ => Err("http or https is needed"),
+        _ => Err("the scheme must be http or https"),
     }
 }
 

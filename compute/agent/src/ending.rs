@@ -43,11 +43,11 @@ pub struct Ended {
 
 impl fmt::Display for Ended {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "machines shut down: {}", self.shut_down)?;
+        write!(f, "VMs shut down: {}", self.shut_down)?;
         if self.ended > 0 {
             write!(
                 f,
-                "; switched off, since they did not end by themselves: {}",
+                "; powered off because they did not shut down in time: {}",
                 self.ended
             )?;
         }
@@ -69,7 +69,7 @@ pub fn end_all(
     for id in &all {
         // A damaged record or a full disk must not keep machines on.
         if let Err(error) = note_leaving(&folder.machine(*id)) {
-            tracing::warn!(machine = %id, %error, "it is ended, and its record does not say so");
+            tracing::warn!(machine = %id, %error, "cannot update the VM's record; stopping the VM anyway");
         }
     }
     let running = running(driver)?.len();

@@ -25,7 +25,7 @@ pub fn open(data: &Path, key_file: &Path, dice: &dyn Dice) -> io::Result<DataFol
     let (mark, copy) = (there(fs::read(&path))?, there(fs::read(&copy_path))?);
     if copy.is_some() && copy != mark {
         let text = format!(
-            "this is not the folder in which the host's machines lie: mount its file system, or remove {} if it is lost",
+            "this is not the folder that stores the host's VMs: mount its file system, or remove {} if it is lost",
             copy_path.display()
         );
         return Err(io::Error::new(io::ErrorKind::NotFound, text));
@@ -35,7 +35,7 @@ pub fn open(data: &Path, key_file: &Path, dice: &dyn Dice) -> io::Result<DataFol
     if copy.is_none()
         && let Err(error) = keep(&path, mark, key_file, dice)
     {
-        tracing::warn!(%error, copy = %copy_path.display(), "a data folder that is not mounted will not be noticed");
+        tracing::warn!(%error, copy = %copy_path.display(), "the agent will not be able to detect an unmounted data folder");
     }
     Ok(folder)
 }

@@ -119,13 +119,13 @@ fn run(path: &Path, system_libvirt: bool) -> anyhow::Result<()> {
     let config = open(path, None)?;
     std::fs::create_dir_all(config.runtime()).with_context(|| config.runtime().display().to_string())?;
     let Some(_lock) = PidLock::take(&lock(&config), std::process::id())? else {
-        bail!("another agent works for this cluster here");
+        bail!("another agent for this cluster is already running on this host");
     };
     let libvirtd = Libvirtd::choose(&config, system_libvirt);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let served = runtime.block_on(serve(&config, &libvirtd));
     runtime.shutdown_timeout(WORK_END_MAX);
-    tracing::info!("the agent ends; machines go on");
+    tracing::info!("the agent is exiting; VMs keep running");
     let ended = libvirtd.end().context("the agent's own libvirtd");
     served.and(ended)
 }
@@ -137,7 +137,7 @@ async fn serve(config: &Config, libvirtd: &Libvirtd) -> anyhow::Result<()> {
         let agent = agent(config, libvirtd).await?;
         tracing::info!(host = config.host, "serving");
         tokio::select! {
-            () = agent.run() => bail!("the agent's tasks have ended"),
+            () = agent.run() => bail!("the agent's tasks have exited"),
             () = keep(libvirtd.clone()) => Ok(()),
         }
     };
@@ -155,7 +155,7 @@ async fn keep(libvirtd: Libvirtd) {
         let kept = libvirtd.clone();
         match tokio::task::spawn_blocking(move || kept.ensure()).await {
             Ok(Ok(())) => {}
-            failed => tracing::error!(?failed, "libvirtd cannot be started again"),
+            failed => tracing::error!(?failed, "cannot restart libvirtd"),
         }
     }
 }
@@ -183,7 +183,7 @@ async fn agent(config: &Config, libvirtd: &Libvirtd) -> anyhow::Result<Arc<Agent
         tracing::info!("this host gets no UEFI VMs; for them install OVMF (Debian: ovmf) and restart the agent");
     }
     if let (Some((1.., _)), Some(barrier)) = (qemu_user, folder.barrier()) {
-        tracing::warn!(folder = %barrier.display(), "QEMU's user may not enter it, so machines may not find their disks");
+        tracing::warn!(folder = %barrier.display(), "QEMU's user cannot access this folder, so VMs may fail to open their disks");
     }
     let clock = Arc::new(SystemClock);
     let group = qemu_user.map(|(_, group)| group);
@@ -209,7 +209,7 @@ fn stop(path: &Path, patience: Duration) -> anyhow::Result<()> {
     // Somebody waits in front of a terminal.
     let config = open(path, Some("warn"))?;
     if !end_holder(&lock(&config), AGENT_END_MAX)? {
-        bail!("the running agent does not end");
+        bail!("the running agent does not exit");
     }
     if !config.data().exists() {
         return Ok(());
@@ -250,7 +250,7 @@ fn open(path: &Path, filter: Option<&str>) -> anyhow::Result<Config> {
         .log_internal_errors(false)
         .init();
     for path in &config.misplaced {
-        tracing::warn!(path = %path.display(), "this file is read from the working folder; put it beside the configuration");
+        tracing::warn!(path = %path.display(), "this file is read from the working directory; move it next to the configuration file");
     }
     Ok(config)
 }

@@ -33,7 +33,7 @@ pub fn start(program: &Path, words: &[&OsStr]) -> io::Result<Child> {
             child.kill()?;
             return Err(io::Error::new(
                 io::ErrorKind::TimedOut,
-                "it does not leave this session",
+                "the process did not detach from this session",
             ));
         }
         std::thread::sleep(LOOK_EVERY);

@@ -63,7 +63,7 @@ pub fn holder(path: &Path) -> io::Result<Option<Pid>> {
         }
         std::thread::sleep(LOOK_EVERY);
     }
-    let text = format!("{} is held by a process that does not tell its number", path.display());
+    let text = format!("{} is locked by a process whose PID is unknown", path.display());
     Err(io::Error::new(io::ErrorKind::WouldBlock, text))
 }
 

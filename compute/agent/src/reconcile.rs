@@ -125,8 +125,8 @@ impl Trouble {
     #[must_use]
     pub fn reason(self) -> String {
         match self {
-            Self::DiskIsGone => "the machine's disk is not on its host; no new one is made in its place".into(),
-            Self::NeverRuns => format!("the machine ended {STARTS_MAX} times while it was being started"),
+            Self::DiskIsGone => "the VM's disk is missing from its host and will not be recreated".into(),
+            Self::NeverRuns => format!("the VM exited {STARTS_MAX} times during startup"),
         }
     }
 }

@@ -22,7 +22,7 @@ pub(crate) enum DiskError {
         given: u64,
     },
     /// The host refused.
-    #[error("the root disk cannot be made: {0}")]
+    #[error("cannot create the root disk: {0}")]
     Host(String),
 }
 

@@ -543,7 +543,7 @@ async fn what_cannot_run_says_why_and_is_tried_again_when_asked() {
     // Its user reads what to do, and only operators what the host's programs say.
     let (reason, errors): (String, Vec<String>) = site.service.until("a failure", failed).await;
     assert!(
-        reason.starts_with("the host could not start the machine; a hard reboot tries again"),
+        reason.starts_with("the host could not start the VM; a hard reboot tries again"),
         "{reason}"
     );
     assert_eq!(errors, ["libvirt refuses: no memory is left"]);
@@ -704,9 +704,9 @@ async fn an_image_that_arrives_damaged_is_not_kept() {
                 ..good.clone()
             },
         ),
-        ("digest differs", known_by("ab".repeat(64))),
-        ("digest differs", known_by("ab".repeat(32))),
-        ("digest is not one", known_by("ab".repeat(20))),
+        ("digest does not match", known_by("ab".repeat(64))),
+        ("digest does not match", known_by("ab".repeat(32))),
+        ("cannot verify its type of digest", known_by("ab".repeat(20))),
     ];
     for (word, image) in damages {
         let error = images.get(&image).await.err().expect("it is damaged").to_string();

@@ -111,8 +111,8 @@ impl FromStr for Cidr {
 impl fmt::Display for AddressError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Mac => "an Ethernet address looks like fa:16:3e:00:00:01",
-            Self::Cidr => "an IPv4 network looks like 10.0.0.0/24, with zeros behind the prefix",
+            Self::Mac => "expected a MAC address such as fa:16:3e:00:00:01",
+            Self::Cidr => "expected an IPv4 network such as 10.0.0.0/24, with all host bits zero",
         })
     }
 }

@@ -60,7 +60,7 @@ pub fn beginning(text: &str, bytes_max: usize) -> &str {
 pub(crate) fn text<'de, const MAX: usize, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
     let text = String::deserialize(from)?;
     if text.len() > MAX {
-        return Err(D::Error::custom(format_args!("a text of more than {MAX} bytes")));
+        return Err(D::Error::custom(format_args!("a string of more than {MAX} bytes")));
     }
     Ok(text)
 }
@@ -127,7 +127,7 @@ impl<'de, const MAX: usize> Visitor<'de> for Map<MAX> {
     type Value = BTreeMap<String, String>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "a map of at most {MAX} texts")
+        write!(f, "a map of at most {MAX} strings")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut pairs: A) -> Result<Self::Value, A::Error> {

@@ -27,11 +27,13 @@ pub(crate) fn printable(c: char) -> bool {
 
 /// A name: 1 to 255 printable characters, no space at either end.
 pub(crate) fn name(field: &str, value: &Value) -> Result<String, Refusal> {
-    let text = value.as_str().ok_or_else(|| Refusal::invalid(field, "it is no text"))?;
+    let text = value
+        .as_str()
+        .ok_or_else(|| Refusal::invalid(field, "it must be a string"))?;
     match text.chars().count() {
         0 => Err(Refusal::invalid(field, "'' is too short")),
         256.. => Err(Refusal::invalid(field, "it has more than 255 characters")),
-        _ if !text.chars().all(printable) => Err(Refusal::invalid(field, "it has characters that cannot be printed")),
+        _ if !text.chars().all(printable) => Err(Refusal::invalid(field, "it contains unprintable characters")),
         _ if text.trim() != text => Err(Refusal::invalid(field, "it begins or ends with a space")),
         _ => Ok(text.to_owned()),
     }
@@ -46,7 +48,7 @@ pub(crate) fn number(field: &str, value: &Value, least: u64) -> Result<u64, Refu
         _ => None,
     };
     read.filter(|number| *number >= least)
-        .ok_or_else(|| Refusal::invalid(field, &format!("it is no number from {least} on")))
+        .ok_or_else(|| Refusal::invalid(field, &format!("it must be an integer of at least {least}")))
 }
 
 /// Yes or no, in any of the words that OpenStack has for them.

@@ -63,12 +63,12 @@ fn list(call: &Call, kind: Kind, show: fn(&Flavor, &str) -> super::differences::
             .filter(order)
             .is_some_and(|value| value != "flavorid" && value != "asc")
         {
-            return Err(Refusal::invalid(order, "flavors are listed by their ids"));
+            return Err(Refusal::invalid(order, "flavors can only be sorted by id"));
         }
     }
     let least = |name: &str| match call.filter(name) {
         None => Ok(0),
-        Some(text) => text.parse().map_err(|_| Refusal::invalid(name, "it is no number")),
+        Some(text) => text.parse().map_err(|_| Refusal::invalid(name, "it must be a number")),
     };
     let (memory_mib, disk_gib) = (least("minRam")?, least("minDisk")?);
     // Every flavor is public, so a question for the others finds none.

@@ -24,7 +24,7 @@ pub(super) fn prepare(parameter: &str, text: &str) -> Result<Option<Regex>, Refu
         return Ok(None);
     };
     if Folding::of(&parsed).is_dear() {
-        return refused(r"(?i) does not go together with classes such as [a-z] and \pL");
+        return refused(r"(?i) cannot be combined with classes such as [a-z] and \pL");
     }
     let mut builder = RegexBuilder::new(text);
     match builder.size_limit(SIZE_MAX).dfa_size_limit(SIZE_MAX).build() {

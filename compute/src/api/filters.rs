@@ -140,7 +140,7 @@ impl Filters {
             "host" | "node" if operator => self.host = Some(text.to_owned()),
             "host" | "node" => {
                 return Err(Refusal::Forbidden(
-                    "Only administrators can see which host has a server.".into(),
+                    "Only administrators can see which host runs a server.".into(),
                 ));
             }
             "project_id" | "tenant_id" => self.project = Some(text.to_owned()),
@@ -155,7 +155,7 @@ impl Filters {
             "sort_key" | "sort_dir" => {
                 return Err(Refusal::invalid(
                     name,
-                    "servers are listed by their age, the newest first",
+                    "servers can only be sorted by creation time, newest first",
                 ));
             }
             _ => return Ok(false),
@@ -227,7 +227,7 @@ fn tags(text: &str) -> Vec<String> {
 }
 
 fn moment(name: &str, text: &str) -> Result<u64, Refusal> {
-    parse_moment(text).ok_or_else(|| Refusal::invalid(name, "it is no time"))
+    parse_moment(text).ok_or_else(|| Refusal::invalid(name, "it is not a valid timestamp"))
 }
 
 /// Whether a parameter's text is a regular expression.
@@ -237,7 +237,7 @@ fn is_expression(name: &str) -> bool {
 }
 
 fn expression(name: &str, text: &str) -> Result<Regex, Refusal> {
-    prepare(name, text)?.ok_or_else(|| Refusal::invalid(name, "it is no regular expression"))
+    prepare(name, text)?.ok_or_else(|| Refusal::invalid(name, "it is not a valid regular expression"))
 }
 
 /// Clients also put plain names here that are no expressions, such as `vm (old`.

@@ -36,7 +36,7 @@ pub(super) async fn list(call: Arc<Call>) -> Result<Answer, Refusal> {
             None => Ok(None),
             Some(text) => parse_moment(text)
                 .map(Some)
-                .ok_or_else(|| Refusal::invalid(name, "it is no time")),
+                .ok_or_else(|| Refusal::invalid(name, "it is not a valid timestamp")),
         };
         let (since, before) = (moment("changes-since")?, moment("changes-before")?);
         list.retain(|action| since.is_none_or(|since| action.updated_ms >= since));

@@ -37,7 +37,7 @@ fn owner(call: &Call, named: Option<&str>) -> Result<String, Refusal> {
     };
     call.allow(&Target::user(owner))?;
     if !openstack::form::is_id(owner) {
-        return Err(Refusal::invalid("user_id", "it is no id"));
+        return Err(Refusal::invalid("user_id", "it is not a valid id"));
     }
     Ok(owner.to_owned())
 }
@@ -112,7 +112,7 @@ pub(super) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
     let body = call
         .body
         .as_object()
-        .ok_or_else(|| Refusal::BadRequest("The body is no JSON object.".into()))?;
+        .ok_or_else(|| Refusal::BadRequest("The request body must be a JSON object.".into()))?;
     no_more_fields(body, |field| field == "keypair")?;
     let given = openstack::form::inner(&call.body, "keypair")?;
     no_more_fields(given, |field| match field {
@@ -158,7 +158,7 @@ fn key_name(given: &Fields, version: Version) -> Result<String, Refusal> {
         true => Ok(name),
         false => Err(Refusal::invalid(
             "name",
-            "it has other characters than letters, digits, '_', '-' and ' '",
+            "it may contain only letters, digits, '_', '-' and ' '",
         )),
     }
 }
@@ -168,7 +168,7 @@ type Private = Option<zeroize::Zeroizing<String>>;
 /// The key that was given, or a new one for a client that speaks an older version.
 fn key(call: &Call, given: &Fields, name: &str, version: Version) -> Result<(ssh_key::PublicKey, Private), Refusal> {
     if given.get("type").is_some_and(|kind| kind != "ssh") {
-        return Err(Refusal::invalid("type", "only keys of SSH can be used"));
+        return Err(Refusal::invalid("type", "only SSH keys are supported"));
     }
     match given.get("public_key") {
         Some(Value::String(text)) => {
@@ -176,7 +176,7 @@ fn key(call: &Call, given: &Fields, name: &str, version: Version) -> Result<(ssh
             let read = read.map_err(|why| Refusal::BadRequest(format!("Keypair data is invalid: {why}")))?;
             Ok((read, None))
         }
-        Some(_) => Err(Refusal::invalid("public_key", "it is no text")),
+        Some(_) => Err(Refusal::invalid("public_key", "it must be a string")),
         None if version >= MADE_BY_CLIENTS => Err(Refusal::BadRequest("'public_key' is a required property".into())),
         None => {
             let made = ssh_key::make(name, call.service.ledger.dice.as_ref()).ok_or(Refusal::Unavailable)?;

@@ -26,7 +26,7 @@ pub(super) async fn show(call: Arc<Call>) -> Result<Answer, Refusal> {
     known_parameters(&call, STRICT, &["tenant_id"])?;
     let project = match call.filter("tenant_id") {
         Some(project) if openstack::form::is_id(project) => project.to_owned(),
-        Some(_) => return Err(Refusal::invalid("tenant_id", "it is no id")),
+        Some(_) => return Err(Refusal::invalid("tenant_id", "it is not a valid id")),
         None => call.project()?.id.clone(),
     };
     call.allow(&Target::project(&project))?;
@@ -58,7 +58,7 @@ pub(super) fn named_project(call: &Call) -> Result<&str, Refusal> {
     call.allow(&Target::project(project))?;
     match openstack::form::is_id(project) {
         true => Ok(project),
-        false => Err(Refusal::invalid("project_id", "it is no id")),
+        false => Err(Refusal::invalid("project_id", "it is not a valid id")),
     }
 }
 

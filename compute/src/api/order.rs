@@ -61,15 +61,18 @@ const NETWORKS_NEEDED: Version = Version(37);
 const NOT_YET: [(&str, &str); 8] = [
     (
         "adminPass",
-        "passwords are not set in servers: use key_name or user_data",
+        "password injection is not supported: use key_name or user_data",
     ),
-    ("accessIPv4", "access addresses are not kept"),
-    ("accessIPv6", "access addresses are not kept"),
-    ("personality", "files are not put into servers: use user_data"),
-    ("block_device_mapping", "there are no volumes"),
-    ("trusted_image_certificates", "image signatures are not checked"),
-    ("host", "a host cannot be chosen"),
-    ("hypervisor_hostname", "a host cannot be chosen"),
+    ("accessIPv4", "access addresses are not supported"),
+    ("accessIPv6", "access addresses are not supported"),
+    ("personality", "file injection is not supported: use user_data"),
+    ("block_device_mapping", "volumes are not supported"),
+    (
+        "trusted_image_certificates",
+        "image signature verification is not supported",
+    ),
+    ("host", "choosing a host is not supported"),
+    ("hypervisor_hostname", "choosing a host is not supported"),
 ];
 
 /// An order, and the image that it is for.
@@ -84,11 +87,11 @@ pub(crate) struct Read {
 pub(crate) fn read(body: &Value, version: Version, quota: &Quota) -> Result<Read, Refusal> {
     let all = body
         .as_object()
-        .ok_or_else(|| Refusal::BadRequest("The body is no JSON object.".into()))?;
+        .ok_or_else(|| Refusal::BadRequest("The request body must be a JSON object.".into()))?;
     let hints = ["os:scheduler_hints", "OS-SCH-HNT:scheduler_hints"];
     no_more_fields(all, |field| field == "server" || hints.contains(&field))?;
     for hint in hints {
-        not_yet(all, hint, "scheduler hints are not followed")?;
+        not_yet(all, hint, "scheduler hints are not supported")?;
     }
     let server = openstack::form::inner(body, "server")?;
     let known = |field: &str| {
@@ -153,9 +156,12 @@ fn count(server: &Fields) -> Result<(usize, usize), Refusal> {
         return Err(Refusal::BadRequest("min_count must be <= max_count".into()));
     }
     let bounded = |count: u64| usize::try_from(count).ok().filter(|count| *count <= COUNT_MAX);
-    bounded(least)
-        .zip(bounded(most))
-        .ok_or_else(|| Refusal::invalid("max_count", &format!("one request makes at most {COUNT_MAX} servers")))
+    bounded(least).zip(bounded(most)).ok_or_else(|| {
+        Refusal::invalid(
+            "max_count",
+            &format!("one request can create at most {COUNT_MAX} servers"),
+        )
+    })
 }
 
 fn server_name(server: &Fields, count: usize) -> Result<String, Refusal> {
@@ -163,7 +169,10 @@ fn server_name(server: &Fields, count: usize) -> Result<String, Refusal> {
     let name = name("name", value)?;
     let number = if count > 1 { format!("-{count}").len() } else { 0 };
     if name.chars().count() + number > NAME_CHARS_MAX {
-        return Err(Refusal::invalid("name", "with its number it is too long"));
+        return Err(Refusal::invalid(
+            "name",
+            "it is too long once the server's number is appended",
+        ));
     }
     Ok(name)
 }
@@ -182,7 +191,7 @@ fn description(server: &Fields, version: Version) -> Result<Option<String>, Refu
         }
         Some(_) => Err(Refusal::invalid(
             "description",
-            "it is no text of at most 255 printable characters",
+            "it must be a string of at most 255 printable characters",
         )),
     }
 }
@@ -195,9 +204,9 @@ fn hostname(server: &Fields, version: Version, count: usize) -> Result<Option<St
     let Some(label) = label else {
         // From 2.94 on Nova takes whole domain names; there is no DNS that would know them.
         let why = if version < Version(94) {
-            "it is no host name"
+            "it is not a valid host name"
         } else {
-            "it is no host name without a domain"
+            "it must be a host name without a domain"
         };
         return Err(Refusal::invalid("hostname", why));
     };
@@ -214,7 +223,7 @@ fn flavor_of(server: &Fields) -> Result<&'static flavor::Flavor, Refusal> {
     let wanted = match server.get("flavorRef") {
         Some(Value::String(text)) => text.clone(),
         Some(Value::Number(number)) => number.to_string(),
-        Some(_) => return Err(Refusal::invalid("flavorRef", "it is no id")),
+        Some(_) => return Err(Refusal::invalid("flavorRef", "it is not a valid id")),
         None => return Err(required("flavorRef")),
     };
     let id = wanted.rsplit('/').next().unwrap_or_default();
@@ -231,7 +240,7 @@ fn image(server: &Fields) -> Result<Uuid, Refusal> {
         )),
         Some(value) => {
             let id = value.as_str().and_then(|text| text.parse().ok());
-            id.ok_or_else(|| Refusal::invalid("imageRef", "it is no id of an image"))
+            id.ok_or_else(|| Refusal::invalid("imageRef", "it is not a valid image id"))
         }
     }
 }
@@ -242,7 +251,7 @@ fn metadata(server: &Fields, quota: &Quota) -> Result<BTreeMap<String, String>, 
     };
     let given = value
         .as_object()
-        .ok_or_else(|| Refusal::invalid("metadata", "it is no object"))?;
+        .ok_or_else(|| Refusal::invalid("metadata", "it must be an object"))?;
     if u64::try_from(given.len()).unwrap_or(u64::MAX) > quota.metadata_items {
         let most = quota.metadata_items;
         return Err(Refusal::Forbidden(format!(
@@ -254,14 +263,14 @@ fn metadata(server: &Fields, quota: &Quota) -> Result<BTreeMap<String, String>, 
         if !(1..=255).contains(&key.len()) || !key.bytes().all(good) {
             return Err(Refusal::invalid(
                 "metadata",
-                "a key has 1 to 255 letters, digits, '-', '_', ':', '.' and ' '",
+                "a key must be 1 to 255 letters, digits, '-', '_', ':', '.' and ' '",
             ));
         }
         match value.as_str().filter(|text| text.chars().count() <= NAME_CHARS_MAX) {
             Some(text) => Ok((key.clone(), text.to_owned())),
             None => Err(Refusal::invalid(
                 "metadata",
-                "a value is a text of at most 255 characters",
+                "a value must be a string of at most 255 characters",
             )),
         }
     };
@@ -273,14 +282,14 @@ fn tags(server: &Fields) -> Result<Vec<String>, Refusal> {
         return Ok(Vec::new());
     };
     let list = value.as_array().filter(|tags| tags.len() <= TAGS_MAX);
-    let list = list.ok_or_else(|| Refusal::invalid("tags", "it is no list of at most 50 tags"))?;
+    let list = list.ok_or_else(|| Refusal::invalid("tags", "it must be a list of at most 50 tags"))?;
     let mut tags: Vec<String> = Vec::new();
     for tag in list {
         let good = |tag: &&str| (1..=TAG_CHARS_MAX).contains(&tag.chars().count()) && !tag.contains([',', '/']);
         let Some(tag) = tag.as_str().filter(good) else {
             return Err(Refusal::invalid(
                 "tags",
-                "a tag has 1 to 60 characters, without ',' and '/'",
+                "a tag must have 1 to 60 characters, without ',' and '/'",
             ));
         };
         if !tags.iter().any(|known| known == tag) {
@@ -297,7 +306,7 @@ fn user_data(server: &Fields) -> Result<Option<String>, Refusal> {
     };
     let text = value.as_str().filter(|text| text.len() <= USER_DATA_BYTES_MAX);
     let text = text.ok_or_else(|| {
-        let why = "it is no text of at most 65535 characters, which are 49149 bytes before Base64";
+        let why = "it must be a string of at most 65535 characters (49149 bytes before Base64)";
         Refusal::invalid("user_data", why)
     })?;
     let bare: String = text.split_ascii_whitespace().collect();
@@ -316,9 +325,12 @@ fn zone(server: &Fields) -> Result<Option<String>, Refusal> {
         .map(|zone| name("availability_zone", zone))
         .transpose()?
     {
-        Some(zone) if zone.contains(':') => Err(Refusal::invalid("availability_zone", "a host cannot be chosen")),
+        Some(zone) if zone.contains(':') => Err(Refusal::invalid(
+            "availability_zone",
+            "choosing a host is not supported",
+        )),
         Some(zone) if zone != ZONE => Err(Refusal::BadRequest(format!(
-            "The requested availability zone is not available: there is {ZONE}."
+            "The requested availability zone is not available: the only zone is {ZONE}."
         ))),
         zone => Ok(zone),
     }
@@ -332,14 +344,14 @@ fn join(server: &Fields, version: Version) -> Result<Join, Refusal> {
         Some(Value::String(word)) if version >= NETWORKS_NEEDED => match word.as_str() {
             "auto" => Ok(Join::Auto),
             "none" => Ok(Join::Nothing),
-            _ => refused("it is neither 'auto' nor 'none' nor a list"),
+            _ => refused("it must be 'auto', 'none' or a list"),
         },
         Some(Value::Array(networks)) => match networks.as_slice() {
             [] => Ok(Join::Auto),
             [Value::Object(network)] => one_network(network),
-            _ => refused("a server joins one network"),
+            _ => refused("a server can join only one network"),
         },
-        Some(_) => refused("it is no list of networks"),
+        Some(_) => refused("it must be a list of networks"),
     }
 }
 
@@ -353,7 +365,7 @@ fn one_network(network: &Fields) -> Result<Join, Refusal> {
         .and_then(Value::as_str)
         .and_then(|text| text.parse().ok());
     id.map(Join::Network)
-        .ok_or_else(|| Refusal::invalid("networks", "it names no id of a network"))
+        .ok_or_else(|| Refusal::invalid("networks", "it has no valid network id"))
 }
 
 /// The one disk that there is: the image, copied to the host.
@@ -365,17 +377,19 @@ fn disks(server: &Fields, image: Uuid) -> Result<(), Refusal> {
     let [Value::Object(disk)] = value.as_array().map(Vec::as_slice).unwrap_or_default() else {
         return match value {
             Value::Array(disks) if disks.is_empty() => Ok(()),
-            _ => refused("a server has one disk, that of its image: there are no volumes, swap or ephemeral disks"),
+            _ => refused(
+                "a server has one disk, created from its image: volumes, swap and ephemeral disks are not supported",
+            ),
         };
     };
     let text = |field: &str| disk.get(field).and_then(Value::as_str);
     let first = disk.get("boot_index").is_none_or(|index| *index == 0 || *index == "0");
     let from_image = text("source_type") == Some("image") && text("destination_type").is_none_or(|to| to == "local");
     if !from_image || !first {
-        return refused("a server boots from an image on its host's disk: there are no volumes");
+        return refused("a server boots from an image on its host's disk: volumes are not supported");
     }
     if text("uuid").and_then(|id| id.parse().ok()) != Some(image) {
-        return refused("it names another image than imageRef");
+        return refused("its image differs from imageRef");
     }
     let plain = [
         "uuid",
@@ -390,7 +404,7 @@ fn disks(server: &Fields, image: Uuid) -> Result<(), Refusal> {
         .map(|value| truth("delete_on_termination", value))
         .transpose()?
     {
-        Some(false) => refused("the disk goes with its server"),
+        Some(false) => refused("the disk is always deleted with its server"),
         Some(true) | None => Ok(()),
     }
 }
@@ -411,12 +425,12 @@ fn security_groups(server: &Fields) -> Result<(), Refusal> {
     };
     let groups = value
         .as_array()
-        .ok_or_else(|| Refusal::invalid("security_groups", "it is no list"))?;
+        .ok_or_else(|| Refusal::invalid("security_groups", "it must be a list"))?;
     for group in groups {
         match group.get("name").and_then(Value::as_str) {
             Some("default") => {}
             Some(other) => return Err(Refusal::BadRequest(format!("Security group {other} not found."))),
-            None => return Err(Refusal::invalid("security_groups", "a group has a name")),
+            None => return Err(Refusal::invalid("security_groups", "each group must have a name")),
         }
     }
     Ok(())

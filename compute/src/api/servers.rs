@@ -208,7 +208,7 @@ fn reboot(value: &Value) -> Result<Wished, Refusal> {
     match kind {
         Some("SOFT" | "Soft" | "soft") => Ok(Wished::RebootSoft),
         Some("HARD" | "Hard" | "hard") => Ok(Wished::RebootHard),
-        _ => Err(Refusal::invalid("reboot", "its type is SOFT or HARD")),
+        _ => Err(Refusal::invalid("reboot", "its type must be SOFT or HARD")),
     }
 }
 
@@ -222,7 +222,7 @@ async fn console_output(call: &Call, server: &Server, value: &Value) -> Result<A
     let lines = lines.map(|lines| u32::try_from(lines).unwrap_or(u32::MAX));
     let Some(placement) = &server.placement else {
         return Err(Refusal::Conflict(format!(
-            "Instance {} is not ready: it is on no host.",
+            "Instance {} is not ready: it has no host.",
             server.id
         )));
     };
@@ -238,7 +238,7 @@ async fn console_output(call: &Call, server: &Server, value: &Value) -> Result<A
             "Guest does not have a console available: {why}"
         ))),
         Ok(Reply::Other) | Err(Unanswered::Silent) => Err(Refusal::Conflict(format!(
-            "The host of instance {} does not answer; try again.",
+            "The host of instance {} is not responding; try again.",
             server.id
         ))),
         Err(Unanswered::Busy) => Err(Refusal::Unavailable),

@@ -30,9 +30,8 @@ impl Period {
         let now = call.service.ledger.now_ms();
         let moment = |name: &str| match call.filter(name) {
             None => Ok(now),
-            Some(text) => {
-                parse_moment(&text.replace(' ', "T")).ok_or_else(|| Refusal::invalid(name, "it is not a time"))
-            }
+            Some(text) => parse_moment(&text.replace(' ', "T"))
+                .ok_or_else(|| Refusal::invalid(name, "it is not a valid timestamp")),
         };
         let (start, stop) = (moment("start")?, moment("end")?);
         if start > stop {

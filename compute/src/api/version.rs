@@ -41,7 +41,7 @@ impl Version {
             .and_then(|(major, minor)| Some((number(major)?, number(minor)?)));
         match parts {
             None => Err(Refusal::BadRequest(format!(
-                "API version '{}' cannot be read: it is two numbers with a dot, such as 2.1.",
+                "API version '{}' is invalid: use the form MAJOR.MINOR, such as 2.1.",
                 text.escape_debug()
             ))),
             Some((2, minor)) if (Self::MIN.0..=Self::MAX.0).contains(&minor) => Ok(Self(minor)),

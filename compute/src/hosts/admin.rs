@@ -13,13 +13,13 @@ use crate::service::{Compute, HOSTS_MAX};
 #[derive(Debug, thiserror::Error)]
 pub enum AddHostError {
     /// The name is no host name.
-    #[error("a host's name has 1 to 63 letters, digits, hyphens and underscores")]
+    #[error("a host name must be 1 to 63 letters, digits, hyphens and underscores")]
     BadName,
     /// The hash is no SHA-256.
-    #[error("the hash of a host's key has 64 hexadecimal digits")]
+    #[error("the hash of a host's key must be 64 hexadecimal digits")]
     BadHash,
     /// The records cannot be changed now; try again.
-    #[error("the host cannot be written down: {0}")]
+    #[error("cannot save the host's record: {0}")]
     Unavailable(String),
 }
 

@@ -38,13 +38,13 @@ struct HostsApi {
 #[derive(Debug, thiserror::Error)]
 enum Refused {
     /// Who asks is not known. Whether the host or the key is wrong is not told.
-    #[error("the host or its key is not known here")]
+    #[error("unknown host or wrong host key")]
     Stranger,
     #[error("the message cannot be read: {0}")]
     Unreadable(String),
-    #[error("too many agents ask at once; try again")]
+    #[error("too many concurrent agent requests; try again")]
     Busy,
-    #[error("the records cannot be reached; try again")]
+    #[error("the metadata is unavailable; try again")]
     Unavailable(#[from] LedgerError),
 }
 
@@ -55,7 +55,7 @@ impl IntoResponse for Refused {
             Self::Unreadable(_) => StatusCode::BAD_REQUEST,
             Self::Busy => StatusCode::SERVICE_UNAVAILABLE,
             Self::Unavailable(cause) => {
-                tracing::warn!(%cause, "an agent cannot be answered");
+                tracing::warn!(%cause, "an agent's request failed");
                 StatusCode::SERVICE_UNAVAILABLE
             }
         };
@@ -110,7 +110,7 @@ async fn read<T: DeserializeOwned>(
 
 async fn read_body(body: Body, bytes_max: usize) -> Result<bytes::Bytes, Refused> {
     let read = tokio::time::timeout(BODY_WITHIN, to_bytes(body, bytes_max)).await;
-    let read = read.map_err(|_| Refused::Unreadable("it did not arrive in time".to_owned()))?;
+    let read = read.map_err(|_| Refused::Unreadable("the request body timed out".to_owned()))?;
     read.map_err(|error| Refused::Unreadable(error.to_string()))
 }
 
@@ -136,7 +136,7 @@ fn json<T: Serialize>(message: &T) -> Response {
     match serde_json::to_vec(message) {
         Ok(body) => (Extension(Known), [(CONTENT_TYPE, "application/json")], body).into_response(),
         Err(error) => {
-            tracing::error!(%error, "an answer to an agent cannot be written");
+            tracing::error!(%error, "cannot encode the response to an agent");
             StatusCode::INTERNAL_SERVER_ERROR.into_response()
         }
     }

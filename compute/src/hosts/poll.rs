@@ -49,7 +49,7 @@ impl Compute {
             let revision = news.map_or(0, |news| news.version);
             let questions = self.contacts.questions(name, &poll.heard);
             if revision < poll.revision {
-                tracing::info!(host = %name, "the records were restored: the host hears of all its machines again");
+                tracing::info!(host = %name, "the metadata was restored: resending all VM assignments to the host");
                 return Ok(State {
                     more: true,
                     ..State::default()

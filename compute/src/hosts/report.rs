@@ -15,9 +15,7 @@ impl Compute {
     /// What the rows say to a report. The agent repeats a report that was not answered.
     pub(crate) async fn report(&self, host: &str, report: &Report) -> Result<Verdict, LedgerError> {
         if report.event == Event::Starting && !self.contacts.is_current(host, report.agent) {
-            return Ok(refused(
-                "this agent is not the one of its host that polled last; poll first",
-            ));
+            return Ok(refused("another agent of this host polled more recently; poll first"));
         }
         match report.event {
             Event::Running => self.contacts.keep_start(host, true),
@@ -58,7 +56,7 @@ impl Compute {
                 return self.accepted(host, report.machine).await;
             }
         }
-        Ok(refused("the machine is being changed by others; report again"))
+        Ok(refused("the VM is being changed concurrently; report again"))
     }
 
     /// Commits what became of a machine, with the steps that led there.
@@ -158,7 +156,7 @@ impl Compute {
     /// A report about a machine that is not, or no longer, on this host: that nothing is left of it ends the matter.
     async fn left(&self, host: &str, report: &Report) -> Result<Verdict, LedgerError> {
         if report.event != Event::Deleted {
-            return Ok(refused("there is no such machine on this host"));
+            return Ok(refused("there is no such VM on this host"));
         }
         let name = names::assignment(host, report.machine);
         let left: Option<Stored<Assignment>> = self.ledger.get(&name).await?;

@@ -29,7 +29,7 @@ impl Compute {
             loop {
                 ticks.tick().await;
                 if let Err(error) = self.sweep().await {
-                    tracing::debug!(%error, "silent hosts are looked for again later");
+                    tracing::debug!(%error, "the check for unreachable hosts failed; retrying later");
                 }
             }
         })
@@ -87,7 +87,7 @@ impl Compute {
                 let now_ms = after.updated_ms;
                 fail(
                     &mut after,
-                    "Its host does not answer, and no other has room.".to_owned(),
+                    "The VM's host is unreachable, and no other host has enough capacity.".to_owned(),
                     now_ms,
                 );
                 entry.change_server(server, &after);

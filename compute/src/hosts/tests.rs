@@ -199,7 +199,7 @@ async fn a_machine_that_nobody_can_start_says_why() {
     let told = lost.fault.map(|fault| fault.message);
     assert_eq!(
         told.as_deref(),
-        Some("Its host does not answer, and no other has room.")
+        Some("The VM's host is unreachable, and no other host has enough capacity.")
     );
     // What its user was told has failed does not start by itself.
     let told = only.poll().await.machines;

@@ -90,8 +90,8 @@ impl Compute {
                 Err(Uncommitted::Obstacle(Obstacle::Room(_) | Obstacle::Overtaken)) => {}
                 Err(Uncommitted::TooLarge) => {
                     return Err(Refusal::BadRequest(format!(
-                        "{} servers with so much user data and metadata do not fit into one request: ask for fewer at \
-                         once.",
+                        "{} servers with this much user data and metadata do not fit into one request: ask for \
+                         fewer at once.",
                         batch.count
                     )));
                 }

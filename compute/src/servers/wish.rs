@@ -94,7 +94,7 @@ impl Compute {
             Ok(()) => Ok(true),
             Err(Uncommitted::Obstacle(Obstacle::Overtaken | Obstacle::Room(_) | Obstacle::Quota(_))) => Ok(false),
             Err(Uncommitted::TooLarge) => {
-                Err(StoreError::Internal("the rows of one machine do not fit into an entry".to_owned()).into())
+                Err(StoreError::Internal("the records of one VM do not fit into a log entry".to_owned()).into())
             }
             Err(Uncommitted::Failed(error)) => Err(error),
         }
@@ -116,7 +116,7 @@ async fn told(gone: &mut Receiver<Uuid>, id: Uuid) {
 fn refusal(id: Uuid, action: Action, unfit: Unfit) -> Refusal {
     let verb = action.verb().name();
     Refusal::Conflict(match unfit {
-        Unfit::NotReady => format!("Instance {id} is not ready: it is on no host. It can only be deleted."),
+        Unfit::NotReady => format!("Instance {id} is not ready: it has no host. It can only be deleted."),
         Unfit::State { attribute, value } => {
             format!("Cannot '{verb}' instance {id} while it is in {attribute} {value}")
         }

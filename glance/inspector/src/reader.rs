@@ -47,7 +47,7 @@ pub(crate) fn possible(format: DiskFormat, size: Option<u64>) -> Result<u64, Ref
     let size = size.filter(|size| i64::try_from(*size).is_ok());
     size.ok_or(Refusal::Damaged {
         format,
-        why: "no disk has the size that it tells",
+        why: "its virtual size is invalid",
     })
 }
 

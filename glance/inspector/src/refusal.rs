@@ -88,21 +88,21 @@ impl fmt::Display for Refusal {
             ),
             Self::Foreign(foreign) => foreign.fmt(f),
             Self::NotTaken(DiskFormat::Luks) => {
-                f.write_str("this disk is encrypted (luks), and no machine would get the key: upload it decrypted")
+                f.write_str("this disk is encrypted (luks), and VMs cannot be given the key: upload it decrypted")
             }
             Self::NotTaken(found) => write!(
                 f,
-                "this is {found}, which is not taken: make a qcow2 of it with `qemu-img convert -O qcow2 FILE NEW`, \
-                 and upload that with --disk-format qcow2"
+                "this is {found}, which is not supported: convert it with `qemu-img convert -O qcow2 FILE NEW`, and \
+                 upload that with --disk-format qcow2"
             ),
             Self::TwoFormats(one, other) => write!(
                 f,
-                "this is {one} and {other} at once, so its content depends on who reads it: make it anew with \
-                 `qemu-img convert -f FORMAT -O qcow2 FILE NEW`, where you say which of the two is meant"
+                "this is {one} and {other} at once, so programs may read it differently: convert it with `qemu-img \
+                 convert -f FORMAT -O qcow2 FILE NEW`, where FORMAT is the intended one"
             ),
             Self::CutOff { format, length } => write!(
                 f,
-                "this {format} is incomplete: it ends after {length} bytes, before what its header promises; {AGAIN}"
+                "this {format} is incomplete: it ends after {length} bytes, fewer than its header declares; {AGAIN}"
             ),
             Self::Incomplete { format: DiskFormat::Raw, length, least } => write!(
                 f,
@@ -115,12 +115,12 @@ impl fmt::Display for Refusal {
             ),
             Self::Difference(format) => write!(
                 f,
-                "this {format} holds only what differs from another disk (its parent): merge the two where it was made, \
-                 and upload the result"
+                "this {format} is a differencing disk that depends on its parent: merge the two on the system that \
+                 created them, and upload the result"
             ),
             Self::OtherFiles(format) => write!(
                 f,
-                "this {format} is not a disk in one file (it names others, or belongs to them): {ANEW}"
+                "this {format} is not a single-file disk (it refers to other files, or is part of a set): {ANEW}"
             ),
             Self::Damaged { format, why } => write!(f, "this {format} is damaged ({why}): get the file again, or {ANEW}"),
             Self::Qcow2(fault) => fault.fmt(f),

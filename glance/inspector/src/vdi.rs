@@ -41,7 +41,7 @@ fn virtual_size(rest: &[u8]) -> Result<u64, Refusal> {
     if !WHOLE.contains(&kind) {
         return Err(Refusal::Damaged {
             format: DiskFormat::Vdi,
-            why: "it is of no known kind",
+            why: "its image type is unknown",
         });
     }
     possible(DiskFormat::Vdi, Some(size))

@@ -35,7 +35,7 @@ fn virtual_size(rest: &[u8]) -> Result<u64, Refusal> {
         DIFFERENCE => Err(Refusal::Difference(DiskFormat::Vhd)),
         _ => Err(Refusal::Damaged {
             format: DiskFormat::Vhd,
-            why: "it is of no known kind",
+            why: "its image type is unknown",
         }),
     }
 }
@@ -56,7 +56,7 @@ mod tests {
         assert_eq!(of_kind(4), Err(Refusal::Difference(DiskFormat::Vhd)));
         for kind in [0, 2, 5, u32::MAX] {
             let damaged = of_kind(kind).expect_err("it cannot be");
-            assert!(damaged.to_string().contains("no known kind"), "{kind}");
+            assert!(damaged.to_string().contains("image type is unknown"), "{kind}");
         }
     }
 

@@ -92,7 +92,7 @@ fn damaged(why: &'static str) -> Refusal {
 
 /// How far the metadata is from the end of the table of regions.
 fn metadata(regions: &[u8]) -> Result<u64, Refusal> {
-    const SENSELESS: &str = "its table of regions makes no sense";
+    const SENSELESS: &str = "its region table is invalid";
     let mut head = Fields(regions);
     let mark: [u8; 4] = head.next();
     head.skip(4);
@@ -107,7 +107,7 @@ fn metadata(regions: &[u8]) -> Result<u64, Refusal> {
 
 /// Where the disk's size is, behind the table of metadata.
 fn size(metadata: &[u8]) -> Result<Piece, Refusal> {
-    const SENSELESS: &str = "its metadata makes no sense";
+    const SENSELESS: &str = "its metadata is invalid";
     let mut head = Fields(metadata);
     let mark: [u8; 8] = head.next();
     head.skip(2);
@@ -153,8 +153,8 @@ mod tests {
     #[test]
     fn the_size_is_found_through_both_tables() {
         assert_eq!(changed(0, b""), Ok(VIRTUAL_SIZE));
-        let regions = Err(damaged("its table of regions makes no sense"));
-        let metadata = Err(damaged("its metadata makes no sense"));
+        let regions = Err(damaged("its region table is invalid"));
+        let metadata = Err(damaged("its metadata is invalid"));
         let cases: &[(usize, &[u8], _)] = &[
             (REGIONS, b"R", regions),
             // No entry at all, more than there can be, another region, and one that lies in front of the table.

@@ -59,7 +59,7 @@ fn check_relied_on(image: &Image, about: &About) -> Result<(), Refusal> {
     }
     if state.data().is_none() {
         return Err(Refusal::Conflict(
-            "The image gets another owner when all of its data is there.".into(),
+            "The image's owner can be changed only after its upload has finished.".into(),
         ));
     }
     Ok(())

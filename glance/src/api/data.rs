@@ -40,7 +40,7 @@ async fn take(call: &Call, way: Way) -> Result<Answer, Refusal> {
     let kind = call.header(CONTENT_TYPE.as_str()).unwrap_or_default();
     if kind.split(';').next().map(str::trim) != Some(OCTETS) {
         return Err(Refusal::UnsupportedMediaType(format!(
-            "The data of an image comes as {OCTETS}."
+            "Image data must be sent as {OCTETS}."
         )));
     }
     if let Some(store) = call.header(STORE) {
@@ -67,7 +67,7 @@ fn promised(call: &Call) -> Result<Option<u64>, Refusal> {
         .map_err(|_| Refusal::BadRequest(format!("{SIZE} is not a number of bytes.")))?;
     match length {
         Some(length) if length != size => Err(Refusal::BadRequest(format!(
-            "{SIZE} says {size} bytes, and the body has {length}."
+            "{SIZE} declares {size} bytes, but the body has {length}."
         ))),
         _ => Ok(Some(size)),
     }
@@ -101,7 +101,7 @@ pub(super) async fn download_by_ticket(call: Arc<Call>) -> Result<Answer, Refusa
     let host = host.ok_or(Refusal::Unauthorized)?;
     let id = ImageId::parse(text).ok_or_else(|| no_such(text))?;
     let image = call.service.find(id).await?.ok_or_else(|| no_such(text))?;
-    tracing::info!(%host, image = text, "a host reads an image");
+    tracing::info!(%host, image = text, "a host is downloading an image");
     Ok(send(&call, &image, HOSTS).await?.known())
 }
 
@@ -150,7 +150,7 @@ fn part(header: Option<&str>, size: u64) -> Result<Option<Range<u64>>, Refusal> 
             part.map(Some).ok_or(Refusal::RangeNotSatisfiable { length: size })
         }
         Some(_) => Err(Refusal::BadRequest(
-            "Several ranges in one request are not served: ask for one after the other.".into(),
+            "Multiple ranges are not supported: request one range at a time.".into(),
         )),
     }
 }

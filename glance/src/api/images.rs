@@ -16,7 +16,7 @@ pub(super) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
     let (id, about) = created(&call.body, own, service.clock.now_ms())?;
     if about.owner.is_empty() {
         return Err(Refusal::BadRequest(
-            "An image belongs to a project: name one as 'owner', or use a token that is scoped to one.".into(),
+            "An image must belong to a project: set 'owner', or use a project-scoped token.".into(),
         ));
     }
     call.allow(&Target::project(&about.owner))?;
@@ -34,7 +34,7 @@ pub(super) fn check_publicity(call: &Call, about: &About) -> Result<(), Refusal>
     let public = about.visibility == Visibility::Public;
     if public && !policy::allowed(Action::ImagePublicize, call.caller.as_deref(), &Target::default()) {
         return Err(Refusal::Forbidden(
-            "Only administrators of the cluster make public images; shared and private ones are for everybody.".into(),
+            "Only cluster administrators can make images public; use shared or private visibility instead.".into(),
         ));
     }
     Ok(())

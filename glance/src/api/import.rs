@@ -38,7 +38,7 @@ pub(super) async fn import(call: Arc<Call>) -> Result<Answer, Refusal> {
         if let Err(refusal) = fetch(&call, image, uri, task.clone()).await {
             // The `openstack` client does not look at this answer, so the reason is kept where its user finds it.
             if let Err(error) = call.service.note_refused(id, task, &refusal).await {
-                tracing::debug!(image = %id, %error, "a refused import could not be noted");
+                tracing::debug!(image = %id, %error, "could not record a rejected import");
             }
             return Err(refusal);
         }
@@ -67,13 +67,15 @@ fn asked(body: &Value) -> Result<(&'static str, Option<&str>), Refusal> {
     let known = IMPORT_METHODS.into_iter().find(|known| *known == name);
     let known = known.ok_or_else(|| {
         let known = IMPORT_METHODS.join(", ");
-        Refusal::BadRequest(format!("Unknown import method name '{name}'; there are: {known}."))
+        Refusal::BadRequest(format!(
+            "Unknown import method name '{name}'; available methods: {known}."
+        ))
     })?;
     if known != WEB_DOWNLOAD {
         return Ok((known, None));
     }
     let uri = method.get("uri").and_then(Value::as_str);
-    let uri = uri.ok_or_else(|| Refusal::invalid("uri", "web-download needs the address of the data"))?;
+    let uri = uri.ok_or_else(|| Refusal::invalid("uri", "web-download needs the URL of the image"))?;
     Ok((known, Some(uri)))
 }
 
@@ -89,7 +91,7 @@ fn check_stores(call: &Call) -> Result<(), Refusal> {
         Some(stores) => {
             let stores = stores.as_array().map(|stores| stores.iter().map(Value::as_str));
             let stores: Option<Vec<&str>> = stores.and_then(Iterator::collect);
-            stores.ok_or_else(|| Refusal::invalid("stores", "it is not a list of texts"))?
+            stores.ok_or_else(|| Refusal::invalid("stores", "it must be a list of strings"))?
         }
     };
     let unknown = listed

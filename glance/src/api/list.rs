@@ -46,7 +46,8 @@ pub(super) async fn list(call: Arc<Call>) -> Result<Answer, Refusal> {
             None => None,
         };
         let image = image.filter(|image| image.about.is_seen_by(call.caller.as_deref()));
-        let image = image.ok_or_else(|| Refusal::BadRequest(format!("There is no image {marker} to go on after.")))?;
+        let image =
+            image.ok_or_else(|| Refusal::BadRequest(format!("The marker image {marker} could not be found.")))?;
         wanted.after = Some(wanted.order.rank(&image));
     }
     let (images, more) = call.service.list(&wanted).await?;

@@ -49,7 +49,7 @@ fn may_see(call: &Call, image: &Image, project: &str) -> bool {
 pub(super) async fn add(call: Arc<Call>) -> Result<Answer, Refusal> {
     let image = changeable(&call).await?;
     let project = call.body["member"].as_str().filter(|project| is_id(project));
-    let project = project.ok_or_else(|| Refusal::invalid("member", "it is not a project's id"))?;
+    let project = project.ok_or_else(|| Refusal::invalid("member", "it is not a valid project id"))?;
     let now_ms = call.service.clock.now_ms();
     let member = Member {
         status: MemberStatus::Pending,
@@ -62,11 +62,13 @@ pub(super) async fn add(call: Arc<Call>) -> Result<Answer, Refusal> {
         let mut about = image.about.clone();
         if project == about.owner || about.members.contains_key(project) {
             let id = image.id;
-            return Err(Refusal::Conflict(format!("Project {project} has image {id} already.")));
+            return Err(Refusal::Conflict(format!(
+                "Project {project} already has access to image {id}."
+            )));
         }
         if about.members.len() >= MEMBERS_MAX {
             return Err(Refusal::TooLarge(format!(
-                "An image is shared with {MEMBERS_MAX} projects at most."
+                "An image can be shared with at most {MEMBERS_MAX} projects."
             )));
         }
         about.members.insert(project.to_owned(), member);

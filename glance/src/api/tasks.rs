@@ -47,7 +47,7 @@ pub(super) async fn show(call: Arc<Call>) -> Result<Answer, Refusal> {
 pub(super) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
     call.allow(&Target::default())?;
     Err(Refusal::BadRequest(
-        "Only imports make tasks: use `openstack image import` (POST /v2/images/ID/import).".into(),
+        "Tasks are created only by imports: use `openstack image import` (POST /v2/images/ID/import).".into(),
     ))
 }
 
@@ -57,7 +57,7 @@ pub(super) async fn list(call: Arc<Call>) -> Result<Answer, Refusal> {
     let page = call.page(PAGE, PAGE_MAX)?;
     let marker = page.marker.as_deref().map(|marker| {
         let id = TaskId::parse(marker);
-        id.ok_or_else(|| Refusal::BadRequest(format!("There is no task {marker} to go on after.")))
+        id.ok_or_else(|| Refusal::BadRequest(format!("The marker task {marker} could not be found.")))
     });
     let _turn = turn(&call).await?;
     let (mut after, mut found, mut more) = (marker.transpose()?, Vec::new(), page.limit > 0);
@@ -88,7 +88,7 @@ pub(super) async fn list(call: Arc<Call>) -> Result<Answer, Refusal> {
 fn check_order(call: &Call) -> Result<(), Refusal> {
     for (name, taken) in [("sort_key", &["created_at", "status"][..]), ("sort_dir", &["desc"][..])] {
         if call.filter(name).is_some_and(|asked| !taken.contains(&asked)) {
-            return Err(Refusal::invalid(name, "the newest tasks come first, in no other order"));
+            return Err(Refusal::invalid(name, "tasks can only be sorted newest first"));
         }
     }
     Ok(())

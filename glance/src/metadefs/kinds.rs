@@ -249,7 +249,7 @@ impl Kind {
 
     /// There is one of this name already.
     pub(crate) fn taken(&self, name: &str) -> Refusal {
-        Refusal::Conflict(format!("There is a {} '{name}' already.", self.called()))
+        Refusal::Conflict(format!("The {} '{name}' already exists.", self.called()))
     }
 
     /// There is none of this name.
@@ -267,7 +267,7 @@ impl Kind {
         name.map(str::to_owned).ok_or_else(|| {
             Refusal::invalid(
                 self.key,
-                &format!("it is not a text of 1 to {NAME_CHARS_MAX} characters"),
+                &format!("it must be a string of 1 to {NAME_CHARS_MAX} characters"),
             )
         })
     }
@@ -282,7 +282,7 @@ impl Kind {
 fn object<'a>(what: &str, given: &'a Value) -> Result<&'a Document, Refusal> {
     given
         .as_object()
-        .ok_or_else(|| Refusal::BadRequest(format!("A {what} is described by a JSON object.")))
+        .ok_or_else(|| Refusal::BadRequest(format!("The {what} must be a JSON object.")))
 }
 
 fn lacking(field: &str) -> Refusal {
@@ -319,9 +319,11 @@ impl Field {
             (OneOf(known), Value::String(text)) if !known.contains(&text.as_str()) => {
                 refused(&format!("it is not one of {}", known.join(", ")))
             }
-            (Count, Value::Number(number)) if number.as_u64().is_none() => refused("it is not a whole number from 0"),
-            (Texts, Value::Array(list)) if !list.iter().all(Value::is_string) => refused("it is not a list of texts"),
-            (List | Any, _) if depth(value) > DEPTH_MAX => refused("lists and objects lie too deep in each other"),
+            (Count, Value::Number(number)) if number.as_u64().is_none() => refused("it must be a non-negative integer"),
+            (Texts, Value::Array(list)) if !list.iter().all(Value::is_string) => {
+                refused("it must be a list of strings")
+            }
+            (List | Any, _) if depth(value) > DEPTH_MAX => refused("lists and objects are nested too deeply"),
             (Text(_) | OneOf(_), Value::String(_))
             | (Flag, Value::Bool(_))
             | (Number | Count, Value::Number(_))
@@ -418,7 +420,7 @@ mod tests {
             (
                 &PROPERTY,
                 property(json!({ "operators": [1] })),
-                "'operators': it is not a list of texts",
+                "'operators': it must be a list of strings",
             ),
             (
                 &PROPERTY,

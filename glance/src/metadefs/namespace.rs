@@ -50,7 +50,9 @@ impl Definition {
     /// The name and definition after a change.
     fn changed(&self, kind: &Kind, name: &str, given: &Value, now_ms: u64) -> Result<(String, Self), Refusal> {
         let given = given.as_object();
-        let given = given.ok_or_else(|| Refusal::BadRequest("The body is a JSON object of what changes.".into()))?;
+        let given = given.ok_or_else(|| {
+            Refusal::BadRequest("The request body must be a JSON object with the fields to change.".into())
+        })?;
         let mut said = self.said.clone();
         said.insert(kind.key.to_owned(), json!(name));
         said.extend(given.clone());
@@ -104,7 +106,7 @@ impl Namespace {
         for (kind, several) in several {
             if several != self.listed(kind) {
                 return Err(Refusal::Conflict(format!(
-                    "What is in a namespace changes at {}/{}, not with the namespace.",
+                    "Change the contents of a namespace at {}/{}, not by updating the namespace.",
                     self.path(),
                     kind.many
                 )));
@@ -166,7 +168,7 @@ impl Namespace {
         if self.about.said.get("protected") == Some(&Value::Bool(true)) {
             let name = &self.name;
             return Err(Refusal::Forbidden(format!(
-                "Namespace '{name}' is protected: neither it nor what is in it can be deleted."
+                "Namespace '{name}' is protected: neither it nor its contents can be deleted."
             )));
         }
         Ok(())

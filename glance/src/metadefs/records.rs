@@ -56,7 +56,7 @@ fn changes(held: Option<&Held>, then: Option<&Namespace>) -> Result<Vec<RecordCh
         if after > NAMESPACE_BYTES_MAX {
             let most = NAMESPACE_BYTES_MAX >> 10;
             return Err(Refusal::TooLarge(format!(
-                "A namespace has {most} KiB at most, with all that is in it."
+                "A namespace and its contents are limited to {most} KiB."
             )));
         }
         changes.push(change);
@@ -156,10 +156,12 @@ impl Images {
                 RecordRefusal::Full { .. } => {
                     let most = ALL_BYTES_MAX >> 20;
                     Err(Refusal::TooLarge(format!(
-                        "All namespaces together have {most} MiB at most."
+                        "The total size of all namespaces is limited to {most} MiB."
                     )))
                 }
-                RecordRefusal::BelowZero { .. } => Err(Refusal::internal("the bytes of namespaces are miscounted")),
+                RecordRefusal::BelowZero { .. } => {
+                    Err(Refusal::internal("the recorded total size of the namespaces is wrong"))
+                }
             },
             Err(error) => Err(error.into()),
         }
@@ -174,5 +176,7 @@ fn named(mut namespace: Namespace, record: &[u8]) -> Result<Namespace, Refusal> 
 }
 
 fn busy(name: &str) -> Refusal {
-    Refusal::Conflict(format!("The namespace '{name}' is being changed by others; try again."))
+    Refusal::Conflict(format!(
+        "The namespace '{name}' is being changed concurrently; try again."
+    ))
 }

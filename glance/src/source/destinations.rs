@@ -32,9 +32,9 @@ impl Default for Destinations {
 /// Why nothing is connected to an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Closed {
-    #[error("port {0} is not open to imports")]
+    #[error("port {0} is not allowed for imports")]
     Port(u16),
-    #[error("its address is {0}, and not open to imports")]
+    #[error("its address is {0}, which is not allowed for imports")]
     Address(&'static str),
 }
 
@@ -46,7 +46,7 @@ impl Destinations {
     pub fn new(settings: &ImageSettings) -> Result<Self, String> {
         let networks = settings.import_networks.iter().map(|text| {
             let network = text.parse().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
-            network.map_err(|_| format!("import_networks: '{text}' is no network"))
+            network.map_err(|_| format!("import_networks: '{text}' is not a valid network"))
         });
         let proxy = settings.import_proxy.as_ref().map(|text| {
             // The text may hold a password, so the error does not repeat it.

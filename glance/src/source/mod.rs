@@ -139,7 +139,7 @@ fn unfetched(why: &str) -> Refusal {
 }
 
 fn slow() -> Refusal {
-    unfetched(&format!("nothing came within {} s", FIRST_MAX.as_secs()))
+    unfetched(&format!("no response within {} s", FIRST_MAX.as_secs()))
 }
 
 #[cfg(test)]

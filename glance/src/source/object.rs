@@ -69,13 +69,13 @@ impl Images {
             .iter()
             .any(|(name, _)| STANDS_FOR_OTHERS.contains(&name.as_str()))
         {
-            let why = "the object stands for others (a large object or link of the Swift API): upload it through S3";
+            let why = "the object is a Swift large object or symlink: upload it through S3";
             return Err(unfetched(why));
         }
         let size = object.size;
         let body = reader.read(0..size).map_err(|error| BodyError {
             code: "source",
-            message: format!("The object cannot be read to its end: {error}."),
+            message: format!("The object could not be read completely: {error}."),
         });
         Ok(Source {
             size: Some(size),
@@ -85,5 +85,5 @@ impl Images {
 }
 
 fn absent(bucket: &str, key: &str) -> Refusal {
-    unfetched(&format!("there is no object {key} in a bucket {bucket}"))
+    unfetched(&format!("there is no object {key} in bucket {bucket}"))
 }

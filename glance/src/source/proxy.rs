@@ -67,7 +67,7 @@ impl Proxy {
         let status = response.status();
         if !status.is_success() {
             return Err(io::Error::other(format!(
-                "the proxy answered CONNECT {to} with {status}"
+                "the proxy responded to CONNECT {to} with {status}"
             )));
         }
         let tunnel = hyper::upgrade::on(response).await.map_err(io::Error::other)?;

@@ -50,21 +50,21 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 pub(crate) enum Unfetched {
     #[error("{0}")]
     Url(&'static str),
-    #[error("nobody knows the host {0}")]
+    #[error("cannot resolve the host name {0}")]
     Unknown(String),
     #[error("{0}: {1}")]
     Closed(String, Closed),
     #[error("{0} cannot be reached: {1}")]
     Unreachable(String, io::Error),
-    #[error("{0} does not speak HTTP: {1}")]
+    #[error("{0} sent no valid HTTP response: {1}")]
     Broken(String, hyper::Error),
-    #[error("{0} answered {1}")]
+    #[error("{0} returned {1}")]
     Refused(String, StatusCode),
-    #[error("{0} leads to no other place, although it says so")]
+    #[error("{0} sent a redirect without a valid Location")]
     Nowhere(String),
-    #[error("it leads on more than {REDIRECTS_MAX} times")]
+    #[error("the URL redirects more than {REDIRECTS_MAX} times")]
     Redirected,
-    #[error("{0} sends it compressed although it was not asked to")]
+    #[error("{0} sent a compressed response, which was not requested")]
     Encoded(String),
 }
 
@@ -195,7 +195,8 @@ impl Web {
         let (mut sender, driver) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
         // It ends with the body; a broken connection is reported there.
         tokio::spawn(driver);
-        let request = request(url, forwarding).map_err(|_| Unfetched::Url("the URL cannot be asked for"))?;
+        let request =
+            request(url, forwarding).map_err(|_| Unfetched::Url("the URL is not valid in an HTTP request"))?;
         sender.send_request(request).await.map_err(broken)
     }
 
@@ -207,7 +208,7 @@ impl Web {
             .collect();
         match first_success(attempts).await {
             Some(connected) => {
-                connected.map_err(|error| io::Error::other(format!("the proxy does not answer: {error}")))
+                connected.map_err(|error| io::Error::other(format!("the proxy does not respond: {error}")))
             }
             None => Err(io::Error::other("the proxy's host name has no address")),
         }
@@ -227,10 +228,10 @@ impl Web {
 /// Host and port of a URL that may be asked for at all.
 fn place(url: &Url) -> Result<(Host<&str>, u16), Unfetched> {
     if !matches!(url.scheme(), "http" | "https") {
-        return Err(Unfetched::Url("only http:// and https:// are fetched"));
+        return Err(Unfetched::Url("only http:// and https:// URLs are supported"));
     }
     if !url.username().is_empty() || url.password().is_some() {
-        return Err(Unfetched::Url("a URL with a user or password is not taken"));
+        return Err(Unfetched::Url("a URL with a user or password is not allowed"));
     }
     let place = url.host().zip(url.port_or_known_default());
     place.ok_or(Unfetched::Url("the URL names no host"))
@@ -282,9 +283,9 @@ fn patient(body: Incoming) -> Body {
     let pieces = Stalling::new(body, SILENCE_MAX).into_data_stream();
     let told = |error: Box<dyn Error + Send + Sync>| {
         if error.is::<Stalled>() {
-            broken("stalled", "The server stopped sending the file, or nearly so.")
+            broken("stalled", "The server stopped sending the file, or sent it too slowly.")
         } else {
-            broken("cut-off", "The server broke off the file.")
+            broken("cut-off", "The server interrupted the download.")
         }
     };
     pieces.map_err(told).boxed()

@@ -178,7 +178,7 @@ async fn a_proxy_is_asked_for_the_address_that_was_checked() {
     }
     let refused = download(&behind_proxy(false), "https://images.example/a").await;
     assert!(
-        refused.ends_with("the proxy answered CONNECT 203.0.113.5:443 with 403 Forbidden"),
+        refused.ends_with("the proxy responded to CONNECT 203.0.113.5:443 with 403 Forbidden"),
         "{refused}"
     );
 }
@@ -205,19 +205,22 @@ async fn a_proxy_opens_no_destination_and_is_not_used_for_listed_networks() {
             ("http://mirror.example/a", "10.1.0.1:80; GET /a"),
             (
                 "http://inside.example/a",
-                "inside.example: its address is private, and not open to imports",
+                "inside.example: its address is private, which is not allowed for imports",
             ),
             (
                 "http://10.0.0.9/a",
-                "10.0.0.9: its address is private, and not open to imports",
+                "10.0.0.9: its address is private, which is not allowed for imports",
             ),
-            ("http://far.example:22/a", "far.example: port 22 is not open to imports"),
+            (
+                "http://far.example:22/a",
+                "far.example: port 22 is not allowed for imports",
+            ),
         ] {
             assert_eq!(download(&settings, url).await, wanted);
         }
         let redirected = download(&settings, "http://images.example/inward").await;
         assert!(
-            redirected.ends_with("is private, and not open to imports"),
+            redirected.ends_with("is private, which is not allowed for imports"),
             "{redirected}"
         );
     }

@@ -96,7 +96,7 @@ async fn what_cannot_be_fetched_is_told_at_once() {
         (
             "http://nowhere.example/disk",
             400,
-            "nobody knows the host nowhere.example",
+            "cannot resolve the host name nowhere.example",
             &[][..],
         ),
         ("http://images.example/missing", 400, "404", first),
@@ -114,7 +114,7 @@ async fn what_cannot_be_fetched_is_told_at_once() {
         ("http://images.example/to-file", 400, "http://", first),
         ("http://images.example/packed", 400, "compressed", first),
         ("http://images.example/silent", 400, "within 10 s", first),
-        ("http://images.example/short", 400, "broke off", first),
+        ("http://images.example/short", 400, "interrupted the download", first),
         ("http://images.example/huge", 413, "1024 GiB", first),
     ] {
         let refused = service.import_from(&owner, &made, uri).await;
@@ -240,7 +240,7 @@ async fn an_object_becomes_an_image_inside_of_the_cluster() {
     for (uri, told) in [
         ("s3://disks/none", "no object none"),
         ("s3://other/a/disk", "bucket other"),
-        ("s3://disks/segments", "stands for others"),
+        ("s3://disks/segments", "Swift large object or symlink"),
     ] {
         let refused = service.import_from(&owner, &made, uri).await;
         assert_eq!(refused.status, StatusCode::BAD_REQUEST, "{uri}");

@@ -53,7 +53,7 @@ pub(crate) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
     let caller = call.caller()?;
     let Scope::Project(project) = &caller.scope else {
         return Err(Refusal::BadRequest(
-            "An application credential is made with a token for a project.".into(),
+            "Creating an application credential requires a project-scoped token.".into(),
         ));
     };
     let roles = roles(given.get("roles"), &caller.roles)?;
@@ -68,13 +68,13 @@ pub(crate) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
             URL_SAFE_NO_PAD.encode(*bytes)
         }
         Some(Value::String(secret)) if (1..=255).contains(&secret.len()) => secret.clone(),
-        Some(_) => return Err(Refusal::invalid("secret", "it has 1 to 255 characters")),
+        Some(_) => return Err(Refusal::invalid("secret", "it must have 1 to 255 characters")),
     };
     let made_with = caller.application_credential.as_ref().map(|one| one.id.clone());
     let makers = rights::makers_up(call.service.records(), made_with.as_deref()).await?;
     if makers.ok_or(Refusal::Unauthorized)?.len() >= rights::CREDENTIALS_DEPTH_MAX {
         return Err(Refusal::Forbidden(format!(
-            "At most {} application credentials are made one with the other.",
+            "A chain of application credentials, each created with the previous one, is limited to {}.",
             rights::CREDENTIALS_DEPTH_MAX
         )));
     }
@@ -240,7 +240,7 @@ fn rules_within(
         None => Ok(Some(own.to_vec())),
         Some(asked) if asked.iter().all(|rule| own.iter().any(|had| is_same(had, rule))) => Ok(Some(asked)),
         Some(_) => Err(Refusal::Forbidden(
-            "An application credential makes others with its own access rules only.".into(),
+            "An application credential can create others only with its own access rules.".into(),
         )),
     }
 }
@@ -252,7 +252,7 @@ async fn access_rules(call: &Call, user: &str, given: Option<&Value>) -> Result<
     };
     let wrong = |why: &str| Refusal::invalid("access_rules", why);
     let given = given.as_array().filter(|rules| rules.len() <= RULES_MAX);
-    let given = given.ok_or_else(|| wrong("it is a list of at most 100 rules"))?;
+    let given = given.ok_or_else(|| wrong("it must be a list of at most 100 rules"))?;
     let by_id: HashSet<&str> = given.iter().filter_map(|one| one["id"].as_str()).collect();
     let mut known = own_rules(call, user).await?;
     let mut rules: Vec<AccessRule> = Vec::new();
@@ -265,7 +265,7 @@ async fn access_rules(call: &Call, user: &str, given: Option<&Value>) -> Result<
         let (Some(service), Some(method), Some(path)) =
             (one["service"].as_str(), one["method"].as_str(), one["path"].as_str())
         else {
-            return Err(wrong("a rule has service, method and path"));
+            return Err(wrong("a rule must have service, method and path"));
         };
         if !METHODS.contains(&method)
             || !path.starts_with('/')
@@ -274,7 +274,7 @@ async fn access_rules(call: &Call, user: &str, given: Option<&Value>) -> Result<
             || service.len() > 255
         {
             return Err(wrong(
-                "a rule has a service, an HTTP method and a path that begins with '/'",
+                "a rule must have a service, an HTTP method and a path that begins with '/'",
             ));
         }
         let new = AccessRule {

@@ -73,7 +73,7 @@ pub(crate) fn owner_of_key(call: &Call, user: &str, project: &str) -> Result<Own
     // S3 knows no access rules, so a key would be free of them.
     if credential.is_some() && (elsewhere || caller.access_rules.is_some()) {
         return Err(Refusal::Forbidden(
-            "An application credential makes S3 keys for its own project only, and none when it has access rules."
+            "An application credential can create S3 keys only for its own project, and none if it has access rules."
                 .into(),
         ));
     }

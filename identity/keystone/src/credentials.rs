@@ -129,7 +129,7 @@ pub(crate) async fn update(call: Arc<Call>) -> Result<Answer, Refusal> {
     let given = inner(&call.body, "credential")?;
     let Found::Sealed(id, mut row) = found else {
         return Err(Refusal::BadRequest(
-            "An EC2 credential is not changed: make another one.".into(),
+            "An EC2 credential cannot be changed: create a new one.".into(),
         ));
     };
     if text(given, "user_id").is_some_and(|user| user != row.user) {
@@ -139,7 +139,10 @@ pub(crate) async fn update(call: Arc<Call>) -> Result<Answer, Refusal> {
     }
     if let Some(kind) = text(given, "type") {
         if kind == "ec2" || kind.is_empty() || kind.len() > 255 || !Bounds::of(&call).await?.covers_kind(kind) {
-            return Err(Refusal::invalid("type", "it cannot become that"));
+            return Err(Refusal::invalid(
+                "type",
+                "the credential cannot be changed to this type",
+            ));
         }
         kind.clone_into(&mut row.kind);
     }

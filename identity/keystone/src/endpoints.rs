@@ -42,7 +42,10 @@ pub(crate) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
     let put = call.parameters.get("id").cloned();
     let id = put.or(brought).unwrap_or_else(|| call.service.records().new_id());
     if id.len() > 255 || id.contains('/') {
-        return Err(Refusal::invalid("id", "it has up to 255 characters, and no '/'"));
+        return Err(Refusal::invalid(
+            "id",
+            "it must have at most 255 characters, and no '/'",
+        ));
     }
     complete(&call, kind, &mut row).await?;
     let made = call.service.records().insert(kind.table, &id, &row).await;

@@ -170,7 +170,7 @@ pub(crate) fn check_tags(field: &str, tags: &[Value]) -> Result<(), Refusal> {
         Some(tag) if is_tag(tag) => Ok(()),
         _ => Err(Refusal::invalid(
             field,
-            "a tag has 1 to 255 characters, without ',' and '/'",
+            "a tag must have 1 to 255 characters, without ',' and '/'",
         )),
     })
 }
@@ -215,7 +215,10 @@ mod tests {
             (json!({ "name": "d", "opens": "up" }), "it is not one of ['in', 'out']"),
             (json!({ "name": "d", "width": 10 }), "it is not between -1 and 9"),
             (json!({ "name": "d", "width": "9" }), "it has the wrong type"),
-            (json!({ "name": "d", "tags": ["a,b"] }), "a tag has 1 to 255 characters"),
+            (
+                json!({ "name": "d", "tags": ["a,b"] }),
+                "a tag must have 1 to 255 characters",
+            ),
             (json!({ "name": "d", "colour": 1 }), "('colour' was unexpected)"),
             (json!({ "name": "d", "_own": 1 }), "may not begin with '_'"),
         ] {

@@ -118,13 +118,14 @@ pub(crate) async fn remove(call: Arc<Call>) -> Result<Answer, Refusal> {
 async fn create_all(call: &Call, kind: &Kind) -> Result<Answer, Refusal> {
     let given = call.body.get(kind.many).and_then(Value::as_array);
     let given = given.filter(|given| (1..=BATCH_MAX).contains(&given.len()));
-    let given = given.ok_or_else(|| Refusal::BadRequest(format!("'{}' is a list of 1 to {BATCH_MAX}", kind.many)))?;
+    let given = given
+        .ok_or_else(|| Refusal::BadRequest(format!("'{}' must be a list of 1 to {BATCH_MAX} items", kind.many)))?;
     // All are checked before the first is made.
     let mut rows = Vec::new();
     for one in given {
         let one = one
             .as_object()
-            .ok_or_else(|| Refusal::invalid(kind.many, "each is of type 'object'"))?;
+            .ok_or_else(|| Refusal::invalid(kind.many, "each item must be of type 'object'"))?;
         rows.push(checked(call, kind, kind.form.created(one)?).await?);
     }
     let (records, mut made) = (call.service.records(), Vec::new());
@@ -155,7 +156,7 @@ async fn checked(call: &Call, kind: &Kind, mut row: Document) -> Result<Document
             (None, Some(domain)) => drop(require(call, &DOMAIN, domain).await.map_err(refused)?),
             _ => {
                 return Err(Refusal::BadRequest(
-                    "A limit is for exactly one project or domain.".into(),
+                    "A limit must apply to exactly one project or domain.".into(),
                 ));
             }
         }
@@ -191,7 +192,7 @@ async fn update(call: &Call, kind: &Kind) -> Result<Answer, Refusal> {
     let before = require(call, kind, id).await?;
     let wanted = checked(call, kind, kind.form.patched(&before, given)?).await?;
     if unique_name(kind, &wanted) != unique_name(kind, &before) {
-        return Err(Refusal::Forbidden("What a limit is for cannot be changed.".into()));
+        return Err(Refusal::Forbidden("The target of a limit cannot be changed.".into()));
     }
     let after = change(call, kind, "", id, |before| kind.form.patched(before, given)).await?;
     Ok(Answer::ok(one(call, kind, id, &after)))

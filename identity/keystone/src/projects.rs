@@ -152,7 +152,7 @@ pub(crate) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
     let mut row = PROJECT.form.created(given)?;
     if row.get("is_domain") == Some(&json!(true)) {
         return Err(Refusal::BadRequest(
-            "Projects that act as domains are made with POST /v3/domains.".into(),
+            "To create a project that acts as a domain, use POST /v3/domains.".into(),
         ));
     }
     let records = call.service.records();
@@ -181,7 +181,9 @@ pub(crate) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
     }
     if let Some((_, parent_row)) = &parent_row {
         if text(parent_row, "domain_id") != Some(&domain) {
-            return Err(Refusal::BadRequest("The parent project lies in another domain.".into()));
+            return Err(Refusal::BadRequest(
+                "The parent project belongs to another domain.".into(),
+            ));
         }
         if parent_row.get("enabled") == Some(&json!(false)) {
             return Err(Refusal::Forbidden(

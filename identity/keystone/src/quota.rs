@@ -24,7 +24,9 @@ pub(crate) fn check<T: Serialize>(called: &str, others: &[(String, T)], row: &T)
     check_count(called, others.len())?;
     let rows = others.iter().map(|(_, other)| other).chain([row]);
     if rows.map(stored_bytes).sum::<usize>() > BYTES_MAX {
-        return Err(Refusal::Forbidden(format!("The user's {called} take too many bytes.")));
+        return Err(Refusal::Forbidden(format!(
+            "The user's {called} exceed the total size limit."
+        )));
     }
     Ok(())
 }

@@ -175,7 +175,7 @@ pub(crate) async fn change(
         return Ok(after);
     }
     Err(Refusal::Conflict(format!(
-        "Conflict occurred attempting to update {} - it is changed too often.",
+        "Conflict occurred attempting to update {} - too many concurrent changes.",
         kind.form.called
     )))
 }

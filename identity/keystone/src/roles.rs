@@ -118,9 +118,7 @@ pub(crate) async fn imply(call: Arc<Call>) -> Result<Answer, Refusal> {
         .await?
         .contains(prior)
     {
-        return Err(Refusal::BadRequest(
-            "Roles may not imply each other in a circle.".into(),
-        ));
+        return Err(Refusal::BadRequest("Implied roles must not form a cycle.".into()));
     }
     if text(&row, "name") == Some(identity::token::ROLE_ADMIN) {
         return Err(Refusal::Forbidden("The admin role cannot be implied.".into()));

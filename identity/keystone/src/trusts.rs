@@ -167,7 +167,7 @@ fn depth(given: &Map<String, Value>, uses: Option<u64>, parent: Option<&Trust>) 
 fn check_within(parent: &Trust, row: &mut Trust) -> Result<(), Refusal> {
     let forbidden = |why: &str| Err(Refusal::Forbidden(why.to_owned()));
     if !(1..=REDELEGATIONS_MAX).contains(&parent.redelegation_count) {
-        return forbidden("The trust may not be handed on any further.");
+        return forbidden("The trust cannot be redelegated any further.");
     }
     if row.remaining_uses.is_some() {
         return forbidden("Field \"remaining_uses\" must not be set in order to redelegate a trust.");
@@ -199,7 +199,7 @@ fn check_within_credential(call: &Call, credential: &ApplicationCredential, row:
     // Tokens of a trust have no access rules.
     if elsewhere || !row.roles.iter().all(has) || caller.access_rules.is_some() {
         return Err(Refusal::Forbidden(
-            "An application credential hands on its own roles only, and nothing when it has access rules.".into(),
+            "An application credential can delegate only its own roles, and none if it has access rules.".into(),
         ));
     }
     row.end = row.end.earlier(credential.end);
@@ -242,7 +242,7 @@ async fn given_roles(
         roles.push(
             found
                 .cloned()
-                .ok_or_else(|| Refusal::Forbidden("The trustor does not have a role that is handed on.".into()))?,
+                .ok_or_else(|| Refusal::Forbidden("The trustor lacks one of the delegated roles.".into()))?,
         );
     }
     if roles.is_empty() {

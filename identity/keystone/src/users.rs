@@ -233,5 +233,7 @@ pub(crate) fn refuse_shadow(row: &Document) -> Result<(), Refusal> {
 }
 
 fn read_only() -> Refusal {
-    Refusal::Forbidden("The users and groups of this domain are kept by a directory and cannot be changed here.".into())
+    Refusal::Forbidden(
+        "The users and groups of this domain are managed in an LDAP directory and cannot be changed here.".into(),
+    )
 }

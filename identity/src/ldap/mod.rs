@@ -140,16 +140,16 @@ impl LdapOptions {
 #[derive(Debug, thiserror::Error)]
 pub enum LdapSetupError {
     /// The URL is none of LDAP.
-    #[error("{0} is not the URL of a directory: ldaps://host or ldap://host")]
+    #[error("{0} is not an LDAP URL: use ldaps://host or ldap://host")]
     Url(String),
     /// Passwords would travel in the open (SEC-1).
-    #[error("{0} would send passwords in the open: use ldaps:// or start_tls")]
+    #[error("{0} would send passwords in plain text: use ldaps:// or start_tls")]
     Open(String),
     /// A filter cannot be read.
-    #[error("{0} is not a filter of RFC 4515")]
+    #[error("{0} is not a valid LDAP filter (RFC 4515)")]
     Filter(String),
     /// An attribute's name has a wrong form.
-    #[error("{0:?} is not the name of an attribute")]
+    #[error("{0:?} is not a valid attribute name")]
     Attribute(String),
     /// The certificates cannot be used.
     #[error("the directory's certificates cannot be used: {0}")]
@@ -201,7 +201,7 @@ impl LdapBackends {
         for (at, one) in options.iter().enumerate() {
             if options[..at].iter().any(|other| other.domain == one.domain) {
                 tracing::warn!(
-                    "the domain {} has several directories, and only the first is asked",
+                    "domain {} has several LDAP directories; only the first is used",
                     one.domain
                 );
             }
@@ -210,7 +210,7 @@ impl LdapBackends {
             search::check(options)?;
             for doubt in search::doubts(options) {
                 tracing::warn!(
-                    "the directory of the domain {} cannot work as it is set up: {doubt}",
+                    "the LDAP directory of domain {} is misconfigured: {doubt}",
                     options.domain
                 );
             }
@@ -251,7 +251,7 @@ impl LdapBackends {
             loop {
                 tokio::time::sleep(backend.options.refresh_every()).await;
                 if let Err(error) = backend.refresh(records).await {
-                    tracing::warn!(%error, domain = backend.options.domain, "the directory's users stay as they were");
+                    tracing::warn!(%error, domain = backend.options.domain, "the LDAP refresh failed; users are unchanged");
                 }
             }
         });
@@ -317,7 +317,11 @@ impl Backend {
     fn only(&self, mut found: Vec<Person>, wanted: &str) -> Found {
         if found.len() > 1 {
             let domain = &self.options.domain;
-            tracing::warn!(domain, wanted, "the directory has several users of one name or id");
+            tracing::warn!(
+                domain,
+                wanted,
+                "the LDAP directory has several users with the same name or id"
+            );
             return Found::Several;
         }
         found.pop().map_or(Found::Nobody, Found::One)

@@ -210,12 +210,12 @@ impl Pool {
     /// Twice the time of one step, because a search may need a new connection first.
     async fn within<T>(&self, asked: impl Future<Output = Result<T, LdapError>>) -> Result<T, IdentityError> {
         let failed = |why: String| {
-            tracing::debug!(url = self.url, why, "the directory did not answer");
+            tracing::debug!(url = self.url, why, "an LDAP request failed");
             IdentityError::Directory(why)
         };
         match tokio::time::timeout(self.timeout * 2, asked).await {
             Ok(answer) => answer.map_err(|error| failed(error.to_string())),
-            Err(_) => Err(failed("it took too long".to_owned())),
+            Err(_) => Err(failed("the request timed out".to_owned())),
         }
     }
 
@@ -231,7 +231,7 @@ impl Pool {
         let (connection, ldap) = LdapConnAsync::with_settings(settings, &self.place.url).await?;
         tokio::spawn(async move {
             if let Err(error) = connection.drive().await {
-                tracing::debug!(%error, "a connection to the directory ended");
+                tracing::debug!(%error, "an LDAP connection was closed");
             }
         });
         Ok(ldap)
@@ -289,7 +289,7 @@ async fn search_on(
         tracing::warn!(
             base,
             entries,
-            "the directory has more entries than its own limits let through"
+            "the directory has more entries than its own limits allow it to return"
         );
     }
     Ok((found, true))

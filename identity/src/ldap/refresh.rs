@@ -55,15 +55,15 @@ impl Backend {
         let problem = match &passed {
             Ok(Hidden { users: 0, groupless: 0 }) => None,
             Ok(Hidden { users: 0, groupless }) => Some(format!(
-                "the directory of the domain {domain} shows no groups any more, so {groupless} users here stay in theirs: \
-                 look at its access lists, and at `group_base`"
+                "the LDAP directory of domain {domain} no longer returns any groups, so {groupless} users keep \
+                 their current groups: check its access lists and `group_base`"
             )),
             Ok(Hidden { users, .. }) => Some(format!(
-                "the directory of the domain {domain} shows nobody any more, so its {users} users here stay as they are: \
-                 look at its access lists, and at `user_base`"
+                "the LDAP directory of domain {domain} no longer returns any users, so its {users} users are kept \
+                 unchanged: check its access lists and `user_base`"
             )),
             Err(error @ (IdentityError::Directory(_) | IdentityError::Busy)) => Some(format!(
-                "the directory of the domain {domain} does not answer, so its users cannot log in ({error})"
+                "the LDAP directory of domain {domain} is unavailable, so its users cannot log in ({error})"
             )),
             Err(_) => return passed.map(drop),
         };

@@ -42,16 +42,16 @@ pub(super) fn doubts(options: &LdapOptions) -> Vec<&'static str> {
             .as_ref()
             .is_none_or(|password| password.is_empty())
     {
-        found.push("`bind_dn` has no password (`bind_password_file`), so nobody in particular searches");
+        found.push("`bind_dn` has no password (`bind_password_file`), so searches are anonymous");
     }
     if options.bind_dn.is_none() && options.bind_password.is_some() {
-        found.push("`bind_password_file` is of no use without `bind_dn`");
+        found.push("`bind_password_file` has no effect without `bind_dn`");
     }
     if options.entries_max == 0 {
-        found.push("`entries_max` is 0, so no search finds anybody");
+        found.push("`entries_max` is 0, so searches return no users");
     }
     if options.user_base.is_empty() {
-        found.push("`user_base` is empty, and most directories have nobody there");
+        found.push("`user_base` is empty, and most directories have no users at their root");
     }
     found
 }

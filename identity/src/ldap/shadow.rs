@@ -234,11 +234,7 @@ async fn keep(
     match names::take(records, table, domain, &new, id).await {
         Ok(()) => {}
         Err(IdentityError::Taken) => {
-            tracing::warn!(
-                domain,
-                name = new,
-                "the directory has a name that a local row has already"
-            );
+            tracing::warn!(domain, name = new, "an LDAP name conflicts with an existing local name");
             return Ok(None);
         }
         Err(other) => return Err(other),

@@ -45,7 +45,7 @@ fn given(pem: &[u8]) -> Result<RootCertStore, LdapSetupError> {
         roots.add(certificate).map_err(|error| wrong(error.to_string()))?;
     }
     if roots.is_empty() {
-        return Err(wrong("there is none in the file".to_owned()));
+        return Err(wrong("the file contains no certificate".to_owned()));
     }
     Ok(roots)
 }

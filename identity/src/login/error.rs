@@ -10,7 +10,7 @@ pub enum LoginError {
     #[error("{0}")]
     Malformed(String),
     /// Who asks did not prove who they are. Why is not told.
-    #[error("who asks is not known")]
+    #[error("authentication failed")]
     Unproven,
     /// The secret is right, and not good for what was asked. Only who knows it gets to hear why.
     #[error("{0}")]
@@ -19,7 +19,7 @@ pub enum LoginError {
     #[error("{0}")]
     Forbidden(String),
     /// Others change the same at this moment; try again.
-    #[error("others change the same")]
+    #[error("conflict with a concurrent change")]
     Contended,
     /// The records say no, or cannot be read.
     #[error(transparent)]

@@ -145,7 +145,7 @@ async fn known(identity: &Identity, domain: &str, person: &Person) -> Result<(St
 fn view(row: Document) -> Result<User, LoginError> {
     serde_json::from_value(Value::Object(row)).map_err(|_| {
         LoginError::Identity(IdentityError::Unreadable {
-            what: "a user of a directory".to_owned(),
+            what: "an LDAP user".to_owned(),
             why: "it lacks fields",
         })
     })

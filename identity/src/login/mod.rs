@@ -212,7 +212,8 @@ async fn by_token(identity: &Identity, token: &str) -> Result<Proven, LoginError
     identity.context(&payload).await?;
     if payload.application_credential.is_some() || payload.trust.is_some() || payload.access_key.is_some() {
         return Err(LoginError::Forbidden(
-            "You are not authorized to perform the requested action: a delegated token makes no further tokens.".into(),
+            "You are not authorized to perform the requested action: a delegated token cannot create further tokens."
+                .into(),
         ));
     }
     let (user, row) = user_by_id(identity, &payload.user).await?.ok_or(LoginError::Unproven)?;

@@ -111,8 +111,9 @@ impl<'a> AuthRequest<'a> {
     /// # Errors
     /// 400 with where it has not its form; never with what it holds.
     pub(crate) fn parse(body: &'a Value) -> Result<Self, LoginError> {
-        let parsed = Body::deserialize(body)
-            .map_err(|error| LoginError::Malformed(format!("the body is no request for a token: {}", plain(&error))))?;
+        let parsed = Body::deserialize(body).map_err(|error| {
+            LoginError::Malformed(format!("the body is not a valid token request: {}", plain(&error)))
+        })?;
         Ok(Self {
             identity: parsed.auth.identity,
             scope: body["auth"].get("scope"),
@@ -187,9 +188,9 @@ impl<'a> AuthRequest<'a> {
             "project" => ScopeWish::Project(Named::deserialize(wanted).map_err(|error| wrong(&plain(&error)))?),
             "OS-TRUST:trust" => match wanted.get("id").and_then(Value::as_str) {
                 Some(id) => ScopeWish::Trust(id.to_owned()),
-                None => return Err(wrong("a trust is named by its id")),
+                None => return Err(wrong("a trust must be given by its id")),
             },
-            _ => return Err(wrong("there is no such kind of scope")),
+            _ => return Err(wrong("unknown scope type")),
         };
         Ok(Some(wish))
     }

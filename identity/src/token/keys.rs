@@ -70,7 +70,7 @@ impl TokenKeys {
         };
         self.learn(&row)?;
         let known = self.known.read();
-        let newest = known.first().ok_or_else(|| unreadable("there is none"))?;
+        let newest = known.first().ok_or_else(|| unreadable("it contains no key"))?;
         Ok((newest.id, newest.key.clone()))
     }
 
@@ -116,7 +116,8 @@ impl TokenKeys {
             // Somebody else was first.
             Err(IdentityError::Taken) => {
                 let row = self.records.get::<KeysRow>(TOKEN_KEYS, RECORD).await?;
-                row.map(|(_, row)| row).ok_or_else(|| unreadable("it came and went"))
+                row.map(|(_, row)| row)
+                    .ok_or_else(|| unreadable("it was created and deleted concurrently"))
             }
             Err(other) => Err(other),
         }
@@ -155,7 +156,7 @@ impl TokenKeys {
     fn open(&self, row: &KeyRow) -> Result<Arc<Key>, IdentityError> {
         let sealed = Sealed::from_text(&row.key).ok_or_else(|| unreadable("it is damaged"))?;
         let text = self.sealer.open(&name(row.id), &sealed);
-        let text = text.ok_or_else(|| unreadable("it is sealed with another key"))?;
+        let text = text.ok_or_else(|| unreadable("it is encrypted with another key"))?;
         let bytes = hex::decode(text.as_str()).ok().and_then(|bytes| bytes.try_into().ok());
         let key = bytes.ok_or_else(|| unreadable("it is damaged"))?;
         Ok(Arc::new(Key {

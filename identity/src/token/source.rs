@@ -14,7 +14,7 @@ pub enum TokenError {
     #[error("the token is not valid")]
     Invalid,
     /// The records cannot be read now: 503, the request may be tried again.
-    #[error("tokens cannot be judged now")]
+    #[error("tokens cannot be validated right now")]
     Unavailable(#[source] IdentityError),
 }
 

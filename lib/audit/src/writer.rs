@@ -90,7 +90,7 @@ fn write_until_closed(queue: &Queue, mut files: Files) {
                 %error,
                 "the audit log cannot be written, and its lines wait in memory: free space, fix the folder's permissions, or set audit.file"
             ),
-            Ok(()) if is_failing => tracing::info!(%path, "the audit log is written again"),
+            Ok(()) if is_failing => tracing::info!(%path, "the audit log is writable again"),
             _ => {}
         }
         if is_last {

@@ -192,7 +192,10 @@ impl Server {
         ending.cancel();
         tracker.close();
         if tokio::time::timeout(options.drain, tracker.wait()).await.is_err() {
-            tracing::warn!(left = tracker.len(), "requests were cut at the end");
+            tracing::warn!(
+                left = tracker.len(),
+                "requests still in progress were aborted at shutdown"
+            );
         }
     }
 }
@@ -233,8 +236,8 @@ impl Connection {
         };
         match greeted {
             Ok(Ok(stream)) => self.serve(stream, place, service).await,
-            Ok(Err(cause)) => tracing::debug!(peer = %self.peer, %cause, "no handshake"),
-            Err(_) => tracing::debug!(peer = %self.peer, "a handshake took too long"),
+            Ok(Err(cause)) => tracing::debug!(peer = %self.peer, %cause, "a TLS handshake failed"),
+            Err(_) => tracing::debug!(peer = %self.peer, "a TLS handshake timed out"),
         }
     }
 
@@ -301,7 +304,7 @@ impl Connection {
             }
         };
         if let Err(cause) = ended {
-            tracing::debug!(peer = %self.peer, %cause, "a connection broke off");
+            tracing::debug!(peer = %self.peer, %cause, "a connection was interrupted");
         }
     }
 }

@@ -49,7 +49,7 @@ pub(crate) async fn watch(listener: &TcpListener, address: SocketAddr, clock: &d
         if tokio::time::timeout(KNOCK, knock(address)).await.is_err() {
             let now = Duration::from_millis(clock.now_ms());
             if prefer(listener, place_at(now)).is_ok() {
-                tracing::warn!(%address, "the process that gets the connections here takes none; another one is tried");
+                tracing::warn!(%address, "the preferred process on this shared port accepts no connections; failing over to another");
             }
         }
     }

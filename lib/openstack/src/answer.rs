@@ -87,7 +87,7 @@ impl Answer {
     {
         let told = bytes.inspect(|piece| {
             if let Err(cause) = piece {
-                tracing::warn!(%cause, "an answer was cut");
+                tracing::warn!(%cause, "a response body was truncated");
             }
         });
         let mut answer = Self {
@@ -112,7 +112,7 @@ impl Answer {
     pub fn with(mut self, name: &'static str, value: impl AsRef<[u8]>) -> Self {
         match HeaderValue::from_bytes(value.as_ref()) {
             Ok(value) => drop(self.headers.insert(HeaderName::from_static(name), value)),
-            Err(_) => tracing::warn!(name, "an answer lacks a header: its value has control characters"),
+            Err(_) => tracing::warn!(name, "a response header was omitted: its value has control characters"),
         }
         self
     }

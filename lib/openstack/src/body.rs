@@ -39,7 +39,7 @@ pub(crate) async fn document(body: Body, bytes_max: usize, known: bool, room: &P
         if too_large {
             Refusal::TooLarge("Request is too large.".into())
         } else {
-            Refusal::BadRequest("The body is cut off.".into())
+            Refusal::BadRequest("The request body is truncated.".into())
         }
     })?;
     if bytes.is_empty() {
@@ -81,9 +81,9 @@ fn broken(error: &axum::Error) -> BodyError {
     let first: &(dyn Error + 'static) = error;
     let stalled = std::iter::successors(Some(first), |cause| (**cause).source()).any(|cause| cause.is::<Stalled>());
     let (code, message) = if stalled {
-        ("stalled", "The body stopped coming.")
+        ("stalled", "The client stopped sending the request body.")
     } else {
-        ("cut-off", "The body is cut off.")
+        ("cut-off", "The request body is truncated.")
     };
     BodyError {
         code,

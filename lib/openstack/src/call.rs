@@ -149,7 +149,8 @@ impl<S> Call<S> {
     /// [`Refusal::Forbidden`] for a token that is for none.
     pub fn project(&self) -> Result<&ProjectRef, Refusal> {
         let project = self.caller()?.project();
-        project.ok_or_else(|| Refusal::Forbidden("This needs a token that is scoped to a project.".to_owned()))
+        project
+            .ok_or_else(|| Refusal::Forbidden("This request requires a token that is scoped to a project.".to_owned()))
     }
 
     /// Refuses unless the policy grants the endpoint's action on the target.

@@ -91,7 +91,7 @@ pub fn future_moment(given: &Document, name: &str, now_ms: u64) -> Result<Option
         Some(Value::String(text)) => {
             let us = parse_us(text).filter(|us| us / 1000 > now_ms);
             us.map(Some)
-                .ok_or_else(|| Refusal::invalid(name, "it is not a moment in the future"))
+                .ok_or_else(|| Refusal::invalid(name, "it must be a timestamp in the future"))
         }
         Some(_) => Err(Refusal::invalid(name, "it is not of type 'string'")),
     }

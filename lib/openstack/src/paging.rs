@@ -24,7 +24,7 @@ impl<S> Call<S> {
             None => usual,
             // More digits than a number has is a large number still.
             Some(text) if !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()) => text.parse().unwrap_or(most),
-            Some(_) => return Err(Refusal::invalid("limit", "it is not a number from 0")),
+            Some(_) => return Err(Refusal::invalid("limit", "it must be a non-negative integer")),
         };
         Ok(Page {
             limit: limit.min(most),

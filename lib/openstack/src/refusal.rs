@@ -130,7 +130,9 @@ impl From<IdentityError> for Refusal {
             IdentityError::Directory(_) => Self::Unreachable(error.into()),
             IdentityError::Store(cause) => cause.into(),
             IdentityError::Invalid(why) => Self::BadRequest(why.to_owned()),
-            IdentityError::Taken => Self::Conflict("Conflict occurred: it was changed by somebody else.".to_owned()),
+            IdentityError::Taken => {
+                Self::Conflict("Conflict occurred: the resource was changed by another request.".to_owned())
+            }
             IdentityError::NoSuchProject => Self::NotFound("Could not find project.".to_owned()),
             IdentityError::NoSuchKey => Self::NotFound("Could not find credential.".to_owned()),
             IdentityError::NotFound(what, id) => Self::no_such(what, &id),
@@ -166,14 +168,18 @@ impl From<StoreError> for Refusal {
     fn from(error: StoreError) -> Self {
         match error {
             StoreError::Body(body) => Self::BadRequest(body.message),
-            StoreError::EntityTooLarge => Self::TooLarge("The body is larger than what is stored as one.".to_owned()),
-            StoreError::QuotaExceeded => Self::TooLarge("The quota has no room for it.".to_owned()),
+            StoreError::EntityTooLarge => {
+                Self::TooLarge("The request body exceeds the maximum object size.".to_owned())
+            }
+            StoreError::QuotaExceeded => Self::TooLarge("The request exceeds the quota.".to_owned()),
             StoreError::IncompleteBody => {
-                Self::BadRequest("The body is not as long as the request said it would be.".to_owned())
+                Self::BadRequest("The request body does not match its declared length.".to_owned())
             }
             error => match error.class() {
                 Class::Later => Self::Unreachable(error.into()),
-                Class::Conflict => Self::Conflict("Conflict occurred: it was changed by somebody else.".to_owned()),
+                Class::Conflict => {
+                    Self::Conflict("Conflict occurred: the resource was changed by another request.".to_owned())
+                }
                 Class::Absent | Class::Refused | Class::Lost | Class::Bug => Self::internal(error),
             },
         }

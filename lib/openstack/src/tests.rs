@@ -330,7 +330,7 @@ async fn a_body_that_stalls_is_refused_with_a_reason() {
     let request = World::request("PUT", "/things/1/file", Body::from_stream(body));
     let (status, _, told) = world.send(request).await;
     assert_eq!(
-        (status, told.contains("stopped coming")),
+        (status, told.contains("stopped sending")),
         (StatusCode::BAD_REQUEST, true),
         "{told}"
     );

@@ -128,7 +128,7 @@ impl Agent {
         let strangers = blocking(move || {
             // A record that cannot be read forbids this, and must not keep the other machines waiting.
             if let Err(error) = asked.images.prune() {
-                tracing::warn!(%error, "images that no machine uses cannot be removed");
+                tracing::warn!(%error, "cannot remove unused images");
             }
             strangers(&asked)
         })
@@ -150,7 +150,7 @@ impl Agent {
         tasks.spawn(upkeep::watch_domains(Arc::clone(&self)));
         tasks.spawn(upkeep::tidy(Arc::clone(&self)));
         while let Some(ended) = tasks.join_next().await {
-            tracing::error!(?ended, "a task of the agent ended");
+            tracing::error!(?ended, "an agent task exited");
         }
     }
 

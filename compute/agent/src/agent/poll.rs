@@ -46,7 +46,7 @@ pub(super) async fn poll(agent: Arc<Agent>, process: String) {
         match state {
             Ok(state) => {
                 if !reached {
-                    tracing::info!(process, "the compute service answers again");
+                    tracing::info!(process, "the compute service is reachable again");
                 }
                 (reached, pause) = (true, AGAIN_AFTER);
                 let news = state.revision != revision || !state.questions.is_empty();
@@ -59,7 +59,7 @@ pub(super) async fn poll(agent: Arc<Agent>, process: String) {
             Err(error) => {
                 // Once: it may be away for long, and machines go on meanwhile.
                 if reached {
-                    tracing::warn!(%error, "machines stay as they are until the compute service answers");
+                    tracing::warn!(%error, "VMs keep their current state until the compute service is reachable");
                 }
                 reached = false;
                 sleep(pause).await;
@@ -89,7 +89,7 @@ async fn answer(agent: Arc<Agent>, process: String, question: Question) {
         reply: reply(&agent, question).await,
     };
     if let Err(error) = agent.host.client.answer(&process, &answer).await {
-        tracing::warn!(%error, "a question could not be answered");
+        tracing::warn!(%error, "could not send a response to the compute service");
     }
 }
 
@@ -103,11 +103,11 @@ async fn reply(agent: &Agent, question: Question) -> Reply {
             match blocking(move || console::tail(&folder, lines)).await {
                 Ok(text) => Reply::Console { text },
                 Err(error) => {
-                    tracing::warn!(machine = %question.machine, %error, "its console's log cannot be read");
-                    refused("its log cannot be read on its host")
+                    tracing::warn!(machine = %question.machine, %error, "cannot read the VM's console log");
+                    refused("the host cannot read the console log")
                 }
             }
         }
-        QuestionKind::Other => refused("this agent is too old for the question"),
+        QuestionKind::Other => refused("the host's agent is too old for this request"),
     }
 }

@@ -39,7 +39,7 @@ pub(super) async fn watch_domains(agent: Arc<Agent>) {
             }
             Err(error) => {
                 if answers {
-                    tracing::warn!(%error, "machines go on, and none is changed until it answers");
+                    tracing::warn!(%error, "VMs keep running, but cannot be changed until libvirt responds");
                 }
                 answers = false;
             }
@@ -58,11 +58,11 @@ pub(super) async fn tidy(agent: Arc<Agent>) {
             for id in host.folder.machine_ids().unwrap_or_default() {
                 let machine = host.folder.machine(id);
                 if let Err(error) = console::trim(&machine.console(), &machine.console_before()) {
-                    tracing::warn!(machine = %id, %error, "a console's log cannot be shortened");
+                    tracing::warn!(machine = %id, %error, "cannot truncate a console log");
                 }
             }
             if let Err(error) = host.networks.tend() {
-                tracing::warn!(%error, "a network cannot be mended");
+                tracing::warn!(%error, "cannot repair a network");
             }
         })
         .await;

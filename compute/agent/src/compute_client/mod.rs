@@ -31,7 +31,7 @@ pub struct ComputeClient {
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
     /// Try again, perhaps elsewhere.
-    #[error("{url} does not answer: {why}")]
+    #[error("the request to {url} failed: {why}")]
     Unreachable {
         /// What was asked.
         url: String,
@@ -104,8 +104,7 @@ impl ComputeClient {
         bytes_max: usize,
     ) -> Result<A, ClientError> {
         let body = within(process, longest, self.send(process, path, question, bytes_max)).await?;
-        serde_json::from_slice(&body)
-            .map_err(|error| unreachable(process, format!("its answer makes no sense: {error}")))
+        serde_json::from_slice(&body).map_err(|error| unreachable(process, format!("invalid response: {error}")))
     }
 
     async fn send<Q: Serialize>(
@@ -131,7 +130,7 @@ impl ComputeClient {
         match status {
             StatusCode::OK | StatusCode::NO_CONTENT => Ok(body),
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(ClientError::Unknown(process.to_owned())),
-            status => Err(unreachable(process, format!("it answered {status}"))),
+            status => Err(unreachable(process, format!("it returned {status}"))),
         }
     }
 }
@@ -141,7 +140,7 @@ async fn within<T>(
     longest: Duration,
     work: impl Future<Output = Result<T, ClientError>>,
 ) -> Result<T, ClientError> {
-    let late = |_| unreachable(process, format!("nothing came within {} s", longest.as_secs()));
+    let late = |_| unreachable(process, format!("no response within {} s", longest.as_secs()));
     timeout(longest, work).await.map_err(late)?
 }
 

@@ -58,7 +58,7 @@ impl Transport {
         let certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).filter_map(Result::ok);
         let (taken, _) = roots.add_parsable_certificates(certificates);
         if taken == 0 {
-            return Err("the authority's file holds no certificate");
+            return Err("the CA file contains no certificate");
         }
         let config = ClientConfig::builder()
             .with_root_certificates(roots)
@@ -97,9 +97,9 @@ impl Transport {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> Result<Response<Incoming>, TransportError> {
-        let uri: Uri = url.parse().map_err(|_| TransportError::Address("this is no URL"))?;
+        let uri: Uri = url.parse().map_err(|_| TransportError::Address("invalid URL"))?;
         may_dial(&uri).map_err(TransportError::Address)?;
-        let authority = uri.authority().ok_or(TransportError::Address("the host is missing"))?;
+        let authority = uri.authority().ok_or(TransportError::Address("the URL has no host"))?;
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
         let mut request = Request::builder()
             .method(method)
@@ -132,7 +132,8 @@ impl Transport {
             .tls
             .as_ref()
             .ok_or(TransportError::Address("https needs ca_file"))?;
-        let name = ServerName::try_from(host.to_owned()).map_err(|_| TransportError::Address("no name for TLS"))?;
+        let name = ServerName::try_from(host.to_owned())
+            .map_err(|_| TransportError::Address("the host name is not valid for TLS"))?;
         Sender::over(tls.connect(name, socket).await?).await
     }
 }

@@ -36,7 +36,7 @@ const EC2_VERSIONS: [&str; 2] = ["2009-04-04", "latest"];
 
 /// The user data is not Base64.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the machine's user data is not Base64")]
+#[error("the VM's user data is not Base64")]
 pub(crate) struct UserDataError;
 
 /// The config drive of a machine, whole.

@@ -180,7 +180,7 @@ type State = (virt::domain::DomainStateEnum, virt::domain::DomainStateReasonEnum
 /// The binding answers an unknown state when libvirt did not answer at all, so one is never taken for "off".
 fn seen(id: Uuid, (state, reason): State) -> Result<Domain, DriverError> {
     let Enum::Known(state) = state else {
-        return Err(DriverError::Away("the state of a domain was not told".into()));
+        return Err(DriverError::Away("the domain's state was not reported".into()));
     };
     let power = match state {
         DomainState::Running | DomainState::Blocked | DomainState::Shutdown => Power::Running,

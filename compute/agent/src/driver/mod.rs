@@ -124,9 +124,9 @@ pub struct Card {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DriverError {
     /// Nobody answers. Nothing is known; try again.
-    #[error("libvirt does not answer: {0}")]
+    #[error("libvirt is unreachable: {0}")]
     Away(String),
     /// It was understood and refused. Trying the same again will not help.
-    #[error("libvirt refuses: {0}")]
+    #[error("libvirt returned an error: {0}")]
     Refused(String),
 }

@@ -44,7 +44,7 @@ impl Images {
         let carried = carry(answer, pieces).await;
         let written = written
             .await
-            .map_err(|_| ImageError::Host("writing it broke off".into()))?;
+            .map_err(|_| ImageError::Host("the write was interrupted".into()))?;
         // A body that broke off also looks too short to the writer: the first cause is told.
         carried?;
         written
@@ -77,24 +77,24 @@ impl Images {
         let host = |error: std::io::Error| ImageError::Host(error.to_string());
         let mut file = File::create(aside).map_err(host)?;
         if !self.take_room(&file, size).map_err(host)? {
-            return Err(ImageError::Host("its disk is full".into()));
+            return Err(ImageError::Host("the host's disk is full".into()));
         }
         let (mut hash, mut inspector, mut length) = (hasher_of(digest), Inspector::new(declared), 0_u64);
         let refused = |refusal: inspector::Refusal| ImageError::Refused(refusal.to_string());
         while let Some(piece) = arriving.blocking_recv() {
             length += piece.len() as u64;
             if length > size {
-                return Err(ImageError::Damaged("it is longer than it should be"));
+                return Err(ImageError::Damaged("it is longer than expected"));
             }
             inspector.take(&piece).map_err(refused)?;
             hash.update(&piece);
             file.write_all(&piece).map_err(host)?;
         }
         if length < size {
-            return Err(ImageError::Damaged("it is shorter than it should be"));
+            return Err(ImageError::Damaged("it is shorter than expected"));
         }
         if hex::encode(hash.finalize_reset()) != digest {
-            return Err(ImageError::Damaged("its digest differs"));
+            return Err(ImageError::Damaged("its digest does not match"));
         }
         let verdict = inspector.end().map_err(refused)?;
         let kept = Kept {
@@ -148,7 +148,7 @@ fn judge(status: StatusCode) -> Result<(), ImageError> {
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(ImageError::Ticket),
         // No content: it was never uploaded.
         StatusCode::NOT_FOUND | StatusCode::GONE | StatusCode::NO_CONTENT => Err(ImageError::Gone),
-        status => Err(ImageError::Unreachable(format!("the image service answered {status}"))),
+        status => Err(ImageError::Unreachable(format!("the image service returned {status}"))),
     }
 }
 
@@ -172,7 +172,7 @@ fn declared(format: DiskFormat) -> Result<inspector::DiskFormat, ImageError> {
     match format {
         DiskFormat::Raw => Ok(inspector::DiskFormat::Raw),
         DiskFormat::Qcow2 => Ok(inspector::DiskFormat::Qcow2),
-        DiskFormat::Other => Err(ImageError::Refused("this host starts raw and qcow2 images".into())),
+        DiskFormat::Other => Err(ImageError::Refused("this host boots only raw and qcow2 images".into())),
     }
 }
 
@@ -180,7 +180,7 @@ fn found(format: inspector::DiskFormat) -> Result<BaseFormat, ImageError> {
     match format {
         inspector::DiskFormat::Raw => Ok(BaseFormat::Raw),
         inspector::DiskFormat::Qcow2 => Ok(BaseFormat::Qcow2),
-        _ => Err(ImageError::Refused("this host starts raw and qcow2 images".into())),
+        _ => Err(ImageError::Refused("this host boots only raw and qcow2 images".into())),
     }
 }
 

@@ -68,7 +68,7 @@ pub struct Kept {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ImageError {
     /// The ticket has ended; a newer state has another.
-    #[error("the image service wants a newer ticket")]
+    #[error("the image service requires a newer ticket")]
     Ticket,
     /// It was deleted.
     #[error("the image does not exist any more")]
@@ -77,13 +77,13 @@ pub enum ImageError {
     #[error("the image cannot be fetched: {0}")]
     Unreachable(String),
     /// Other bytes came than the image has.
-    #[error("the image arrived damaged: {0}")]
+    #[error("the downloaded image is corrupt: {0}")]
     Damaged(&'static str),
     /// It would be dangerous, or is something else than it says.
     #[error("the image is refused: {0}")]
     Refused(String),
     /// This host cannot keep it.
-    #[error("the image cannot be kept on the host: {0}")]
+    #[error("the image cannot be stored on the host: {0}")]
     Host(String),
 }
 
@@ -124,15 +124,13 @@ impl Images {
     pub async fn get(self: &Arc<Self>, image: &Image) -> Result<Base, ImageError> {
         let digest = image.digest.to_ascii_lowercase();
         if !is_digest(&digest) {
-            return Err(ImageError::Refused(
-                "its digest is not one that this host can check".into(),
-            ));
+            return Err(ImageError::Refused("this host cannot verify its type of digest".into()));
         }
         let images = Arc::clone(self);
         let hold = blocking(move || images.hold(digest)).await;
         let mut fetched = self.fetching(&hold.digest, image);
         let done = fetched.wait_for(Option::is_some).await;
-        let done = done.map_err(|_| ImageError::Host("fetching it broke off".into()))?;
+        let done = done.map_err(|_| ImageError::Host("the download was interrupted".into()))?;
         let kept = done.clone().expect("it was waited for")?;
         Ok(Base { kept, _hold: hold })
     }
@@ -173,7 +171,7 @@ impl Images {
         for (_, size, kept) in idle {
             bytes = bytes.saturating_add(size);
             if bytes > most {
-                tracing::info!(image = kept.digest, "an image that no machine uses is removed");
+                tracing::info!(image = kept.digest, "removing an unused image");
                 there(fs::remove_file(self.path(&kept)))?;
             }
         }
@@ -212,7 +210,7 @@ impl Images {
         let kept = self.fetch(digest, image).await?;
         let images = Arc::clone(self);
         if let Err(error) = blocking(move || images.prune()).await {
-            tracing::warn!(%error, "images that no machine uses cannot be removed");
+            tracing::warn!(%error, "cannot remove unused images");
         }
         Ok(kept)
     }

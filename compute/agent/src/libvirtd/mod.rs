@@ -115,7 +115,7 @@ impl Libvirtd {
     pub fn end(&self) -> io::Result<()> {
         match self {
             Self::Own(own) if !end_holder(&own.lock(), END_MAX)? => {
-                Err(io::Error::new(io::ErrorKind::TimedOut, "libvirtd does not end"))
+                Err(io::Error::new(io::ErrorKind::TimedOut, "libvirtd does not exit"))
             }
             _ => Ok(()),
         }
@@ -132,7 +132,7 @@ impl Own {
                 started = true;
             }
             if begun.elapsed() > START_MAX {
-                let text = format!("libvirtd does not answer; {} says more", self.own_log().display());
+                let text = format!("libvirtd does not respond; see {}", self.own_log().display());
                 return Err(io::Error::new(io::ErrorKind::TimedOut, text));
             }
             std::thread::sleep(LOOK_EVERY);
@@ -141,7 +141,7 @@ impl Own {
     }
 
     fn start(&self) -> io::Result<()> {
-        tracing::info!("starting a libvirtd with settings of its own");
+        tracing::info!("starting the agent's own libvirtd");
         fs::create_dir_all(self.place("log"))?;
         fs::create_dir_all(&self.runtime)?;
         let log = OpenOptions::new()

@@ -159,12 +159,12 @@ impl Worker {
                 Ok(Done::Resting) => None,
                 Ok(Done::Gone) => return,
                 Err(Trouble::Later(why)) => {
-                    tracing::warn!(machine = %self.id, why, "a step did not work; it is tried again");
+                    tracing::warn!(machine = %self.id, why, "a VM operation failed; retrying");
                     pause = (pause * 2).min(AGAIN_AFTER_MAX);
                     Some(pause)
                 }
                 Err(Trouble::Failed(failure)) => {
-                    tracing::warn!(machine = %self.id, cause = failure.cause, "the machine cannot run here");
+                    tracing::warn!(machine = %self.id, cause = failure.cause, "the VM cannot run on this host");
                     self.failure = Some((wish.machine.generation, failure));
                     continue;
                 }
@@ -234,9 +234,7 @@ impl Worker {
             // To remove a machine nothing needs to be known of it.
             Err(_) if wish.machine.wanted == Wanted::Deleted => self.record = Some(Record::default()),
             Err(error) => {
-                return Err(Trouble::Later(format!(
-                    "what was written about it cannot be read: {error}"
-                )));
+                return Err(Trouble::Later(format!("cannot read the VM's record: {error}")));
             }
         }
         let domain = self.domain().await?;
@@ -297,7 +295,7 @@ impl Worker {
         let mut record = self.record().clone();
         change(&mut record);
         if let Err(error) = self.write_down(&record).await {
-            tracing::warn!(machine = %self.id, %error, "the machine is changed all the same");
+            tracing::warn!(machine = %self.id, %error, "cannot update the VM's record; applying the change anyway");
         }
         self.record = Some(record);
     }
@@ -305,7 +303,7 @@ impl Worker {
     async fn write_down(&self, record: &Record) -> Result<(), Trouble> {
         let (folder, written) = (self.folder.clone(), record.clone());
         let kept = blocking(move || if folder.exists() { folder.keep(&written) } else { Ok(()) }).await;
-        kept.map_err(|error: io::Error| Trouble::Later(format!("its record cannot be written: {error}")))
+        kept.map_err(|error: io::Error| Trouble::Later(format!("cannot write the VM's record: {error}")))
     }
 
     /// Notes something that was done, for the next report.

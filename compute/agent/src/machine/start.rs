@@ -16,7 +16,7 @@ use crate::{blocking, config_drive, root_disk};
 
 /// How often an image is asked for in vain before its machine has failed.
 const FETCHES_MAX: u32 = 5;
-const MAKE_DISKS: &str = "make the machine's disks";
+const MAKE_DISKS: &str = "create the VM's disks";
 
 impl Worker {
     /// Brings the image here and makes the machine's disks.
@@ -70,7 +70,7 @@ impl Worker {
         if !verdict.accepted {
             let why = verdict.why.unwrap_or_default();
             return Err(Trouble::Later(format!(
-                "the compute service does not let it start: {why}"
+                "the compute service does not allow the VM to start: {why}"
             )));
         }
         let (generation, reboots) = (wish.machine.generation, wish.machine.reboots);
@@ -132,7 +132,7 @@ impl Worker {
         let id = self.id;
         self.drive(move |driver| driver.resume(id)).await?;
         Err(Trouble::Later(
-            "the host's disk is full, and the guest waits until there is room".into(),
+            "the host's disk is full; the VM is paused until space is freed".into(),
         ))
     }
 
@@ -150,8 +150,7 @@ impl Worker {
 
     fn plan(&mut self, wish: &Wish) -> Result<Plan, Trouble> {
         let base = self.record().base.as_deref().and_then(Kept::from_file_name);
-        let base =
-            base.ok_or_else(|| failed("it is not known which image the machine's disk stands on".into(), false))?;
+        let base = base.ok_or_else(|| failed("the base image of the VM's disk is unknown".into(), false))?;
         let machine = &wish.machine;
         let mtu = |id| {
             wish.networks
@@ -198,7 +197,7 @@ impl Worker {
         self.fetches = 0;
         match error {
             ImageError::Gone | ImageError::Refused(_) => failed(error.to_string(), false),
-            _ => host_failed("fetch the machine's image", error),
+            _ => host_failed("fetch the VM's image", error),
         }
     }
 }
@@ -246,14 +245,16 @@ fn leases(machine: &Machine, network: uuid::Uuid) -> Vec<Lease> {
 fn refused(error: DriverError) -> Trouble {
     match error {
         DriverError::Away(_) => Trouble::Later(error.to_string()),
-        DriverError::Refused(_) => host_failed("start the machine", error),
+        DriverError::Refused(_) => host_failed("start the VM", error),
     }
 }
 
 fn no_network(error: NetworkError) -> Trouble {
-    host_failed("make the machine's network", error)
+    host_failed("create the VM's network", error)
 }
 
 fn unknown_network(id: uuid::Uuid) -> Trouble {
-    Trouble::Later(format!("the compute service has not said what network {id} is"))
+    Trouble::Later(format!(
+        "the compute service has not sent the definition of network {id}"
+    ))
 }

@@ -71,7 +71,7 @@ impl Worker {
                 .map_err(|error| Trouble::Later(error.to_string()))?;
             folder
                 .remove()
-                .map_err(|error| Trouble::Later(format!("its files cannot be removed: {error}")))?;
+                .map_err(|error| Trouble::Later(format!("cannot remove the VM's files: {error}")))?;
             host.images.prune().map_err(|error| Trouble::Later(error.to_string()))
         });
         let (removed, span) = timed(&*clock, removing).await;

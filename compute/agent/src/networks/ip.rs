@@ -121,6 +121,6 @@ fn judged(program: &'static str, output: &Output) -> Result<(), NetworkError> {
     let said = String::from_utf8_lossy(&output.stderr);
     Err(NetworkError::Program {
         program,
-        said: said.trim().lines().next_back().unwrap_or("it said nothing").to_owned(),
+        said: said.trim().lines().next_back().unwrap_or("no error output").to_owned(),
     })
 }

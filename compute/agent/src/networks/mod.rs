@@ -72,7 +72,7 @@ pub enum NetworkError {
         source: io::Error,
     },
     /// It was never opened.
-    #[error("network {0} is not open on this host")]
+    #[error("network {0} is not set up on this host")]
     Unknown(Uuid),
 }
 

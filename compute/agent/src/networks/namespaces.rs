@@ -50,7 +50,7 @@ impl Namespaces {
                 Ok(kept) => drop(open.insert(kept.network.id, kept)),
                 Err(why) => {
                     let file = entry.path().join("network.json");
-                    tracing::error!(file = %file.display(), %why, "a network's record is damaged: start one of its machines again");
+                    tracing::error!(file = %file.display(), %why, "a network's record is corrupt: restart one of its VMs");
                     unreadable.extend(entry.file_name().to_str().and_then(|name| name.parse::<Uuid>().ok()));
                 }
             }
@@ -153,7 +153,7 @@ impl Networks for Namespaces {
             ip::exists(kept.network.id) && !server.runs()
         });
         for kept in broken {
-            tracing::warn!(network = %kept.network.id, "the DHCP server was gone; it is started again");
+            tracing::warn!(network = %kept.network.id, "the DHCP server is not running; restarting it");
             self.make(kept, Change::Same)?;
         }
         Ok(())

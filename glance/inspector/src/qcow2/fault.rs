@@ -31,32 +31,26 @@ pub(super) fn must(holds: bool, fault: Qcow2Fault) -> Result<(), Qcow2Fault> {
 impl fmt::Display for Qcow2Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Version(1) => write!(f, "this is qcow, the forerunner of qcow2, which is not taken: {ANEW}"),
-            Self::Version(version) => write!(f, "this is qcow2 of version {version}, which is not known here: {ANEW}"),
-            Self::BackingFile => write!(
+            Self::Version(1) => write!(
                 f,
-                "this qcow2 holds only what differs from another file (its backing file): {ANEW}"
+                "this is qcow, the predecessor of qcow2, which is not supported: {ANEW}"
             ),
-            Self::DataFile => write!(
-                f,
-                "this qcow2 keeps its content in another file (its data file): {ANEW}"
-            ),
+            Self::Version(version) => write!(f, "this is qcow2 version {version}, which is not supported: {ANEW}"),
+            Self::BackingFile => write!(f, "this qcow2 is an overlay that depends on a backing file: {ANEW}"),
+            Self::DataFile => write!(f, "this qcow2 stores its content in an external data file: {ANEW}"),
             Self::Features(bits) => {
                 let bits: Vec<String> = (0..u64::BITS)
                     .filter(|bit| bits >> bit & 1 == 1)
                     .map(|bit| bit.to_string())
                     .collect();
                 let bits = bits.join(", ");
-                write!(
-                    f,
-                    "this qcow2 needs features that are not known here (bits {bits}): {ANEW}"
-                )
+                write!(f, "this qcow2 needs unsupported features (bits {bits}): {ANEW}")
             }
             Self::Encrypted => {
-                f.write_str("this qcow2 is encrypted, and no machine would get the key: upload it decrypted")
+                f.write_str("this qcow2 is encrypted, and VMs cannot be given the key: upload it decrypted")
             }
             Self::Corrupt => f.write_str(
-                "this qcow2 is marked as corrupt: mend it with `qemu-img check -r all FILE`, and upload it then",
+                "this qcow2 is marked as corrupt: repair it with `qemu-img check -r all FILE`, then upload it",
             ),
             Self::Damaged(why) => write!(f, "this qcow2 is damaged ({why}): get the file again, or {ANEW}"),
         }

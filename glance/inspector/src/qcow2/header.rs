@@ -109,14 +109,14 @@ impl Header {
         let unknown = self.incompatible & !KNOWN_FEATURES;
         must(
             CLUSTER_BITS.contains(&self.cluster_bits),
-            Damaged("its clusters have an impossible size"),
+            Damaged("its cluster size is invalid"),
         )?;
         must(unknown == 0, Qcow2Fault::Features(unknown))?;
         must(!self.needs(DATA_FILE), Qcow2Fault::DataFile)?;
         must(self.backing_file == 0, Qcow2Fault::BackingFile)?;
         must(
             self.encryption <= ENCRYPTION_MAX,
-            Damaged("its encryption is of no known kind"),
+            Damaged("its encryption method is unknown"),
         )?;
         must(self.encryption == 0, Qcow2Fault::Encrypted)?;
         must(!self.needs(CORRUPT), Qcow2Fault::Corrupt)?;
@@ -127,7 +127,7 @@ impl Header {
     fn check_sizes(&self) -> Result<(), Qcow2Fault> {
         must(
             self.version == 2 || self.length >= LONG_HEADER_BYTES && self.length.is_multiple_of(8),
-            Damaged("its header has an impossible length"),
+            Damaged("its header length is invalid"),
         )?;
         must(
             u64::from(self.length) <= self.cluster_bytes(),
@@ -135,7 +135,7 @@ impl Header {
         )?;
         must(
             !self.needs(EXTENDED_L2) || self.cluster_bits >= EXTENDED_L2_CLUSTER_BITS_MIN,
-            Damaged("its clusters are too small to have parts"),
+            Damaged("its clusters are too small for subclusters"),
         )?;
         must(
             self.refcount_order <= REFCOUNT_ORDER_MAX,
@@ -143,7 +143,7 @@ impl Header {
         )?;
         must(
             self.autoclear & RAW_DATA_FILE == 0,
-            Damaged("it speaks of a data file that it does not have"),
+            Damaged("it refers to a data file that it does not have"),
         )
     }
 
@@ -152,11 +152,11 @@ impl Header {
         self.check_table(
             self.refcounts(),
             REFCOUNT_TABLE_BYTES_MAX,
-            "its refcount table makes no sense",
+            "its refcount table is invalid",
         )?;
-        let snapshots = "its snapshot table makes no sense";
+        let snapshots = "its snapshot table is invalid";
         self.check_table(self.snapshots(), SNAPSHOTS_MAX * SNAPSHOT_BYTES, snapshots)?;
-        self.check_table(self.l1(), L1_BYTES_MAX, "its L1 table makes no sense")?;
+        self.check_table(self.l1(), L1_BYTES_MAX, "its L1 table is invalid")?;
         let entry_bits = if self.needs(EXTENDED_L2) { 4 } else { 3 };
         // What one entry of the L1 table stands for: as many clusters as an L2 table, one cluster itself, has entries.
         let reach = self.cluster_bytes() << (self.cluster_bits - entry_bits);
@@ -176,10 +176,10 @@ impl Header {
 
     /// The field that a header has when it is longer than version 3 demands; 0 when it is not.
     pub(super) fn check_compression(&self, kind: u8) -> Result<(), Qcow2Fault> {
-        must(kind <= ZSTD, Damaged("its compression is of no known kind"))?;
+        must(kind <= ZSTD, Damaged("its compression type is unknown"))?;
         must(
             self.needs(COMPRESSION) == (kind != 0),
-            Damaged("it contradicts itself about its compression"),
+            Damaged("its compression fields are inconsistent"),
         )
     }
 

@@ -172,13 +172,10 @@ fn after_extension_head(header: Header, at: u64, bytes: &[u8]) -> Onward {
         END => return Ok((Step::Nothing(header), Next::Settled)),
         DATA_FILE_NAME => return Err(Qcow2Fault::DataFile),
         // A format without a file to go with it is of no consequence, but QEMU looks at its length.
-        BACKING_FORMAT => must(
-            length < BACKING_FORMAT_BYTES_MAX,
-            Damaged("it names an impossible format"),
-        )?,
+        BACKING_FORMAT => must(length < BACKING_FORMAT_BYTES_MAX, Damaged("it names an invalid format"))?,
         ENCRYPTION => return Err(Damaged("it has a key, but is not encrypted")),
         BITMAPS => {
-            must(length == BITMAPS_BYTES.into(), Damaged("its bitmaps make no sense"))?;
+            must(length == BITMAPS_BYTES.into(), Damaged("its bitmaps are invalid"))?;
             if header.has_bitmaps() {
                 return Ok((Step::Bitmaps { header, next }, Next::Read(piece(0, BITMAPS_BYTES))));
             }
@@ -195,7 +192,7 @@ fn after_bitmaps(header: Header, next: u64, bytes: &[u8]) -> Onward {
         && nothing == 0
         && size <= BITMAP_DIRECTORY_BYTES_MAX
         && offset.is_multiple_of(header.cluster_bytes());
-    must(holds, Damaged("its bitmaps make no sense"))?;
+    must(holds, Damaged("its bitmaps are invalid"))?;
     extension(header, next, next)
 }
 

@@ -35,9 +35,9 @@ fn each_field_is_held_to_what_qemu_takes() {
         (7, &[4], Version(4)),
         (15, &[1], BackingFile),
         (8, &[1], BackingFile),
-        (23, &[8], Damaged("its clusters have an impossible size")),
-        (23, &[22], Damaged("its clusters have an impossible size")),
-        (20, &[255; 4], Damaged("its clusters have an impossible size")),
+        (23, &[8], Damaged("its cluster size is invalid")),
+        (23, &[22], Damaged("its cluster size is invalid")),
+        (20, &[255; 4], Damaged("its cluster size is invalid")),
         // One byte more than the L1 table reaches, and a size that any rounding up would carry over.
         (
             24,
@@ -47,42 +47,42 @@ fn each_field_is_held_to_what_qemu_takes() {
         (24, &[255; 8], Damaged("its L1 table is too small for its size")),
         (35, &[1], Encrypted),
         (35, &[2], Encrypted),
-        (35, &[3], Damaged("its encryption is of no known kind")),
-        (36, &[0, 0x40, 0, 1], Damaged("its L1 table makes no sense")),
-        (47, &[1], Damaged("its L1 table makes no sense")),
-        (40, &[0x80], Damaged("its L1 table makes no sense")),
-        (46, &[0], Damaged("its L1 table makes no sense")),
-        (55, &[1], Damaged("its refcount table makes no sense")),
+        (35, &[3], Damaged("its encryption method is unknown")),
+        (36, &[0, 0x40, 0, 1], Damaged("its L1 table is invalid")),
+        (47, &[1], Damaged("its L1 table is invalid")),
+        (40, &[0x80], Damaged("its L1 table is invalid")),
+        (46, &[0], Damaged("its L1 table is invalid")),
+        (55, &[1], Damaged("its refcount table is invalid")),
         (
             48,
             &[0x7f, 255, 255, 255, 255, 255, 254, 0],
-            Damaged("its refcount table makes no sense"),
+            Damaged("its refcount table is invalid"),
         ),
-        (56, &[0, 0, 0x40, 1], Damaged("its refcount table makes no sense")),
+        (56, &[0, 0, 0x40, 1], Damaged("its refcount table is invalid")),
         (56, &[0; 4], Damaged("it has no reference counts")),
-        (60, &[0, 1, 0, 1], Damaged("its snapshot table makes no sense")),
-        (63, &[1], Damaged("its snapshot table makes no sense")),
-        (71, &[1], Damaged("its snapshot table makes no sense")),
+        (60, &[0, 1, 0, 1], Damaged("its snapshot table is invalid")),
+        (63, &[1], Damaged("its snapshot table is invalid")),
+        (71, &[1], Damaged("its snapshot table is invalid")),
         (79, &[0b10], Corrupt),
         (79, &[0b100], DataFile),
-        (79, &[0b1000], Damaged("it contradicts itself about its compression")),
-        (79, &[0b1_0000], Damaged("its clusters are too small to have parts")),
+        (79, &[0b1000], Damaged("its compression fields are inconsistent")),
+        (79, &[0b1_0000], Damaged("its clusters are too small for subclusters")),
         (79, &[0b10_0000], Features(1 << 5)),
         (72, &[0x80], Features(1 << 63)),
-        (95, &[0b10], Damaged("it speaks of a data file that it does not have")),
+        (95, &[0b10], Damaged("it refers to a data file that it does not have")),
         (99, &[7], Damaged("its reference counts are too wide")),
-        (100, &[0; 4], Damaged("its header has an impossible length")),
-        (103, &[72], Damaged("its header has an impossible length")),
-        (103, &[96], Damaged("its header has an impossible length")),
-        (103, &[105], Damaged("its header has an impossible length")),
+        (100, &[0; 4], Damaged("its header length is invalid")),
+        (103, &[72], Damaged("its header length is invalid")),
+        (103, &[96], Damaged("its header length is invalid")),
+        (103, &[105], Damaged("its header length is invalid")),
         (102, &[2, 8], Damaged("its header is longer than a cluster")),
         (
             100,
             &[255, 255, 255, 248],
             Damaged("its header is longer than a cluster"),
         ),
-        (104, &[1], Damaged("it contradicts itself about its compression")),
-        (104, &[2], Damaged("its compression is of no known kind")),
+        (104, &[1], Damaged("its compression fields are inconsistent")),
+        (104, &[2], Damaged("its compression type is unknown")),
     ];
     for (at, bytes, fault) in cases {
         assert_eq!(
@@ -144,12 +144,12 @@ fn extensions_are_read_one_after_the_other() {
             &[numbers, size.to_be_bytes().to_vec(), offset.to_be_bytes().to_vec()].concat(),
         )
     };
-    let senseless = Err(Refusal::Qcow2(Damaged("its bitmaps make no sense")));
+    let senseless = Err(Refusal::Qcow2(Damaged("its bitmaps are invalid")));
     let cases = [
         (of_kind(BACKING_FORMAT, b"raw"), Ok(VIRTUAL_SIZE)),
         (
             of_kind(BACKING_FORMAT, &[b'r'; 16]),
-            Err(Refusal::Qcow2(Damaged("it names an impossible format"))),
+            Err(Refusal::Qcow2(Damaged("it names an invalid format"))),
         ),
         (of_kind(DATA_FILE_NAME, b"/etc/passwd"), Err(Refusal::Qcow2(DataFile))),
         (
@@ -218,7 +218,7 @@ fn faults_say_what_to_do() {
     let text = |fault: Qcow2Fault| Refusal::Qcow2(fault).to_string();
     assert_eq!(
         text(BackingFile),
-        "this qcow2 holds only what differs from another file (its backing file): make a new one with \
+        "this qcow2 is an overlay that depends on a backing file: make a new one with \
          `qemu-img convert -O qcow2 FILE NEW`, and upload that"
     );
     assert!(text(Features(1 << 5 | 1 << 63)).contains("(bits 5, 63)"));

@@ -21,7 +21,7 @@ const ACCESS: [&str; 3] = ["rw", "rdonly", "noaccess"];
 /// Refuses a disk that is not whole in one file.
 pub(super) fn check(descriptor: &[u8]) -> Result<(), Refusal> {
     let end = descriptor.iter().position(|byte| *byte == 0);
-    let end = end.ok_or(damaged("its descriptor does not end"))?;
+    let end = end.ok_or(damaged("its descriptor is not terminated"))?;
     let text = String::from_utf8_lossy(&descriptor[..end]).to_ascii_lowercase();
     if text.contains("parentfilenamehint") {
         return Err(Refusal::Difference(DiskFormat::Vmdk));
@@ -45,7 +45,7 @@ fn extents(text: &str) -> Result<usize, Refusal> {
         }
         let mut words = line.split(' ');
         if !words.next().is_some_and(|access| ACCESS.contains(&access)) {
-            return Err(damaged("its descriptor has a line that means nothing"));
+            return Err(damaged("its descriptor has an invalid line"));
         }
         if words.nth(1) != Some("sparse") || line.contains(['/', '\\']) {
             return Err(Refusal::OtherFiles(DiskFormat::Vmdk));

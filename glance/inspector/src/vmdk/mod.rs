@@ -141,7 +141,7 @@ impl Header {
         }
         // QEMU looks for a parent in the second sector, wherever the descriptor is.
         if self.descriptor_at != 1 {
-            return Err(damaged("its descriptor is not where it belongs"));
+            return Err(damaged("its descriptor is at the wrong offset"));
         }
         // QEMU would take the descriptor for that of a disk in several files.
         if self.capacity == 0 {

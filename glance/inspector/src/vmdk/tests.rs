@@ -28,8 +28,8 @@ fn the_header_is_held_to_what_programs_agree_on() {
         (4, &[4], damaged("its version is not known")),
         (12, &[0; 8], damaged("it has no size")),
         (28, &[0], OTHER_FILES),
-        (28, &[2], damaged("its descriptor is not where it belongs")),
-        (28, &[255; 8], damaged("its descriptor is not where it belongs")),
+        (28, &[2], damaged("its descriptor is at the wrong offset")),
+        (28, &[255; 8], damaged("its descriptor is at the wrong offset")),
         (36, &[0], OTHER_FILES),
     ];
     for (at, bytes, refusal) in cases {
@@ -56,7 +56,7 @@ fn a_descriptor_names_one_extent_in_the_file_itself() {
         assert_eq!(described(text), Ok(VIRTUAL_SIZE), "{text}");
     }
     let one = good[0];
-    let nothing = damaged("its descriptor has a line that means nothing");
+    let nothing = damaged("its descriptor has an invalid line");
     let cases = [
         (String::new(), OTHER_FILES),
         (one.replace("monolithicSparse", "monolithicFlat"), OTHER_FILES),
@@ -74,7 +74,7 @@ fn a_descriptor_names_one_extent_in_the_file_itself() {
         (format!("{one}\n# parentFileNameHint=\"b.vmdk\""), PARENT),
         (format!("{one}\nopen b.vmdk"), nothing),
         (format!("{one}\nwith space = 1"), nothing),
-        ("x".repeat(10_240), damaged("its descriptor does not end")),
+        ("x".repeat(10_240), damaged("its descriptor is not terminated")),
     ];
     for (text, refusal) in cases {
         assert_eq!(described(&text), Err(refusal), "{text}");

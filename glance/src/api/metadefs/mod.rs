@@ -84,7 +84,7 @@ fn tests(call: &Call) -> Result<Vec<Test>, Refusal> {
             }
             _ => {
                 return Err(Refusal::BadRequest(format!(
-                    "Namespaces are not found by '{name}', only by visibility and resource_types."
+                    "Namespaces cannot be filtered by '{name}', only by visibility and resource_types."
                 )));
             }
         }

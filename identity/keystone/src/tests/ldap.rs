@@ -368,7 +368,7 @@ async fn a_directory_that_shows_nobody_shuts_nobody_out() {
     }
     let problems = service.identity.directory_problems().await.expect("read");
     assert!(
-        matches!(&problems[..], [one] if one.contains("the domain corp shows nobody")),
+        matches!(&problems[..], [one] if one.contains("domain corp no longer returns any users")),
         "{problems:?}"
     );
 
@@ -389,7 +389,7 @@ async fn a_directory_that_shows_nobody_shuts_nobody_out() {
     assert!(service.identity.refresh_directories().await.is_err());
     let problems = service.identity.directory_problems().await.expect("read");
     assert!(
-        matches!(&problems[..], [one] if one.contains("does not answer")),
+        matches!(&problems[..], [one] if one.contains("is unavailable")),
         "{problems:?}"
     );
     slapd.start_again("");
@@ -426,7 +426,7 @@ async fn a_directory_that_hides_its_groups_takes_nobody_out_of_them() {
     }
     let problems = service.identity.directory_problems().await.expect("read");
     assert!(
-        matches!(&problems[..], [one] if one.contains("the domain corp shows no groups")),
+        matches!(&problems[..], [one] if one.contains("domain corp no longer returns any groups")),
         "{problems:?}"
     );
 
