@@ -154,7 +154,10 @@ async fn a_node_joins_with_its_own_certificate_and_a_file_that_is_gone_then() {
 
     std::fs::write(&file, "0123\n").expect("written");
     let refused = joining(folder, &config, &[], &parts).await.expect_err("a wrong token");
-    assert!(refused.to_string().contains("is not one of this cluster"), "{refused}");
+    assert!(
+        refused.to_string().contains("does not belong to this cluster"),
+        "{refused}"
+    );
     assert!(file.exists(), "a start that fails leaves it");
 
     // It has run, and the cluster does not know it: so it is after a restore of older metadata.

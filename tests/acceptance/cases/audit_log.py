@@ -38,7 +38,7 @@ def run(world):
     assert not apis.lines("--since", "2999-01-01") and not apis.lines("--user", "nobody")
     table = cluster.run("admin", "audit", *cluster.place).stdout
     assert "\\u{2028}" in table and "\u2028" not in table, table
-    for said in ("made a delete marker", "removed version", "removed delete marker", "audit.log, since 20", "only this computer"):
+    for said in ("created a delete marker", "removed version", "removed delete marker", "audit.log, since 20", "only this computer"):
         assert said in table, table
     with variables({"HALO_AUDIT__LEVEL": "all"}), cluster:
         uploads(apis)

@@ -130,7 +130,7 @@ def a_directory_that_cannot_work_is_named(cluster: Any, folder: Path) -> None:
         assert "directory" not in cluster.problems(), cluster.problems()
 
     def is_named() -> bool:
-        return "domain corp does not answer" in cluster.problems().get("directory", "")
+        return "domain corp is unavailable" in cluster.problems().get("directory", "")
 
     wait_for(is_named, SECONDS_MAX, "the status to name the directory", cluster.problems)
 

@@ -75,8 +75,8 @@ def bad_files(world):
         middle = len(data) // 2
         for content, wanted in (
             (b"", "not a metadata backup"),
-            (data[:middle], "ends too early"),
-            (data[:-1], "ends too early"),
+            (data[:middle], "is truncated"),
+            (data[:-1], "is truncated"),
             (data[:middle] + bytes([data[middle] ^ 1]) + data[middle + 1 :], "cannot be used"),
             (data[:8] + b"\x02\x00" + data[10:], "newer release"),
             (foreign.read_bytes(), "is of cluster"),

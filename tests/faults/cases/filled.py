@@ -97,7 +97,7 @@ def size(s3, key):
 
 def is_full(cluster, _=None):
     """Whether the status names the metadata disks of most nodes."""
-    return cluster.problems().get("metadata_disk_full", "").count("is full: make room") >= 2
+    return cluster.problems().get("metadata_disk_full", "").count("is full: free some space") >= 2
 
 
 def refused(cluster, s3):

@@ -30,7 +30,7 @@ def majority_lost(nodes):
             cluster.spawn_up()
             wait_plan(cluster, doomed)
             plan = cluster.run("admin", "shard", "recover", *cluster.place)
-            assert plan.returncode == 1 and f"the store of node {lost[1]} is given up" in plan.stdout, plan
+            assert plan.returncode == 1 and f"the store of node {lost[1]} is abandoned" in plan.stdout, plan
             # A node that lacks some of the shards may be named too.
             named = ("--from", min(doomed[min(doomed)])) if nodes == 4 else ()
             done = cluster.admin("shard", "recover", *named, "--accept-data-loss")

@@ -67,11 +67,11 @@ def device_by_hand(world):
         figures = load.verify()
         verify_all(cluster)
         unknown = cluster.admin_refused("device", "fail", "77")
-        assert "no ring names device 77" in unknown, unknown
+        assert "device 77 is not in any ring" in unknown, unknown
     with world.cluster("by-hand-3") as cluster:
         cluster.boto().create_bucket(Bucket=BUCKET)
         stuck = cluster.admin_refused("device", "fail", "1")
-        assert "nobody can stand in for device 1" in stuck, stuck
+        assert "device 1 cannot fail over" in stuck, stuck
     return {**figures, "nobody to stand in": stuck.strip()}
 
 

@@ -65,7 +65,7 @@ def moved(cluster, machines):
     assert cluster.boto().get_object(Bucket=BUCKET, Key="k")["Body"].read() == BODY
 
     machines.stop("node-1")
-    words = "waits for a majority: node 1 at 10.78.0.11:"
+    words = "waiting for a majority: node 1 at 10.78.0.11:"
     wait_for(lambda: words in machines.readiness("proxy"), 30, "the proxy to say for whom it waits", lambda: machines.readiness("proxy"))
     wait_for(lambda: words in machines.log("node-2"), 30, "a node to say for whom it waits", lambda: machines.log("node-2"))
     figures["a process without a majority says"] = machines.readiness("proxy").strip()
@@ -76,7 +76,7 @@ def moved(cluster, machines):
         if folder.is_dir():
             shutil.rmtree(folder)
     machines.start("node-3")
-    back = "the shards have taken this node in again"
+    back = "this node has rejoined its shards"
     wait_for(lambda: back in machines.log("node-3"), 120, "a node with empty disks and an old list to be back", lambda: machines.log("node-3"))
     return figures
 
@@ -95,7 +95,7 @@ def joined(cluster, machines):
     token = folder / "join-token"
     token.write_text("0123456789\n")
     process = machines.start("node-4")
-    assert process.wait(60) == 1 and "is not one of this cluster" in machines.log("node-4"), machines.log("node-4")
+    assert process.wait(60) == 1 and "does not belong to this cluster" in machines.log("node-4"), machines.log("node-4")
     assert token.exists()
     # With --json it is not shown either.
     assert cluster.admin("node", "add", "--token-out", str(token)) == {"token_file": str(token)}

@@ -57,7 +57,7 @@ def problem(cluster, node):
     def said():
         return next(d["problem"] for d in cluster.status()["devices"] if d["node"] == node) or ""
 
-    wait_for(lambda: "does not answer" not in said(), SAID_SECONDS_MAX, f"node {node} to answer", said)
+    wait_for(lambda: "is unreachable" not in said(), SAID_SECONDS_MAX, f"node {node} to answer", said)
     return said()
 
 
@@ -80,10 +80,10 @@ def tokens(world, cluster):
     """A new node without a token, with a wrong one, a used one, and under an id that is taken."""
     config = newcomer(cluster, 9, 90)
     config.write_text(config.read_text().replace("open = true\n", ""))
-    uninvited = heard(cluster, config, "is no member")
+    uninvited = heard(cluster, config, "is not a member")
     assert all(n["node"] != 9 for n in cluster.status()["nodes"]), cluster.status()["nodes"]
     wrong = serve(cluster, config, "--join", "nonsense")
-    assert "is not one of this cluster" in wrong, wrong
+    assert "does not belong to this cluster" in wrong, wrong
     token = cluster.admin("node", "add")["token"]
     taken = serve(cluster, cluster.data / "node-3" / "node.toml", "--join", token, admin=free_ports(1)[0])
     assert "is a member of this cluster already" in taken, taken
@@ -132,7 +132,7 @@ def two_of_one(world, cluster):
     lines = [f'listen = "127.0.0.1:{ports[2]}"' if line.startswith("listen = ") else line for line in text.splitlines()]
     config = folder / "node.toml"
     config.write_text("\n".join(lines) + "\n")
-    said = heard(cluster, config, "is alive")
+    said = heard(cluster, config, "is already running")
     wait_for(lambda: all(s["health"] == "ok" for s in cluster.status()["shards"]), SAID_SECONDS_MAX, "the first one to be a member as before")
     return said
 

@@ -104,7 +104,7 @@ def restored(world):
         assert "cannot be used" in refused, refused
         said = cluster.admin("metadata", "restore", "--from", str(backup), "--config", config)
         refused = cluster.admin_refused("metadata", "restore", "--from", str(backup), "--config", config)
-        assert "set it aside" in refused, refused
+        assert "move it elsewhere" in refused, refused
         cluster.up()
         for node in cluster.storage_nodes():
             wait_member(world, cluster, node)
@@ -179,7 +179,7 @@ def restored_after_reclaim(world, nodes=3):
 
         wait_for(lambda: "from device 2," in (state().get("waits_for") or ""), 120, "the check to wait for the disk", state)
         early = cluster.admin("metadata", "accept")["done"]
-        assert "has not ended" in early, early
+        assert "has not finished" in early, early
         unmounted.rename(disk)
         cluster.wait_up()
         assert lost_objects(cluster) == gone

@@ -18,18 +18,18 @@ def run(world):
     operator.must("halo", "cluster", "plan", "hosts.toml")
 
     operator.copy("a", to="b")
-    wrong = refused(b, "the name a of node 1 stands for 10.0.0.1")
+    wrong = refused(b, "the name a of node 1 resolves to 10.0.0.1")
 
     operator.copy("a")
     a.put("/etc/hosts", "127.0.0.1 localhost\n")
     # Some systems know their own name without that file.
     a.put("/etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files\n")
-    unknown = refused(a, "the name a of node 1 has no address")
+    unknown = refused(a, "the name a of node 1 does not resolve")
     world.name_all()
 
     mark = a.mark()
     a.must("systemctl", "start", "halo")
-    waits = a.hears(mark, "waits for a majority: node 2 at b:7000", SAID_SECONDS_MAX)
+    waits = a.hears(mark, "waiting for a majority: node 2 at b:7000", SAID_SECONDS_MAX)
 
     for machine in machines:
         operator.copy(machine.name)

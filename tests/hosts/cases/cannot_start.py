@@ -13,7 +13,7 @@ def run(world):
     world.operator.copy("a")
 
     a.must("rm", "/etc/halo/secrets/cluster")
-    file = refused(a, "secrets/cluster is not there")
+    file = refused(a, "secrets/cluster does not exist")
     world.operator.copy("a")
 
     command("umount", a.disks[0])

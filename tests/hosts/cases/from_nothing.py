@@ -25,7 +25,7 @@ def run(world):
     watched = {path: asked(last, path) for path in ("/healthz", "/metrics", "/v1/status")}
     assert list(watched.values()) == [200, 200, 404], watched
     doctor = last.run("halo", "doctor", "--json")
-    assert "all that it names is here" in doctor.stdout and "halo up" not in doctor.stdout, doctor
+    assert "all its files and addresses are present" in doctor.stdout and "halo up" not in doctor.stdout, doctor
     world.follow("Clients")
     world.repeat("Plan and start")
     s3 = cluster.boto()

@@ -58,7 +58,7 @@ def run(world):
     d.put("/etc/halo/join-token", left_over)
     mark = d.mark()
     world.recover("Restore and start", names=NAMES)
-    d.hears(mark, "is no member of the cluster", SECONDS_MAX)
+    d.hears(mark, "is not a member of the cluster", SECONDS_MAX)
     uninvited = a.refused("halo", "admin", "device", "add", 7, 8)
     assert "has not joined" in uninvited, uninvited
     world.recover("Nodes and disks that changed")

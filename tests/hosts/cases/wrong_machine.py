@@ -25,7 +25,7 @@ def run(world):
     moved = "\n".join(line.replace("10.0.0.3", "10.0.0.4") if line.startswith("listen") else line for line in text.splitlines())
     d.put("/etc/halo/node.toml", moved.replace("[storage]\n", listens, 1) + "\n")
     d.run("systemctl", "restart", "halo")
-    twice = d.hears(mark, "is alive", SAID_SECONDS_MAX)
+    twice = d.hears(mark, "is already running", SAID_SECONDS_MAX)
     d.run("systemctl", "stop", "halo")
     cluster.wait_well(WELL_SECONDS_MAX)
     return {"systemctl said": refused.splitlines()[0], "on the wrong machine": wrong, "on two machines": twice}

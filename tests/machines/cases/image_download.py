@@ -66,7 +66,7 @@ def run(world) -> dict:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         try:
             images = Service(cluster.info["keystone"], "image")
-            refused(images, server.uri("held"), "not open to imports")
+            refused(images, server.uri("held"), "not allowed for imports")
             assert server.asked == [], "the settings had not opened it"
             open_to(cluster, server)
             refused(images, server.uri("missing"), "404")

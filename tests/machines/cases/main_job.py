@@ -9,7 +9,7 @@ from computing import BOOT_SECONDS_MAX, DEV, READY
 from kit.cluster import own_environment
 
 # How the paragraphs begin that a first machine needs: variables, the client's, the machine itself.
-NEEDED = ("# for every client", "# openstack", "# a machine")
+NEEDED = ("# for every client", "# openstack", "# a VM")
 LAST = "openstack console log show "
 README = DEV.parent / "README.md"
 HEADING = "### The first VM"

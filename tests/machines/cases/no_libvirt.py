@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import host
 from kit import apart
 
-SENTENCE = "no machines run here: libvirtd missing; install with: sudo apt-get install libvirt-daemon-system"
+SENTENCE = "cannot run VMs on this computer: libvirtd missing; install with: sudo apt-get install libvirt-daemon-system"
 
 
 def run(world) -> None:
@@ -16,7 +16,7 @@ def run(world) -> None:
     with hidden("libvirtd"):
         cluster = world.cluster
         done = cluster.up_for_people()
-        assert SENTENCE in done.stderr and "everything else serves" in done.stderr, done.stderr
+        assert SENTENCE in done.stderr and "all other services are running" in done.stderr, done.stderr
         assert "openstack server create" not in done.stdout and "halo doctor" in done.stdout, done.stdout
         assert not any("halo-agent" in words[0] for words in host.commands().values()), host.commands()
         s3 = cluster.boto()

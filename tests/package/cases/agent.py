@@ -14,4 +14,4 @@ def run(world):
         system.must("dpkg", "--remove", "halo-compute")
         assert (asked := system.calls()) == ["stop halo-agent.service"], f"removing asked systemd for {asked}"
         said = system.must("dpkg", "--purge", "halo-compute")
-        assert "/etc/halo-agent is kept, it has: agent.toml" in said, said
+        assert "/etc/halo-agent was not removed because it contains: agent.toml" in said, said

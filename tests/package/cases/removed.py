@@ -24,7 +24,7 @@ def run(world):
         said = system.must("dpkg", "--purge", "halo")
         for file in (CONFIGURATION, DATA):
             assert system.path(file).read_text() == "the operator's", file
-        for left in ("/etc/halo is kept, it has: node.toml", "/var/lib/halo/metadata is kept, it has: store"):
+        for left in ("/etc/halo was not removed because it contains: node.toml", "/var/lib/halo/metadata was not removed because it contains: store"):
             assert left in said, f"`{left}` is missing in {said}"
         assert not system.exists(ENABLED.format("halo")), "the unit is still enabled"
 
