@@ -48,10 +48,6 @@ ROUNDS = 3
 STARTS = 8
 #: What is sent before anything counts: a process's first bodies pay for its memory.
 WARM_UP_MIB = 128
-#: Where a rate is wanted besides the CPU time.
-CORES_MIN = 8
-#: The default of `memory_bytes`, by which a process without a proxy goes.
-BUDGET_MIB = 384
 
 
 def main() -> None:
@@ -72,9 +68,9 @@ def main() -> None:
     rows += [(*alike[0][:2], statistics.median(row[2] for row in alike)) for alike in zip(*rounds, strict=True)]
     with start() as (cluster, service):
         rows += at_once(cluster, service, min(options.mib, SHARED_MIB))
-    print("| images | wanted | measured | met |\n|---|--:|--:|---|")
-    for what, wanted, measured in rows:
-        print(f"| {what} | {wanted} | {measured:.2f} | {met(wanted, measured)} |")
+    print("| images | measured |\n|---|--:|")
+    for what, measured in rows:
+        print(f"| {what} | {measured:.2f} |")
 
 
 @contextlib.contextmanager
@@ -83,13 +79,6 @@ def started(halo, work):
     with tempfile.TemporaryDirectory(prefix="halo-images-", dir=work) as folder:
         with variables(NO_SCRUB | FIXED_MEMORY), Cluster(halo, Path(folder, "cluster"), extra=SEPARATE) as cluster:
             yield cluster, Service(cluster.info["keystone"], "image")
-
-
-def met(wanted, measured):
-    if wanted == "-":
-        return "-"
-    most, least = wanted.startswith("<"), float(wanted.split()[1])
-    return "yes" if (measured <= least if most else measured >= least) else "no"
 
 
 def random_blocks(mib):
@@ -116,10 +105,10 @@ def bodies(cluster, service, mib):
     url = s3.generate_presigned_url("get_object", place)
     get, download = best(cluster, lambda: transfer("GET", url)), best(cluster, lambda: transfer("GET", file, token))
     return [
-        (f"image of {mib} MiB: servers' CPU beyond that of an S3 PUT / one core's SHA-512", "<= 1.1", (upload.cpu - put.cpu) / sha512),
-        ("the same: rate / the slower of S3's PUT and one core's SHA-512", rate_wanted(), max(put.seconds, sha512) / upload.seconds),
-        ("its download: rate / S3's GET", ">= 0.95", get.seconds / download.seconds),
-        ("its download: servers' CPU / S3's GET", "-", download.cpu / max(get.cpu, 1 / TICKS_PER_S)),
+        (f"image of {mib} MiB: servers' CPU beyond that of an S3 PUT / one core's SHA-512", (upload.cpu - put.cpu) / sha512),
+        ("the same: rate / the slower of S3's PUT and one core's SHA-512", max(put.seconds, sha512) / upload.seconds),
+        ("its download: rate / S3's GET", get.seconds / download.seconds),
+        ("its download: servers' CPU / S3's GET", download.cpu / max(get.cpu, 1 / TICKS_PER_S)),
     ]
 
 
@@ -142,12 +131,11 @@ def at_once(cluster, service, mib):
     peak = max(peak_kib(process["pid"]) for process in cluster.info["processes"]) >> 10
     read = (disk_reads(cluster) - read) / (mib * MIB)
     # Less than one copy: a cache or the file system hides the reads, and the figure says nothing.
-    # The hundredth is for heads and checksums, which lie between the bytes.
-    wanted = "<= 1.01" if read > 0.9 else "-"
+    read = read if read > 0.9 else float("nan")
     return [
-        (f"{DOWNLOADS} downloads of {mib} MiB at once, none of it cached: bytes read from disks / its three copies", wanted, read / 3),
-        ("the same: MiB of memory of the image service", f"<= {BUDGET_MIB}", peak_kib(cluster.process(role="image")) >> 10),
-        ("the same: MiB of memory of the largest process", "-", peak),
+        (f"{DOWNLOADS} downloads of {mib} MiB at once, none of it cached: bytes read from disks / its three copies", read / 3),
+        ("the same: MiB of memory of the image service", peak_kib(cluster.process(role="image")) >> 10),
+        ("the same: MiB of memory of the largest process", peak),
     ]
 
 
@@ -157,10 +145,6 @@ def forget_cached(cluster):
         # An index removes files of its own.
         with contextlib.suppress(FileNotFoundError, IsADirectoryError), path.open("rb") as file:
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-
-
-def rate_wanted():
-    return ">= 0.9" if len(os.sched_getaffinity(0)) >= CORES_MIN else "-"
 
 
 def lists(cluster, service, count, few):
@@ -188,10 +172,10 @@ def lists(cluster, service, count, few):
     grown = {role: (kib - before[role]) >> 10 for role, kib in memory(cluster).items()}
     needs = {role: kib / needed[role] for role, kib in memory_at_start(cluster).items()}
     return [
-        *((f"{what}: {count} images / {FEW}", "<= 1.2", slow / fast) for what, (slow, fast) in pages.items()),
-        *((f"{what}, among {count} images: seconds", "< 1", seconds) for what, seconds in walks.items()),
-        *((f"MiB of memory that {count - FEW} images add to {role}, caches too", "<= 1" if role == "proxy" else "-", mib) for role, mib in grown.items()),
-        *((f"memory of {role} after a start: {count} images / {FEW}", "-" if "image" in role else "<= 1.1", by) for role, by in needs.items()),
+        *((f"{what}: {count} images / {FEW}", slow / fast) for what, (slow, fast) in pages.items()),
+        *((f"{what}, among {count} images: seconds", seconds) for what, seconds in walks.items()),
+        *((f"MiB of memory that {count - FEW} images add to {role}, caches too", mib) for role, mib in grown.items()),
+        *((f"memory of {role} after a start: {count} images / {FEW}", by) for role, by in needs.items()),
     ]
 
 

@@ -7,11 +7,11 @@
 
 mod beside;
 mod cluster;
-mod goals;
 mod images;
 mod nginx;
 mod peer;
 mod profile;
+mod ratios;
 mod reference;
 mod samples;
 mod scale;
@@ -194,7 +194,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
 
     let separate = Cluster::start(&halo, &work.path().join("separate"), Shape::Separate, &[])?;
     for load in &LOADS {
-        rows.push(separate.measure(goals::SEPARATE, load, args.seconds)?);
+        rows.push(separate.measure(ratios::SEPARATE, load, args.seconds)?);
     }
     for (load, row) in LOADS.iter().zip(&rows).filter(|(load, _)| load.profiled()) {
         costs.extend(profiled(&separate, load, row, args.profile_seconds, work.path())?);
@@ -203,21 +203,22 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
 
     let all = Cluster::start(&halo, &work.path().join("all"), Shape::AllRoles, &[])?;
     for load in LOADS.iter().filter(|load| load.operation == "get") {
-        rows.push(all.measure(goals::ALL_ROLES, load, args.seconds)?);
+        rows.push(all.measure(ratios::ALL_ROLES, load, args.seconds)?);
     }
     all.end()?;
 
     let delayed = ["--sync-delay-ms", SYNC_DELAY_MS];
     let slow = Cluster::start(&halo, &work.path().join("slow"), Shape::Separate, &delayed)?;
-    rows.push(slow.measure(goals::DELAYED, &LOADS[0], args.seconds)?);
+    rows.push(slow.measure(ratios::DELAYED, &LOADS[0], args.seconds)?);
     slow.end()?;
 
     let images = images::measure(&halo, work.path())?;
     rows.extend(nginx_rows(&halo, work.path(), args.seconds)?);
+    // The page has the rates of the comparison with other stores, so these are only printed.
+    writeln!(std::io::stdout(), "{}", table::render(&rows))?;
     let text = [
         reference.lines(),
-        &goals::render(&rows, &reference),
-        &table::render(&rows),
+        &ratios::render(&rows, &reference),
         &images,
         &format!("Where the servers' CPU time goes:\n\n{}", costs.concat()),
     ]

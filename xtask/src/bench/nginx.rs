@@ -73,7 +73,7 @@ impl Nginx {
         ]);
         let report = output(command.args(["--pids", &pids.join(",")]))?;
         Ok(Row::of(
-            super::goals::NGINX,
+            super::ratios::NGINX,
             load,
             &serde_json::from_str::<Value>(&report)?,
         ))
