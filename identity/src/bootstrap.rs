@@ -31,6 +31,8 @@ const ROLES_AT_FIRST: &[(&str, &[&str])] = &[
     (ROLE_RESELLER, &[]),
 ];
 
+const INTERFACES: [&str; 3] = ["public", "internal", "admin"];
+
 /// What to begin with.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Seed {
@@ -51,6 +53,12 @@ pub struct Seed {
     /// What the catalog says.
     #[serde(default)]
     pub catalog: Vec<CatalogEntry>,
+    /// The catalogs at the cluster's former addresses. Endpoints that still have one of those URLs get the current one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_catalogs: Vec<Vec<CatalogEntry>>,
+    /// A secret that keeps readers of the metadata from guessing a chosen password and key by the seed's stored hash.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub salt: Option<String>,
 }
 
 /// A service of the catalog, and where it is.
@@ -72,8 +80,9 @@ impl Identity {
     /// When the cluster does not answer; may be repeated.
     pub fn bootstrap<'a>(&'a self, seed: &'a Seed) -> BoxFuture<'a, Result<(), IdentityError>> {
         Box::pin(async move {
+            self.update_endpoints(seed).await?;
             // The same seed again is nothing to do: a cluster is started more often than it is made.
-            let sown = mark_of(seed);
+            let sown = mark_of(&with_catalog(seed, &seed.catalog));
             if self.records.get::<Mark>(SEEDS, &sown).await?.is_some() {
                 return self.move_stray_rights(seed).await;
             }
@@ -94,7 +103,7 @@ impl Identity {
             }
             self.move_stray_rights(seed).await?;
             self.records
-                .put(SEEDS, &mark_of(&with_catalog(seed, 0)), &Mark {})
+                .put(SEEDS, &mark_of(&with_catalog(seed, &[])), &Mark {})
                 .await?;
             self.seed_catalog(seed).await?;
             self.records.put(SEEDS, &sown, &Mark {}).await
@@ -104,13 +113,33 @@ impl Identity {
     /// Whether somebody has begun with this administrator and key before: what was taken away since does not come back with
     /// another catalog. Release 0.1 noted the whole seed only, and its catalog had the first services of today's.
     async fn has_begun(&self, seed: &Seed) -> Result<bool, IdentityError> {
-        for services in 0..=seed.catalog.len() {
-            let mark = mark_of(&with_catalog(seed, services));
-            if self.records.get::<Mark>(SEEDS, &mark).await?.is_some() {
-                return Ok(true);
+        for catalog in seed.former_catalogs.iter().chain([&seed.catalog]) {
+            for services in 0..=catalog.len() {
+                let mark = mark_of(&with_catalog(seed, &catalog[..services]));
+                if self.records.get::<Mark>(SEEDS, &mark).await?.is_some() {
+                    return Ok(true);
+                }
             }
         }
         Ok(false)
+    }
+
+    async fn update_endpoints(&self, seed: &Seed) -> Result<(), IdentityError> {
+        for former in seed.former_catalogs.concat() {
+            let Some(current) = seed.catalog.iter().find(|entry| entry.kind == former.kind) else {
+                continue;
+            };
+            for interface in INTERFACES {
+                let id = endpoint_id(current, interface);
+                if let Some((version, mut row)) = self.records.get::<Document>(ENDPOINTS, &id).await?
+                    && row.get("url") == Some(&json!(former.url))
+                {
+                    row.insert("url".into(), json!(current.url));
+                    self.records.replace(ENDPOINTS, &id, version, &row).await?;
+                }
+            }
+        }
+        Ok(())
     }
 
     async fn seed_domain(&self) -> Result<(), IdentityError> {
@@ -284,8 +313,8 @@ impl Identity {
             let id = id_of("service", &entry.kind);
             let row = json!({ "type": entry.kind, "name": entry.name, "enabled": true, "description": "" });
             present(self.records.insert(SERVICES, &id, &row).await)?;
-            for interface in ["public", "internal", "admin"] {
-                let endpoint = id_of("endpoint", &format!("{}/{interface}", entry.kind));
+            for interface in INTERFACES {
+                let endpoint = endpoint_id(entry, interface);
                 let row = json!({
                     "interface": interface, "url": entry.url, "service_id": id, "region_id": seed.region,
                     "region": seed.region, "enabled": true,
@@ -297,15 +326,21 @@ impl Identity {
     }
 }
 
-/// The same with the first services of the catalog only.
-fn with_catalog(seed: &Seed, services: usize) -> Seed {
-    let mut seed = seed.clone();
-    seed.catalog.truncate(services);
-    seed
+fn endpoint_id(entry: &CatalogEntry, interface: &str) -> String {
+    id_of("endpoint", &format!("{}/{interface}", entry.kind))
+}
+
+/// The same seed with this catalog alone.
+fn with_catalog(seed: &Seed, catalog: &[CatalogEntry]) -> Seed {
+    Seed {
+        catalog: catalog.to_vec(),
+        former_catalogs: Vec::new(),
+        ..seed.clone()
+    }
 }
 
 /// The key under which it is noted that a seed was sown. The hash is a quick one: who reads the metadata can try passwords on
-/// it. The ones that are drawn for a new cluster are too long for that.
+/// it. The ones that are drawn for a new cluster are too long for that, and chosen ones come with a salt.
 fn mark_of(seed: &Seed) -> String {
     let text = serde_json::to_vec(seed).expect("a seed of texts has a JSON form");
     let hash = blake3::keyed_hash(blake3::hash(SEEDS.as_bytes()).as_bytes(), &text);

@@ -27,6 +27,8 @@ fn seed(access_key: Option<&str>) -> Seed {
         access_key: access_key.map(str::to_owned),
         secret_key: access_key.map(|_| "a-secret-of-a-test".to_owned()),
         region: "here".into(),
+        former_catalogs: Vec::new(),
+        salt: None,
         catalog: Vec::new(),
     }
 }
@@ -182,7 +184,7 @@ async fn what_was_taken_away_does_not_come_back_with_another_catalog() {
         let identity = identity(&Cluster::default());
         identity.bootstrap(&first).await.expect("bootstrapped");
         if is_of_release_0_1 {
-            let mark = mark_of(&with_catalog(&first, 0));
+            let mark = mark_of(&with_catalog(&first, &[]));
             identity.records.remove(SEEDS, &mark).await.expect("it noted none");
         }
         identity.directory().revoke_key("HALOFIRST").await.expect("revoked");

@@ -106,6 +106,21 @@ pub struct Directory {
     cache: Cache<String, Arc<Cached>>,
 }
 
+/// Validates an S3 key that a user has chosen.
+///
+/// # Errors
+/// With the rule that it breaks.
+pub fn check_key(access_key: &str, secret: &str) -> Result<(), &'static str> {
+    let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.".contains(&b);
+    if !access_key.bytes().all(plain) || !ACCESS_KEY_CHARS_ALLOWED.contains(&access_key.len()) {
+        return Err("an access key must be 3 to 128 letters, digits, '-', '_' and '.'");
+    }
+    if !secret.bytes().all(|b| b.is_ascii_graphic()) || !SECRET_CHARS_ALLOWED.contains(&secret.len()) {
+        return Err("a secret key must be 8 to 256 printable ASCII characters");
+    }
+    Ok(())
+}
+
 impl Directory {
     /// A directory over `store`; `at_rest_key` is the cluster's own and seals the secrets.
     #[must_use]
@@ -242,19 +257,7 @@ impl Directory {
         access_key: &str,
         secret: &str,
     ) -> Result<(), IdentityError> {
-        let plain = access_key
-            .bytes()
-            .all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b));
-        if !plain || !ACCESS_KEY_CHARS_ALLOWED.contains(&access_key.len()) {
-            return Err(IdentityError::Invalid(
-                "an access key must be 3 to 128 letters, digits, '-', '_' and '.'",
-            ));
-        }
-        if !secret.bytes().all(|b| b.is_ascii_graphic()) || !SECRET_CHARS_ALLOWED.contains(&secret.len()) {
-            return Err(IdentityError::Invalid(
-                "a secret key must be 8 to 256 printable ASCII characters",
-            ));
-        }
+        check_key(access_key, secret).map_err(IdentityError::Invalid)?;
         if is_service_project(project) || self.records.get::<ProjectRow>(PROJECTS, project).await?.is_none() {
             return Err(IdentityError::NoSuchProject);
         }

@@ -38,7 +38,7 @@ pub mod token;
 mod token_rights;
 
 pub use bootstrap::{CatalogEntry, Seed};
-pub use directory::{Directory, IssuedKey, KeyInfo, Project};
+pub use directory::{Directory, IssuedKey, KeyInfo, Project, check_key};
 pub use error::IdentityError;
 pub use ldap::{LdapBackends, LdapOptions, LdapSetupError};
 pub use login::{LoginError, Setter};

@@ -22,6 +22,7 @@ SMALL = (
     "large_objects",
     "races",
     "manners",
+    "up_options",
     "versions_with_mc",
     "xml_responses",
     "audit_log",

@@ -288,7 +288,7 @@ fn site(args: &BenchArgs) -> anyhow::Result<Site> {
     let (mut region, mut ca_file) = (args.region.clone(), args.ca_file.clone());
     if let Some(cluster) = cluster {
         let credentials = cluster.credentials()?;
-        let all = cluster.plan.s3_endpoints();
+        let all = cluster.plan.local().s3_endpoints();
         let wanted = if args.spread { all.len() } else { 1 };
         endpoints = all
             .iter()

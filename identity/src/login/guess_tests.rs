@@ -62,6 +62,8 @@ impl Two {
             access_key: None,
             secret_key: None,
             region: "here".into(),
+            former_catalogs: Vec::new(),
+            salt: None,
             catalog: Vec::new(),
         };
         processes[0].bootstrap(&seed).await.expect("bootstrapped");

@@ -1,4 +1,4 @@
-"""What each release had, as files named `RELEASE-…`, and the code that records and compares them; see docs/compatibility.md."""
+"""What each release had, as files named `RELEASE-…`, and the code that records and compares them; see CONTRIBUTING.md."""
 
 from pathlib import Path
 

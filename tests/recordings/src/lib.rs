@@ -1,4 +1,4 @@
-//! Reads and writes the files in which releases are recorded, for the tests of other crates; see docs/compatibility.md.
+//! Reads and writes the files in which releases are recorded, for the tests of other crates; see CONTRIBUTING.md.
 //!
 //! Must not know: any other crate of ours.
 

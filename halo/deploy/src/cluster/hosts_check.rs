@@ -203,7 +203,7 @@ pub(crate) fn check_name(what: &str, name: &str) -> Result<(), String> {
 }
 
 /// An IP address or a host name, without scheme and port.
-fn check_host(what: &str, host: &str) -> Result<(), String> {
+pub(crate) fn check_host(what: &str, host: &str) -> Result<(), String> {
     if let Ok(ip) = host.parse::<IpAddr>() {
         return if ip.is_unspecified() || ip.is_multicast() {
             Err(format!("{what} is {host}, which is not a reachable address"))

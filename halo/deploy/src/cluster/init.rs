@@ -122,6 +122,7 @@ fn show(first: &FirstAdmin, folder: &Path, as_json: bool) -> anyhow::Result<()> 
         access_key: seed.access_key.clone().unwrap_or_default(),
         secret_key: seed.secret_key.clone().unwrap_or_default(),
         admin_password: seed.password.clone(),
+        salt: None,
     };
     let url = |kind: &str| {
         let entry = seed.catalog.iter().find(|entry| entry.kind == kind);

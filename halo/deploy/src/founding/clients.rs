@@ -55,7 +55,7 @@ impl Cloud<'_> {
              \x20     project_name: {project}\n      user_domain_name: {DOMAIN}\n      project_domain_name: {DOMAIN}\n\
              \x20   region_name: {region}\n    identity_api_version: 3\n    floating_ip_source: none\n{trust}",
             file = pasted(file),
-            password = credentials.admin_password,
+            password = yaml_string(&credentials.admin_password),
             project = credentials.project,
         )
     }
@@ -88,12 +88,21 @@ impl Cloud<'_> {
     }
 }
 
+/// Generated passwords stay unquoted, unless YAML could read them as numbers, so that the files of existing plans do not change.
+fn yaml_string(text: &str) -> String {
+    if text.bytes().all(|byte| byte.is_ascii_hexdigit()) && text.contains(['a', 'c', 'd', 'f']) {
+        return text.to_owned();
+    }
+    serde_json::Value::from(text).to_string()
+}
+
 /// What clients of S3 read from their environment.
 #[must_use]
 pub fn aws_lines(endpoint: &str, region: &str, credentials: &Credentials, ca: Option<&Path>) -> String {
     let Credentials {
         access_key, secret_key, ..
     } = credentials;
+    let secret_key = pasted(Path::new(secret_key));
     let trust = ca.map_or_else(String::new, |ca| format!("export AWS_CA_BUNDLE={}\n", pasted(ca)));
     format!(
         "export AWS_ACCESS_KEY_ID={access_key}\n\
@@ -161,6 +170,8 @@ impl Endpoints {
             secret_key: Some(credentials.secret_key.clone()),
             region: region.to_owned(),
             catalog: self.catalog(),
+            former_catalogs: Vec::new(),
+            salt: credentials.salt.clone(),
         })
     }
 }

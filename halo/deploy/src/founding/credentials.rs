@@ -21,6 +21,9 @@ pub struct Credentials {
     /// The password of the user `admin`; empty in a folder from before there were users.
     #[serde(default)]
     pub admin_password: String,
+    /// See [`identity::Seed::salt`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub salt: Option<String>,
 }
 
 impl Credentials {
@@ -33,6 +36,7 @@ impl Credentials {
             access_key: format!("HALO{}", access.reveal().to_uppercase()),
             secret_key: Secret::draw(dice, 20).reveal().to_owned(),
             admin_password: Secret::draw(dice, 12).reveal().to_owned(),
+            salt: None,
         }
     }
 
@@ -43,6 +47,7 @@ impl Credentials {
             access_key: "HALOKEY".into(),
             secret_key: "s3cret".into(),
             admin_password: "pass".into(),
+            salt: None,
         }
     }
 }

@@ -27,6 +27,10 @@ pub(super) struct WrittenCluster {
     last_node: u64,
     #[serde(default)]
     compute_host: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    public_host: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    former_hosts: Vec<String>,
 }
 
 impl From<ClusterFile> for WrittenCluster {
@@ -43,6 +47,8 @@ impl From<ClusterFile> for WrittenCluster {
             services,
             last_node: cluster.last_node,
             compute_host: cluster.compute_host,
+            public_host: cluster.public_host,
+            former_hosts: cluster.former_hosts,
         }
     }
 }
@@ -58,6 +64,8 @@ impl From<WrittenCluster> for ClusterFile {
             processes: written.processes.into_iter().chain(written.services).collect(),
             last_node: written.last_node,
             compute_host: written.compute_host,
+            public_host: written.public_host,
+            former_hosts: written.former_hosts,
         }
     }
 }

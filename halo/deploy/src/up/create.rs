@@ -120,7 +120,13 @@ pub fn read_credentials(folder: &Folder) -> Result<Credentials, CreateError> {
 ///
 /// # Errors
 /// When the disk refuses; what was written is harmless and is written anew by the next attempt.
-pub fn create(folder: &Folder, plan: &ClusterFile, clock: &dyn WallClock, dice: &dyn Dice) -> Result<(), CreateError> {
+pub fn create(
+    folder: &Folder,
+    plan: &ClusterFile,
+    credentials: &Credentials,
+    clock: &dyn WallClock,
+    dice: &dyn Dice,
+) -> Result<(), CreateError> {
     make_folder(folder.path())?;
     for inner in ["secrets", "run"] {
         make_folder(&folder.path().join(inner))?;
@@ -128,14 +134,13 @@ pub fn create(folder: &Folder, plan: &ClusterFile, clock: &dyn WallClock, dice: 
     for path in [folder.cluster_secret(), folder.at_rest_key(), folder.admin_token()] {
         write_private(&path, draw_secret(dice).reveal().as_bytes())?;
     }
-    let credentials = Credentials::draw(dice);
-    write_json(&folder.credentials_file(), &credentials)?;
-    for (path, text) in openstack_clients::files(folder, plan, &credentials) {
+    write_json(&folder.credentials_file(), credentials)?;
+    for (path, text) in openstack_clients::files(folder, plan, credentials) {
         write_private(&path, text.as_bytes())?;
     }
     if plan.tls {
         make_folder(&folder.path().join("tls"))?;
-        write_certificate(folder)?;
+        write_certificate(folder, plan)?;
     }
     write_ring(folder, plan, clock, dice)?;
     for process in &plan.processes {
@@ -159,9 +164,10 @@ pub(super) fn write_json<T: Serialize>(path: &Path, value: &T) -> Result<(), Cre
 }
 
 /// A self-signed certificate for this machine's own names; clients are given it as the authority to trust.
-fn write_certificate(folder: &Folder) -> Result<(), CreateError> {
-    let names = ["localhost".to_owned(), "127.0.0.1".to_owned(), "::1".to_owned()];
-    let made = rcgen::generate_simple_self_signed(names)?;
+pub(super) fn write_certificate(folder: &Folder, plan: &ClusterFile) -> Result<(), CreateError> {
+    let mut names = BTreeSet::from(["localhost", "127.0.0.1", "::1"].map(String::from));
+    names.extend([plan.client_host(), plan.local().client_host()]);
+    let made = rcgen::generate_simple_self_signed(Vec::from_iter(names))?;
     write_private(&folder.certificate(), made.cert.pem().as_bytes())?;
     Ok(write_private(
         &folder.certificate_key(),
@@ -297,7 +303,7 @@ pub fn config_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) 
             listen: [address].into_iter().chain(process.agents).collect(),
             ..served(address)
         },
-        image_url: plan.image_endpoints().into_iter().next().unwrap_or_default(),
+        image_url: plan.local().image_endpoints().into_iter().next().unwrap_or_default(),
         options: ComputeOptions::default(),
     });
     Config {
@@ -334,10 +340,15 @@ pub fn config_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) 
 }
 
 #[cfg(test)]
+pub(super) fn create_for_test(folder: &Folder, plan: &ClusterFile) {
+    let (clock, dice) = (clock::ManualClock::at(3_600_000), clock::SeededDice::new(1));
+    create(folder, plan, &Credentials::draw(&dice), &clock, &dice).expect("created");
+}
+
+#[cfg(test)]
 mod tests {
     use std::os::unix::fs::PermissionsExt;
 
-    use clock::{ManualClock, SeededDice};
     use halo_cli::secret::Secret;
 
     use super::*;
@@ -354,7 +365,7 @@ mod tests {
             region: "eu-north-1".into(),
         };
         let file = plan("0f".repeat(16), &wish, &mut FromBase(9000)).expect("ports");
-        create(&folder, &file, &ManualClock::at(3_600_000), &SeededDice::new(1)).expect("created");
+        create_for_test(&folder, &file);
         (dir, folder, file)
     }
 

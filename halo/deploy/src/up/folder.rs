@@ -11,10 +11,15 @@
 //!                         halo.log, audit.log, metadata/, device-0/
 //! DIR/proxy/              node.toml, node.addresses, halo.log, audit.log (where that is a process of its own)
 //! DIR/services/           the same, of the process for images and machines
-//! DIR/run/                processes.json, lock
+//! DIR/run/                processes.json, lock, supervised (another lock)
 //! ```
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+
+use halo_cli::terminal::pasted;
+use rustix::fs::{Access, access};
+use rustix::io::Errno;
 
 /// The folder of one cluster.
 #[derive(Clone, Debug)]
@@ -33,6 +38,24 @@ impl Folder {
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.0
+    }
+
+    /// Refuses a folder that this user cannot write. With `also_root`, root is refused another user's cluster too, because
+    /// that user could not read the files that root adds.
+    pub(super) fn check_owner(&self, also_root: bool) -> anyhow::Result<()> {
+        let user = rustix::process::geteuid().as_raw();
+        for path in [self.0.clone(), self.cluster_file()] {
+            let Ok(found) = path.metadata() else { break };
+            let is_denied = access(&path, Access::READ_OK | Access::WRITE_OK) == Err(Errno::ACCESS);
+            let (owner, folder) = (found.uid(), pasted(&self.0));
+            anyhow::ensure!(
+                owner == user || !(is_denied || also_root && user == 0 && found.is_file()),
+                "{} belongs to user {owner}, but Halo runs as user {user}; run it as user {owner}, or have root run: \
+                 chown -R {user} {folder}",
+                path.display()
+            );
+        }
+        Ok(())
     }
 
     /// What was created here.

@@ -215,7 +215,7 @@ fn add_devices(builder: &mut Builder, plan: &ClusterFile, process: &mut PlannedP
 mod tests {
     use super::*;
     use crate::up::cluster::Cluster;
-    use crate::up::create::{create, read};
+    use crate::up::create::{create_for_test, read};
     use crate::up::plan::{FromBase, Wish, plan};
     use crate::up::shrink::forget;
     use clock::{ManualClock, SeededDice};
@@ -231,7 +231,7 @@ mod tests {
             region: "r".into(),
         };
         let file = plan("0f".repeat(16), &wish, &mut FromBase(9000)).expect("ports");
-        create(&folder, &file, &ManualClock::at(3_600_000), &SeededDice::new(1)).expect("created");
+        create_for_test(&folder, &file);
         (dir, folder, file)
     }
 

@@ -275,6 +275,7 @@ fn settings(folder: &Folder) -> PathBuf {
 fn as_root(program: &Path, settings: &Path, word: &str) -> Command {
     let mut command = root::command(program);
     command.arg(word).arg("--config").arg(settings).stdin(Stdio::null());
+    super::fixed_credentials::hide_from(&mut command);
     command
 }
 

@@ -2,7 +2,7 @@
 
 use std::fs::{File, TryLockError};
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use halo_cli::terminal;
@@ -31,6 +31,9 @@ pub enum LockError {
     /// Somebody else works on the folder.
     #[error("another halo up or halo down has been using {} for more than {} s", path.display(), WAIT_MAX.as_secs())]
     Busy { path: PathBuf },
+    /// A container or service runs the cluster.
+    #[error("another container or service already runs the cluster in {}; stop it first", path.display())]
+    Supervised { path: PathBuf },
 }
 
 impl FolderLock {
@@ -39,39 +42,43 @@ impl FolderLock {
     /// # Errors
     /// [`LockError`].
     pub async fn take(folder: &Folder) -> Result<Self, LockError> {
-        let path = folder.lock_file();
-        let failed = |source| LockError::Disk {
-            path: path.clone(),
-            source,
-        };
-        if let Some(parent) = path.parent() {
-            std::fs::create_dir_all(parent).map_err(failed)?;
-        }
-        let file = File::options()
-            .create(true)
-            .truncate(false)
-            .write(true)
-            .open(&path)
-            .map_err(failed)?;
         let begun = Instant::now();
         let mut said = false;
-        loop {
-            match file.try_lock() {
-                Ok(()) => return Ok(Self { _file: file }),
-                Err(TryLockError::WouldBlock) if begun.elapsed() > WAIT_MAX => {
-                    return Err(LockError::Busy {
-                        path: folder.path().to_owned(),
-                    });
-                }
-                Err(TryLockError::WouldBlock) => {
-                    if !said {
-                        terminal::note("waiting for another halo up or halo down on the same folder");
-                        said = true;
-                    }
-                    tokio::time::sleep(POLL).await;
-                }
-                Err(TryLockError::Error(source)) => return Err(failed(source)),
+        while begun.elapsed() <= WAIT_MAX {
+            if let Some(lock) = Self::try_take(&folder.lock_file())? {
+                return Ok(lock);
             }
+            if !std::mem::replace(&mut said, true) {
+                terminal::note("waiting for another halo up or halo down on the same folder");
+            }
+            tokio::time::sleep(POLL).await;
+        }
+        Err(LockError::Busy {
+            path: folder.path().to_owned(),
+        })
+    }
+
+    /// The lock that `halo up --supervised` holds while it runs, because processes in another container cannot be seen.
+    pub(super) fn of_supervisor(folder: &Folder) -> Result<Self, LockError> {
+        let lock = Self::try_take(&folder.lock_file().with_file_name("supervised"))?;
+        lock.ok_or_else(|| LockError::Supervised {
+            path: folder.path().to_owned(),
+        })
+    }
+
+    /// Locks the file, unless another process has.
+    pub(super) fn try_take(path: &Path) -> Result<Option<Self>, LockError> {
+        let failed = |source| LockError::Disk {
+            path: path.to_owned(),
+            source,
+        };
+        path.parent().map(std::fs::create_dir_all).transpose().map_err(failed)?;
+        let file = File::options().create(true).truncate(false).write(true).open(path);
+        let file = file.map_err(failed)?;
+        match file.try_lock() {
+            Ok(()) => Ok(Some(Self { _file: file })),
+            Err(TryLockError::WouldBlock) => Ok(None),
+            Err(TryLockError::Error(source)) => Err(failed(source)),
         }
     }
 }

@@ -3,9 +3,11 @@
 //! Knows: the folder of such a cluster, its processes, their ports and secrets. Must not know: what a process does;
 //! each is this same program, started as `halo server --config DIR/NAME/node.toml`.
 
+mod address;
 pub mod cluster;
 mod cluster_file;
 pub mod create;
+mod fixed_credentials;
 pub mod folder;
 pub mod grow;
 pub mod host;
@@ -37,7 +39,9 @@ use halo_cli::terminal;
 use proxy::s3::S3Options;
 use serde_json::json;
 
+use self::address::AddressArgs;
 use self::cluster::Cluster;
+use self::fixed_credentials::FixedCredentials;
 use self::folder::Folder;
 use self::host::HostError;
 use self::lock::FolderLock;
@@ -55,7 +59,11 @@ const NODES_DEFAULT: u64 = 3;
 const UP_EXAMPLES: &str = "Examples:
   halo up                                           # three nodes in ./halo-data, until Ctrl-C
   halo up --detach                                  # the same, in the background
-  halo up --data ./small --nodes 1 --port-base 0    # one node, on free ports";
+  halo up --data ./small --nodes 1 --port-base 0    # one node, on free ports
+  halo up --listen 0.0.0.0 --public-host nas --tls  # for clients on other computers
+
+A new cluster gets a generated S3 key and password, unless HALO_UP_ACCESS_KEY, HALO_UP_SECRET_KEY and
+HALO_UP_ADMIN_PASSWORD are set. With _FILE appended, each variable names a file that holds the value.";
 
 /// Start a complete cluster on this computer.
 #[derive(Args, Debug)]
@@ -74,6 +82,8 @@ pub struct UpArgs {
     /// The ports are saved in the folder.
     #[arg(long)]
     port_base: Option<u16>,
+    #[command(flatten)]
+    address: AddressArgs,
     /// Serve S3, Swift and identity from every node, each at its own addresses.
     #[arg(long)]
     all_roles: bool,
@@ -96,6 +106,13 @@ pub struct UpArgs {
     /// the processes that have exited.
     #[arg(long)]
     detach: bool,
+    /// Run under a container engine or service manager: log to standard error, print no credentials, and exit with 1 if a
+    /// process of the cluster exits.
+    #[arg(long, conflicts_with_all = ["detach", "json"])]
+    supervised: bool,
+    /// Start nothing; exit with 0 if the cluster has started and all its processes are ready, and with 1 otherwise.
+    #[arg(long, conflicts_with_all = ["detach", "json", "supervised"])]
+    check: bool,
     /// Print one JSON object instead of the summary.
     #[arg(long)]
     json: bool,
@@ -137,7 +154,16 @@ pub struct DownArgs {
 /// # Errors
 /// With a sentence for people.
 pub async fn up(args: UpArgs) -> anyhow::Result<()> {
+    if args.check {
+        return check(&Cluster::find(&args.data)?).await;
+    }
     let folder = Folder::at(&args.data)?;
+    let fixed = FixedCredentials::read(&|name| std::env::var_os(name))?;
+    folder.check_owner(args.supervised)?;
+    let _supervising = args
+        .supervised
+        .then(|| FolderLock::of_supervisor(&folder))
+        .transpose()?;
     // First of all: nothing else is on the terminal yet, and nobody waits for the folder.
     let asked = if runs_machines(&folder, &args)? {
         host::ask_to_start(&folder)
@@ -150,13 +176,26 @@ pub async fn up(args: UpArgs) -> anyhow::Result<()> {
         mut children,
         hosts,
     } = tokio::select! {
-        begun = begin(&folder, &args, asked) => begun?,
-        () = signals.any() => bail!(cut_short(&folder)),
+        begun = begin(&folder, &args, &fixed, asked) => begun?,
+        () = signals.any() => return interrupted(&folder, &args).await,
     };
-    report(&cluster, hosts, args.json)?;
+    report(&cluster, hosts, &args, &fixed)?;
+    address::warnings(&cluster.plan).into_iter().for_each(terminal::note);
     if !args.detach {
-        stay(&cluster, &mut children, &mut signals).await?;
+        stay(&cluster, &mut children, &mut signals, args.supervised).await?;
     }
+    Ok(())
+}
+
+/// Processes are ready before the first key is registered, so `/readyz` alone would let clients in too early.
+async fn check(cluster: &Cluster) -> anyhow::Result<()> {
+    for process in &cluster.plan.processes {
+        if let Err(why) = start::ask_ready(process.admin).await {
+            bail!("{} is not ready: {why}", process.name);
+        }
+    }
+    let is_idle = FolderLock::try_take(&cluster.folder.lock_file())?.is_some();
+    anyhow::ensure!(is_idle, "the cluster is starting or stopping");
     Ok(())
 }
 
@@ -170,9 +209,18 @@ struct Begun {
 }
 
 /// Makes the cluster serve, and then the host of machines, if root was given for that.
-async fn begin(folder: &Folder, args: &UpArgs, asked: Result<(), HostError>) -> anyhow::Result<Begun> {
+async fn begin(
+    folder: &Folder,
+    args: &UpArgs,
+    fixed: &FixedCredentials,
+    asked: Result<(), HostError>,
+) -> anyhow::Result<Begun> {
     let _lock = FolderLock::take(folder).await?;
-    let cluster = find_or_create(folder, args)?;
+    if !args.supervised && Processes::read(folder)?.all_running().next().is_none() {
+        FolderLock::of_supervisor(folder)?;
+    }
+    let mut cluster = find_or_create(folder, args, fixed)?;
+    address::update_files(folder, &cluster.plan)?;
     peers::differences(folder, &cluster.plan)
         .into_iter()
         .for_each(terminal::note);
@@ -186,6 +234,7 @@ async fn begin(folder: &Folder, args: &UpArgs, asked: Result<(), HostError>) -> 
         }
         return Err(error.into());
     }
+    address::finish_change(folder, &mut cluster.plan)?;
     let hosted = match asked {
         Ok(()) if cluster.plan.compute_host => host::start(&cluster, &SystemDice, &|text| progress.say(text)).await,
         asked => asked,
@@ -206,13 +255,16 @@ async fn begin(folder: &Folder, args: &UpArgs, asked: Result<(), HostError>) -> 
     })
 }
 
-/// How to go on after a start that was ended from outside. The processes that it has started run.
-fn cut_short(folder: &Folder) -> String {
+/// Ends a start that a signal interrupted. Only `--detach` leaves its processes running.
+async fn interrupted(folder: &Folder, args: &UpArgs) -> anyhow::Result<()> {
     if !folder.cluster_file().exists() {
-        return "interrupted before anything was started".to_owned();
+        bail!("interrupted before anything was started");
+    }
+    if !args.detach {
+        return tell_stopped(&end(&Cluster::find(folder.path())?).await?);
     }
     let data = terminal::pasted(folder.path());
-    format!(
+    bail!(
         "interrupted before the cluster was ready; to continue: halo up --data {data} --detach; to stop its \
          processes: halo down --data {data}"
     )
@@ -237,16 +289,18 @@ pub async fn down(args: DownArgs) -> anyhow::Result<()> {
     tell_stopped(&stopped)
 }
 
-fn find_or_create(folder: &Folder, args: &UpArgs) -> anyhow::Result<Cluster> {
+fn find_or_create(folder: &Folder, args: &UpArgs, fixed: &FixedCredentials) -> anyhow::Result<Cluster> {
     if let Some(plan) = create::read(folder)? {
         check_same(&plan, args)?;
+        fixed.check_same(&create::read_credentials(folder)?, &folder.credentials_file())?;
+        args.address.check_change(folder, &plan)?;
         let plan = match args.nodes {
             Some(wanted) if wanted != plan.nodes().count() as u64 => grown(folder, plan, wanted)?,
             _ => plan,
         };
         let plan = services::complete(folder, plan, &mut FreePorts::new(&SystemDice))?;
         let plan = plan.context("no free ports were found for the image and compute services")?;
-        let plan = with_host(folder, plan, args.compute)?;
+        let plan = args.address.save(folder, with_host(folder, plan, args.compute)?)?;
         return Ok(Cluster {
             folder: folder.clone(),
             plan,
@@ -268,19 +322,22 @@ fn find_or_create(folder: &Folder, args: &UpArgs) -> anyhow::Result<Cluster> {
         base => {
             let base = base.unwrap_or(PORT_BASE_DEFAULT);
             let plan = plan::plan(id, &wish, &mut FromBase(base));
-            let plan =
-                plan.with_context(|| format!("--port-base {base} is too high: there are not enough ports above it"))?;
-            plan.processes
-                .iter()
-                .try_for_each(|process| check_free(process, false, &BTreeSet::new()))?;
-            plan
+            plan.with_context(|| format!("--port-base {base} is too high: there are not enough ports above it"))?
         }
     };
     let plan = plan::ClusterFile {
         compute_host: args.compute,
-        ..plan
+        ..args.address.apply(plan)
     };
-    create::create(folder, &plan, &SystemClock, &SystemDice)?;
+    let mut processes = plan.processes.iter();
+    processes.try_for_each(|process| check_free(process, false, &BTreeSet::new()))?;
+    create::create(
+        folder,
+        &plan,
+        &fixed.or_generated(&SystemDice),
+        &SystemClock,
+        &SystemDice,
+    )?;
     Ok(Cluster {
         folder: folder.clone(),
         plan,
@@ -358,29 +415,55 @@ fn launch(args: &UpArgs) -> anyhow::Result<Launch> {
     Ok(Launch {
         program,
         environment: delay.into_iter().collect(),
+        shares_log: args.supervised,
     })
 }
 
-fn report(cluster: &Cluster, hosts: bool, as_json: bool) -> anyhow::Result<()> {
+fn report(cluster: &Cluster, hosts: bool, args: &UpArgs, fixed: &FixedCredentials) -> anyhow::Result<()> {
+    if args.supervised {
+        terminal::line(format!(
+            "Halo serves S3 at {}\n{}\nTo print the client settings: halo up --detach --data {}",
+            cluster.plan.s3_endpoints().join(", "),
+            page::safety(&cluster.plan),
+            terminal::pasted(cluster.folder.path())
+        ));
+        return Ok(());
+    }
     let credentials = cluster.credentials()?;
-    if as_json {
+    if args.json {
         let record = Processes::read(&cluster.folder)?;
         let token = cluster.admin_token()?;
         let summary = Summary::of(&cluster.folder, &cluster.plan, &credentials, &token, &record);
         return Ok(terminal::json(&summary)?);
     }
-    terminal::line(page::page(&cluster.folder, &cluster.plan, &credentials, hosts));
+    terminal::line(fixed.hide_in(page::page(&cluster.folder, &cluster.plan, &credentials, hosts)));
     Ok(())
 }
 
 /// Stays until a signal, says when a process dies, then stops everything.
-async fn stay(cluster: &Cluster, children: &mut [(String, Child)], signals: &mut EndSignals) -> anyhow::Result<()> {
-    terminal::note("Run the commands above in another terminal; Ctrl-C here stops the cluster.");
+async fn stay(
+    cluster: &Cluster,
+    children: &mut [(String, Child)],
+    signals: &mut EndSignals,
+    supervised: bool,
+) -> anyhow::Result<()> {
+    if !supervised {
+        terminal::note("Run the commands above in another terminal; Ctrl-C here stops the cluster.");
+    }
     let mut said = vec![false; children.len()];
     loop {
         tokio::select! {
             () = signals.any() => break,
-            () = tokio::time::sleep(WATCH) => tell_dead(cluster, children, &mut said),
+            () = tokio::time::sleep(WATCH) => {}
+        }
+        if !supervised {
+            tell_dead(cluster, children, &mut said);
+        } else if let Some((name, status)) = children
+            .iter_mut()
+            .find_map(|(name, child)| Some((name, child.try_wait().ok()??)))
+        {
+            tell_stopped(&end(cluster).await?)?;
+            bail!("{name} exited ({status}), so the cluster was stopped; check the log above, then start it again");
         }
     }
     terminal::note("stopping");
@@ -455,7 +538,6 @@ impl Drop for Progress {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use clock::{ManualClock, SeededDice};
 
     use super::*;
 
@@ -477,9 +559,9 @@ mod tests {
             region: "r".into(),
         };
         let plan = plan::plan("0f".repeat(16), &wish, &mut FromBase(9000)).expect("ports");
-        create::create(&folder, &plan, &ManualClock::at(3_600_000), &SeededDice::new(1)).expect("created");
+        create::create_for_test(&folder, &plan);
         let asked = Asked::parse_from(["up", "--nodes", "6", "--proxy=false"]);
-        let refused = find_or_create(&folder, &asked.up).expect_err("another shape");
+        let refused = find_or_create(&folder, &asked.up, &FixedCredentials::default()).expect_err("another shape");
         assert!(refused.to_string().contains("--proxy cannot change it"), "{refused}");
         assert_eq!(create::read(&folder).expect("readable"), Some(plan));
     }

@@ -38,7 +38,10 @@ pub fn auth_url(plan: &ClusterFile) -> Option<String> {
 /// What identity begins with; nothing in a cluster without that service.
 #[must_use]
 pub fn seed(plan: &ClusterFile, credentials: &Credentials) -> Option<Seed> {
-    endpoints(plan).seed(&plan.region, credentials)
+    Some(Seed {
+        former_catalogs: plan.at_former_hosts().map(|plan| endpoints(&plan).catalog()).collect(),
+        ..endpoints(plan).seed(&plan.region, credentials)?
+    })
 }
 
 fn endpoints(plan: &ClusterFile) -> Endpoints {
@@ -75,7 +78,7 @@ mod tests {
         };
         for wanted in [
             "auth_url: https://127.0.0.1:5000/v3",
-            "password: pass",
+            "password: \"pass\"",
             "cacert: \"/srv/halo/tls",
         ] {
             assert!(clouds.1.contains(wanted), "{wanted} is missing in {}", clouds.1);

@@ -10,6 +10,7 @@ use halo_config::Role;
 use node::shard::VOTERS_WANTED;
 use serde::{Deserialize, Serialize};
 
+use super::address::reachable;
 use super::cluster_file::WrittenCluster;
 
 /// The newest version of `cluster.json`. Raise it only with a reader for every earlier number.
@@ -70,6 +71,10 @@ pub struct ClusterFile {
     pub last_node: u64,
     /// Whether this machine is a host of the cluster's machines: `--compute` was asked for once.
     pub compute_host: bool,
+    /// The name or address that clients connect to, if `--public-host` gave one.
+    pub public_host: Option<String>,
+    /// The hosts that clients connected to before a change of address that is not complete yet.
+    pub former_hosts: Vec<String>,
 }
 
 /// How roles are spread over processes.
@@ -348,6 +353,8 @@ pub fn plan(id: String, wish: &Wish, ports: &mut dyn PortSource) -> Option<Clust
         processes,
         last_node: wish.nodes,
         compute_host: false,
+        public_host: None,
+        former_hosts: Vec::new(),
     })
 }
 
@@ -378,6 +385,40 @@ impl ClusterFile {
     #[must_use]
     pub fn replicas(&self) -> u64 {
         REPLICAS.min(self.nodes().count() as u64)
+    }
+
+    /// The address on which the client APIs listen.
+    pub(super) fn listen_ip(&self) -> IpAddr {
+        let s3 = self.processes.iter().find_map(|process| process.s3);
+        s3.unwrap_or(loopback(0)).ip()
+    }
+
+    /// The name or address that clients connect to.
+    pub(super) fn client_host(&self) -> String {
+        self.host_for(self.listen_ip())
+    }
+
+    fn host_for(&self, listen: IpAddr) -> String {
+        self.public_host
+            .clone()
+            .unwrap_or_else(|| reachable(listen).to_string())
+    }
+
+    /// The cluster with URLs for this computer, where the public host may not resolve.
+    #[must_use]
+    pub fn local(&self) -> Self {
+        Self {
+            public_host: None,
+            ..self.clone()
+        }
+    }
+
+    /// The cluster with the URLs of each former host.
+    pub(super) fn at_former_hosts(&self) -> impl Iterator<Item = Self> {
+        self.former_hosts.iter().map(|host| Self {
+            public_host: Some(host.clone()),
+            ..self.clone()
+        })
     }
 
     /// The URLs S3 is served under.
@@ -413,13 +454,17 @@ impl ClusterFile {
     /// The URLs at which the agent of a host asks for work: all of them, for each process has to hear of it.
     #[must_use]
     pub fn agent_endpoints(&self) -> Vec<String> {
-        self.endpoints(|process| process.agents.or(process.compute))
+        self.local().endpoints(|process| process.agents.or(process.compute))
     }
 
     fn endpoints(&self, address: impl Fn(&PlannedProcess) -> Option<SocketAddr>) -> Vec<String> {
         let scheme = if self.tls { "https" } else { "http" };
         let addresses = self.processes.iter().filter_map(address);
-        let mut endpoints: Vec<String> = addresses.map(|address| format!("{scheme}://{address}")).collect();
+        let url = |address: SocketAddr| match self.host_for(address.ip()) {
+            host if host.contains(':') => format!("{scheme}://[{host}]:{}", address.port()),
+            host => format!("{scheme}://{host}:{}", address.port()),
+        };
+        let mut endpoints: Vec<String> = addresses.map(url).collect();
         // Peers have the same.
         endpoints.dedup();
         endpoints

@@ -1,6 +1,7 @@
 //! Whether ports are free, and which to take when the caller does not care.
 
 use std::collections::BTreeSet;
+use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 use clock::Dice;
@@ -13,9 +14,9 @@ const CHOSEN: std::ops::Range<u16> = 12_000..32_000;
 /// How many ports are tried before giving up.
 const TRIES_MAX: u32 = 2_000;
 
-/// A port that somebody else holds.
+/// A port on which a process cannot listen.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("port {} ({purpose} of {process}) is taken by another program{}", address.port(), hint(*ours))]
+#[error("port {} ({purpose} of {process}) {}", address.port(), self.reason())]
 pub struct PortTaken {
     /// Whose port it would be.
     pub process: String,
@@ -25,13 +26,25 @@ pub struct PortTaken {
     pub address: SocketAddr,
     /// Whether the cluster exists already, so that its ports are fixed.
     pub ours: bool,
+    /// The kernel's reason.
+    pub kind: ErrorKind,
 }
 
-fn hint(fixed: bool) -> &'static str {
-    if fixed {
-        "; this cluster was created with it: stop the other program"
-    } else {
-        "; choose other ports with --port-base P, or --port-base 0 for any free ones"
+impl PortTaken {
+    fn reason(&self) -> String {
+        let remedy = |if_fixed| match self.ours {
+            true => format!("this cluster was created with it: {if_fixed}"),
+            false => "choose other ports with --port-base P, or --port-base 0 for any free ones".to_owned(),
+        };
+        match self.kind {
+            ErrorKind::AddrInUse => format!("is taken by another program; {}", remedy("stop the other program")),
+            ErrorKind::PermissionDenied => format!("is reserved for root; {}", remedy("run as root")),
+            _ => format!(
+                "cannot be opened on {}, which is not an address of this computer; use --listen with one of its addresses, \
+                 or --listen 0.0.0.0",
+                self.address.ip()
+            ),
+        }
     }
 }
 
@@ -45,12 +58,15 @@ pub fn check_free(
     held: &BTreeSet<SocketAddr>,
 ) -> Result<(), PortTaken> {
     for (purpose, address) in process.addresses() {
-        if !held.contains(&address) && TcpListener::bind(address).is_err() {
+        if !held.contains(&address)
+            && let Err(error) = TcpListener::bind(address)
+        {
             return Err(PortTaken {
                 process: process.name.clone(),
                 purpose,
                 address,
                 ours: cluster_exists,
+                kind: error.kind(),
             });
         }
     }

@@ -61,7 +61,7 @@ mod tests {
     use clock::{ManualClock, SeededDice};
 
     use super::*;
-    use crate::up::create::{create, read};
+    use crate::up::create::{create_for_test, read};
     use crate::up::folder::Folder;
     use crate::up::plan::{FromBase, Shape, Wish, plan};
 
@@ -77,7 +77,7 @@ mod tests {
             region: "r".into(),
         };
         let plan = plan("0f".repeat(16), &wish, &mut FromBase(9000)).expect("ports");
-        create(&folder, &plan, &ManualClock::at(3_600_000), &SeededDice::new(1)).expect("created");
+        create_for_test(&folder, &plan);
         let cluster = Cluster {
             folder: folder.clone(),
             plan,

@@ -5,8 +5,9 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{Read, Seek, SeekFrom};
+use std::io::{Read, Seek, SeekFrom, Write};
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -38,6 +39,8 @@ const RELEASE_MAX: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(50);
 /// How long one question may take.
 const ASK_MAX: Duration = Duration::from_secs(5);
+/// How long a new key may take to reach a process. A key that is still refused then was revoked.
+const KEY_KNOWN_WITHIN: Duration = Duration::from_secs(10);
 /// How much of a failed process's log is shown.
 const LOG_TAIL_BYTES: u64 = 2048;
 
@@ -87,6 +90,8 @@ pub struct Launch {
     pub program: PathBuf,
     /// Variables laid over the environment of every process.
     pub environment: Vec<(String, String)>,
+    /// Whether the processes log to this one's standard error instead of their files.
+    pub shares_log: bool,
 }
 
 /// Starts what does not run; returns the children, so that a caller that stays can collect them.
@@ -139,8 +144,13 @@ fn spawn(cluster: &Cluster, process: &PlannedProcess, launch: &Launch) -> Result
         source,
     };
     let log = cluster.folder.process_log(&process.name);
-    let log = File::options().create(true).append(true).open(&log).map_err(failed)?;
-    Command::new(&launch.program)
+    let mut log = File::options().create(true).append(true).open(&log).map_err(failed)?;
+    if launch.shares_log {
+        // A full disk must not keep the cluster from starting.
+        let _ = writeln!(log, "this process logs to the standard error of halo up --supervised");
+        log = std::io::stderr().as_fd().try_clone_to_owned().map_err(failed)?.into();
+    }
+    super::fixed_credentials::hide_from(&mut Command::new(&launch.program))
         .arg("server")
         .arg("--config")
         .arg(cluster.folder.process_config(&process.name))
@@ -202,7 +212,7 @@ async fn all_serve(cluster: &Cluster, say: &dyn Fn(String)) -> Result<(), StartE
         Secret::new(credentials.secret_key.clone()),
         cluster.plan.region.clone(),
     );
-    for endpoint in cluster.plan.s3_endpoints() {
+    for endpoint in cluster.plan.local().s3_endpoints() {
         say(format!("waiting for S3 at {endpoint}"));
         wait_s3(&endpoint, cluster.plan.tls.then_some(ca.as_path()), &signer, ends).await?;
     }
@@ -308,6 +318,7 @@ async fn wait_s3(endpoint: &str, ca: Option<&Path>, signer: &Signer, ends: Insta
     let url = Url::parse(endpoint).map_err(|_| TargetError::Url(endpoint.to_owned()))?;
     let target = Target::of(&url, ca)?;
     let mut client = S3Client::new(target, signer.clone(), Arc::new(SystemClock));
+    let begun = Instant::now();
     loop {
         let call = Call {
             method: "GET",
@@ -319,6 +330,12 @@ async fn wait_s3(endpoint: &str, ca: Option<&Path>, signer: &Signer, ends: Insta
         };
         let last = match tokio::time::timeout(ASK_MAX, client.send(call)).await {
             Ok(Ok(answer)) if answer.status == StatusCode::OK => return Ok(()),
+            Ok(Ok(answer)) if answer.status == StatusCode::FORBIDDEN && begun.elapsed() > KEY_KNOWN_WITHIN => {
+                halo_cli::terminal::note(
+                    "the cluster's first S3 key was revoked; `halo admin key create` makes another",
+                );
+                return Ok(());
+            }
             Ok(Ok(answer)) => error_code(&answer),
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("no response in {} s", ASK_MAX.as_secs()),
@@ -350,12 +367,11 @@ pub(super) fn tail_of(log: &Path) -> String {
 mod tests {
     use axum::Router;
     use axum::routing::get;
-    use clock::SystemDice;
     use rustix::process::Signal;
     use tokio::sync::Notify;
 
     use super::*;
-    use crate::up::create::create;
+    use crate::up::create::create_for_test;
     use crate::up::folder::Folder;
     use crate::up::plan::{FromBase, Shape, Wish, plan};
 
@@ -396,7 +412,7 @@ mod tests {
             sleeping.push(child);
         }
         let folder = Folder::at(place.path()).expect("absolute");
-        create(&folder, &plan, &SystemClock, &SystemDice).expect("created");
+        create_for_test(&folder, &plan);
         record.write(&folder).expect("written");
         let killed = record.running("node-1").expect("runs").clone();
         let cluster = Cluster { folder, plan };

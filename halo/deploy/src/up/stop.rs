@@ -119,10 +119,10 @@ async fn wait_ended(mut group: Vec<StartedProcess>, longest: Duration) -> Vec<St
 mod tests {
     use std::io::{BufRead, BufReader};
 
-    use clock::{ManualClock, SeededDice, SystemDice};
+    use clock::SystemDice;
 
     use super::*;
-    use crate::up::create::create;
+    use crate::up::create::create_for_test;
     use crate::up::plan::{FromBase, Shape, Wish, plan};
     use crate::up::ports::FreePorts;
 
@@ -227,7 +227,7 @@ mod tests {
             region: "r".into(),
         };
         let plan = plan("0f".repeat(16), &wish, &mut FromBase(9000)).expect("ports");
-        create(&folder, &plan, &ManualClock::at(3_600_000), &SeededDice::new(1)).expect("created");
+        create_for_test(&folder, &plan);
         let process = plan.processes.iter().find(|process| process.image.is_some());
         let process = &process.expect("images are served").name;
         assert_eq!(patience(&folder, process), DRAIN_MAX + ENDING_MAX);

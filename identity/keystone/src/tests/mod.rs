@@ -90,6 +90,8 @@ impl Service {
             access_key: Some("HALOFIRSTKEY".into()),
             secret_key: Some("the-first-secret".into()),
             region: "here".into(),
+            former_catalogs: Vec::new(),
+            salt: None,
             catalog: vec![CatalogEntry {
                 kind: "object-store".into(),
                 name: "swift".into(),
