@@ -146,7 +146,7 @@ pub(crate) fn over(error: &StoreError) -> Option<Refusal> {
     let (most, used) = (most / unit, value.div_ceil(unit));
     let what = if unit > 1 { " MiB" } else { "" };
     Some(Refusal::TooLarge(format!(
-        "The project's limit {limit} is {most}{what}, and {used}{what} are in use: there is no room for this."
+        "The project's limit {limit} is {most}{what}, and {used}{what} are in use: delete images, or ask for a higher limit."
     )))
 }
 

@@ -2,7 +2,7 @@
 """What images cost beside the same bytes over S3, and what a hundred thousand of them cost beside a thousand.
 
   speed.py --halo PATH                             as `cargo xtask bench` calls it
-  speed.py --halo PATH --mib 4096                  the size that the goals name; takes 25 GiB of disk
+  speed.py --halo PATH --mib 4096                  the size in the published results; takes 25 GiB of disk
   speed.py --halo PATH --mib 128 --images 5000     sooner
 
 All in one run, by one client, so ratios say something on any machine. Nothing here fails because it is slow.

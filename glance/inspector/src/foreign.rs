@@ -76,7 +76,7 @@ impl fmt::Display for Foreign {
             ),
             Self::Tar => f.write_str(
                 "this is a tar archive, not a disk image: unpack it with `tar -xf FILE`, and upload the disk image in \
-                 it. To store the archive itself, which no VM boots from, say --container-format ova or docker",
+                 it. To store the archive itself, which no VM boots from, use --container-format ova or docker",
             ),
             Self::Ovf => f.write_str(
                 "this is an OVF descriptor, not a disk image: upload the disk file that it names, usually a .vmdk",

@@ -90,7 +90,7 @@ fn each_format_is_taken_under_its_own_name() {
             }
             let refusal = judged.expect_err("it was declared to be something else");
             let said = refusal.to_string();
-            assert!(said.starts_with(&format!("this is {format}: say --disk-format {format}")));
+            assert!(said.starts_with(&format!("this is {format}: use --disk-format {format}")));
             assert_eq!(said.contains("qemu-img convert"), format != DiskFormat::Qcow2);
         }
     }
@@ -117,7 +117,7 @@ fn a_lenient_inspector_holds_content_to_no_declaration() {
 #[test]
 fn qcow2_declared_raw_is_told_how_to_say_it() {
     let refusal = judge(DiskFormat::Raw, [&sample(16)[..]]).expect_err("it is not raw");
-    assert_eq!(refusal.to_string(), "this is qcow2: say --disk-format qcow2");
+    assert_eq!(refusal.to_string(), "this is qcow2: use --disk-format qcow2");
     // It is known long before the end.
     let mut inspector = Inspector::new(DiskFormat::Raw);
     assert_eq!(inspector.take(&sample(16)[..120]), Err(refusal));

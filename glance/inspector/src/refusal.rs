@@ -64,7 +64,7 @@ impl fmt::Display for Refusal {
                 declared,
                 found: DiskFormat::Raw,
             } if *declared == DiskFormat::Vhd => f.write_str(
-                "this is not vhd: unpack it if it is compressed, or say --disk-format raw if it is a vhd of fixed size, \
+                "this is not vhd: unpack it if it is compressed, or use --disk-format raw if it is a vhd of fixed size, \
                  which is the plain copy of a disk",
             ),
             Self::Declared {
@@ -72,18 +72,18 @@ impl fmt::Display for Refusal {
                 found: DiskFormat::Raw,
             } => write!(
                 f,
-                "this is not {declared}: unpack it if it is compressed, or say --disk-format raw if it is the plain \
+                "this is not {declared}: unpack it if it is compressed, or use --disk-format raw if it is the plain \
                  copy of a disk"
             ),
-            Self::Declared { found: DiskFormat::Qcow2, .. } => f.write_str("this is qcow2: say --disk-format qcow2"),
+            Self::Declared { found: DiskFormat::Qcow2, .. } => f.write_str("this is qcow2: use --disk-format qcow2"),
             Self::Declared { found: DiskFormat::Iso, .. } => f.write_str(
-                "this is iso, the image of a CD or DVD: say --disk-format iso to store it. VMs boot from disks only: use \
+                "this is iso, the image of a CD or DVD: use --disk-format iso to store it. VMs boot from disks only: use \
                  the vendor's cloud image, or, if this one also boots from a USB stick, convert it with `qemu-img \
                  convert -O qcow2 FILE NEW` and upload that with --disk-format qcow2",
             ),
             Self::Declared { found, .. } => write!(
                 f,
-                "this is {found}: say --disk-format {found} to store it. To boot a VM from it, convert it with `qemu-img \
+                "this is {found}: use --disk-format {found} to store it. To boot a VM from it, convert it with `qemu-img \
                  convert -O qcow2 FILE NEW` and upload that with --disk-format qcow2"
             ),
             Self::Foreign(foreign) => foreign.fmt(f),

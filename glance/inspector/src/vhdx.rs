@@ -197,6 +197,6 @@ mod tests {
     fn another_declaration_is_refused_within_a_mebibyte() {
         let mut inspector = Inspector::new(DiskFormat::Raw);
         let refusal = inspector.take(&vhdx()[..1 << 20]).expect_err("it is not raw");
-        assert!(refusal.to_string().starts_with("this is vhdx: say --disk-format vhdx"));
+        assert!(refusal.to_string().starts_with("this is vhdx: use --disk-format vhdx"));
     }
 }

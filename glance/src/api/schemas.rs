@@ -21,7 +21,7 @@ const AGREED: [(&str, &str); 5] = [
         "Architecture of the processor that the image is made for",
     ),
     ("description", "What the image is, for people"),
-    ("instance_uuid", "The machine that the image was taken of"),
+    ("instance_uuid", "The VM from which the image was taken"),
     (
         "os_distro",
         "Common name of the operating system's distribution, in lower case",
@@ -156,8 +156,8 @@ fn own() -> Map<String, Value> {
             "enum": or_null(&disk_formats()),
             "description": "Format of the disk",
         },
-        "min_disk": { "type": "integer", "description": "Disk that a machine needs, in GiB" },
-        "min_ram": { "type": "integer", "description": "Memory that a machine needs, in MiB" },
+        "min_disk": { "type": "integer", "description": "Disk space that a VM needs, in GiB" },
+        "min_ram": { "type": "integer", "description": "Memory that a VM needs, in MiB" },
         "tags": {
             "type": "array",
             "items": { "type": "string", "maxLength": NAME_CHARS_MAX },
@@ -166,7 +166,7 @@ fn own() -> Map<String, Value> {
         "status": told(json!("string"), "Where its data is: queued (none yet), saving, uploading (for an import), importing, active, deactivated"),
         "stores": told(json!("string"), "The stores that its data is in"),
         "size": told(json!(["null", "integer"]), "Bytes of data"),
-        "virtual_size": told(json!(["null", "integer"]), "Bytes of the disk that a machine sees"),
+        "virtual_size": told(json!(["null", "integer"]), "Bytes of the disk that a VM sees"),
         "checksum": told(json!(["null", "string"]), "MD5 of the data"),
         "os_hash_algo": told(json!(["null", "string"]), "Algorithm of os_hash_value"),
         "os_hash_value": told(json!(["null", "string"]), "Digest of the data"),

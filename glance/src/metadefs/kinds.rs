@@ -430,7 +430,7 @@ mod tests {
             (
                 &PROPERTY,
                 property(json!({ "default": nested(DEPTH_MAX + 1) })),
-                "'default': lists and objects lie too deep",
+                "'default': lists and objects are nested too deeply",
             ),
             (
                 &OBJECT,

@@ -107,7 +107,7 @@ async fn a_wrong_format_is_told_while_the_body_still_comes() {
     assert!(sent.load(Ordering::Relaxed) < 100, "it was refused after {sent:?} MiB");
     let text = answer.into_body().collect().await.expect("a body").to_bytes();
     let text = String::from_utf8(text.to_vec()).expect("text");
-    assert!(text.contains("this is qcow2: say --disk-format qcow2"), "{text}");
+    assert!(text.contains("this is qcow2: use --disk-format qcow2"), "{text}");
     assert_eq!(
         sent.load(Ordering::Relaxed),
         PIECES,

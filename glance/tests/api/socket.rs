@@ -76,7 +76,7 @@ async fn a_client_that_only_sends_reads_why_it_was_refused() {
     let made = service.make(&owner, "huge", json!({})).await;
     let (address, serving) = serve(&service).await;
     for (token, told) in [
-        (owner.as_str(), "say --disk-format qcow2"),
+        (owner.as_str(), "use --disk-format qcow2"),
         ("reader", "not authorized"),
     ] {
         let answer = timeout(PATIENCE, upload(address, &made, token, 64 << 20)).await;
@@ -96,7 +96,7 @@ async fn a_refusal_reaches_a_client_behind_a_slow_link() {
     let slow = slow_link(address, 64 << 10).await;
     let answer = timeout(PATIENCE, upload(slow, &made, &owner, 1 << 20)).await;
     let answer = answer.expect("it answers in time").expect("the connection is whole");
-    assert!(answer.contains("say --disk-format qcow2"), "{answer}");
+    assert!(answer.contains("use --disk-format qcow2"), "{answer}");
     assert_eq!(service.status(&made).await, "queued");
     serving.abort();
 }

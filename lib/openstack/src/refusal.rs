@@ -45,7 +45,7 @@ pub enum Refusal {
     #[error("{0}")]
     UnsupportedMediaType(String),
     /// 416: the range lies outside of the `length` bytes there are.
-    #[error("The range lies outside of the {length} bytes there are.")]
+    #[error("The range is outside the data, which has {length} bytes.")]
     RangeNotSatisfiable {
         /// How many there are.
         length: u64,

@@ -204,7 +204,7 @@ pub(crate) fn message(code: &str) -> &'static str {
             "A conflicting conditional operation is currently in progress against this resource. Please try again."
         }
         "PreconditionFailed" => "At least one of the pre-conditions you specified did not hold",
-        "QuotaExceeded" => "The quota of the bucket or of its project has no room for it.",
+        "QuotaExceeded" => "The request would exceed the quota of the bucket or its project.",
         "ReplicationConfigurationNotFoundError" => "The replication configuration was not found",
         "RequestHeaderSectionTooLarge" => {
             "Your request header section exceeds the maximum allowed request header section size."

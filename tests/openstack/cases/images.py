@@ -40,7 +40,7 @@ def run(cluster):
 def by_openstack(openstack, iso, folder):
     # The commonest mistake: the client's own disk format is raw.
     refused = openstack("image", "create", "--file", str(iso.file), "wrong", fails=True)
-    assert "say --disk-format iso" in refused, refused
+    assert "use --disk-format iso" in refused, refused
     openstack("image", "create", *iso.flags(), "--progress", "--property", "os_distro=none", "memory test", plain=True)
     # The client has removed the wrong one.
     (row,) = openstack("image", "list", "--long")
@@ -64,7 +64,7 @@ def refused_early(cluster, service, iso):
     """glanceclient reads no answer before it has sent its last byte, and the refusal is there with the first MiB."""
     words = "glance image-create --name early --disk-format raw --container-format bare"
     done = glanceclient(cluster, f"(cat {shlex.quote(str(iso.file))}; head -c {BEHIND_BYTES} /dev/zero) | {words}")
-    assert done.returncode != 0 and "say --disk-format iso" in done.stderr, done.stderr
+    assert done.returncode != 0 and "use --disk-format iso" in done.stderr, done.stderr
     (image,) = service.get("/v2/images?name=early")["images"]
     assert (image["status"], image["size"]) == ("queued", None), image
 
