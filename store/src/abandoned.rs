@@ -124,7 +124,10 @@ impl Store {
             let (uploads, next) = self.uploads_after(cx, bucket, after).await?;
             for (key, row) in uploads.into_iter().filter(|(_, row)| row.created_ms <= ms) {
                 match self.abort_upload(cx, bucket, key, row.id).await {
-                    Ok(()) => ended += 1,
+                    Ok(()) => {
+                        metrics::counter!(crate::metrics::EXPIRED, "by" => "unfinished_upload_days").increment(1);
+                        ended += 1;
+                    }
                     // Its client, or another process, was faster.
                     Err(StoreError::NoSuchUpload) => {}
                     Err(error) => return Err(error),

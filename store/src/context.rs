@@ -18,6 +18,8 @@ pub struct RequestContext {
     pub project: ProjectId,
     /// The time a metadata round, or the first byte of a body, may take. Bodies have deadlines per chunk.
     pub deadline: Duration,
+    /// Whether the caller asks to bypass governance retention, and is allowed to.
+    pub bypass_governance: bool,
     steps: Arc<AtomicU64>,
 }
 
@@ -29,6 +31,7 @@ impl RequestContext {
             request,
             project,
             deadline,
+            bypass_governance: false,
             steps: Arc::new(AtomicU64::new(0)),
         }
     }

@@ -64,6 +64,7 @@ impl Store {
         changes: CopyChanges,
         checksum: Option<ChecksumAlgorithm>,
     ) -> Result<CopyOutcome, StoreError> {
+        self.check_extensions(cx, &to.bucket, &changes.extensions).await?;
         let (source, target) = (&from.bucket.info, &to.bucket.info);
         if source.shard == target.shard && source.policy == target.policy && checksum.is_none() {
             self.check_copy(cx, &from, &to).await?;
@@ -97,6 +98,7 @@ impl Store {
             attributes,
             user,
             tags,
+            extensions: changes.extensions,
             checksum,
             records: Vec::new(),
         };

@@ -2,6 +2,7 @@
 
 use client::PlaneError;
 use ids::Seq;
+use metadata::lock::LockRefusal;
 use metadata::reply::{RecordRefusal, Refusal};
 
 use crate::request::{BodyError, Rejected, Tapped};
@@ -90,6 +91,15 @@ pub enum StoreError {
     /// The bucket, or its project, may not hold that much.
     #[error("the quota is exceeded")]
     QuotaExceeded,
+    /// Object lock does not allow it.
+    #[error(transparent)]
+    Lock(LockRefusal),
+    /// The cluster can still return to a release without object lock and lifecycle rules.
+    #[error(
+        "object lock and lifecycle rules are available a day after the last node was upgraded, or once an operator runs \
+         `halo admin upgrade finish`"
+    )]
+    NotUpgraded,
     /// A record stands otherwise than expected; its version now, 0 = absent.
     #[error("the record has version {version}")]
     RecordConflict {
@@ -169,6 +179,8 @@ impl StoreError {
             | Self::InvalidRequest(_)
             | Self::IncompleteBody
             | Self::QuotaExceeded
+            | Self::Lock(_)
+            | Self::NotUpgraded
             | Self::Rejected(_)
             | Self::Tapped(_)
             | Self::Body(_) => Class::Refused,
@@ -216,6 +228,7 @@ impl From<Refusal> for StoreError {
             Refusal::EntityTooSmall { number, size } => Self::EntityTooSmall { number, size },
             Refusal::BadDigest => Self::BadDigest,
             Refusal::QuotaExceeded => Self::QuotaExceeded,
+            Refusal::Lock(why) => Self::Lock(why),
             Refusal::NoSuchBucket => Self::NoSuchBucket,
             Refusal::BucketNotEmpty => Self::BucketNotEmpty,
             Refusal::BucketTaken => Self::BucketTaken,

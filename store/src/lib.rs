@@ -33,8 +33,10 @@ mod findings;
 mod fragment_quorum;
 mod fragments;
 mod hashing;
+mod lifecycle;
 mod list;
 mod locate;
+mod lock;
 mod metrics;
 mod multipart;
 mod object;
@@ -67,8 +69,9 @@ pub use crate::bucket_records::{ObjectChange, RecordsChanged};
 pub use crate::context::RequestContext;
 pub use crate::copy::{CopyOutcome, CopySource, CopyTarget};
 pub use crate::error::{Class, StoreError};
+pub use crate::lifecycle::{DuePass, LifecycleBacklog};
 pub use crate::locate::{CopyState, LocateDepth, Located, LocatedChunk, LocatedCopy, LocatedStream};
-pub use crate::multipart::{CompleteOutcome, NewUpload, PartOutcome, PutPart};
+pub use crate::multipart::{CompleteOutcome, PartOutcome, PutPart};
 pub use crate::object::{ObjectHead, ObjectReader, PutOutcome};
 pub use crate::options::{SMALL_CHUNK_BYTES, StoreOptions};
 pub use crate::pool::Share;
@@ -83,16 +86,19 @@ pub use ids::{
     BadId, BlobId, BucketId, ClusterId, DeviceId, MultipartId, NodeId, PolicyId, RequestId, Seq, ShardId, WriteId,
 };
 pub use metadata::begun::NOTES as NOTES_OF_BEGUN;
-pub use metadata::command::{CompletedPart, Condition, CopyChanges, RecordChange, RecordCondition};
+pub use metadata::command::{CompletedPart, Condition, CopyChanges, NewUpload, RecordChange, RecordCondition};
+pub use metadata::extensions::Extensions;
 pub use metadata::growth::TABLES_OF_USERS;
+pub use metadata::lifecycle as lifecycle_rules;
+pub use metadata::lock as object_lock;
 pub use metadata::model::{
     Attributes, Body as BodyPlace, BucketConfig, BucketInfo, BucketState, Change, Checksum, ChecksumAlgorithm,
-    ChecksumKind, ETag, Key, MarkerRow, ObjectRow, PartRow, ProjectId, Record, Stream, Totals, UploadRow, UploadState,
-    VersionSelector, Versioning,
+    ChecksumKind, DELETE_AT, ETag, INDIRECT_ATTRIBUTES, Key, MarkerRow, ObjectRow, PartRow, ProjectId, Record, Stream,
+    Totals, UploadRow, UploadState, VersionSelector, Versioning,
 };
 pub use metadata::query::{ListObjects, ListUploads, ListVersions, Page, VersionFound};
 pub use metadata::reply::{DeleteDone as DeleteOutcome, RecordRefusal};
 pub use metadata::{
-    BUCKET_RECORD_BYTES_MAX, INLINE_BYTES_MAX, KEY_BYTES_MAX, NAMED_RECORDS_MIN, PAGE_MAX, PARTS_MAX, Quota,
+    BUCKET_RECORD_BYTES_MAX, DAY_MS, INLINE_BYTES_MAX, KEY_BYTES_MAX, NAMED_RECORDS_MIN, PAGE_MAX, PARTS_MAX, Quota,
     RECORD_CHANGES_BYTES_MAX, RECORD_CHANGES_MAX, RECORD_NAME_BYTES_MAX, STREAM_BYTES_MAX, WRITTEN_AHEAD_MS,
 };

@@ -33,3 +33,7 @@ pub(crate) const UNFINISHED_BODIES: &str = "halo_store_unfinished_bodies_total";
 pub(crate) const POOL_REFUSALS: &str = "halo_store_pool_refusals_total";
 /// Bytes in use, by `pool`.
 pub(crate) const POOL_USED_BYTES: &str = "halo_store_pool_used_bytes";
+/// Deletions and changes of retention that object lock refused.
+pub(crate) const LOCK_REFUSALS: &str = "halo_store_lock_refusals_total";
+/// Versions and uploads that expired, `by` which setting.
+pub(crate) const EXPIRED: &str = "halo_store_expired_total";

@@ -5,10 +5,9 @@ use std::ops::Range;
 use futures::StreamExt;
 use ids::MultipartId;
 use metadata::PARTS_MAX;
-use metadata::command::{Command, CompletedPart, Condition};
+use metadata::command::{Command, CompletedPart, Condition, NewUpload};
 use metadata::model::{
-    Attributes, Body as BodyPlace, Checksum, ChecksumAlgorithm, ChecksumKind, Key, ObjectRow, PartRow, UploadRow,
-    UploadState,
+    Body as BodyPlace, Checksum, ChecksumAlgorithm, ChecksumKind, Key, ObjectRow, PartRow, UploadRow, UploadState,
 };
 use metadata::query::{Found, Query};
 use metadata::reply::Done;
@@ -27,19 +26,6 @@ use crate::write::{BodySpec, Place, Written};
 
 /// Part rows fetched at once for a checksum.
 const PARTS_PAGE: usize = 1000;
-
-/// What the object of an upload will carry.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NewUpload {
-    /// Standard headers, lower-case names.
-    pub attributes: Attributes,
-    /// User metadata.
-    pub user: Attributes,
-    /// Tags.
-    pub tags: Attributes,
-    /// The checksum every part shall have, and whether the object's covers its bytes or its parts' checksums.
-    pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
-}
 
 /// Everything about a part but its bytes.
 pub struct PutPart {
@@ -85,23 +71,27 @@ impl Store {
     ) -> Result<MultipartId, StoreError> {
         self.room_beside_parts(cx, bucket, Coming::Upload(&key), 1).await?;
         let upload = MultipartId::new(self.inner.clock.now_ms(), self.inner.dice.u128());
-        let NewUpload {
-            attributes,
-            user,
-            tags,
-            checksum,
-        } = new;
-        let owner = cx.project.clone();
-        let bucket_id = bucket.info.id;
-        let command = Command::CreateUpload {
-            bucket: bucket_id,
-            key,
-            upload,
-            owner,
-            attributes,
-            user,
-            tags,
-            checksum,
+        self.check_extensions(cx, bucket, &new.extensions).await?;
+        let (id, owner) = (bucket.info.id, cx.project.clone());
+        let command = if new.extensions.is_empty() {
+            Command::CreateUpload {
+                bucket: id,
+                key,
+                upload,
+                owner,
+                attributes: new.attributes,
+                user: new.user,
+                tags: new.tags,
+                checksum: new.checksum,
+            }
+        } else {
+            Command::CreateExtendedUpload {
+                bucket: id,
+                key,
+                upload,
+                owner,
+                new,
+            }
         };
         match self.change(cx, bucket, command).await? {
             Done::UploadCreated(id) => Ok(id),

@@ -8,6 +8,8 @@ use ids::Seq;
 use metadata::STREAM_BYTES_MAX;
 use metadata::begun::note;
 use metadata::command::{Command, Condition, NewBody, NewObject, ObjectChange, RecordChange};
+use metadata::extensions::Extensions;
+use metadata::lock::LockRefusal;
 use metadata::model::{Attributes, Body as BodyPlace, Checksum, ETag, Key, ManifestRow, ObjectRow, VersionSelector};
 use metadata::query::{Found, ListVersions, ObjectFound, Query, VersionFound};
 use metadata::reply::{DeleteDone, Done, ObjectDone, Refusal};
@@ -17,6 +19,7 @@ use crate::bucket::Bucket;
 use crate::context::RequestContext;
 use crate::cutter::Input;
 use crate::error::StoreError;
+use crate::lock::count_refusal;
 use crate::request::{Body, Finished, PutObject};
 use crate::store::{Store, unexpected};
 use crate::write::{BodySpec, Place, Written};
@@ -77,6 +80,7 @@ pub(crate) struct AboutObject {
     pub(crate) attributes: Attributes,
     pub(crate) user: Attributes,
     pub(crate) tags: Attributes,
+    pub(crate) extensions: Extensions,
     pub(crate) checksum: Option<Checksum>,
     /// Records that change with the object.
     pub(crate) records: Vec<RecordChange>,
@@ -104,6 +108,7 @@ impl Store {
             attributes,
             user,
             tags,
+            extensions,
             length,
             bytes_max,
             digests,
@@ -111,6 +116,7 @@ impl Store {
             noted,
             finish,
         } = put;
+        self.check_extensions(cx, bucket, &extensions).await?;
         let body_bytes_max = self.inner.options.body_bytes_max;
         let spec = BodySpec {
             room: self.room(cx, bucket, &key, &condition, length).await?,
@@ -131,6 +137,7 @@ impl Store {
             attributes,
             user,
             tags,
+            extensions,
             checksum,
             records,
         };
@@ -152,6 +159,7 @@ impl Store {
             attributes,
             user,
             tags,
+            extensions,
             checksum,
             records,
         } = about;
@@ -172,6 +180,7 @@ impl Store {
             attributes,
             user,
             tags,
+            extensions,
         };
         let bucket_id = bucket.info.id;
         let command = if records.is_empty() {
@@ -331,7 +340,7 @@ impl Store {
     /// Deleting what is not there is no error.
     ///
     /// # Errors
-    /// [`StoreError::PreconditionFailed`], [`StoreError::NoSuchKey`] for a condition on an absent key.
+    /// [`StoreError::PreconditionFailed`], [`StoreError::NoSuchKey`] for a condition on an absent key, [`StoreError::Lock`].
     pub async fn delete_object(
         &self,
         cx: &RequestContext,
@@ -342,12 +351,24 @@ impl Store {
     ) -> Result<DeleteDone, StoreError> {
         let command = Command::DeleteObject {
             bucket: bucket.info.id,
-            key,
+            key: key.clone(),
             version,
-            condition,
+            condition: condition.clone(),
             owner: cx.project.clone(),
         };
-        match self.change(cx, bucket, command).await? {
+        let mut done = self.change(cx, bucket, command).await;
+        if done == Err(StoreError::Lock(LockRefusal::Protected)) {
+            let command = Command::DeleteRetained {
+                bucket: bucket.info.id,
+                key,
+                version,
+                condition,
+                bypass_governance: cx.bypass_governance,
+                clock_ms: self.inner.clock.now_ms(),
+            };
+            done = self.change(cx, bucket, command).await.inspect_err(count_refusal);
+        }
+        match done? {
             Done::Deleted(done) => Ok(done),
             _ => Err(unexpected("DeleteObject")),
         }
@@ -431,7 +452,11 @@ impl Store {
             owner: cx.project.clone(),
         };
         match self.change(cx, bucket, command).await? {
-            Done::Deleted(done) => Ok(done),
+            Done::Deleted(done) => {
+                metrics::counter!(crate::metrics::EXPIRED, "by" => "delete_at")
+                    .increment(done.version.is_some().into());
+                Ok(done)
+            }
             _ => Err(unexpected("DeleteMarked")),
         }
     }

@@ -30,6 +30,8 @@ pub struct StoreOptions {
     pub body_bytes_max: u64,
     /// The smallest part but the last that Complete takes, in bytes (AWS: 5 MiB).
     pub part_bytes_min: u64,
+    /// The length of a day for lifecycle rules, in milliseconds. Only tests shorten it.
+    pub lifecycle_day_ms: u64,
     /// How much projects may hold; `None`: any amount.
     pub project_quotas: Option<ProjectQuotas>,
 
@@ -87,6 +89,7 @@ impl StoreOptions {
             small_chunk_bytes: SMALL_CHUNK_BYTES,
             body_bytes_max: 5 * 1024 * 1024 * 1024,
             part_bytes_min: 5 * 1024 * 1024,
+            lifecycle_day_ms: metadata::DAY_MS,
             project_quotas: None,
             write_pool_bytes: 96 * MIB,
             laggard_pool_bytes: 24 * MIB,

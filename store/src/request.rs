@@ -5,6 +5,7 @@ use std::pin::Pin;
 use bytes::Bytes;
 use futures::Stream;
 use metadata::command::{Condition, RecordChange};
+use metadata::extensions::Extensions;
 use metadata::model::{Attributes, Checksum, ChecksumAlgorithm};
 
 use crate::error::StoreError;
@@ -116,6 +117,8 @@ pub struct PutObject {
     pub user: Attributes,
     /// Tags.
     pub tags: Attributes,
+    /// The lock to give it.
+    pub extensions: Extensions,
     /// Declared length in bytes. A body of another length is [`StoreError::IncompleteBody`], and nothing is visible.
     pub length: Option<u64>,
     /// The most bytes that it may have, up to [`STREAM_BYTES_MAX`](crate::STREAM_BYTES_MAX); `None`: as many as S3 and Swift
@@ -142,6 +145,7 @@ impl PutObject {
             attributes: Attributes::new(),
             user: Attributes::new(),
             tags: Attributes::new(),
+            extensions: Extensions::default(),
             length: None,
             bytes_max: None,
             digests: Vec::new(),

@@ -18,6 +18,8 @@ use crate::context::RequestContext;
 use crate::error::StoreError;
 use crate::findings::Findings;
 use crate::hashing::HashThreads;
+use crate::lifecycle::RulesCache;
+use crate::lock::UpgradedShards;
 use crate::options::StoreOptions;
 use crate::placement::Placement;
 use crate::pool::{BytePool, Share};
@@ -51,6 +53,8 @@ pub(crate) struct Inner {
     pub(crate) records_known: AtomicBool,
     /// Set when shards were seen to hold buckets to their quotas.
     pub(crate) quotas_kept: AtomicBool,
+    pub(crate) upgraded: UpgradedShards,
+    pub(crate) rules: Mutex<RulesCache>,
     pub(crate) sums: Sums,
     placements: Mutex<BTreeMap<PolicyId, Arc<Placement>>>,
 }
@@ -71,6 +75,8 @@ impl Store {
             suspects: Suspects::new(options.staleness_bound),
             records_known: AtomicBool::new(false),
             quotas_kept: AtomicBool::new(false),
+            upgraded: Mutex::default(),
+            rules: Mutex::default(),
             sums: Sums::default(),
             placements: Mutex::default(),
             planes,

@@ -240,6 +240,7 @@ fn weight(command: &Command) -> usize {
                 records.sum::<usize>() + object
             }
             Command::CompleteUpload { parts, .. } => parts.len() * 64,
+            Command::Expire(page) => page.candidates.iter().map(|(key, _)| key.len() + 32).sum(),
             Command::Condemn { writes } => writes.len() * 20,
             Command::Reclaimed { entries } => entries.len() * 32,
             Command::PutRecord { value, .. } => value.len(),

@@ -12,6 +12,9 @@ use bytes::Bytes;
 use ids::{BucketId, DeviceId, MultipartId, PolicyId, RequestId, Seq, WriteId};
 use serde::{Deserialize, Serialize};
 
+use crate::extensions::{Extensions, serde_with_extensions};
+use crate::lifecycle::{Candidate, Cursor};
+use crate::lock::LockChange;
 use crate::model::{
     Attributes, Checksum, ChecksumAlgorithm, ChecksumKind, ETag, Key, ProjectId, Stored, VersionSelector, Versioning,
 };
@@ -70,7 +73,7 @@ pub enum NewBody {
 }
 
 /// An object about to become a key's newest version.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewObject {
     /// Its bytes.
     pub body: NewBody,
@@ -86,16 +89,22 @@ pub struct NewObject {
     pub user: Attributes,
     /// Tags.
     pub tags: Attributes,
+    /// The lock that the writer asks for.
+    pub extensions: Extensions,
 }
+serde_with_extensions!(NewObject: body etag [checksum] owner attributes user tags);
 
 /// What a copy changes on the way; `None` keeps the source's.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CopyChanges {
     /// New standard headers and user metadata (`x-amz-metadata-directive: REPLACE`).
     pub metadata: Option<(Attributes, Attributes)>,
     /// New tags (`x-amz-tagging-directive: REPLACE`).
     pub tags: Option<Attributes>,
+    /// The copy's lock; the source's is never copied.
+    pub extensions: Extensions,
 }
+serde_with_extensions!(CopyChanges: metadata [tags]);
 
 /// A part named by Complete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -314,6 +323,65 @@ pub enum Command {
         count: u32,
         devices: Vec<DeviceId>,
     },
+
+    /// Key shards of apply version 3 and later, as are the commands below: [`Command::CreateUpload`] with extensions.
+    CreateExtendedUpload {
+        bucket: BucketId,
+        key: Key,
+        upload: MultipartId,
+        owner: ProjectId,
+        new: NewUpload,
+    },
+    /// Deletes a version whose retention has expired or is bypassed. [`Command::DeleteObject`] has no clock, so it refuses those.
+    DeleteRetained {
+        bucket: BucketId,
+        key: Key,
+        version: VersionSelector,
+        condition: Condition,
+        bypass_governance: bool,
+        clock_ms: u64,
+    },
+    /// Changes a version's retention or legal hold.
+    ChangeLock {
+        bucket: BucketId,
+        key: Key,
+        version: VersionSelector,
+        change: LockChange,
+        bypass_governance: bool,
+        clock_ms: u64,
+    },
+    /// An operator has checked the clocks: locks and lifecycle rules follow them again.
+    AcceptClock { clock_ms: u64 },
+    /// Deletes those candidates that the bucket's lifecycle rules expire now, and saves the position of the pass.
+    Expire(Expire),
+}
+
+/// What the object of an upload will carry.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewUpload {
+    /// Standard headers, lower-case names.
+    pub attributes: Attributes,
+    /// User metadata.
+    pub user: Attributes,
+    /// Tags.
+    pub tags: Attributes,
+    /// The checksum every part shall have, and whether the object's covers its bytes or its parts' checksums.
+    pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
+    /// The lock that the writer asks for.
+    pub extensions: Extensions,
+}
+
+/// One page of a lifecycle pass.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Expire {
+    pub bucket: BucketId,
+    /// The command is refused unless the pass is still at this step.
+    pub step: Seq,
+    pub candidates: Vec<Candidate>,
+    pub next: Option<Cursor>,
+    pub clock_ms: u64,
+    /// The length of a day, which tests shorten.
+    pub day_ms: u64,
 }
 
 /// A change of one record of a bucket, or a condition alone.
@@ -400,6 +468,17 @@ pub enum RecordCondition {
 }
 
 impl Command {
+    /// The sender's clock in a command that depends on the date. The leader lowers it to the voters' clocks.
+    pub fn clock_mut(&mut self) -> Option<&mut u64> {
+        match self {
+            Self::DeleteRetained { clock_ms, .. }
+            | Self::ChangeLock { clock_ms, .. }
+            | Self::AcceptClock { clock_ms }
+            | Self::Expire(Expire { clock_ms, .. }) => Some(clock_ms),
+            _ => None,
+        }
+    }
+
     /// True for a command that every shard executes.
     #[must_use]
     pub fn is_general(&self) -> bool {

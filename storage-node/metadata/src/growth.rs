@@ -10,6 +10,7 @@
 use ids::BucketId;
 
 use crate::command::{Command, ObjectChange, RecordChange, RecordCondition};
+use crate::lifecycle::Rules;
 use crate::model::VersionSelector;
 
 /// The tables of the system shard that users fill by requests of their own.
@@ -44,11 +45,14 @@ impl Command {
             | Self::SetMetadata { .. }
             | Self::PostObject { .. }
             | Self::CreateUpload { .. }
+            | Self::CreateExtendedUpload { .. }
             | Self::CommitPart { .. }
             | Self::CompleteUpload { .. }
             | Self::NoteChanges { .. }
             | Self::CreateBucket { .. }
             | Self::CreateBucketUnder { .. } => Growth::Data,
+            // Lifecycle rules are a way to free space.
+            Self::SetDocument { name, .. } if name == Rules::DOCUMENT => Growth::Free,
             Self::SetDocument { document, .. } | Self::SwapDocument { document, .. } => data_if(document.is_some()),
             Self::PutRecord { table, expect, .. } => {
                 data_if(*expect == RecordCondition::Absent && TABLES_OF_USERS.contains(&table.as_str()))
@@ -62,6 +66,10 @@ impl Command {
                 ..
             } => Growth::Marker(*bucket),
             Self::DeleteObject { .. }
+            | Self::DeleteRetained { .. }
+            | Self::ChangeLock { .. }
+            | Self::AcceptClock { .. }
+            | Self::Expire(_)
             | Self::DeleteMarked { .. }
             | Self::AbortUpload { .. }
             | Self::SetVersioning { .. }
@@ -130,13 +138,14 @@ mod tests {
         assert_eq!(
             names(adding),
             "PutObject CopyObject SetTags SetMetadata CreateUpload CommitPart CompleteUpload CreateBucket PostObject \
-             CreateBucketUnder NoteChanges"
+             CreateBucketUnder NoteChanges CreateExtendedUpload"
         );
         assert_eq!(
             names(others),
             "DeleteObject AbortUpload SetVersioning SetDocument SealBucket UnsealBucket Condemn MarkShort ClearShort \
              Reclaimed Tick BeginDeleteBucket CancelDeleteBucket FinishDeleteBucket PutRecord DeleteRecord RaiseFence \
-             SwapDocument DeleteMarked ForgetChanges ChangeRecords RaiseApplyVersion ClearRepaired"
+             SwapDocument DeleteMarked ForgetChanges ChangeRecords RaiseApplyVersion ClearRepaired DeleteRetained \
+             ChangeLock AcceptClock Expire"
         );
     }
 

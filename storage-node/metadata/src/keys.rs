@@ -5,6 +5,8 @@
 //!            'a'                                                 which outcomes commands have
 //!            'f' | policy                                        the oldest ring whose commits are taken
 //!            'd'                                                 where forgetting deletions goes on
+//!            'c'                                                 jumps of the shard's time
+//!            'l' | bucket                                        the bucket's lifecycle pass
 //! Current    bucket | key                                        raw key, so a listing reads it without decoding
 //! Versions   bucket | escaped key | 00 00 | !seq                 a key's versions stand newest first
 //! Nulls      bucket | escaped key | 00 00
@@ -64,6 +66,21 @@ pub fn is_unknown_to_0_1(shard: ShardKind, family: Family, key: &[u8]) -> bool {
         Family::Meta => key == APPLY_VERSION,
         later => later > Family::Changes,
     }
+}
+
+/// The shard's [`ClockGuard`](crate::clock_guard::ClockGuard).
+pub(crate) const CLOCK_GUARD: &[u8] = b"c";
+
+/// The start of all rows made by [`pass`].
+pub(crate) const PASSES: &[u8] = b"l";
+
+/// A bucket's lifecycle pass.
+pub(crate) fn pass(bucket: BucketId) -> Vec<u8> {
+    [PASSES, &bucket.0.to_be_bytes()].concat()
+}
+
+pub(crate) fn bucket_of_pass(row: &[u8]) -> Option<BucketId> {
+    Some(BucketId(u64::from_be_bytes(row.strip_prefix(PASSES)?.try_into().ok()?)))
 }
 
 /// The fence of a policy.

@@ -10,10 +10,14 @@
 
 pub mod apply;
 pub mod begun;
+pub mod clock_guard;
 pub mod codec;
 pub mod command;
+pub mod extensions;
 pub mod growth;
 pub mod keys;
+pub mod lifecycle;
+pub mod lock;
 pub mod model;
 pub mod multipart;
 pub mod query;
@@ -38,7 +42,12 @@ pub use skip_ids::skip_lost_ids;
 /// | 0 | the outcomes of release 0.1 |
 /// | 1 | what ends and has many rows is taken apart by several entries; parts can be read until their blobs are gone |
 /// | 2 | a bucket's quota holds |
-pub const APPLY_VERSION: u32 = 2;
+/// | 3 | object lock and lifecycle rules; rows may have [extensions]; jumps of shard time are recorded |
+pub const APPLY_VERSION: u32 = 3;
+/// The apply version from which a shard may be sent the commands and queries of object lock and lifecycle.
+pub const LOCK_AND_LIFECYCLE_SINCE: u32 = 3;
+/// A day in milliseconds.
+pub const DAY_MS: u64 = 86_400_000;
 /// From this version of outcomes on a shard holds buckets to their [`Quota`].
 pub const QUOTAS_HOLD_SINCE: u32 = 2;
 /// An inline object's largest size in bytes; anything longer goes to blobs.

@@ -6,6 +6,8 @@ use bytes::Bytes;
 use ids::{BucketId, DeviceId, MultipartId, PolicyId, Seq, ShardId, WriteId};
 use serde::{Deserialize, Serialize};
 
+use crate::extensions::{Extensions, serde_with_extensions};
+
 /// An object's key: flat bytes, 1 to [`crate::KEY_BYTES_MAX`]; never a path (KEY-1). Edges check that it is UTF-8.
 pub type Key = Vec<u8>;
 
@@ -14,6 +16,11 @@ pub type ProjectId = String;
 
 /// Names and values an edge gave, in its order: opaque here.
 pub type Attributes = Vec<(String, String)>;
+
+/// The attributes of a Swift manifest or symlink, whose content is that of other objects.
+pub const INDIRECT_ATTRIBUTES: [&str; 3] = ["swift/slo", "swift/dlo", "swift/symlink"];
+/// The attribute, and header, with the time in seconds from which an object cannot be read.
+pub const DELETE_AT: &str = "x-delete-at";
 
 /// An entity tag as AWS computes it: the MD5 of the bytes, or the MD5 of the parts' MD5s and the number of parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -115,7 +122,7 @@ pub enum Body {
 }
 
 /// One version of one key: what HEAD answers and listings show.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObjectRow {
     /// Its place among the key's versions.
     pub seq: Seq,
@@ -139,7 +146,10 @@ pub struct ObjectRow {
     pub user: Attributes,
     /// Tags.
     pub tags: Attributes,
+    /// Its lock.
+    pub extensions: Extensions,
 }
+serde_with_extensions!(ObjectRow: seq null modified_ms size etag [checksum] body owner attributes user tags);
 
 /// A noncurrent version or a delete marker, as the `versions` family holds it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -157,6 +167,20 @@ impl VersionRow {
         match self {
             Self::Object(object) => object.seq,
             Self::Marker(marker) => marker.seq,
+        }
+    }
+
+    pub(crate) fn modified_ms(&self) -> u64 {
+        match self {
+            Self::Object(object) => object.modified_ms,
+            Self::Marker(marker) => marker.modified_ms,
+        }
+    }
+
+    pub(crate) fn object(&self) -> Option<&ObjectRow> {
+        match self {
+            Self::Object(object) => Some(object),
+            Self::Marker(_) => None,
         }
     }
 
@@ -349,7 +373,7 @@ pub enum BucketState {
 }
 
 /// An open or lately completed multipart upload.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UploadRow {
     /// Its id.
     pub id: MultipartId,
@@ -367,7 +391,10 @@ pub struct UploadRow {
     pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
     /// Open, or what Complete answered.
     pub state: UploadState,
+    /// The lock that the object will get.
+    pub extensions: Extensions,
 }
+serde_with_extensions!(UploadRow: id created_ms owner attributes user tags [checksum] state);
 
 /// Where a multipart upload stands.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -384,7 +411,7 @@ pub enum UploadState {
 }
 
 /// One committed part.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartRow {
     /// 1 to [`crate::PARTS_MAX`].
     pub number: u16,
@@ -396,7 +423,10 @@ pub struct PartRow {
     pub checksum: Option<Checksum>,
     /// Shard time of its commit.
     pub modified_ms: u64,
+    /// None is defined for parts yet.
+    pub extensions: Extensions,
 }
+serde_with_extensions!(PartRow: number stream md5 [checksum] modified_ms);
 
 /// The order and sizes of a completed upload's parts, so that a range finds its parts without reading all part rows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -20,6 +20,7 @@ use ids::{BucketId, DeviceId, MultipartId, PolicyId, Seq, WriteId};
 use serde::{Deserialize, Serialize};
 
 use crate::command::ReclaimKey;
+use crate::lifecycle::{Cursor, ExpiredPage, Passes};
 use crate::model::{
     BucketConfig, BucketInfo, Change, Key, ManifestRow, MarkerRow, ObjectRow, PartRow, ProjectId, Record, RefRow,
     ShortChunks, Totals, UploadRow, VersionSelector,
@@ -129,6 +130,15 @@ pub enum Query {
     },
     /// Records of a bucket by their names, at most [`crate::PAGE_MAX`].
     NamedRecords { bucket: BucketId, names: Vec<Vec<u8>> },
+    /// Since apply version 3: the clock guard, and the lifecycle passes of the buckets after `after`.
+    Passes { after: Option<BucketId> },
+    /// Since apply version 3: a page of what a bucket's lifecycle rules expire at `at_ms`.
+    Expired {
+        bucket: BucketId,
+        cursor: Cursor,
+        at_ms: u64,
+        day_ms: u64,
+    },
 }
 
 /// Parameters of a listing of current objects.
@@ -244,6 +254,10 @@ pub enum Found {
     },
     /// [`Query::NamedRecords`], in the order asked. Large records end it early, after four names at the least.
     NamedRecords(Vec<Option<Record>>),
+    /// [`Query::Passes`].
+    Passes(Passes),
+    /// [`Query::Expired`].
+    Expired(ExpiredPage),
 }
 
 /// One object version, as GET and HEAD need it.

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use ids::{BucketId, MultipartId, PolicyId, Seq, WriteId};
 use serde::de::DeserializeOwned;
 
+use crate::clock_guard::ClockGuard;
 use crate::model::{
     Body, BucketConfig, BucketInfo, ManifestRow, MarkerRow, ObjectRow, PartRow, Record, RefRow, Totals, UploadRow,
     UploadState, VersionRow, VersionSelector,
@@ -84,6 +85,10 @@ pub(crate) fn counters(rows: &dyn ReadRows) -> Result<Counters, RowsError> {
 /// Which outcomes the shard's commands have.
 pub(crate) fn apply_version(rows: &dyn ReadRows) -> Result<u32, RowsError> {
     Ok(get(rows, Family::Meta, keys::APPLY_VERSION)?.unwrap_or_default())
+}
+
+pub(crate) fn clock_guard(rows: &dyn ReadRows) -> Result<ClockGuard, RowsError> {
+    Ok(get(rows, Family::Meta, keys::CLOCK_GUARD)?.unwrap_or_default())
 }
 
 /// The oldest ring version whose commits are taken; 0 without a fence.

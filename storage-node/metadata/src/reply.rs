@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use ids::{MultipartId, Seq, WriteId};
 
+use crate::lock::LockRefusal;
 use crate::model::{BucketInfo, ObjectRow};
 
 /// A command's answer: done, or refused with nothing changed.
@@ -34,6 +35,8 @@ pub enum Done {
     Record { version: u64 },
     /// Records of a bucket were changed, and its object. All that were written have this version now; 0 when none was.
     RecordsChanged { version: u64, object: Option<ObjectDone> },
+    /// So many candidates expired, and the lifecycle pass is at this step.
+    Expired { count: u32, step: Seq },
 }
 
 /// What became of the object of [`Command::ChangeRecords`](crate::command::Command::ChangeRecords).
@@ -143,6 +146,9 @@ pub enum Refusal {
     /// The bucket may not hold that much (403).
     #[error("the bucket's quota would be exceeded")]
     QuotaExceeded,
+    /// Object lock does not allow it.
+    #[error(transparent)]
+    Lock(LockRefusal),
 }
 
 /// How a record of a bucket stands in the way of a change.

@@ -19,6 +19,7 @@ use super::objects;
 use super::records::holds;
 use super::shard::{Fault, Shard};
 use crate::command::{ObjectChange, RecordChange};
+use crate::lock::Attempt;
 use crate::model::Record;
 use crate::reply::{Done, ObjectDone, RecordRefusal, Refusal};
 use crate::rows::{Family, RowsError};
@@ -148,7 +149,9 @@ fn change_object(shard: &mut Shard<'_>, bucket: BucketId, change: &ObjectChange)
             version,
             condition,
             owner,
-        } => objects::delete(shard, bucket, key, *version, condition, owner).map(ObjectDone::Deleted),
+        } => {
+            objects::delete(shard, bucket, key, *version, condition, owner, Attempt::default()).map(ObjectDone::Deleted)
+        }
     }
 }
 

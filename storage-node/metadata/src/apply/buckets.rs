@@ -3,11 +3,13 @@
 use bytes::Bytes;
 use ids::BucketId;
 
-use super::DOCUMENTS_BYTES_MAX;
 use super::shard::{Fault, Shard};
+use super::{DOCUMENTS_BYTES_MAX, clock, lifecycle, locks};
+use crate::lifecycle::Rules;
+use crate::lock::BucketLock;
 use crate::model::{Totals, Versioning};
-use crate::read;
 use crate::reply::{Done, Refusal};
+use crate::{LOCK_AND_LIFECYCLE_SINCE, read};
 
 pub(crate) fn set_versioning(shard: &mut Shard<'_>, bucket: BucketId, versioning: Versioning) -> Result<Done, Fault> {
     let now = shard.writable(bucket)?;
@@ -16,6 +18,12 @@ pub(crate) fn set_versioning(shard: &mut Shard<'_>, bucket: BucketId, versioning
     }
     if versioning == Versioning::Off {
         return Err(Refusal::InvalidBucketState("versioning was enabled and can only be suspended".to_owned()).into());
+    }
+    if BucketLock::of(shard.config(bucket)?).is_some() {
+        return Err(Refusal::InvalidBucketState(
+            "versioning cannot be suspended in a bucket with object lock".to_owned(),
+        )
+        .into());
     }
     shard.config_mut(bucket)?.versioning = versioning;
     Ok(Done::Ok)
@@ -27,7 +35,29 @@ pub(crate) fn set_document(
     name: &str,
     document: Option<&Bytes>,
 ) -> Result<Done, Fault> {
-    shard.writable(bucket)?;
+    let versioning = shard.writable(bucket)?;
+    if !shard.applies(LOCK_AND_LIFECYCLE_SINCE) || ![BucketLock::DOCUMENT, Rules::DOCUMENT].contains(&name) {
+        return write_document(shard, bucket, name, document);
+    }
+    if name == BucketLock::DOCUMENT {
+        locks::check_document(versioning, document)?;
+    }
+    write_document(shard, bucket, name, document)?;
+    if name == Rules::DOCUMENT {
+        lifecycle::restart(shard, bucket)?;
+    }
+    if document.is_some() {
+        clock::mark_used(shard)?;
+    }
+    Ok(Done::Ok)
+}
+
+fn write_document(
+    shard: &mut Shard<'_>,
+    bucket: BucketId,
+    name: &str,
+    document: Option<&Bytes>,
+) -> Result<Done, Fault> {
     let config = shard.config(bucket)?;
     let Some(document) = document else {
         if config.documents.contains_key(name) {
@@ -74,12 +104,14 @@ pub(crate) fn seal(shard: &mut Shard<'_>, bucket: BucketId) -> Result<Done, Faul
         return Err(Refusal::BucketNotEmpty.into());
     }
     shard.config_mut(bucket)?.sealed = true;
+    lifecycle::restart(shard, bucket)?;
     Ok(Done::Ok)
 }
 
 pub(crate) fn unseal(shard: &mut Shard<'_>, bucket: BucketId) -> Result<Done, Fault> {
     if shard.config(bucket)?.sealed {
         shard.config_mut(bucket)?.sealed = false;
+        lifecycle::restart(shard, bucket)?;
     }
     Ok(Done::Ok)
 }

@@ -27,8 +27,11 @@
 mod bucket_records;
 mod buckets;
 mod changes;
+mod clock;
 mod conditions;
 mod endings;
+mod lifecycle;
+mod locks;
 mod names;
 mod objects;
 mod purge;
@@ -46,7 +49,8 @@ pub(crate) mod tests;
 use ids::{PolicyId, RequestId};
 use shard::{Fault, Shard};
 
-use crate::command::{Batch, Command, Envelope};
+use crate::command::{Batch, Command, Envelope, NewUpload};
+use crate::lock::Attempt;
 use crate::reply::{Done, Refusal, Reply};
 use crate::rows::{Family, ReadRows, RowChange, RowsError};
 use crate::{REQUEST_WINDOW_MS, codec, keys, read};
@@ -93,7 +97,7 @@ fn apply_within(
     spare: usize,
 ) -> Result<(Vec<Reply>, Vec<RowChange>), RowsError> {
     let mut shard = Shard::open(rows, spare)?;
-    shard.counters.time_ms = shard.counters.time_ms.max(batch.stamp_ms);
+    clock::advance(&mut shard, batch.stamp_ms)?;
     let mut replies = Vec::with_capacity(batch.commands.len());
     for envelope in &batch.commands {
         replies.push(apply_once(&mut shard, envelope, kind)?);
@@ -146,7 +150,31 @@ fn execute(shard: &mut Shard<'_>, command: &Command, kind: ShardKind) -> Result<
             version,
             condition,
             owner,
-        } => objects::delete(shard, *bucket, key, *version, condition, owner).map(Done::Deleted),
+        } => objects::delete(shard, *bucket, key, *version, condition, owner, Attempt::default()).map(Done::Deleted),
+        Command::DeleteRetained {
+            bucket,
+            key,
+            version,
+            condition,
+            bypass_governance,
+            clock_ms,
+        } => {
+            let attempt = clock::attempt(shard, *clock_ms, *bypass_governance)?;
+            objects::delete(shard, *bucket, key, *version, condition, "", attempt).map(Done::Deleted)
+        }
+        Command::ChangeLock {
+            bucket,
+            key,
+            version,
+            change,
+            bypass_governance,
+            clock_ms,
+        } => {
+            let attempt = clock::attempt(shard, *clock_ms, *bypass_governance)?;
+            locks::change(shard, *bucket, key, *version, *change, attempt)
+        }
+        Command::AcceptClock { clock_ms } => clock::accept(shard, *clock_ms),
+        Command::Expire(page) => lifecycle::expire(shard, page),
         Command::CopyObject { .. } => objects::copy(shard, command),
         Command::SetTags {
             bucket,
@@ -160,7 +188,32 @@ fn execute(shard: &mut Shard<'_>, command: &Command, kind: ShardKind) -> Result<
             attributes,
             user,
         } => objects::set_metadata(shard, *bucket, key, attributes, user),
-        Command::CreateUpload { .. } => uploads::create(shard, command),
+        Command::CreateUpload {
+            bucket,
+            key,
+            upload,
+            owner,
+            attributes,
+            user,
+            tags,
+            checksum,
+        } => {
+            let new = NewUpload {
+                attributes: attributes.clone(),
+                user: user.clone(),
+                tags: tags.clone(),
+                checksum: *checksum,
+                ..NewUpload::default()
+            };
+            uploads::create(shard, *bucket, key, *upload, owner, new)
+        }
+        Command::CreateExtendedUpload {
+            bucket,
+            key,
+            upload,
+            owner,
+            new,
+        } => uploads::create(shard, *bucket, key, *upload, owner, new.clone()),
         Command::CommitPart { .. } => uploads::commit_part(shard, command),
         Command::CompleteUpload { .. } => uploads::complete(shard, command),
         Command::AbortUpload { bucket, key, upload } => uploads::abort(shard, *bucket, key, *upload),

@@ -4,8 +4,9 @@ use ids::BucketId;
 
 use super::conditions::{check, check_key, check_metadata, etag};
 use super::shard::{Fault, Shard};
-use super::{changes, quota, streams, versions};
+use super::{changes, locks, quota, streams, versions};
 use crate::command::{Command, Condition, NewBody, NewObject};
+use crate::lock::Attempt;
 use crate::model::{Attributes, Body, MarkerRow, ObjectRow, VersionRow, VersionSelector, Versioning};
 use crate::reply::{DeleteDone, Done, PutDone, Refusal};
 use crate::rows::{Family, RowsError};
@@ -35,6 +36,7 @@ pub(crate) fn put(
         }
     };
     quota::check(shard, bucket, condition, current.is_some(), size)?;
+    let extensions = locks::of_new_version(shard, bucket, &new.attributes, &new.extensions)?;
     let object = ObjectRow {
         seq: shard.next_seq(),
         null: versioning != Versioning::Enabled,
@@ -47,6 +49,7 @@ pub(crate) fn put(
         attributes: new.attributes.clone(),
         user: new.user.clone(),
         tags: new.tags.clone(),
+        extensions,
     };
     match &new.body {
         NewBody::Inline(bytes) => streams::put_inline(shard, bucket, key, &object, bytes),
@@ -86,12 +89,15 @@ pub(crate) fn delete(
     version: VersionSelector,
     condition: &Condition,
     owner: &str,
+    attempt: Attempt,
 ) -> Result<DeleteDone, Fault> {
     check_key(key)?;
     let versioning = shard.writable(bucket)?;
     let done = match version {
         VersionSelector::Latest => delete_latest(shard, bucket, key, condition, owner, versioning)?,
-        VersionSelector::Null | VersionSelector::Id(_) => delete_version(shard, bucket, key, version, condition)?,
+        VersionSelector::Null | VersionSelector::Id(_) => {
+            delete_version(shard, bucket, key, version, condition, attempt)?
+        }
     };
     let (version, marker) = done.map_or((None, false), |(row, marker)| (Some(row), marker));
     Ok(DeleteDone {
@@ -143,6 +149,7 @@ fn delete_version(
     key: &[u8],
     version: VersionSelector,
     condition: &Condition,
+    attempt: Attempt,
 ) -> Result<Ended, Fault> {
     let Some(selected) = read::select(&shard.rows, bucket, key, version)? else {
         check(condition, None).map_err(|_| Refusal::NoSuchVersion)?;
@@ -150,7 +157,10 @@ fn delete_version(
     };
     let row = selected.row;
     match &row {
-        VersionRow::Object(object) => check(condition, Some(&object.etag))?,
+        VersionRow::Object(object) => {
+            check(condition, Some(&object.etag))?;
+            locks::check_unprotected(object, attempt)?;
+        }
         VersionRow::Marker(_) => check(condition, None)?,
     }
     match &row {
@@ -200,6 +210,7 @@ pub(crate) fn copy(shard: &mut Shard<'_>, command: &Command) -> Result<Done, Fau
     let tags = replaced.tags.clone().unwrap_or_else(|| source.tags.clone());
     check_metadata(&[&attributes, &user, &tags])?;
     quota::check(shard, *bucket, condition, current.is_some(), source.size)?;
+    let extensions = locks::of_new_version(shard, *bucket, &attributes, &replaced.extensions)?;
     let inline = read::inline(&shard.rows, *source_bucket, source_key, &source)?;
     // The new reference comes first: a copy onto itself must not end the stream it keeps.
     streams::share(shard, &source.body)?;
@@ -211,6 +222,7 @@ pub(crate) fn copy(shard: &mut Shard<'_>, command: &Command) -> Result<Done, Fau
         attributes,
         user,
         tags,
+        extensions,
         ..source
     };
     if let Some(bytes) = inline {
@@ -248,6 +260,7 @@ pub(crate) fn set_metadata(
     shard.writable(bucket)?;
     let (mut object, current) = object_of(shard, bucket, key, VersionSelector::Latest)?;
     check_metadata(&[attributes, user, &object.tags])?;
+    locks::check_new_attributes(shard, bucket, &object, attributes)?;
     object.attributes.clone_from(attributes);
     object.user.clone_from(user);
     object.modified_ms = changes::time_of(shard, bucket, key, Some(&object), &Condition::Always)?;
@@ -289,7 +302,15 @@ pub(crate) fn delete_marked(
     let versioning = shard.writable(bucket)?;
     let marked = read::current(&shard.rows, bucket, key)?.is_some_and(|object| object.attributes.contains(attribute));
     if marked {
-        return delete(shard, bucket, key, VersionSelector::Latest, &Condition::Always, owner);
+        return delete(
+            shard,
+            bucket,
+            key,
+            VersionSelector::Latest,
+            &Condition::Always,
+            owner,
+            Attempt::default(),
+        );
     }
     Ok(DeleteDone {
         version: None,
@@ -298,7 +319,7 @@ pub(crate) fn delete_marked(
     })
 }
 
-fn rewrite(shard: &mut Shard<'_>, bucket: BucketId, key: &[u8], object: ObjectRow, current: bool) {
+pub(crate) fn rewrite(shard: &mut Shard<'_>, bucket: BucketId, key: &[u8], object: ObjectRow, current: bool) {
     if current {
         shard.put(Family::Current, keys::current(bucket, key), &object);
     } else {

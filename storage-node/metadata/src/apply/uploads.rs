@@ -7,8 +7,9 @@ use super::conditions::check;
 use super::conditions::{check_key, check_metadata, etag};
 use super::objects::become_latest;
 use super::shard::{Fault, Shard};
-use super::{changes, endings, quota, streams};
-use crate::command::{Command, CompletedPart, Condition};
+use super::{changes, endings, locks, quota, streams};
+use crate::command::{Command, CompletedPart, Condition, NewUpload};
+use crate::extensions::Extensions;
 use crate::model::{
     Body, Checksum, ChecksumAlgorithm, ChecksumKind, ManifestRow, ObjectRow, PartRow, UploadRow, UploadState,
     Versioning,
@@ -19,42 +20,39 @@ use crate::rows::{Family, ReadRows, RowsError};
 use crate::values::CompletedRow;
 use crate::{PARTS_MAX, keys, read};
 
-pub(crate) fn create(shard: &mut Shard<'_>, command: &Command) -> Result<Done, Fault> {
-    let Command::CreateUpload {
-        bucket,
-        key,
-        upload,
-        owner,
-        attributes,
-        user,
-        tags,
-        checksum,
-    } = command
-    else {
-        return Err(Fault::invalid("not a creation of an upload"));
-    };
+pub(crate) fn create(
+    shard: &mut Shard<'_>,
+    bucket: BucketId,
+    key: &[u8],
+    upload: MultipartId,
+    owner: &str,
+    new: NewUpload,
+) -> Result<Done, Fault> {
     check_key(key)?;
-    check_metadata(&[attributes, user, tags])?;
-    shard.writable(*bucket)?;
-    if is_known(shard, *upload)? {
+    check_metadata(&[&new.attributes, &new.user, &new.tags])?;
+    shard.writable(bucket)?;
+    if is_known(shard, upload)? {
         return Err(Fault::invalid("the upload id is in use"));
     }
-    let replaces = read::current(&shard.rows, *bucket, key)?.is_some();
-    quota::check(shard, *bucket, &Condition::Always, replaces, 1)?;
+    // The default retention begins when the upload is completed.
+    locks::of_new_version(shard, bucket, &new.attributes, &new.extensions)?;
+    let replaces = read::current(&shard.rows, bucket, key)?.is_some();
+    quota::check(shard, bucket, &Condition::Always, replaces, 1)?;
     let row = UploadRow {
-        id: *upload,
+        id: upload,
         created_ms: shard.now_ms(),
-        owner: owner.clone(),
-        attributes: attributes.clone(),
-        user: user.clone(),
-        tags: tags.clone(),
-        checksum: *checksum,
+        owner: owner.to_owned(),
+        attributes: new.attributes,
+        user: new.user,
+        tags: new.tags,
+        checksum: new.checksum,
         state: UploadState::Open,
+        extensions: new.extensions,
     };
-    shard.put(Family::Uploads, keys::upload(*bucket, key, *upload), &row);
-    shard.put(Family::Uploads, keys::open_id(*upload), &());
-    shard.totals_mut(*bucket)?.uploads += 1;
-    Ok(Done::UploadCreated(*upload))
+    shard.put(Family::Uploads, keys::upload(bucket, key, upload), &row);
+    shard.put(Family::Uploads, keys::open_id(upload), &());
+    shard.totals_mut(bucket)?.uploads += 1;
+    Ok(Done::UploadCreated(upload))
 }
 
 /// Parts and manifests stand under the id alone, so an id that is in use anywhere is not used again.
@@ -106,6 +104,7 @@ pub(crate) fn commit_part(shard: &mut Shard<'_>, command: &Command) -> Result<Do
         md5: *md5,
         checksum: checksum.clone(),
         modified_ms,
+        extensions: Extensions::default(),
     };
     shard.put(Family::Parts, keys::part(*upload, *number), &part);
     quota::note_parts(shard, *upload, bytes);
@@ -139,6 +138,7 @@ pub(crate) fn complete(shard: &mut Shard<'_>, command: &Command) -> Result<Done,
     check_checksum(checksum.as_ref(), row.checksum)?;
     let size = listed.iter().map(|part| part.stream.size).sum();
     quota::check(shard, *bucket, condition, current.is_some(), size)?;
+    let extensions = locks::of_new_version(shard, *bucket, &row.attributes, &row.extensions)?;
 
     let mut others = read::part_numbers(&shard.rows, *upload, usize::MAX)?;
     others.retain(|number| listed.binary_search_by_key(number, |part| part.number).is_err());
@@ -160,6 +160,7 @@ pub(crate) fn complete(shard: &mut Shard<'_>, command: &Command) -> Result<Done,
         attributes: row.attributes.clone(),
         user: row.user.clone(),
         tags: row.tags.clone(),
+        extensions,
     };
     become_latest(shard, *bucket, key, current, versioning, &object)?;
     remember(shard, *bucket, key, row, &object)?;

@@ -5,6 +5,7 @@ use ids::BucketId;
 use super::{
     Answer, Found, ObjectFound, Query, Summary, bucket_records, changes, objects, streams, system, uploads, versions,
 };
+use crate::lifecycle::scan;
 use crate::model::{VersionRow, VersionSelector, Versioning};
 use crate::reply::Refusal;
 use crate::rows::{ReadRows, RowsError};
@@ -114,6 +115,13 @@ pub fn answer(rows: &dyn ReadRows, query: &Query) -> Result<Answer, RowsError> {
         Query::PartsBytes { bucket, after } => {
             uploads::parts_bytes(rows, *bucket, after.as_ref(), uploads::ROWS_PER_SUM)?
         }
+        Query::Passes { after } => Found::Passes(scan::passes(rows, *after)?),
+        Query::Expired {
+            bucket,
+            cursor,
+            at_ms,
+            day_ms,
+        } => Found::Expired(scan::page(rows, *bucket, cursor, *at_ms, *day_ms)?),
         Query::ShortOf { write } => Found::ShortOf(streams::short_of(rows, *write)?),
     };
     Ok(Ok(found))

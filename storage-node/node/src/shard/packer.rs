@@ -223,10 +223,13 @@ impl PackerTask {
 
     /// Proposes one entry. The order of entries is the order of these calls; their outcomes are awaited elsewhere.
     async fn propose(&self, pack: Vec<Waiting>, turn: OwnedSemaphorePermit) {
-        let (commands, replies): (Vec<_>, Vec<_>) = pack
+        let (mut commands, replies): (Vec<_>, Vec<_>) = pack
             .into_iter()
             .map(|waiting| (waiting.envelope, waiting.reply))
             .unzip();
+        for clock_ms in commands.iter_mut().filter_map(|envelope| envelope.command.clock_mut()) {
+            *clock_ms = self.time.clocks_ms().min(*clock_ms);
+        }
         let batch = Batch {
             stamp_ms: self.time.stamp_ms(),
             commands,

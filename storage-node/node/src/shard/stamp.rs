@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use clock::milliseconds;
 use ids::NodeId;
+use metadata::clock_guard::PACE_WHEN_AHEAD;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -30,9 +31,6 @@ use crate::shard::node_parts::Node;
 /// A clock that is further than this from what most voters' clocks show is off, in milliseconds.
 pub const CLOCK_SKEW_MAX_MS: u64 = 2_000;
 const CLOCK_SKEW_MAX: Duration = Duration::from_millis(CLOCK_SKEW_MAX_MS);
-/// Shard time that lies ahead goes at this part of its pace. Standing still would heal it sooner, but nothing would
-/// grow old meanwhile: replies to repeats would gather without a bound.
-const PACE_WHEN_AHEAD: u32 = 2;
 /// How long the clock of an only voter must show a time that the steady clock does not explain.
 const BELIEVED_AFTER: Duration = Duration::from_secs(60);
 
@@ -181,6 +179,15 @@ impl ShardTime {
         shown.insert(self.node.identity.node, self.own_clock());
         let shown = voters.iter().filter_map(|voter| shown.get(voter).copied());
         Clocks::new(voters.len(), shown.collect())
+    }
+
+    /// The time that most voters' clocks have reached, or this node's while theirs are unknown.
+    pub(crate) fn clocks_ms(&self) -> u64 {
+        milliseconds(
+            self.clocks()
+                .agreed()
+                .map_or_else(|| self.own_clock(), |(reached, _)| reached),
+        )
     }
 
     /// True when this node's clock differs from most voters'.

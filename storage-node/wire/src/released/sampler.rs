@@ -231,6 +231,14 @@ impl<'de> Deserializer<'de> for Sampler<'_> {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
+        // An option that has gained variants gives the samples that it gave before.
+        if name == "Option" {
+            let mut order = variants.to_vec();
+            order.swap(0, 1);
+            let taken = self.choose(None, &order);
+            let number = if taken < 2 { 1 - taken } else { taken };
+            return visitor.visit_enum(Taken { number, inside: self });
+        }
         // A `Result` is another type at each place, and two enums may have one name.
         let of = (name != "Result").then(|| format!("{name}: {}", variants.join(" ")));
         let taken = self.choose(of.as_deref(), variants);

@@ -1,0 +1,146 @@
+//! The one decision whether something has expired, for the scan, the dry run and the command that deletes.
+
+use ids::{BucketId, Seq};
+
+use super::rules::midnight_after;
+use super::{Action, Expired, Rules, Target};
+use crate::lock::Attempt;
+use crate::model::{ObjectRow, VersionRow};
+use crate::rows::{Family, ReadRows, RowsError};
+use crate::{keys, read};
+
+/// The most rows that are read to count a key's newer versions. A rule keeps at most 100, and delete markers lie between them.
+const NEWER_ROWS_MAX: usize = 256;
+
+/// A bucket's rules at one moment.
+pub(crate) struct Evaluation {
+    pub(crate) bucket: BucketId,
+    pub(crate) rules: Rules,
+    /// See [`crate::clock_guard`].
+    pub(crate) trusted_ms: u64,
+    pub(crate) day_ms: u64,
+}
+
+/// Whether the version id is `null`, the size, and the rule.
+type Verdict<'a> = Option<(bool, u64, &'a str)>;
+
+impl Evaluation {
+    /// `None` if the rules or a lock keep the target, or if it is no longer what it was.
+    pub(crate) fn expired(
+        &self,
+        rows: &dyn ReadRows,
+        key: &[u8],
+        target: Target,
+    ) -> Result<Option<Expired>, RowsError> {
+        let verdict = match target {
+            Target::Current(seq) => {
+                let object = read::current(rows, self.bucket, key)?.filter(|object| object.seq == seq);
+                object.and_then(|object| Some((object.null, object.size, self.rule_for_current(key, &object)?)))
+            }
+            Target::Noncurrent { seq, newer } => self.noncurrent(rows, key, seq, newer)?,
+            Target::LoneMarker(seq) => self.lone_marker(rows, key, seq)?,
+            Target::Upload(id) => {
+                let upload = read::open_upload(rows, self.bucket, key, id)?;
+                let expiry = upload.and_then(|upload| self.rules.upload_expiry(key, upload.created_ms, self.day_ms));
+                self.if_reached(expiry).map(|rule| (false, 0, rule))
+            }
+        };
+        Ok(verdict.map(|(null, size, rule)| Expired {
+            key: key.to_vec(),
+            target,
+            null,
+            size,
+            rule: rule.to_owned(),
+        }))
+    }
+
+    pub(super) fn rule_for_current(&self, key: &[u8], object: &ObjectRow) -> Option<&str> {
+        self.if_reached(self.rules.object_expiry(key, object, self.day_ms))
+    }
+
+    fn if_reached<'a>(&self, expiry: Option<(u64, &'a str)>) -> Option<&'a str> {
+        expiry
+            .filter(|(at_ms, _)| *at_ms <= self.trusted_ms)
+            .map(|(_, rule)| rule)
+    }
+
+    fn noncurrent(&self, rows: &dyn ReadRows, key: &[u8], seq: Seq, newer: Seq) -> Result<Verdict<'_>, RowsError> {
+        let version = |seq| read::get::<VersionRow>(rows, Family::Versions, &keys::version(self.bucket, key, seq));
+        let current = read::current(rows, self.bucket, key)?;
+        let since_ms = match current.as_ref().filter(|object| object.seq == newer) {
+            Some(object) => Some(object.modified_ms),
+            None => version(newer)?.as_ref().map(VersionRow::modified_ms),
+        };
+        let (Some(row), Some(since_ms), true) = (version(seq)?, since_ms, newer > seq) else {
+            return Ok(None);
+        };
+        let object = row.object();
+        let attempt = Attempt {
+            trusted_ms: self.trusted_ms,
+            bypass_governance: false,
+        };
+        if object.is_some_and(|object| object.extensions.lock().protects(attempt)) {
+            return Ok(None);
+        }
+        let fewest_kept = self.rules.earliest(key, object, |action| match action {
+            Action::ExpireNoncurrent { days, keep }
+                if midnight_after(since_ms, days, self.day_ms) <= self.trusted_ms =>
+            {
+                Some(keep.unwrap_or(0).into())
+            }
+            _ => None,
+        });
+        let Some((mut missing, rule)) = fewest_kept else {
+            return Ok(None);
+        };
+        if missing > 0 {
+            self.newest_rows(rows, key, |at, other| {
+                let is_latest = at == 0 && current.is_none();
+                // A delete marker holds no data, so it does not take the place of a version that is to be kept.
+                let counts = !is_latest && other.seq() > seq && (object.is_none() || other.object().is_some());
+                missing -= u64::from(counts);
+                missing > 0 && other.seq() > seq
+            })?;
+        }
+        Ok((missing == 0).then(|| (row.is_null(), object.map_or(0, |object| object.size), rule)))
+    }
+
+    fn lone_marker(&self, rows: &dyn ReadRows, key: &[u8], seq: Seq) -> Result<Verdict<'_>, RowsError> {
+        let mut versions = Vec::new();
+        self.newest_rows(rows, key, |at, row| {
+            versions.push(row);
+            at == 0
+        })?;
+        let ([VersionRow::Marker(marker)], None) = (&versions[..], read::current(rows, self.bucket, key)?) else {
+            return Ok(None);
+        };
+        let expiry = self.rules.earliest(key, None, |action| match action {
+            Action::ExpireLoneMarkers(true) => Some(0),
+            other => other.expiry_ms(marker.modified_ms, self.day_ms),
+        });
+        Ok(self
+            .if_reached(expiry)
+            .filter(|_| marker.seq == seq)
+            .map(|rule| (marker.null, 0, rule)))
+    }
+
+    /// Visits a key's rows in `Versions`, newest first, until `visit` returns false.
+    fn newest_rows(
+        &self,
+        rows: &dyn ReadRows,
+        key: &[u8],
+        mut visit: impl FnMut(usize, VersionRow) -> bool,
+    ) -> Result<(), RowsError> {
+        let (from, mut count) = (keys::versions_of(self.bucket, key), 0);
+        read::each(
+            rows,
+            Family::Versions,
+            &from,
+            keys::after_prefix(&from).as_deref(),
+            |_, row| {
+                count += 1;
+                Ok(visit(count - 1, row) && count < NEWER_ROWS_MAX)
+            },
+        )
+    }
+}
