@@ -415,7 +415,7 @@ impl Edges {
         } else {
             // Objects put over S3 may end as well.
             let (clock, dice) = (clock_and_dice.clock.clone(), clock_and_dice.dice.clone());
-            edges.keep_on(proxy::swift::end_expired(store.clone(), clock, dice));
+            edges.keep_on(proxy::rules::expiry::end_expired(store.clone(), clock, dice));
         }
         Ok(edges)
     }

@@ -1,5 +1,6 @@
 //! How an object's version, entity tag and dates are written, the same over every API: what one names, the other finds.
 
+use percent_encoding::percent_decode_str;
 use store::{ETag, Seq};
 
 /// The version id that a null version shows.
@@ -48,4 +49,22 @@ pub(crate) fn parse_etag(text: &str) -> Option<ETag> {
 pub(crate) fn parse_http_date(text: &str) -> Option<u64> {
     let at = httpdate::parse_http_date(text).ok()?;
     Some(at.duration_since(std::time::UNIX_EPOCH).ok()?.as_secs())
+}
+
+/// Percent-decodes; `%` without two hex digits stays as it is, as in Python's `unquote`. `None`: not UTF-8.
+pub(crate) fn unquote(text: &str) -> Option<String> {
+    percent_decode_str(text).decode_utf8().ok().map(Into::into)
+}
+
+/// Splits `container/object`, as headers name objects; both are percent-encoded.
+pub(crate) fn container_and_object(text: &str) -> Option<(String, String)> {
+    let text = unquote(text)?;
+    let (container, object) = text.trim_start_matches('/').split_once('/')?;
+    (!container.is_empty() && !object.is_empty() && !text.contains('\0'))
+        .then(|| (container.to_owned(), object.to_owned()))
+}
+
+/// `1400000000.12300`: seconds with five decimals.
+pub(crate) fn seconds(ms: u64) -> String {
+    format!("{}.{:05}", ms / 1000, ms % 1000 * 100)
 }

@@ -22,7 +22,7 @@ use super::request::Ticket;
 const DELETE_OBJECTS: &str = "DeleteObjects";
 const POST_OBJECT: &str = "PostObject";
 const COPY_SOURCE: &str = "x-amz-copy-source";
-const EXPIRY_HEADERS: [&str; 2] = ["x-delete-after", "x-delete-at"];
+const EXPIRY_HEADERS: [&str; 2] = ["x-delete-after", store::DELETE_AT];
 
 /// The record of one request; the default records nothing.
 #[derive(Debug, Default)]

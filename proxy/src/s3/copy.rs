@@ -24,8 +24,8 @@ use super::range::parse_copy;
 use super::request::Caller;
 use super::service::Edge;
 use super::{read, tagging};
-use crate::swift::over_s3::{self, Whole};
-use crate::swift::writing::Writing;
+use crate::rules::indirect::{self, Whole};
+use crate::rules::writing::Writing;
 
 /// The largest source of one CopyObject or UploadPartCopy (AWS: 5 GiB).
 const SOURCE_BYTES_MAX: u64 = 5 << 30;
@@ -189,7 +189,7 @@ pub(crate) async fn object(
     };
     let source_version = source.version_id();
     // Onto itself it depends on nothing new: only what is said of it changes.
-    let anew = over_s3::stands_for_others(&source.head.object) && (!onto_itself || wanted.is_some());
+    let anew = indirect::stands_for_others(&source.head.object) && (!onto_itself || wanted.is_some());
     let done = if anew {
         write_anew(edge, &caller, source.whole, target, changes, wanted).await?
     } else {
@@ -230,7 +230,7 @@ async fn share(
     check_size(row.size)?;
     if let Some((attributes, _)) = &mut changes.metadata {
         // What makes an object a manifest or a link goes with its bytes.
-        attributes.extend(over_s3::kept(row).cloned());
+        attributes.extend(indirect::kept(row).cloned());
     }
     let kept = row.checksum.as_ref();
     // One that was made of the parts' checksums is not that of the object's bytes.
@@ -276,7 +276,7 @@ async fn write_anew(
         size,
         ..
     } = row;
-    attributes.retain(|(name, _)| !over_s3::is_kept(name));
+    attributes.retain(|(name, _)| !indirect::is_kept(name));
     let (attributes, user) = changes.metadata.unwrap_or((attributes, user));
     let keep = wanted.unwrap_or(DEFAULT_CHECKSUM);
     let checksum = Promise::default().finish(None, Some(keep));
@@ -335,7 +335,7 @@ pub(crate) async fn part(
     let length = range.as_ref().map_or(size, |range| range.end - range.start);
     check_size(length)?;
     let (store, cx, key) = (&edge.store, &caller.cx, input.key.into_bytes());
-    let copied = if over_s3::stands_for_others(&source.head.object) {
+    let copied = if indirect::stands_for_others(&source.head.object) {
         let put = PutPart {
             length: Some(length),
             digests: Vec::new(),

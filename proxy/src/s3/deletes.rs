@@ -11,7 +11,7 @@ use super::names::{parse_etag, version_selector, version_text};
 use super::objects::from_archive;
 use super::request::Caller;
 use super::service::Edge;
-use crate::swift::archive::{self, Archived};
+use crate::rules::archive::{self, Archived};
 
 /// Keys of one DeleteObjects (AWS).
 pub(crate) const KEYS_MAX: usize = 1000;

@@ -30,7 +30,7 @@ const HEADERS: [&str; 22] = [
     "x-amz-tagging-directive",
     "x-amz-website-redirect-location",
     "x-delete-after",
-    "x-delete-at",
+    store::DELETE_AT,
 ];
 const HEADER_PREFIXES: [&str; 4] = [
     "x-amz-copy-source-server-side-encryption",

@@ -164,7 +164,7 @@ fn known_key(access_key: &str) -> S3Result<()> {
 /// way, and nothing reads it.
 fn must_be_signed(name: &str) -> bool {
     let own = name.starts_with("x-amz-") && name != "x-amz-cf-id";
-    own || matches!(name, "host" | "x-delete-at" | "x-delete-after")
+    own || matches!(name, "host" | store::DELETE_AT | "x-delete-after")
 }
 
 /// SEC-1: what the signature does not cover is not believed.

@@ -11,7 +11,7 @@ use super::errors::{from_store, invalid_argument};
 use super::names::{etag, length, listed, owner, timestamp};
 use super::request::Caller;
 use super::service::Edge;
-use crate::swift::over_s3;
+use crate::rules::indirect;
 
 /// The largest page (AWS).
 pub(crate) const KEYS_MAX: i32 = 1000;
@@ -60,7 +60,7 @@ pub(crate) fn last_of<T>(page: &Page<(Key, T)>) -> Option<&Key> {
 }
 
 fn object(key: &[u8], row: ObjectRow, url: bool, with_owner: Option<&Caller>) -> dto::Object {
-    let (size, tag) = over_s3::told(&row);
+    let (size, tag) = indirect::told(&row);
     let checksum = row.checksum.as_ref();
     dto::Object {
         checksum_algorithm: checksum.map(|checksum| vec![algorithm_dto(checksum.algorithm)]),

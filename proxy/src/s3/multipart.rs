@@ -1,8 +1,7 @@
 //! Multipart uploads: create, upload a part, complete, abort.
 
 use http::HeaderMap;
-use s3s::dto;
-use s3s::{S3Request, S3Response, S3Result};
+use s3s::{S3Request, S3Response, S3Result, dto};
 use store::{
     Bucket, Checksum, ChecksumAlgorithm, ChecksumKind, CompletedPart, MultipartId, NewUpload, PutPart, UploadRow,
 };
@@ -14,7 +13,7 @@ use super::objects::{DEFAULT_CHECKSUM, attributes, declared, prepare};
 use super::request::Caller;
 use super::service::Edge;
 use super::{tagging, upload};
-use crate::swift::writing::Writing;
+use crate::rules::writing::Writing;
 
 /// Parts asked for in one round while sizes are summed.
 const PARTS_PAGE: usize = 1000;

@@ -1,9 +1,8 @@
 //! PutObject, and what PutObject, Copy and CreateMultipartUpload read alike from a request's headers.
 
 use http::HeaderMap;
-use s3s::dto;
-use s3s::{S3Error, S3Request, S3Response, S3Result};
-use store::{Attributes, ChecksumAlgorithm, Finished, PutObject};
+use s3s::{S3Error, S3Request, S3Response, S3Result, dto};
+use store::{Attributes, ChecksumAlgorithm, DELETE_AT, Finished, PutObject};
 
 use super::checksums::{self, Promise, kind_dto, show_checksum};
 use super::errors::{error_with, from_store, invalid_argument};
@@ -11,9 +10,9 @@ use super::names::{etag, version_text};
 use super::request::Caller;
 use super::service::Edge;
 use super::{tagging, upload};
-use crate::swift::archive::{self, Fault};
-use crate::swift::expiry;
-use crate::swift::writing::Writing;
+use crate::rules::archive::{self, Fault};
+use crate::rules::expiry;
+use crate::rules::writing::Writing;
 
 /// What is computed and kept when the client promised no checksum (AWS does the same).
 pub(crate) const DEFAULT_CHECKSUM: ChecksumAlgorithm = ChecksumAlgorithm::Crc64Nvme;
@@ -22,7 +21,7 @@ pub(crate) const DEFAULT_CHECKSUM: ChecksumAlgorithm = ChecksumAlgorithm::Crc64N
 pub(crate) fn attributes(headers: &HeaderMap, caller: &Caller) -> S3Result<Attributes> {
     let mut attributes = caller.stored.standard.clone();
     if let Some(at) = expiry::asked(headers, caller.cx.request.made_ms()).map_err(invalid_argument)? {
-        attributes.push((expiry::DELETE_AT.to_owned(), at.to_string()));
+        attributes.push((DELETE_AT.to_owned(), at.to_string()));
     }
     Ok(attributes)
 }

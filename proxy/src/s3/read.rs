@@ -18,8 +18,9 @@ use super::names::{etag_text, http_date, version_selector, version_text};
 use super::request::Caller;
 use super::service::Edge;
 use super::stored_headers;
-use crate::swift::expiry;
-use crate::swift::over_s3::{self, Fault, Whole};
+use crate::rules::expiry;
+use crate::rules::indirect::{self, Fault, Whole};
+use crate::rules::manifest::dated_ms;
 
 /// The type of an object that was put without one (AWS).
 const DEFAULT_TYPE: HeaderValue = HeaderValue::from_static("binary/octet-stream");
@@ -72,7 +73,7 @@ pub(crate) async fn whole(
     named: bool,
 ) -> S3Result<Whole> {
     let own = bucket.info.project == caller.cx.project;
-    if !own && over_s3::stands_for_others(&reader.head.object) {
+    if !own && indirect::stands_for_others(&reader.head.object) {
         return Err(error("AccessDenied"));
     }
     let whole = Whole::of(&edge.store, &caller.cx, reader, named).await;
@@ -111,7 +112,7 @@ fn span(whole: &Whole, caller: &Caller, part: Option<i32>) -> S3Result<Span> {
             parts: multipart.then_some(parts),
         });
     }
-    let (etag, modified) = (etag_text(&object.etag), over_s3::dated_ms(object).map(http_date));
+    let (etag, modified) = (etag_text(&object.etag), dated_ms(object).map(http_date));
     let same = if_range::holds(caller.if_range.as_deref(), &etag, modified.as_deref());
     match caller.range.filter(|_| same) {
         None => Ok(Span {

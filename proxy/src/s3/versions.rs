@@ -12,7 +12,7 @@ use super::names::{etag, length, listed, parse_seq, timestamp, version_text};
 use super::request::Caller;
 use super::service::Edge;
 use super::xml_response::Entries;
-use crate::swift::over_s3;
+use crate::rules::indirect;
 
 /// GetBucketVersioning.
 pub(crate) async fn get(
@@ -106,7 +106,7 @@ fn entries(page: Page<(Key, VersionFound)>, url: bool, caller: &Caller) -> S3Res
     for (key, found) in page.entries {
         let written = match found {
             VersionFound::Object { object, latest } => serializer.content("Version", &{
-                let (size, tag) = over_s3::told(&object);
+                let (size, tag) = indirect::told(&object);
                 dto::ObjectVersion {
                     checksum_algorithm: object
                         .checksum

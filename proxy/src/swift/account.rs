@@ -8,14 +8,14 @@ use store::{BucketInfo, PolicyId, Totals};
 use super::acl::AccountAcl;
 use super::authorize::{ACCOUNT_ACL, OWNERS_ONLY};
 use super::format::Format;
-use super::limits::{ACCOUNT_NAME_MAX, LISTING_MAX, Subject};
+use super::limits::{ACCOUNT_NAME_MAX, LISTING_MAX, metadata_changes};
 use super::listing::{Entry, Page, render};
-use super::policies;
-use super::quota;
 use super::reply::{Answer, Content, Refused, Reply, bad_request, from_store, refuse};
 use super::request::SwiftRequest;
-use super::settings::{Settings, metadata_changes};
-use super::timestamp::seconds;
+use super::{policies, quota};
+use crate::object_text::seconds;
+use crate::rules::metadata_limits::Subject;
+use crate::rules::settings::Settings;
 
 /// Answers a request to an account.
 pub(crate) async fn handle(request: &SwiftRequest) -> Answer {

@@ -4,38 +4,18 @@
 //! under names with a slash, which no header can have: the S3 edge neither shows nor sets them.
 
 use http::HeaderMap;
-use store::{Attributes, ETag, ObjectRow, Seq, VersionSelector};
+use store::{Attributes, DELETE_AT, ObjectRow, Seq, VersionSelector};
 
 use super::container_types::guess;
-use super::expiry;
-use super::limits::{self, Subject};
-use super::path::container_and_object;
+use super::limits;
 use super::reply::{Refused, bad_request, put};
-use super::timestamp::{http_date, seconds};
+use super::timestamp::http_date;
 use crate::header_bytes::to_bytes;
-use crate::object_text::{self, NULL, parse_seq};
+use crate::object_text::{NULL, container_and_object, parse_seq, seconds};
 pub(crate) use crate::object_text::{etag_text, version_text};
-
-/// Set on a static large object: its body is a manifest.
-pub(crate) const SLO: &str = "swift/slo";
-/// The MD5 of its segments' tags.
-pub(crate) const SLO_ETAG: &str = "swift/slo-etag";
-/// The sum of its segments' bytes.
-pub(crate) const SLO_SIZE: &str = "swift/slo-size";
-/// The number of its segments.
-pub(crate) const SLO_PARTS: &str = "swift/slo-parts";
-/// The container and prefix of a dynamic large object's segments, percent-encoded.
-pub(crate) const DLO: &str = "swift/dlo";
-/// The container and object that a link leads to, percent-encoded.
-pub(crate) const LINK: &str = "swift/symlink";
-/// The account of that object, when it is another one.
-pub(crate) const LINK_ACCOUNT: &str = "swift/symlink-account";
-/// The tag that the object must have.
-pub(crate) const LINK_ETAG: &str = "swift/symlink-etag";
-/// The bytes it had when the link was made.
-pub(crate) const LINK_BYTES: &str = "swift/symlink-bytes";
-/// The tag of the static large object that it was then.
-pub(crate) const LINK_SLO_ETAG: &str = "swift/symlink-slo-etag";
+use crate::rules::attributes::{DLO, SLO, attribute};
+use crate::rules::expiry;
+use crate::rules::metadata_limits::Subject;
 
 /// Standard headers that a PUT sets and a POST replaces.
 const STANDARD: [&str; 6] = [
@@ -46,23 +26,6 @@ const STANDARD: [&str; 6] = [
     "expires",
     "x-robots-tag",
 ];
-
-/// One of an object's attributes.
-pub(crate) fn attribute<'a>(row: &'a ObjectRow, name: &str) -> Option<&'a str> {
-    let found = row.attributes.iter().find(|(given, _)| given == name);
-    found.map(|(_, value)| value.as_str())
-}
-
-/// Whether an object's time is over. It may be there until the sweeper comes.
-pub(crate) fn has_expired(row: &ObjectRow, now_ms: u64) -> bool {
-    let at = expiry::end_of(&row.attributes);
-    at.is_some_and(|at| at.saturating_mul(1000) <= now_ms)
-}
-
-/// Reads a tag, quoted or not; `None` when it is none that an object can have.
-pub(crate) fn parse_etag(text: &str) -> Option<ETag> {
-    object_text::parse_etag(text.trim().trim_matches('"'))
-}
 
 /// Reads `version-id`.
 pub(crate) fn version_selector(text: Option<&str>) -> Result<VersionSelector, Refused> {
@@ -112,7 +75,7 @@ impl ObjectHeaders {
             }
         }
         if let Some(at) = expiry::asked(headers, now_ms).map_err(bad_request)? {
-            attributes.push((expiry::DELETE_AT.to_owned(), at.to_string()));
+            attributes.push((DELETE_AT.to_owned(), at.to_string()));
         }
         if let Some(place) = text("x-object-manifest")?.filter(|place| !place.is_empty()) {
             let fits = !place.starts_with('/') && !place.contains(['?', '&']) && container_and_object(place).is_some();
@@ -149,13 +112,6 @@ impl ObjectHeaders {
     }
 }
 
-/// The size that clients are told.
-pub(crate) fn told_size(row: &ObjectRow) -> u64 {
-    attribute(row, SLO_SIZE)
-        .and_then(|size| size.parse().ok())
-        .unwrap_or(row.size)
-}
-
 /// The headers that GET and HEAD tell of an object, without its length and tag.
 pub(crate) fn describe(row: &ObjectRow, versioned: bool, headers: &mut HeaderMap) {
     put(headers, "last-modified", http_date(row.modified_ms));
@@ -182,8 +138,10 @@ pub(crate) fn describe(row: &ObjectRow, versioned: bool, headers: &mut HeaderMap
 #[cfg(test)]
 mod tests {
     use http::{HeaderName, HeaderValue};
+    use store::ETag;
 
     use super::*;
+    use crate::rules::attributes::parse_etag;
 
     fn said(headers: &[(&'static str, &'static str)]) -> Result<ObjectHeaders, u16> {
         let pairs = headers
@@ -195,11 +153,11 @@ mod tests {
     #[test]
     fn expiries_lie_ahead() {
         assert_eq!(
-            said(&[("x-delete-at", "2000")]).expect("good").get(expiry::DELETE_AT),
+            said(&[("x-delete-at", "2000")]).expect("good").get(DELETE_AT),
             Some("2000")
         );
         assert_eq!(
-            said(&[("x-delete-after", "10")]).expect("good").get(expiry::DELETE_AT),
+            said(&[("x-delete-after", "10")]).expect("good").get(DELETE_AT),
             Some("1010")
         );
         for bad in [

@@ -23,7 +23,7 @@ pub(crate) fn importance(method: &Method, work: &Work, path: &Path, headers: &He
         // An archive may create containers; see `is_skipped` for its files.
         Work::BulkDelete | Work::Extract(_) => true,
         Work::Post | Work::CopyTo(..) | Work::CopyFrom(..) | Work::Restore(_) => {
-            headers.contains_key("x-delete-at") || headers.contains_key("x-delete-after")
+            headers.contains_key(store::DELETE_AT) || headers.contains_key("x-delete-after")
         }
         _ => *method == Method::DELETE || path.object.is_none(),
     };

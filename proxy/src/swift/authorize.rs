@@ -10,8 +10,8 @@ use super::principal::{AccountAccess, Principal};
 use super::reply::{Refused, refuse};
 use super::request::SwiftRequest;
 use super::routes;
-use super::settings::Settings;
 use super::work::Work;
+use crate::rules::settings::Settings;
 
 /// The container's list for readers.
 pub(crate) const READ: &str = "x-container-read";

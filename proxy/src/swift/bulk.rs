@@ -8,10 +8,11 @@ use serde_json::json;
 
 use super::format::Format;
 use super::listing::escape;
-use super::path::{Path, quote, unquote};
+use super::path::{Path, quote};
 use super::reply::{Answer, Refused, Reply, bad_request, refuse_with};
 use super::request::{Query, SwiftRequest};
 use super::{auditing, change, container, heartbeat};
+use crate::object_text::unquote;
 
 /// The most names of one request.
 pub(crate) const DELETES_MAX: usize = 10_000;

@@ -3,18 +3,20 @@
 use std::sync::Arc;
 
 use http::StatusCode;
-use store::{StoreError, VersionSelector, Versioning};
+use store::{DELETE_AT, StoreError, VersionSelector, Versioning};
 
-use super::archive::Archived;
-use super::attributes::{
-    LINK, LINK_ACCOUNT, LINK_BYTES, LINK_ETAG, LINK_SLO_ETAG, ObjectHeaders, SLO, SLO_ETAG, SLO_PARTS, SLO_SIZE,
-    attribute, has_expired, version_selector, version_text,
-};
+use super::attributes::{ObjectHeaders, version_selector, version_text};
 use super::path::quote;
 use super::reply::{Answer, Reply, bad_request, from_store, not_found, refuse};
-use super::request::{Container, SwiftRequest};
-use super::{archive, conditions, covers, expiry, read};
+use super::request::SwiftRequest;
+use super::{conditions, covers, read};
 use crate::object_text::NULL;
+use crate::rules::archive::{self, Archived};
+use crate::rules::attributes::{
+    LINK, LINK_ACCOUNT, LINK_BYTES, LINK_ETAG, LINK_SLO_ETAG, SLO, SLO_ETAG, SLO_PARTS, SLO_SIZE, attribute,
+};
+use crate::rules::expiry::{self, has_expired};
+use crate::rules::settings::Container;
 
 /// What a POST leaves as it is: the type, and what makes the object a manifest or a link.
 const KEPT: [&str; 10] = [
@@ -68,7 +70,7 @@ async fn delete_ended(request: &Arc<SwiftRequest>, container: &Container, end: S
         .object(&request.cx, &container.bucket, &key, VersionSelector::Latest)
         .await;
     there.map_err(from_store)?;
-    let mark = (expiry::DELETE_AT.to_owned(), end);
+    let mark = (DELETE_AT.to_owned(), end);
     let done = store.delete_marked(&request.cx, &container.bucket, key, mark).await;
     match done.map_err(from_store)?.version {
         Some(_) => Ok(Reply::new(StatusCode::NO_CONTENT)),
@@ -123,7 +125,7 @@ pub(crate) async fn delete(request: &Arc<SwiftRequest>) -> Answer {
         Err(error) => return Err(from_store(error)),
     };
     let ends = match &before {
-        Some(row) if selector != VersionSelector::Latest && conditions::holds(&condition, row) => {
+        Some(row) if selector != VersionSelector::Latest && archive::holds(&condition, row) => {
             covers::set(request, &container, selector, row).await?
         }
         _ => selector,

@@ -1,11 +1,11 @@
 //! `If-*` of reads, and what of them a write can have decided by the key's shard.
 
 use http::{HeaderMap, StatusCode};
-use store::{Condition, ObjectRow};
+use store::Condition;
 
-use super::attributes::parse_etag;
 use super::reply::{Refused, bad_request};
 use crate::object_text::parse_http_date;
+use crate::rules::attributes::parse_etag;
 
 fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
@@ -47,17 +47,6 @@ pub(crate) fn of_write(headers: &HeaderMap) -> Result<Condition, Refused> {
         (Some(_), _) => Err(bad_request("If-None-Match only supports *")),
         (None, Some(list)) if list.trim() == "*" => Ok(Condition::Present),
         (None, Some(list)) => Ok(Condition::ETagIn(list.split(',').filter_map(parse_etag).collect())),
-    }
-}
-
-/// Whether the condition of a write or a deletion holds for what is there now. The store decides it again.
-pub(crate) fn holds(condition: &Condition, row: &ObjectRow) -> bool {
-    match condition {
-        Condition::Always | Condition::Present | Condition::Moved => true,
-        Condition::Absent => false,
-        Condition::ETagIn(tags) => tags.contains(&row.etag),
-        Condition::ETagNotIn(tags) => !tags.contains(&row.etag),
-        Condition::WrittenAt(ms) => row.modified_ms < *ms,
     }
 }
 

@@ -6,25 +6,21 @@ use store::{Created, StoreError, Versioning};
 use super::acl::{self, AclKind};
 use super::authorize::{OWNERS_ONLY, READ, WRITE};
 use super::format::Format;
-use super::limits::{CONTAINER_NAME_MAX, Subject};
+use super::limits::{CONTAINER_NAME_MAX, metadata_changes};
 use super::listing::{Page, render};
-use super::objects;
 use super::path::quote;
 use super::policies::{self, POLICY};
-use super::quota;
 use super::reply::{Answer, Content, Refused, Reply, bad_request, from_store, not_found, refuse};
-use super::request::{Container, SwiftRequest, is_true};
-use super::settings::{Changes, Settings, metadata_changes};
-use super::sync;
-use super::timestamp::{http_date, seconds};
-use super::versions;
+use super::request::{SwiftRequest, is_true};
+use super::timestamp::http_date;
 use super::work::Work;
+use super::{objects, quota, sync, versions};
 use crate::bucket_deletion::delete_bucket;
+use crate::object_text::{seconds, unquote};
+use crate::rules::archive::{HISTORY, STACK};
+use crate::rules::metadata_limits::Subject;
+use crate::rules::settings::{Changes, Container, Settings};
 
-/// Where old versions go, newest first restored.
-pub(crate) const STACK: &str = "x-versions-location";
-/// Where the whole history goes.
-pub(crate) const HISTORY: &str = "x-history-location";
 /// Versions kept in the container itself.
 const ENABLED: &str = "x-versions-enabled";
 
@@ -204,7 +200,7 @@ fn archive_changes(request: &SwiftRequest) -> Result<Changes, Refused> {
 }
 
 fn place_for_versions(name: &str, other: &str, place: &str) -> Result<Changes, Refused> {
-    let place = super::path::unquote(place).filter(|place| !place.is_empty() && !place.contains('/'));
+    let place = unquote(place).filter(|place| !place.is_empty() && !place.contains('/'));
     let place = place.ok_or_else(|| bad_request(format!("Invalid container name in {name}")))?;
     Ok(vec![(name.to_owned(), Some(place)), (other.to_owned(), None)])
 }

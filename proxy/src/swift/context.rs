@@ -10,8 +10,7 @@ use store::{Bucket, RequestContext, Store, StoreError};
 use super::SwiftOptions;
 use super::ratelimit::Pace;
 use super::reply::{Refused, from_store};
-use super::request::Container;
-use super::settings::Settings;
+use crate::rules::settings::{Container, Settings};
 
 /// The parts of one edge. Cheap to clone.
 #[derive(Clone)]

@@ -12,16 +12,19 @@ use store::{
     Body, BodyError, CopyChanges, CopySource, CopyTarget, ObjectRow, PutObject, PutOutcome, StoreError, VersionSelector,
 };
 
-use super::attributes::{DLO, LINK, LINK_ACCOUNT, ObjectHeaders, SLO, etag_text};
+use super::attributes::{ObjectHeaders, etag_text};
 use super::conditions;
 use super::path::{Path, quote};
 use super::put::{self, Target, check_name};
 use super::ranges::{self, Wanted};
 use super::read::{self, Bytes, Seen};
-use super::reply::{Answer, Refused, SEGMENT_FAILED, bad_request, from_store, not_found, refuse};
+use super::reply::{Answer, Refused, bad_request, from_store, not_found, refuse};
 use super::request::{Query, SwiftRequest, is_true};
 use super::timestamp::http_date;
-use super::writing::Writing;
+use crate::rules::attributes::{DLO, LINK, LINK_ACCOUNT, SLO};
+use crate::rules::manifest::SEGMENT_FAILED;
+use crate::rules::metadata_limits::{self, Subject};
+use crate::rules::writing::Writing;
 
 /// Headers that lead a copy, and say nothing of what it makes.
 const LEADING: [&str; 4] = [
@@ -174,7 +177,7 @@ fn merged(request: &SwiftRequest, row: &ObjectRow, name: &str, whole_manifest: b
         let old: Vec<_> = old.cloned().collect();
         said.user.extend(old);
     }
-    super::limits::check(&said.user, super::limits::Subject::Object)?;
+    metadata_limits::check(&said.user, Subject::Object).map_err(bad_request)?;
     said.fill_type(&request.headers, name);
     Ok(said)
 }

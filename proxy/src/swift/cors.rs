@@ -3,7 +3,8 @@
 use http::{HeaderMap, Method, StatusCode};
 
 use super::reply::{Answer, Refused, Reply, put, refuse};
-use super::request::{Container, SwiftRequest};
+use super::request::SwiftRequest;
+use crate::rules::settings::Container;
 
 const ALLOW: &str = "x-container-meta-access-control-allow-origin";
 const EXPOSE: &str = "x-container-meta-access-control-expose-headers";

@@ -12,7 +12,8 @@ use store::{
 };
 
 use super::reply::{Refused, from_store};
-use super::request::{Container, SwiftRequest};
+use super::request::SwiftRequest;
+use crate::rules::settings::Container;
 
 /// Who made such a marker: no user's project.
 const OWNER: &str = ":swift";

@@ -24,12 +24,12 @@ use super::routes::{self, Level};
 use super::tempurl::{self, Signed};
 use super::work::Work;
 use super::{
-    SwiftOptions, account, auditing, authorize, bulk, change, container, copy, cors, expiry, extract, formpost, info,
+    SwiftOptions, account, auditing, authorize, bulk, change, container, copy, cors, extract, formpost, info,
     put as objects, quota, ratelimit, read, remap, slo, staticweb, sync, versions,
 };
 use crate::host::Domains;
-use crate::reached;
-use crate::weight;
+use crate::rules::expiry;
+use crate::{reached, weight};
 
 /// Old clients ask for it, and look whether it is granted.
 const KEEP_ALIVE: &str = "keep-alive";

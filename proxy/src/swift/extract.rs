@@ -166,7 +166,7 @@ async fn store_file(
     containers: &mut HashMap<String, Option<StatusCode>>,
 ) -> Result<(), Refused> {
     make_container(request, path.container(), containers).await?;
-    let kept = ["x-delete-at", "x-delete-after", "x-detect-content-type"];
+    let kept = [store::DELETE_AT, "x-delete-after", "x-detect-content-type"];
     let mut headers: HeaderMap = request
         .headers
         .iter()

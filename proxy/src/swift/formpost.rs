@@ -18,12 +18,13 @@ use tokio::sync::Mutex;
 
 use super::auditing;
 use super::multipart_form::{Field, Form};
-use super::path::{Path, quote, unquote};
+use super::path::{Path, quote};
 use super::put::{self, Target};
 use super::reply::{Answer, Refused, Reply, TEXT, from_store, refuse_with};
 use super::request::{Query, SwiftRequest};
 use super::tempurl::{NO_SHA1, Signature, signer};
 use crate::form_head::boundary;
+use crate::object_text::unquote;
 
 /// The longest field that is no file, in bytes.
 const FIELD_BYTES_MAX: usize = 8192;

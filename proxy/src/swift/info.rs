@@ -4,10 +4,10 @@ use http::StatusCode;
 use serde_json::{Value, json};
 use store::{PARTS_MAX, Store};
 
-use super::SwiftOptions;
 use super::reply::{JSON, Reply};
 use super::sync::Realms;
-use super::{bulk, extract, heartbeat, large, limits, policies, read, slo, tempurl};
+use super::{SwiftOptions, bulk, extract, heartbeat, limits, policies, slo, tempurl};
+use crate::rules::{indirect, manifest, metadata_limits};
 use crate::s3::{deletes, list};
 
 /// The document.
@@ -26,10 +26,10 @@ pub(crate) fn document(options: &SwiftOptions, store: &Store, body_bytes_max: u6
             "max_container_name_length": limits::CONTAINER_NAME_MAX,
             "max_file_size": body_bytes_max,
             "max_header_size": limits::HEADER_MAX,
-            "max_meta_count": limits::META_COUNT_MAX,
-            "max_meta_name_length": limits::META_NAME_MAX,
-            "max_meta_overall_size": limits::META_OVERALL_MAX,
-            "max_meta_value_length": limits::META_VALUE_MAX,
+            "max_meta_count": metadata_limits::META_COUNT_MAX,
+            "max_meta_name_length": metadata_limits::META_NAME_MAX,
+            "max_meta_overall_size": metadata_limits::META_OVERALL_MAX,
+            "max_meta_value_length": metadata_limits::META_VALUE_MAX,
             "max_object_name_length": limits::OBJECT_NAME_MAX,
             "policies": policies::told(&store.policies(), &options.policy),
             "strict_cors_mode": true,
@@ -44,7 +44,7 @@ pub(crate) fn document(options: &SwiftOptions, store: &Store, body_bytes_max: u6
         "container_quotas": {},
         "container_sync": Realms(&options.sync).told(),
         "crossdomain": {},
-        "dlo": { "max_segments": large::DYNAMIC_SEGMENTS_MAX },
+        "dlo": { "max_segments": manifest::DYNAMIC_SEGMENTS_MAX },
         "formpost": { "allowed_digests": tempurl::DIGESTS },
         "object_versioning": {},
         "s3api": {
@@ -61,11 +61,11 @@ pub(crate) fn document(options: &SwiftOptions, store: &Store, body_bytes_max: u6
             "max_manifest_segments": slo::SEGMENTS_MAX,
             "max_manifest_size": slo::MANIFEST_BYTES_MAX,
             "min_segment_size": 1,
-            "max_nested": large::SUB_DEPTH_MAX,
+            "max_nested": manifest::SUB_DEPTH_MAX,
             "yield_frequency": heartbeat::BEAT.as_secs(),
         },
         "staticweb": {},
-        "symlink": { "symloop_max": read::LINKS_MAX, "static_links": true },
+        "symlink": { "symloop_max": indirect::LINKS_MAX, "static_links": true },
         "tempurl": {
             "methods": tempurl::METHODS,
             "allowed_digests": tempurl::DIGESTS,

@@ -11,13 +11,12 @@
 //! ```
 //! An account is a project's (`AUTH_<project id>`), a container one of its buckets, an object a key: the same ones as over
 //! S3. Containers take no global name. What only Swift knows of an object stands beside its standard headers
-//! ([`attributes`]), of a container in a document of its bucket, of an account in a record ([`settings`]).
+//! ([`attributes`]), of a container in a document of its bucket, of an account in a record (`rules::settings`).
 //!
 //! Knows: Swift's protocol. Must not know: how tokens are made, where bytes lie.
 
 mod account;
 mod acl;
-pub(crate) mod archive;
 mod attributes;
 mod auditing;
 mod authorize;
@@ -32,7 +31,6 @@ mod copy;
 mod cors;
 mod covers;
 mod edge;
-pub(crate) mod expiry;
 mod extract;
 mod format;
 mod formpost;
@@ -43,7 +41,6 @@ mod limits;
 mod listing;
 mod multipart_form;
 mod objects;
-pub(crate) mod over_s3;
 mod path;
 mod pax;
 mod policies;
@@ -57,8 +54,6 @@ mod remap;
 mod reply;
 mod request;
 mod routes;
-mod segments;
-mod settings;
 mod slo;
 mod sparse;
 mod staticweb;
@@ -70,17 +65,16 @@ mod timestamp;
 mod v1;
 mod versions;
 mod work;
-pub(crate) mod writing;
 
 use std::time::Duration;
 
 use http_server::AdmissionOptions;
 use serde::{Deserialize, Serialize};
 
+use crate::rules::expiry;
+
 pub use edge::{ResponseBody, SwiftBody, SwiftEdge};
-pub use expiry::end_expired;
 pub use formpost::FORM_FIELDS;
-pub use quota::project_quotas;
 pub use ratelimit::RateLimits;
 pub use routes::{Level, ROUTES, Route};
 pub use sync::{SyncOptions, SyncRealm};
@@ -127,9 +121,9 @@ impl Default for SwiftOptions {
             domains: Vec::new(),
             v1: None,
             read_only: false,
-            deadline: Duration::from_secs(20),
+            deadline: expiry::DEADLINE,
             body_idle: Duration::from_secs(30),
-            sweep_every: Duration::from_secs(30),
+            sweep_every: expiry::SWEEP_EVERY,
             rate_limits: RateLimits::default(),
             sync: SyncOptions::default(),
             admission: AdmissionOptions::default(),

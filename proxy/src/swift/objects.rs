@@ -7,15 +7,17 @@ use futures::StreamExt;
 use serde_json::json;
 use store::{Key, ListObjects, ObjectRow, VersionSelector};
 
-use super::attributes::{
-    LINK, LINK_ACCOUNT, LINK_BYTES, LINK_ETAG, LINK_SLO_ETAG, SLO_ETAG, attribute, etag_text, told_size,
-};
-use super::large::SEGMENTS_PAGE;
+use super::attributes::etag_text;
 use super::limits::LISTING_MAX;
 use super::listing::{Entry, ObjectEntry, Page};
 use super::path::quote;
 use super::reply::{Refused, from_store};
-use super::request::{Container, SwiftRequest};
+use super::request::SwiftRequest;
+use crate::rules::attributes::{
+    LINK, LINK_ACCOUNT, LINK_BYTES, LINK_ETAG, LINK_SLO_ETAG, SLO_ETAG, attribute, told_size,
+};
+use crate::rules::manifest::SEGMENTS_PAGE;
+use crate::rules::settings::Container;
 
 /// Directory objects looked at at once, for `path=`.
 const LOOKS_AT_ONCE: usize = 16;

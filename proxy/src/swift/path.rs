@@ -8,9 +8,10 @@
 
 use http::StatusCode;
 use identity::policy::is_service_project;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::reply::{Refused, Wrong, bad_request, not_found, refuse_with};
+use crate::object_text::unquote;
 
 /// An account, a container or an object, names decoded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,11 +32,6 @@ const KEPT: &AsciiSet = &NON_ALPHANUMERIC
 /// Percent-encodes all but slashes and unreserved characters.
 pub(crate) fn quote(text: &str) -> String {
     utf8_percent_encode(text, KEPT).to_string()
-}
-
-/// Percent-decodes; `%` without two hex digits stays as it is, as in Python's `unquote`. `None`: not UTF-8.
-pub(crate) fn unquote(text: &str) -> Option<String> {
-    percent_decode_str(text).decode_utf8().ok().map(Into::into)
 }
 
 /// Whether an account is a service's own.
@@ -127,17 +123,10 @@ fn decode(raw: &str) -> Result<String, Refused> {
     unquote(raw).filter(|path| !path.contains('\0')).ok_or_else(invalid)
 }
 
-/// Splits `container/object`, as headers name objects; both are percent-encoded.
-pub(crate) fn container_and_object(text: &str) -> Option<(String, String)> {
-    let text = unquote(text)?;
-    let (container, object) = text.trim_start_matches('/').split_once('/')?;
-    (!container.is_empty() && !object.is_empty() && !text.contains('\0'))
-        .then(|| (container.to_owned(), object.to_owned()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::object_text::container_and_object;
 
     fn names(raw: &str) -> Result<(String, String, String), u16> {
         let path = Path::parse(raw).map_err(|refused| refused.status.as_u16())?;

@@ -6,13 +6,14 @@ use http::StatusCode;
 use store::{Body, Condition, Digests, Finished, PutObject, PutOutcome, Rejected, StoreError};
 
 use super::attributes::{ObjectHeaders, etag_text, version_text};
-use super::conditions;
 use super::limits::OBJECT_NAME_MAX;
 use super::reply::{Answer, Refused, Reply, bad_request, from_store, not_found, refuse, refuse_with};
-use super::request::{Container, SwiftRequest};
-use super::timestamp::{http_date, seconds};
-use super::writing::Writing;
-use super::{quota, symlink};
+use super::request::SwiftRequest;
+use super::timestamp::http_date;
+use super::{conditions, quota, symlink};
+use crate::object_text::seconds;
+use crate::rules::settings::Container;
+use crate::rules::writing::Writing;
 
 /// Where an object is written, and what is said about it.
 pub(crate) struct Target {

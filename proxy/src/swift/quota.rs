@@ -1,10 +1,6 @@
-//! Quotas of containers and accounts: how they are set, and how the store and its shards learn of them, which hold every
-//! API to them.
+//! Swift's side of [`crate::rules::quota`]: its headers and errors, and the migration of settings made by earlier releases.
 //!
 //! ```text
-//! container   its settings -> the bucket's document "quota", which its shard reads with each write
-//! account     its settings, which the store reads before each body
-//!
 //! table "swift-upgrades", key "container-settings": everybody was told what had been set before somebody asked
 //! ```
 
@@ -13,40 +9,24 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::StatusCode;
 use identity::policy::Action;
-use store::{
-    Bucket, BucketState, Policy, ProjectQuotas, Quota, QuotaScope, RecordCondition, RequestContext, RequestId, Store,
-    StoreError,
-};
+use store::{Bucket, BucketState, Policy, Quota, RecordCondition, RequestContext, RequestId, Store, StoreError};
 
-use super::archive;
 use super::authorize::granted;
 use super::context::Swift;
 use super::reply::{Refused, bad_request, from_store, over_quota, refuse};
-use super::request::{Container, SwiftRequest};
-use super::settings::{self, Changes, Settings};
-
-/// The container's limit of bytes.
-pub(crate) const CONTAINER_BYTES: &str = "x-container-meta-quota-bytes";
-/// The container's limit of objects.
-pub(crate) const CONTAINER_COUNT: &str = "x-container-meta-quota-count";
-/// The account's limit of bytes, as it is kept, and under the name that old clients know.
-const ACCOUNT_BYTES: &str = "x-account-quota-bytes";
-const ACCOUNT_BYTES_OLD: &str = "x-account-meta-quota-bytes";
-/// The account's limit of objects.
-const ACCOUNT_COUNT: &str = "x-account-quota-count";
+use super::request::SwiftRequest;
+use crate::rules::archive;
+use crate::rules::quota::{
+    ACCOUNT_BYTES, ACCOUNT_BYTES_OLD, ACCOUNT_COUNT, CONTAINER_BYTES, CONTAINER_COUNT, add_account_changes,
+    of_container, of_policy, tell_shard,
+};
+use crate::rules::settings::{Changes, Container, Settings};
 
 const UPGRADES: &str = "swift-upgrades";
 const TOLD: &str = "container-settings";
 /// Buckets looked at in one round.
 const BUCKETS_PAGE: usize = 1000;
 const BUCKETS_AT_ONCE: usize = 8;
-/// How often a shard is told anew because another change came first.
-const ATTEMPTS: usize = 16;
-
-/// The limit of one storage policy.
-fn of_policy(name: &str, policy: &str) -> String {
-    format!("{name}-policy-{}", policy.to_lowercase())
-}
 
 /// What an account tells under the old name.
 pub(crate) fn old_name(settings: &Settings) -> Option<(&'static str, &str)> {
@@ -82,10 +62,7 @@ pub(crate) fn check_account_change(request: &SwiftRequest, changes: &mut Changes
     if quotas.iter().any(|(_, value)| value.as_deref().is_some_and(bad)) {
         return Err(bad_request("Invalid quota"));
     }
-    if quotas.iter().any(|(name, _)| name == ACCOUNT_BYTES) {
-        changes.push((ACCOUNT_BYTES_OLD.to_owned(), None));
-    }
-    changes.extend(quotas);
+    add_account_changes(changes, quotas);
     Ok(())
 }
 
@@ -119,46 +96,6 @@ pub(crate) fn check_container_change(changes: &Changes) -> Result<(), Refused> {
     Ok(())
 }
 
-/// What a container's settings limit.
-pub(crate) fn of_container(settings: &Settings) -> Quota {
-    Quota {
-        bytes: settings.number(CONTAINER_BYTES),
-        objects: settings.number(CONTAINER_COUNT),
-    }
-}
-
-/// What an account's settings limit: in all containers, or in those under a policy.
-fn of_account(settings: &Settings, policy: Option<&str>) -> Quota {
-    match policy {
-        None => Quota {
-            bytes: settings.number(ACCOUNT_BYTES).or(settings.number(ACCOUNT_BYTES_OLD)),
-            objects: settings.number(ACCOUNT_COUNT),
-        },
-        Some(policy) => Quota {
-            bytes: settings.number(&of_policy(ACCOUNT_BYTES, policy)),
-            objects: settings.number(&of_policy(ACCOUNT_COUNT, policy)),
-        },
-    }
-}
-
-/// Where the store learns what accounts may hold; `policy` is the name of the default storage policy. Every process that
-/// takes objects needs it, whichever API it serves.
-#[must_use]
-pub fn project_quotas(policy: &str) -> ProjectQuotas {
-    let policy = policy.to_owned();
-    ProjectQuotas {
-        table: settings::ACCOUNTS,
-        read: Arc::new(move |record, scope| {
-            let policy = match scope {
-                QuotaScope::Project => None,
-                QuotaScope::FirstPolicy => Some(policy.as_str()),
-                QuotaScope::Policy(name) => Some(name),
-            };
-            Settings::decode(record).map_or(Quota::NOTHING, |settings| of_account(&settings, policy))
-        }),
-    }
-}
-
 /// Refuses an object of `bytes` that would exceed its container's quota; answers how many bytes there is room for. The
 /// container's shard decides it again with the write, and the store knows the account's quota.
 pub(crate) async fn check_put(request: &SwiftRequest, container: &Container, bytes: u64) -> Result<u64, Refused> {
@@ -188,46 +125,6 @@ async fn exists(request: &SwiftRequest, container: &Container) -> Result<bool, R
         Err(error) if error.class() == store::Class::Absent => Ok(false),
         Err(error) => Err(from_store(error)),
     }
-}
-
-/// Tells a container's shard of a change of its settings, if it is about what the container may hold. Until shards keep
-/// quotas an older process may change the settings alone; then all are told at once. Where nobody says whether they do, the
-/// shard is told too: nobody would tell it later.
-pub(crate) async fn follow(
-    store: &Store,
-    cx: &RequestContext,
-    bucket: &Bucket,
-    changes: &Changes,
-) -> Result<(), StoreError> {
-    let limits = [CONTAINER_BYTES, CONTAINER_COUNT];
-    let is_about_them = changes.iter().any(|(name, _)| limits.contains(&name.as_str()));
-    if !is_about_them || store.keeps_quotas(cx).await == Ok(false) {
-        return Ok(());
-    }
-    tell_shard(store, cx, bucket).await
-}
-
-/// Tells a container's shard what its settings limit. It ends with a look that shows both to agree, so that of two changes
-/// at once the later one stays.
-async fn tell_shard(store: &Store, cx: &RequestContext, bucket: &Bucket) -> Result<(), StoreError> {
-    for _ in 0..ATTEMPTS {
-        let (config, _) = store.bucket_state(cx, bucket).await?;
-        let Ok(settings) = Settings::of_container(&config) else {
-            return Ok(());
-        };
-        let (told, wanted) = (config.documents.get(Quota::DOCUMENT), of_container(&settings).encode());
-        if told == wanted.as_ref() {
-            return Ok(());
-        }
-        match store
-            .swap_document(cx, bucket, Quota::DOCUMENT, told.cloned(), wanted)
-            .await
-        {
-            Ok(()) | Err(StoreError::PreconditionFailed) => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Err(StoreError::BucketBusy)
 }
 
 /// Tells all shards what containers were limited to before shards held anybody to it, and other APIs which projects archive:

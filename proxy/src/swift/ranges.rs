@@ -12,10 +12,10 @@ use futures::StreamExt;
 use http_server::{ByteRange, content_range, if_range};
 use store::{BodyStream, ObjectRow};
 
-use super::large::dated_ms;
 use super::read::Bytes as Content;
 use super::request::SwiftRequest;
 use super::timestamp::http_date;
+use crate::rules::manifest::dated_ms;
 
 /// More ranges than this are refused.
 const RANGES_MAX: usize = 50;

@@ -6,20 +6,20 @@ use std::sync::Arc;
 use futures::{FutureExt, StreamExt};
 use http::{HeaderMap, Method, StatusCode};
 use http_server::content_range;
-use store::{BodyStream, ObjectReader, ObjectRow, VersionSelector};
+use store::{BodyStream, ObjectReader, VersionSelector};
 
-use super::attributes::{
-    self, LINK, LINK_ACCOUNT, LINK_ETAG, SLO, attribute, etag_text, has_expired, version_selector, version_text,
-};
+use super::attributes::{self, etag_text, version_selector, version_text};
 use super::conditions;
 use super::large::{self, Large, Part};
-use super::path::{Path, container_and_object, is_of_service};
+use super::path::{Path, is_of_service};
 use super::ranges::{self, Wanted};
 use super::reply::{Answer, Content, Refused, Reply, TEXT, from_store, not_found, put, refuse, refuse_with};
 use super::request::{Query, SwiftRequest};
-
-/// So many links are followed one after the other.
-pub(crate) const LINKS_MAX: usize = 2;
+use crate::object_text::container_and_object;
+use crate::rules::archive::DELETED_TYPE;
+use crate::rules::attributes::{LINK, LINK_ACCOUNT, LINK_ETAG, SLO, attribute, link_etag};
+use crate::rules::expiry::has_expired;
+use crate::rules::indirect::LINKS_MAX;
 
 /// An object found at the end of its links.
 pub(crate) struct Seen {
@@ -66,7 +66,7 @@ fn absent(error: store::StoreError, version: Option<&str>) -> Refused {
         store::StoreError::DeleteMarker { seq, null, .. } if version.is_some() => {
             let mut refused = not_found();
             refused.set("x-object-version-id", version_text(seq, null));
-            refused.set("content-type", super::versions::DELETED_TYPE);
+            refused.set("content-type", DELETED_TYPE);
             refused
         }
         other => from_store(other),
@@ -137,16 +137,6 @@ async fn enter(request: &Arc<SwiftRequest>, expected: Option<&str>, links: usize
         }
     }
     follow(request, links).await
-}
-
-/// The tag by which a static link knows its target: of a manifest the manifest's own, of a static link that of its target.
-pub(crate) fn link_etag(row: &ObjectRow) -> String {
-    attribute(row, LINK_ETAG).map_or_else(|| etag_text(&row.etag), str::to_owned)
-}
-
-/// The tag of a static large object, or of a plain one.
-pub(crate) fn told_etag(row: &ObjectRow) -> String {
-    attribute(row, attributes::SLO_ETAG).map_or_else(|| etag_text(&row.etag), str::to_owned)
 }
 
 /// Where an answer's bytes lie: behind links, or as one of several versions. `None`: where the request says.

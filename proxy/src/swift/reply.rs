@@ -5,6 +5,10 @@ use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use store::{BodyStream, StoreError};
 
+use crate::rules::archive;
+use crate::rules::manifest::{ManifestError, SEGMENT_FAILED};
+use crate::rules::settings::SettingsError;
+
 /// An answer: its head, and where its bytes come from.
 pub(crate) struct Reply {
     pub(crate) status: StatusCode,
@@ -112,6 +116,35 @@ impl From<Wrong> for Refused {
     }
 }
 
+impl From<archive::Fault> for Refused {
+    fn from(fault: archive::Fault) -> Self {
+        match fault {
+            archive::Fault::NoArchive => refuse_with(StatusCode::PRECONDITION_FAILED, archive::Fault::NO_ARCHIVE),
+            archive::Fault::Store(error) => from_store(error),
+        }
+    }
+}
+
+impl From<SettingsError> for Refused {
+    fn from(error: SettingsError) -> Self {
+        match error {
+            SettingsError::Unreadable => refuse(StatusCode::INTERNAL_SERVER_ERROR),
+            SettingsError::OverLimit(why) => bad_request(why),
+            SettingsError::Contended => refuse(StatusCode::CONFLICT),
+            SettingsError::Store(error) => from_store(error),
+        }
+    }
+}
+
+impl From<ManifestError> for Refused {
+    fn from(error: ManifestError) -> Self {
+        match error {
+            ManifestError::Damaged => refuse(StatusCode::CONFLICT),
+            ManifestError::Store(error) => from_store(error),
+        }
+    }
+}
+
 /// 400 with a reason.
 pub(crate) fn bad_request(why: impl Into<String>) -> Refused {
     refuse_with(StatusCode::BAD_REQUEST, why)
@@ -195,8 +228,6 @@ fn body_failed(code: &str) -> Refused {
 pub(crate) const STALLED: &str = "stalled";
 /// The body is longer than it may be.
 pub(crate) const TOO_LARGE: &str = "too-large";
-/// A segment of a large object could not be read.
-pub(crate) const SEGMENT_FAILED: &str = "segment-failed";
 /// The client's connection ended within the body.
 pub(crate) const BROKEN: &str = "broken";
 

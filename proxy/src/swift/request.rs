@@ -11,7 +11,7 @@ use http::header::REFERER;
 use http::{HeaderMap, Method, StatusCode};
 use http_server::{Known, Stalled};
 use percent_encoding::percent_decode_str;
-use store::{BodyError, Bucket, BucketConfig, RequestContext, RequestId, Share, StoreError, Totals};
+use store::{BodyError, RequestContext, RequestId, Share, StoreError};
 use tokio::sync::OnceCell;
 
 use super::context::Swift;
@@ -19,12 +19,12 @@ use super::path::Path;
 use super::principal::{AccountAccess, Principal};
 use super::remap::Asked;
 use super::reply::{BROKEN, Refused, STALLED, TOO_LARGE, bad_request, from_store, not_found, refuse};
-use super::settings::Settings;
 use super::sync::Elsewhere;
 use super::tempurl::Scope;
 use super::work::Work;
 use super::{auditing, authorize};
 use crate::reached;
+use crate::rules::settings::{Container, Settings};
 
 /// The bytes of a request as they arrive.
 pub(crate) type Incoming = Pin<Box<dyn http_body::Body<Data = Bytes, Error = AnyError> + Send>>;
@@ -127,15 +127,6 @@ impl Ticket {
         let digits = self.id.to_string();
         format!("tx{}-{:010x}", &digits[11..], self.id.made_ms() / 1000)
     }
-}
-
-/// A container, and what its shard keeps with it.
-#[derive(Clone, Debug)]
-pub(crate) struct Container {
-    pub(crate) bucket: Bucket,
-    pub(crate) config: BucketConfig,
-    pub(crate) totals: Totals,
-    pub(crate) settings: Settings,
 }
 
 /// One request.

@@ -14,16 +14,18 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use store::{Body, PutObject};
 
-use super::attributes::{SLO, SLO_ETAG, SLO_PARTS, SLO_SIZE, attribute, etag_text};
+use super::attributes::etag_text;
 use super::format::Format;
 use super::heartbeat;
-use super::large::{self, Entry};
 use super::path::{Path, quote};
 use super::put::{self, Target};
 use super::read::{self, Seen};
 use super::reply::{Answer, Content, JSON, Refused, Reply, TEXT, bad_request, explanation, refuse, refuse_with};
 use super::request::{Query, SwiftRequest};
 use super::timestamp::iso;
+use crate::object_text::container_and_object;
+use crate::rules::attributes::{SLO, SLO_ETAG, SLO_PARTS, SLO_SIZE, attribute, told_etag, told_size};
+use crate::rules::manifest::{self, Entry};
 
 /// The longest manifest a client may send, in bytes.
 pub(crate) const MANIFEST_BYTES_MAX: usize = 8 << 20;
@@ -204,8 +206,7 @@ pub(crate) async fn put_synced(request: &Arc<SwiftRequest>) -> Answer {
     }
     let entries: Vec<Entry> =
         serde_json::from_slice(&body).map_err(|_| bad_request("Manifest must be valid JSON.\n"))?;
-    let stands =
-        |entry: &Entry| entry.data.is_some() || super::path::container_and_object(&quote(&entry.name)).is_some();
+    let stands = |entry: &Entry| entry.data.is_some() || container_and_object(&quote(&entry.name)).is_some();
     let objects = entries.iter().filter(|entry| entry.data.is_none()).count();
     if entries.is_empty() || objects > SEGMENTS_MAX || !entries.iter().all(stands) {
         return Err(bad_request("The manifest is not a valid list of segments.\n"));
@@ -345,7 +346,7 @@ fn line_of(line: Value) -> Result<Line, String> {
 /// A manifest that goes to another account names segments of that account.
 pub(crate) async fn check_elsewhere(target: &Arc<SwiftRequest>, seen: &Seen) -> Result<(), Refused> {
     let mut lines = Vec::new();
-    for entry in large::entries(seen.reader.clone(), &target.memory).await? {
+    for entry in manifest::entries(seen.reader.clone(), &target.memory).await? {
         if let Some((container, object)) = entry.name.trim_start_matches('/').split_once('/') {
             lines.push(Line::Object {
                 path: entry.name.clone(),
@@ -445,8 +446,8 @@ async fn look(request: &Arc<SwiftRequest>, container: &str, object: &str) -> Res
     let seen = read::find(&inner).await?;
     let row = &seen.reader.head.object;
     Ok(SegmentState {
-        hash: read::told_etag(row),
-        bytes: super::attributes::told_size(row),
+        hash: told_etag(row),
+        bytes: told_size(row),
         content_type: attribute(row, "content-type").unwrap_or_default().to_owned(),
         modified_ms: row.modified_ms,
         sub_slo: attribute(row, SLO).is_some(),
@@ -534,7 +535,7 @@ pub(crate) async fn show_manifest(request: &Arc<SwiftRequest>, seen: &Seen) -> A
     let row = &seen.reader.head.object;
     let mut reply = Reply::new(StatusCode::OK);
     super::attributes::describe(row, seen.reader.head.versioned, &mut reply.headers);
-    let entries = large::entries(seen.reader.clone(), &request.memory).await?;
+    let entries = manifest::entries(seen.reader.clone(), &request.memory).await?;
     let text = if request.query.get("format") == Some("raw") {
         Value::Array(entries.iter().map(raw).collect()).to_string()
     } else {
@@ -576,7 +577,7 @@ pub(crate) async fn delete(request: &Arc<SwiftRequest>) -> Answer {
     let mut open = vec![seen];
     while let Some(seen) = open.pop() {
         if attribute(&seen.reader.head.object, SLO).is_some() {
-            for entry in large::entries(seen.reader.clone(), &request.memory).await? {
+            for entry in manifest::entries(seen.reader.clone(), &request.memory).await? {
                 let Some((container, object)) = entry.name.trim_start_matches('/').split_once('/') else {
                     continue;
                 };

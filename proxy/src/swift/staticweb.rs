@@ -6,12 +6,13 @@ use std::sync::Arc;
 use http::{HeaderMap, Method, StatusCode};
 
 use super::listing::{Entry, Page, escape};
-use super::objects;
 use super::path::{Path, quote};
-use super::read;
 use super::reply::{Answer, Content, Refused, Reply, not_found, refuse};
-use super::request::{Container, Query, SwiftRequest, is_true};
+use super::request::{Query, SwiftRequest, is_true};
 use super::timestamp::http_date;
+use super::{objects, read};
+use crate::object_text::unquote;
+use crate::rules::settings::Container;
 
 const INDEX: &str = "x-container-meta-web-index";
 const ERROR: &str = "x-container-meta-web-error";
@@ -172,7 +173,7 @@ async fn listing(request: &Arc<SwiftRequest>, container: &Arc<Container>, prefix
 }
 
 fn html(request: &SwiftRequest, container: &Container, prefix: &str, entries: &[Entry]) -> String {
-    let path = super::path::unquote(&request.raw_path).unwrap_or_else(|| request.raw_path.clone());
+    let path = unquote(&request.raw_path).unwrap_or_else(|| request.raw_path.clone());
     let label = match container.settings.get(LISTINGS_LABEL) {
         Some(label) => format!("{label}/{prefix}"),
         None => path,

@@ -5,13 +5,15 @@ use std::sync::Arc;
 use http::{HeaderMap, Method, StatusCode};
 use store::ObjectRow;
 
-use super::attributes::{
-    LINK, LINK_ACCOUNT, LINK_BYTES, LINK_ETAG, LINK_SLO_ETAG, ObjectHeaders, SLO_ETAG, attribute, told_size,
-};
-use super::path::{Path, container_and_object, quote};
+use super::attributes::ObjectHeaders;
+use super::path::{Path, quote};
 use super::read;
 use super::reply::{Refused, bad_request, put, refuse_with};
 use super::request::{Query, SwiftRequest};
+use crate::object_text::container_and_object;
+use crate::rules::attributes::{
+    DLO, LINK, LINK_ACCOUNT, LINK_BYTES, LINK_ETAG, LINK_SLO_ETAG, SLO_ETAG, attribute, link_etag, told_size,
+};
 
 /// The headers that make a link and tell of it, and where they are kept.
 const HEADERS: [(&str, &str); 4] = [
@@ -47,7 +49,7 @@ pub(crate) async fn read_headers(request: &Arc<SwiftRequest>, said: &mut ObjectH
     if request.content_length().is_some_and(|length| length > 0) {
         return Err(bad_request("Symlink requests require a zero byte body"));
     }
-    if said.get(super::attributes::DLO).is_some() {
+    if said.get(DLO).is_some() {
         return Err(bad_request("A link cannot be a manifest"));
     }
     let account = request
@@ -106,7 +108,7 @@ async fn check_target(
         Err(refused) => return Err(refused),
     };
     let row = &seen.reader.head.object;
-    let now = read::link_etag(row);
+    let now = link_etag(row);
     if now != etag {
         let why = format!("Object Etag '{now}' does not match X-Symlink-Target-Etag header '{etag}'");
         return Err(refuse_with(StatusCode::CONFLICT, why));

@@ -16,11 +16,12 @@ use hmac::{Hmac, KeyInit, Mac};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use sha2::{Sha256, Sha512};
 
-use super::path::{Path, quote, unquote};
+use super::path::{Path, quote};
 use super::reply::{Refused, Reply, TEXT, bad_request, put};
 use super::request::{Query, SwiftRequest};
-use super::settings::Settings;
 use super::timestamp::{http_date, parse_seconds_or_iso};
+use crate::object_text::unquote;
+use crate::rules::settings::Settings;
 
 /// The digests accepted.
 pub(crate) const DIGESTS: [&str; 2] = ["sha256", "sha512"];

@@ -3,11 +3,6 @@
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-/// `1400000000.12300`: seconds with five decimals.
-pub(crate) fn seconds(ms: u64) -> String {
-    format!("{}.{:05}", ms / 1000, ms % 1000 * 100)
-}
-
 /// `2014-05-13T16:53:20.123000`: what listings show.
 pub(crate) fn iso(ms: u64) -> String {
     let at = at(ms);
@@ -63,6 +58,7 @@ fn at(ms: u64) -> OffsetDateTime {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::object_text::seconds;
 
     #[test]
     fn times_are_written_as_swift_does() {

@@ -14,12 +14,11 @@ use super::limits::LISTING_MAX;
 use super::listing::{Entry, ObjectEntry, Page};
 use super::objects::object_line;
 use super::reply::{Answer, Refused, Reply, bad_request, from_store, refuse};
-use super::request::{Container, SwiftRequest};
+use super::request::SwiftRequest;
 use super::timestamp::http_date;
-use super::writing::Writing;
-
-/// The type under which a deletion is listed.
-pub(crate) const DELETED_TYPE: &str = "application/x-deleted;swift_versions_deleted=1";
+use crate::rules::archive::DELETED_TYPE;
+use crate::rules::settings::Container;
+use crate::rules::writing::Writing;
 
 /// Versions are told in JSON only: 406 to who asks for something else.
 pub(crate) fn format(request: &SwiftRequest) -> Result<Format, Refused> {

@@ -10,12 +10,13 @@
 
 use http::{HeaderMap, Method, StatusCode};
 
-use super::path::{self, Path, container_and_object};
+use super::path::{self, Path};
 use super::reply::Wrong;
 use super::request::Query;
 use super::routes::{self, Level};
 use super::tempurl;
 use crate::form_head;
+use crate::object_text::container_and_object;
 
 /// Parameters that make another request of the same method and path.
 pub const DECIDING: [&str; 7] = [

@@ -40,7 +40,7 @@ impl Edge {
     pub(crate) async fn start_with(setup: Setup) -> Self {
         let mut shape = Shape::default();
         shape.options.chunk_bytes = 64 << 10;
-        shape.options.project_quotas = Some(proxy::swift::project_quotas("Policy-0"));
+        shape.options.project_quotas = Some(proxy::rules::quota::project_quotas("Policy-0"));
         let cluster = Cluster::new(shape);
         cluster.clock.set_ms(SystemClock.now_ms());
         let keys = StaticKeys::default()

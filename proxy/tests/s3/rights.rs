@@ -245,7 +245,13 @@ async fn walk(signature: Signature, secrets: &[&str]) {
 #[test]
 fn sec_1_the_walk_says_all_that_is_read() {
     let words = words("v", "u");
-    let places = ["src/s3", "src/reached.rs", "src/weight.rs", "../lib/http-server/src"];
+    let places = [
+        "src/s3",
+        "src/rules/expiry.rs",
+        "src/reached.rs",
+        "src/weight.rs",
+        "../lib/http-server/src",
+    ];
     assert_eq!(unsaid_headers(&places, &words), Vec::<String>::new());
     let manifest = include_str!("../../../Cargo.toml");
     assert!(manifest.contains(S3S), "which headers does this version of s3s read?");

@@ -288,7 +288,13 @@ fn sec_1_the_walk_says_all_that_is_read() {
         .filter(|name| !said(name))
         .collect();
     assert_eq!(unsaid, Vec::<&&str>::new());
-    let places = ["src/swift", "src/reached.rs", "src/weight.rs", "../lib/http-server/src"];
+    let places = [
+        "src/swift",
+        "src/rules",
+        "src/reached.rs",
+        "src/weight.rs",
+        "../lib/http-server/src",
+    ];
     assert_eq!(unsaid_headers(&places, &words), Vec::<String>::new());
 }
 

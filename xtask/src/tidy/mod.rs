@@ -2,6 +2,7 @@
 
 mod dependencies;
 mod files;
+mod imports;
 mod links;
 mod promises;
 mod workspace;
@@ -38,6 +39,7 @@ fn complaints() -> anyhow::Result<Vec<String>> {
     let tree = tree()?;
     let mut complaints = files::check(&tree);
     complaints.extend(dependencies::check(&tree)?);
+    complaints.extend(imports::check(&tree));
     complaints.extend(workspace::check(&tree)?);
     complaints.extend(promises::check(&tree));
     complaints.extend(links::check(&tree));

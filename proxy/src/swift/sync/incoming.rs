@@ -12,7 +12,7 @@ use subtle::ConstantTimeEq;
 
 use super::KEY;
 use super::realms::{Realms, Signed};
-use crate::swift::archive::{Archived, Fault};
+use crate::rules::archive::{Archived, Fault};
 use crate::swift::attributes::{self, etag_text};
 use crate::swift::reply::{Answer, Refused, Reply, TEXT, bad_request, not_found, refuse};
 use crate::swift::request::SwiftRequest;

@@ -17,7 +17,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha1::Sha1;
 
-use crate::swift::path::{is_of_service, unquote};
+use crate::object_text::unquote;
+use crate::swift::path::is_of_service;
 
 /// A set of clusters that let their containers be synced with each other.
 #[derive(Clone)]

@@ -14,9 +14,9 @@ use serde::{Deserialize, Serialize};
 use store::{Bucket, BucketConfig, BucketId, Record, RecordCondition, RequestContext, ShardId, StoreError};
 
 use super::{KEY, TO};
+use crate::rules::settings::{Changes, Settings};
 use crate::swift::context::Swift;
 use crate::swift::reply::{Refused, from_store, refuse, refuse_with};
-use crate::swift::settings::{Changes, Settings};
 
 /// The table of records.
 pub(super) const TABLE: &str = "swift-sync";

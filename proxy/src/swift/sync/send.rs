@@ -6,12 +6,14 @@ use store::{Bucket, Change, Class, ObjectReader, RequestContext, StoreError, Ver
 use super::KEY;
 use super::realms::{Destination, Realms, Signed};
 use super::sender::Sender;
-use crate::swift::attributes::{describe, etag_text, has_expired};
+use crate::object_text::seconds;
+use crate::rules::expiry::has_expired;
+use crate::swift::attributes::{describe, etag_text};
 use crate::swift::context::Swift;
 use crate::swift::path::quote;
 use crate::swift::reply::put;
 use crate::swift::symlink;
-use crate::swift::timestamp::{parse_milliseconds, seconds};
+use crate::swift::timestamp::parse_milliseconds;
 
 /// What describes an object to a reader and is nothing to a writer.
 const NOT_SENT: [&str; 3] = ["last-modified", "accept-ranges", "x-timestamp"];

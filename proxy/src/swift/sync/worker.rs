@@ -14,9 +14,9 @@ use super::record::{Synced, TABLE, UNUSED_MS};
 use super::send::{Errand, Failure, Sent};
 use super::sender::Sender;
 use super::{KEY, TO};
+use crate::rules::settings::Container;
 use crate::swift::context::Swift;
 use crate::swift::reply::Refused;
-use crate::swift::request::Container;
 
 /// Containers worked on at once.
 const CONTAINERS_AT_ONCE: usize = 4;

@@ -9,7 +9,8 @@ use bytes::{Buf, Bytes};
 use serde::{Deserialize, Serialize};
 use store::{ObjectRow, Share, StoreError};
 
-use super::attributes::{SLO_ETAG, SLO_SIZE, attribute, etag_text};
+use super::attributes::{SLO_ETAG, SLO_SIZE, attribute};
+use crate::object_text::etag_text;
 
 /// One piece of a large object.
 #[derive(Clone, Debug, PartialEq, Eq)]

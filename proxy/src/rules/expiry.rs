@@ -23,15 +23,17 @@ use identity::policy::EXPIRY_PROJECT as PROJECT;
 use md5::{Digest, Md5};
 use serde::{Deserialize, Serialize};
 use store::{
-    Attributes, Body, Bucket, Condition, ListObjects, PutObject, RequestContext, RequestId, Store, StoreError,
-    VersionSelector,
+    Attributes, Body, Bucket, Condition, DELETE_AT, ListObjects, ObjectRow, PutObject, RequestContext, RequestId,
+    Store, StoreError, VersionSelector,
 };
 
-/// When an object ends, in seconds: the name of the attribute, and of the header.
-pub(crate) const DELETE_AT: &str = "x-delete-at";
 /// The latest end, in seconds; anything later means this.
 const DELETE_AT_MAX: u64 = 9_999_999_999;
 
+/// The default pause between two sweeps.
+pub(crate) const SWEEP_EVERY: Duration = Duration::from_secs(30);
+/// How long one round of metadata may take by default.
+pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
 /// Notes looked at in one round.
 const PAGE: usize = 500;
 /// Deletions at once.
@@ -81,6 +83,12 @@ pub(crate) fn asked(headers: &HeaderMap, now_ms: u64) -> Result<Option<u64>, &'s
 pub(crate) fn end_of(attributes: &Attributes) -> Option<u64> {
     let end = attributes.iter().find(|(name, _)| name == DELETE_AT);
     end.and_then(|(_, at)| at.parse().ok())
+}
+
+/// Whether an object's time is over. It may be there until the sweeper comes.
+pub(crate) fn has_expired(row: &ObjectRow, now_ms: u64) -> bool {
+    let at = end_of(&row.attributes);
+    at.is_some_and(|at| at.saturating_mul(1000) <= now_ms)
 }
 
 /// Whoever looks for what has ended.
@@ -150,14 +158,13 @@ pub(crate) async fn sweep_forever(sweeper: Sweeper, every: Duration) {
 
 /// Removes what has ended, again and again, for a process that serves S3 alone; one that serves Swift does it anyway.
 pub fn end_expired(store: Store, clock: Arc<dyn WallClock>, dice: Arc<dyn Dice>) -> BoxFuture<'static, ()> {
-    let options = super::SwiftOptions::default();
     let sweeper = Sweeper {
         store,
         clock,
         dice,
-        deadline: options.deadline,
+        deadline: DEADLINE,
     };
-    Box::pin(sweep_forever(sweeper, options.sweep_every))
+    Box::pin(sweep_forever(sweeper, SWEEP_EVERY))
 }
 
 /// Removes what has ended by now; answers how many objects.

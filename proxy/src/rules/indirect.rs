@@ -1,6 +1,6 @@
 //! Large objects and links as the S3 edge reads them: put together from their segments, followed to their targets.
 //!
-//! The manifests are those of [`super::large`]. A reader over S3 acts in a project, so every segment and target in that
+//! The manifests are those of [`super::manifest`]. A reader over S3 acts in a project, so every segment and target in that
 //! project's account is its own to read, and none of another account is.
 
 use std::ops::Range;
@@ -8,21 +8,23 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
-use http::StatusCode;
 use md5::{Digest, Md5};
 use store::{
-    BodyStream, ETag, ListObjects, ObjectReader, ObjectRow, RequestContext, Store, StoreError, VersionSelector,
+    BodyStream, ETag, INDIRECT_ATTRIBUTES, ListObjects, ObjectReader, ObjectRow, RequestContext, Store, StoreError,
+    VersionSelector,
 };
 
 use super::attributes::{
-    DLO, LINK, LINK_ACCOUNT, LINK_BYTES, LINK_ETAG, LINK_SLO_ETAG, SLO, SLO_ETAG, SLO_PARTS, attribute, has_expired,
+    DLO, LINK, LINK_ACCOUNT, LINK_BYTES, LINK_ETAG, LINK_SLO_ETAG, SLO, SLO_ETAG, SLO_PARTS, attribute, link_etag,
     parse_etag, told_size,
 };
-pub(crate) use super::large::dated_ms;
-use super::large::{self, DYNAMIC_SEGMENTS_MAX, SEGMENTS_PAGE, SUB_DEPTH_MAX};
-use super::path::{container_and_object, unquote};
-use super::read::{LINKS_MAX, link_etag};
+use super::expiry::has_expired;
+use super::manifest::{self, DYNAMIC_SEGMENTS_MAX, ManifestError, SEGMENTS_PAGE, SUB_DEPTH_MAX};
 use super::segments::{Gathering, Segment, Segments};
+use crate::object_text::{container_and_object, unquote};
+
+/// So many links are followed one after the other.
+pub(crate) const LINKS_MAX: usize = 2;
 
 /// Why an object that stands for others cannot be read.
 #[derive(Debug)]
@@ -51,7 +53,7 @@ pub(crate) struct Whole {
 
 /// Whether an object is more than its own bytes.
 pub(crate) fn stands_for_others(row: &ObjectRow) -> bool {
-    [SLO, DLO, LINK].iter().any(|name| attribute(row, name).is_some())
+    INDIRECT_ATTRIBUTES.iter().any(|name| attribute(row, name).is_some())
 }
 
 /// What makes an object stand for others; whoever replaces its metadata keeps it.
@@ -207,9 +209,13 @@ impl Source {
         if attribute(row, SLO).is_none() {
             return Ok(None);
         }
-        let stored = large::stored(reader.clone(), &self.store, &self.cx.project).await;
-        stored.map(Some).map_err(|refused| match refused.status {
-            StatusCode::SERVICE_UNAVAILABLE => StoreError::SlowDown.into(),
+        let stored = manifest::stored(reader.clone(), &self.store, &self.cx.project).await;
+        stored.map(Some).map_err(|error| match error {
+            ManifestError::Store(StoreError::SlowDown | StoreError::Unavailable(_)) => StoreError::SlowDown.into(),
+            ManifestError::Store(error) if error.class() != store::Class::Absent => {
+                tracing::error!(%error, "a request failed");
+                Fault::Broken
+            }
             _ => Fault::Broken,
         })
     }
@@ -233,7 +239,7 @@ impl Source {
             let page = self.store.list_objects(&self.cx, &bucket, list.clone()).await?;
             list.after = page.entries.last().map(|(key, _)| key.clone());
             for (key, row) in &page.entries {
-                segments.push(&Segment::Object(large::listed(&container, key, row)))?;
+                segments.push(&Segment::Object(manifest::listed(&container, key, row)))?;
             }
             if segments.count() > DYNAMIC_SEGMENTS_MAX {
                 return Err(Fault::Broken);
@@ -260,7 +266,7 @@ impl Source {
                 let source = Arc::clone(&source);
                 async move {
                     let opened = source.open_segment(piece, depth).await;
-                    opened.unwrap_or_else(|_| futures::stream::iter([Err(large::segment_failed())]).boxed())
+                    opened.unwrap_or_else(|_| futures::stream::iter([Err(manifest::segment_failed())]).boxed())
                 }
             });
             Ok(first.chain(rest.flatten()).boxed())

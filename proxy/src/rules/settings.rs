@@ -10,13 +10,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use http::{HeaderMap, StatusCode};
-use store::{Bucket, BucketConfig, RecordCondition, RequestContext, Store, StoreError};
+use store::{Bucket, BucketConfig, RecordCondition, RequestContext, Store, StoreError, Totals};
 
-use super::container::{HISTORY, STACK};
-use super::limits::{self, Subject};
-use super::reply::{Refused, from_store, refuse};
-use super::{archive, quota};
+use super::archive::{self, HISTORY, STACK};
+use super::metadata_limits::{self, Subject};
+use super::quota;
 
 /// The name of a container's document.
 pub(crate) const DOCUMENT: &str = "swift";
@@ -27,12 +25,38 @@ const MODIFIED: &str = "swift/modified";
 /// How often a change begins anew because another one came first.
 const ATTEMPTS: usize = 16;
 
+/// Why the settings of a bucket or project cannot be read or changed.
+#[derive(Debug, thiserror::Error)]
+pub enum SettingsError {
+    /// The stored document is damaged; a retry does not help.
+    #[error("the stored settings cannot be read")]
+    Unreadable,
+    /// The change would exceed a limit of metadata; the text says which.
+    #[error("{0}")]
+    OverLimit(String),
+    /// Other changes kept coming first; the caller may retry.
+    #[error("the settings are being changed by other requests; try again")]
+    Contended,
+    /// The store failed.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
 /// Settings by header name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Settings(BTreeMap<String, String>);
 
 /// A change: new values, or `None` to remove.
 pub(crate) type Changes = Vec<(String, Option<String>)>;
+
+/// A container, and what its shard keeps with it.
+#[derive(Clone, Debug)]
+pub(crate) struct Container {
+    pub(crate) bucket: Bucket,
+    pub(crate) config: BucketConfig,
+    pub(crate) totals: Totals,
+    pub(crate) settings: Settings,
+}
 
 impl Settings {
     /// One value.
@@ -55,10 +79,10 @@ impl Settings {
         self.number(MODIFIED)
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Refused> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, SettingsError> {
         serde_json::from_slice(bytes).map(Self).map_err(|error| {
             tracing::error!(%error, "settings cannot be read");
-            refuse(StatusCode::INTERNAL_SERVER_ERROR)
+            SettingsError::Unreadable
         })
     }
 
@@ -68,7 +92,7 @@ impl Settings {
     }
 
     /// Applies changes, within the limits of metadata.
-    fn apply(&mut self, changes: &Changes, subject: Subject) -> Result<(), Refused> {
+    fn apply(&mut self, changes: &Changes, subject: Subject) -> Result<(), SettingsError> {
         for (name, value) in changes {
             match value {
                 Some(value) if !value.is_empty() => drop(self.0.insert(name.clone(), value.clone())),
@@ -80,11 +104,11 @@ impl Settings {
             .iter()
             .filter_map(|(name, value)| Some((name.strip_prefix(prefix)?.to_owned(), value.to_owned())))
             .collect();
-        limits::check(&items, subject)
+        metadata_limits::check(&items, subject).map_err(SettingsError::OverLimit)
     }
 
     /// Those of a container.
-    pub(crate) fn of_container(config: &BucketConfig) -> Result<Self, Refused> {
+    pub(crate) fn of_container(config: &BucketConfig) -> Result<Self, SettingsError> {
         config
             .documents
             .get(DOCUMENT)
@@ -97,7 +121,7 @@ impl Settings {
         cx: &RequestContext,
         bucket: &Bucket,
         changes: &Changes,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), SettingsError> {
         let now = cx.request.made_ms();
         let archives = [STACK, HISTORY];
         if changes
@@ -105,10 +129,10 @@ impl Settings {
             .any(|(name, place)| archives.contains(&name.as_str()) && place.is_some())
         {
             let announced = archive::announce(store, cx, &bucket.info.project);
-            announced.await.map_err(from_store)?;
+            announced.await?;
         }
         for _ in 0..ATTEMPTS {
-            let (config, _) = store.bucket_state(cx, bucket).await.map_err(from_store)?;
+            let (config, _) = store.bucket_state(cx, bucket).await?;
             let mut settings = Self::of_container(&config)?;
             let noted = settings.modified_ms().unwrap_or(bucket.info.created_ms);
             if changes.is_empty() && noted / 1000 >= now / 1000 {
@@ -121,35 +145,40 @@ impl Settings {
                 // Somebody else sets them at this moment, and notes it.
                 Err(StoreError::PreconditionFailed) if changes.is_empty() => return Ok(()),
                 Err(StoreError::PreconditionFailed) => {}
-                Ok(()) => return quota::follow(store, cx, bucket, changes).await.map_err(from_store),
-                Err(error) => return Err(from_store(error)),
+                Ok(()) => {
+                    return quota::follow(store, cx, bucket, changes)
+                        .await
+                        .map_err(SettingsError::Store);
+                }
+                Err(error) => return Err(SettingsError::Store(error)),
             }
         }
-        Err(refuse(StatusCode::CONFLICT))
+        Err(SettingsError::Contended)
     }
 
     /// Those of the account that `cx` acts in, by a linearizable read.
-    pub(crate) async fn of_account(store: &Store, cx: &RequestContext) -> Result<Self, Refused> {
-        let record = store.record(cx, ACCOUNTS, &cx.project).await.map_err(from_store)?;
+    pub(crate) async fn of_account(store: &Store, cx: &RequestContext) -> Result<Self, SettingsError> {
+        let record = store.record(cx, ACCOUNTS, &cx.project).await?;
         record.map_or(Ok(Self::default()), |record| Self::decode(&record.value))
     }
 
     /// Those of the account that `cx` acts in, as the copy of the system shard has them.
-    pub(crate) async fn of_account_recent(store: &Store, cx: &RequestContext) -> Result<Self, Refused> {
-        let record = store
-            .recent_record(cx, ACCOUNTS, &cx.project)
-            .await
-            .map_err(from_store)?;
+    pub(crate) async fn of_account_recent(store: &Store, cx: &RequestContext) -> Result<Self, SettingsError> {
+        let record = store.recent_record(cx, ACCOUNTS, &cx.project).await?;
         record.map_or(Ok(Self::default()), |record| Self::decode(&record.value))
     }
 
     /// Changes those of the account that `cx` acts in.
-    pub(crate) async fn change_account(store: &Store, cx: &RequestContext, changes: &Changes) -> Result<(), Refused> {
+    pub(crate) async fn change_account(
+        store: &Store,
+        cx: &RequestContext,
+        changes: &Changes,
+    ) -> Result<(), SettingsError> {
         if changes.is_empty() {
             return Ok(());
         }
         for _ in 0..ATTEMPTS {
-            let record = store.record(cx, ACCOUNTS, &cx.project).await.map_err(from_store)?;
+            let record = store.record(cx, ACCOUNTS, &cx.project).await?;
             let mut settings = record
                 .as_ref()
                 .map_or(Ok(Self::default()), |record| Self::decode(&record.value))?;
@@ -160,24 +189,9 @@ impl Settings {
             let value = settings.encode().unwrap_or_else(|| Bytes::from_static(b"{}"));
             match store.put_record(cx, ACCOUNTS, &cx.project, expect, value).await {
                 Err(StoreError::RecordConflict { .. }) => {}
-                done => return done.map(drop).map_err(from_store),
+                done => return done.map(drop).map_err(SettingsError::Store),
             }
         }
-        Err(refuse(StatusCode::CONFLICT))
+        Err(SettingsError::Contended)
     }
-}
-
-/// The metadata that a request sets and removes; an empty value removes as well.
-pub(crate) fn metadata_changes(headers: &HeaderMap, subject: Subject) -> Result<Changes, Refused> {
-    let (prefix, remove) = (subject.meta_prefix(), subject.remove_prefix());
-    let mut changes: Changes = limits::metadata(headers, subject)?
-        .into_iter()
-        .map(|(name, value)| (format!("{prefix}{name}"), Some(value)))
-        .collect();
-    for name in headers.keys() {
-        if let Some(name) = name.as_str().strip_prefix(remove) {
-            changes.push((format!("{prefix}{name}"), None));
-        }
-    }
-    Ok(changes)
 }

@@ -11,21 +11,23 @@
 
 use bytes::Bytes;
 use futures::StreamExt;
-use http::StatusCode;
 use store::{
     Body, Bucket, Condition, CopyChanges, CopySource, CopyTarget, DeleteOutcome, Key, ObjectRow, PutObject,
     RecordCondition, RequestContext, Store, StoreError, VersionSelector, Versioning,
 };
 
-use super::attributes::{attribute, has_expired};
-use super::container::{HISTORY, STACK};
-use super::reply::{Refused, from_store, refuse_with};
-use super::request::Container;
-use super::settings::Settings;
-use super::timestamp::seconds;
-use super::versions::DELETED_TYPE;
-use super::{conditions, expiry, quota};
+use super::attributes::attribute;
+use super::expiry::{self, has_expired};
+use super::quota;
+use super::settings::{Container, Settings};
+use crate::object_text::seconds;
 
+/// Where old versions go, newest first restored.
+pub(crate) const STACK: &str = "x-versions-location";
+/// Where the whole history goes.
+pub(crate) const HISTORY: &str = "x-history-location";
+/// The type under which a deletion is listed.
+pub(crate) const DELETED_TYPE: &str = "application/x-deleted;swift_versions_deleted=1";
 /// Archived versions looked at in one round.
 const PAGE: usize = 1000;
 /// The projects with containers that archive.
@@ -48,15 +50,6 @@ impl Fault {
 impl From<StoreError> for Fault {
     fn from(error: StoreError) -> Self {
         Self::Store(error)
-    }
-}
-
-impl From<Fault> for Refused {
-    fn from(fault: Fault) -> Self {
-        match fault {
-            Fault::NoArchive => refuse_with(StatusCode::PRECONDITION_FAILED, Fault::NO_ARCHIVE),
-            Fault::Store(error) => from_store(error),
-        }
     }
 }
 
@@ -108,6 +101,17 @@ fn prefix(name: &str) -> String {
 
 fn is_marker(row: &ObjectRow) -> bool {
     attribute(row, "content-type") == Some(DELETED_TYPE)
+}
+
+/// Whether the condition of a write or a deletion holds for what is there now. The store decides it again.
+pub(crate) fn holds(condition: &Condition, row: &ObjectRow) -> bool {
+    match condition {
+        Condition::Always | Condition::Present | Condition::Moved => true,
+        Condition::Absent => false,
+        Condition::ETagIn(tags) => tags.contains(&row.etag),
+        Condition::ETagNotIn(tags) => !tags.contains(&row.etag),
+        Condition::WrittenAt(ms) => row.modified_ms < *ms,
+    }
 }
 
 /// An object of a container that archives.
@@ -169,7 +173,7 @@ impl<'a> Archived<'a> {
         let Some(row) = self.current().await? else {
             return Ok(());
         };
-        if !conditions::holds(condition, &row) {
+        if !holds(condition, &row) {
             // The store refuses the write.
             return Ok(());
         }
@@ -281,7 +285,7 @@ impl<'a> Archived<'a> {
         let current = self.current().await?;
         // The store refuses it, or has nothing to delete.
         let refused = match &current {
-            Some(row) => !conditions::holds(&condition, row),
+            Some(row) => !holds(&condition, row),
             None => condition != Condition::Always,
         };
         if refused {
@@ -347,7 +351,7 @@ impl<'a> Archived<'a> {
         let archive = self.archive().await?;
         let row = self.current().await?;
         match &row {
-            Some(row) if conditions::holds(&condition, row) => self.keep(&archive, row).await?,
+            Some(row) if holds(&condition, row) => self.keep(&archive, row).await?,
             None if condition == Condition::Always => {}
             _ => return self.end(condition).await,
         }

@@ -5,7 +5,7 @@ use store::{Attributes, Bucket, Condition, RequestContext, Store};
 
 use super::archive::{Archived, Fault};
 use super::expiry;
-use super::request::Container;
+use super::settings::Container;
 
 /// A write that is about to be made.
 pub(crate) struct Writing<'a> {

@@ -1,0 +1,18 @@
+//! The rules that both APIs obey: expiry, archiving of old versions, quotas, and how large objects and symlinks read.
+//!
+//! Knows: the store, and the settings and attributes kept there. Their stored names are Swift's, where a bucket is a
+//! container and a project an account. Must not know: `s3` or `swift`, which turn these errors into responses.
+//! `cargo xtask tidy` checks that.
+
+pub(crate) mod archive;
+pub(crate) mod attributes;
+pub mod expiry;
+pub(crate) mod indirect;
+pub(crate) mod manifest;
+pub(crate) mod metadata_limits;
+pub mod quota;
+pub(crate) mod segments;
+pub(crate) mod settings;
+pub(crate) mod writing;
+
+pub use settings::SettingsError;
