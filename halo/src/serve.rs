@@ -397,11 +397,13 @@ impl Edges {
                 .servers
                 .spawn(server.run(edge.clone(), edges.ending.clone().cancelled_owned()));
         }
-        if let Some(days) = section.s3.unfinished_upload_days {
-            let age = Duration::from_secs(u64::from(days) * 24 * 3600);
-            let (clock, dice) = (clock_and_dice.clock.clone(), clock_and_dice.dice.clone());
-            edges.keep_on(proxy::s3::end_old_uploads(store.clone(), clock, dice, age));
-        }
+        let expirer = proxy::rules::Expirer {
+            store: store.clone(),
+            clock: clock_and_dice.clock.clone(),
+            dice: clock_and_dice.dice.clone(),
+            unfinished_upload_days: section.s3.unfinished_upload_days,
+        };
+        edges.keep_on(expirer.run());
         if let Some(swift) = &section.swift {
             let edge = parts::swift_edge(swift, budget, store.clone(), identity, at_rest, clock_and_dice)?;
             for address in &swift.listen {
@@ -410,12 +412,8 @@ impl Edges {
                     .servers
                     .spawn(server.run(edge.clone(), edges.ending.clone().cancelled_owned()));
             }
-            edges.keep_on(edge.clone().sweep());
+            edges.keep_on(edge.clone().migrate_quotas());
             edges.keep_on(edge.sync());
-        } else {
-            // Objects put over S3 may end as well.
-            let (clock, dice) = (clock_and_dice.clock.clone(), clock_and_dice.dice.clone());
-            edges.keep_on(proxy::rules::expiry::end_expired(store.clone(), clock, dice));
         }
         Ok(edges)
     }

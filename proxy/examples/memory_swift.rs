@@ -33,7 +33,6 @@ async fn main() {
     });
     let options = SwiftOptions {
         v1: Some(V1Auth::new(&users, None, &[7; 32]).expect("good users")),
-        sweep_every: std::time::Duration::from_secs(1),
         ..SwiftOptions::default()
     };
     let (clock, dice) = (Arc::new(SystemClock), Arc::new(SystemDice));
@@ -44,7 +43,7 @@ async fn main() {
         dice,
         options,
     );
-    tokio::spawn(edge.clone().sweep());
+    tokio::spawn(edge.expirer().run());
     let server = Server::bind(SocketAddr::from(([127, 0, 0, 1], port)), None)
         .await
         .expect("the port is free");

@@ -108,7 +108,7 @@ impl Store {
         for bucket in self.buckets_with_uploads(cx).await? {
             let cx = cx.acting_for(bucket.info.project.clone());
             // A clock that runs ahead here must not end what is young.
-            let now = self.time_ms(&bucket).await?;
+            let now = self.time_ms(&bucket).await?.min(self.inner.clock.now_ms());
             match self.end_uploads_before(&cx, &bucket, now.saturating_sub(age_ms)).await {
                 Ok(count) => ended += count,
                 Err(StoreError::NoSuchBucket) => {}

@@ -176,7 +176,8 @@ impl Store {
 
     async fn backlog_of(&self, cx: &RequestContext, shard: ShardId) -> Result<LifecycleBacklog, StoreError> {
         let (mut backlog, mut after) = (LifecycleBacklog::default(), None);
-        let mut more = self.is_upgraded(cx, shard).await?;
+        // A node of release 0.1 cannot even decode the query for its apply version.
+        let mut more = self.is_known_to_keep_quotas() && self.is_upgraded(cx, shard).await?;
         let day_ms = self.inner.options.lifecycle_day_ms;
         if more && day_ms < metadata::DAY_MS {
             // An idle shard's time advances once a minute, which is longer than a test's day.

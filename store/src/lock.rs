@@ -31,10 +31,6 @@ impl Store {
         if self.inner.upgraded.lock().contains(&shard) {
             return Ok(true);
         }
-        // A node of release 0.1 cannot decode the query.
-        if !self.keeps_quotas(cx).await? {
-            return Ok(false);
-        }
         let Found::ApplyVersion(version) = self.query(cx, shard, Query::ApplyVersion).await? else {
             return Err(unexpected("ApplyVersion"));
         };

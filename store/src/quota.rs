@@ -83,7 +83,7 @@ impl Store {
     }
 
     /// The same as this process has heard of it, which may be a moment late. Nobody is asked.
-    fn is_known_to_keep_quotas(&self) -> bool {
+    pub(crate) fn is_known_to_keep_quotas(&self) -> bool {
         let known = &self.inner.quotas_kept;
         if !known.load(Ordering::Relaxed) {
             let heard = self.inner.planes.metadata.query_system_copy(&Query::ApplyVersion);

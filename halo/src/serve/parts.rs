@@ -149,7 +149,9 @@ pub(super) fn store_over(config: &Config, cluster: ClusterId, planes: Planes, cl
         || SwiftOptions::default().policy,
         |section| section.options.policy.clone(),
     );
+    let day_s = config.proxy.as_ref().and_then(|proxy| proxy.s3.lifecycle_day_s);
     let options = StoreOptions {
+        lifecycle_day_ms: day_s.map_or(store::DAY_MS, |seconds| u64::from(seconds.get()) * 1000),
         project_quotas: Some(project_quotas(&policy)),
         write_pool_bytes: 4 * ninth,
         laggard_pool_bytes: ninth,

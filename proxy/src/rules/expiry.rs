@@ -11,29 +11,22 @@
 //! A note is only a hint: the object is deleted by a command that its shard decides, and only while it still carries that
 //! very end. So an object written anew meanwhile stays, and a note whose object was never written does no harm.
 
-use std::sync::Arc;
-use std::time::Duration;
-
 use bytes::Bytes;
-use clock::{Dice, WallClock};
 use futures::StreamExt;
-use futures::future::BoxFuture;
 use http::HeaderMap;
 use identity::policy::EXPIRY_PROJECT as PROJECT;
 use md5::{Digest, Md5};
 use serde::{Deserialize, Serialize};
 use store::{
-    Attributes, Body, Bucket, Condition, DELETE_AT, ListObjects, ObjectRow, PutObject, RequestContext, RequestId,
-    Store, StoreError, VersionSelector,
+    Attributes, Body, Bucket, Condition, DELETE_AT, ListObjects, ObjectRow, PutObject, RequestContext, Store,
+    StoreError, VersionSelector,
 };
+
+use super::Expirer;
 
 /// The latest end, in seconds; anything later means this.
 const DELETE_AT_MAX: u64 = 9_999_999_999;
 
-/// The default pause between two sweeps.
-pub(crate) const SWEEP_EVERY: Duration = Duration::from_secs(30);
-/// How long one round of metadata may take by default.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
 /// Notes looked at in one round.
 const PAGE: usize = 500;
 /// Deletions at once.
@@ -91,23 +84,6 @@ pub(crate) fn has_expired(row: &ObjectRow, now_ms: u64) -> bool {
     at.is_some_and(|at| at.saturating_mul(1000) <= now_ms)
 }
 
-/// Whoever looks for what has ended.
-#[derive(Clone)]
-pub(crate) struct Sweeper {
-    pub(crate) store: Store,
-    pub(crate) clock: Arc<dyn WallClock>,
-    pub(crate) dice: Arc<dyn Dice>,
-    /// How long one round of metadata may take.
-    pub(crate) deadline: Duration,
-}
-
-impl Sweeper {
-    fn context(&self, project: &str) -> RequestContext {
-        let id = RequestId::new(self.clock.now_ms(), self.dice.u128());
-        RequestContext::new(id, project.to_owned(), self.deadline)
-    }
-}
-
 /// Notes that an object of these attributes is about to be written, if it ends.
 pub(crate) async fn note(
     store: &Store,
@@ -144,31 +120,8 @@ pub(crate) async fn note(
     done.map(drop)
 }
 
-/// Removes what has ended, again and again. Every proxy may run it: what one has removed the others find gone.
-pub(crate) async fn sweep_forever(sweeper: Sweeper, every: Duration) {
-    loop {
-        tokio::time::sleep(every).await;
-        match sweep(&sweeper).await {
-            Ok(0) => {}
-            Ok(count) => tracing::info!(count, "expired objects were removed"),
-            Err(error) => tracing::warn!(%error, "could not remove all expired objects"),
-        }
-    }
-}
-
-/// Removes what has ended, again and again, for a process that serves S3 alone; one that serves Swift does it anyway.
-pub fn end_expired(store: Store, clock: Arc<dyn WallClock>, dice: Arc<dyn Dice>) -> BoxFuture<'static, ()> {
-    let sweeper = Sweeper {
-        store,
-        clock,
-        dice,
-        deadline: DEADLINE,
-    };
-    Box::pin(sweep_forever(sweeper, SWEEP_EVERY))
-}
-
 /// Removes what has ended by now; answers how many objects.
-pub(crate) async fn sweep(sweeper: &Sweeper) -> Result<usize, StoreError> {
+pub(crate) async fn sweep(sweeper: &Expirer) -> Result<usize, StoreError> {
     let cx = sweeper.context(PROJECT);
     let (queues, _) = sweeper
         .store
@@ -188,14 +141,14 @@ pub(crate) async fn sweep(sweeper: &Sweeper) -> Result<usize, StoreError> {
     Ok(removed)
 }
 
-async fn sweep_page(sweeper: &Sweeper, cx: &RequestContext, queue: &Bucket) -> Result<(usize, usize), StoreError> {
+async fn sweep_page(sweeper: &Expirer, cx: &RequestContext, queue: &Bucket) -> Result<(usize, usize), StoreError> {
     let list = ListObjects {
         limit: PAGE,
         ..ListObjects::default()
     };
     let page = sweeper.store.list_objects(cx, queue, list).await?;
-    // A clock that runs ahead here must not end what others would still read.
-    let now = sweeper.store.time_ms(queue).await? / 1000;
+    // Neither this clock nor a shard time that is ahead may end what others would still read.
+    let now = sweeper.store.time_ms(queue).await?.min(sweeper.clock.now_ms()) / 1000;
     let due: Vec<(Vec<u8>, u64)> = page
         .entries
         .into_iter()
@@ -219,7 +172,7 @@ async fn sweep_page(sweeper: &Sweeper, cx: &RequestContext, queue: &Bucket) -> R
 
 /// Ends the object of one note, then the note.
 async fn end_one(
-    sweeper: &Sweeper,
+    sweeper: &Expirer,
     cx: &RequestContext,
     queue: &Bucket,
     key: Vec<u8>,

@@ -6,7 +6,8 @@
 
 pub(crate) mod archive;
 pub(crate) mod attributes;
-pub mod expiry;
+pub(crate) mod expirer;
+pub(crate) mod expiry;
 pub(crate) mod indirect;
 pub(crate) mod manifest;
 pub(crate) mod metadata_limits;
@@ -15,4 +16,5 @@ pub(crate) mod segments;
 pub(crate) mod settings;
 pub(crate) mod writing;
 
+pub use expirer::Expirer;
 pub use settings::SettingsError;

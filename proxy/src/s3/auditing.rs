@@ -2,6 +2,7 @@
 //!
 //! A change is named from the request's head, since a refused request never reaches its operation.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use audit::{Actor, Change, Importance, Trail};
@@ -21,6 +22,7 @@ use super::request::Ticket;
 
 const DELETE_OBJECTS: &str = "DeleteObjects";
 const POST_OBJECT: &str = "PostObject";
+const BYPASS_DETAIL: &str = "bypass_governance";
 const COPY_SOURCE: &str = "x-amz-copy-source";
 const EXPIRY_HEADERS: [&str; 2] = ["x-delete-after", store::DELETE_AT];
 
@@ -30,6 +32,7 @@ pub(crate) struct Audit {
     trail: Trail,
     change: Mutex<Change>,
     is_form: bool,
+    bypasses_governance: AtomicBool,
     /// Of a virtual-hosted request.
     bucket_in_host: Option<String>,
 }
@@ -63,6 +66,7 @@ impl Audit {
         Self {
             trail,
             change: Mutex::new(change),
+            bypasses_governance: AtomicBool::new(false),
             is_form: matches!(operation, Operation::Named(POST_OBJECT)),
             bucket_in_host,
         }
@@ -80,6 +84,12 @@ impl Audit {
         }
     }
 
+    /// Notes that the request asks to bypass governance retention.
+    pub(crate) fn bypasses_governance(&self) {
+        self.bypasses_governance.store(true, Ordering::Relaxed);
+        self.change().detail(BYPASS_DETAIL, true);
+    }
+
     /// Begins the change of one key of `DeleteObjects`. The request as a whole gets no line then.
     pub(crate) fn deleting(&self, bucket: &str, object: &ObjectIdentifier) -> Change {
         std::mem::take(&mut *self.change()).discard();
@@ -87,6 +97,9 @@ impl Audit {
         let mut change = self.trail.change(names);
         if let Some(version) = object.version_id.as_deref().filter(|version| !version.is_empty()) {
             name_version(&mut change, version);
+        }
+        if self.bypasses_governance.load(Ordering::Relaxed) {
+            change.detail(BYPASS_DETAIL, true);
         }
         change
     }

@@ -5,13 +5,13 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use s3s::dto::{self, BucketLocationConstraint};
 use s3s::path::check_bucket_name;
 use s3s::{S3Request, S3Response, S3Result};
-use store::{BucketInfo, Created};
+use store::{BucketInfo, Created, ShardId};
 
 use super::errors::{error, error_with, from_store, invalid_argument};
 use super::names::{owner, timestamp};
 use super::request::Caller;
 use super::service::Edge;
-use super::{policies, tagging};
+use super::{lock, policies, tagging};
 use crate::bucket_deletion::delete_bucket;
 
 /// The region whose name is no location constraint, and in which making one's own bucket again succeeds.
@@ -123,6 +123,13 @@ pub(crate) async fn create(
             "This signature does not cover the tags in the body: set them with PutBucketTagging",
         ));
     }
+    let has_lock = request.input.object_lock_enabled_for_bucket == Some(true);
+    if has_lock {
+        edge.store
+            .check_upgraded(&caller.cx, ShardId::SYSTEM)
+            .await
+            .map_err(from_store)?;
+    }
     let (bucket, created) = edge
         .store
         .create_bucket_under(&caller.cx, &name, true, policy.unwrap_or_default())
@@ -132,6 +139,9 @@ pub(crate) async fn create(
         let its = edge.store.policies().name_of(bucket.info.policy);
         let text = format!("You already own this bucket, and it keeps its storage policy {its}");
         return Err(error_with("BucketAlreadyOwnedByYou", text));
+    }
+    if has_lock {
+        lock::enable_at_creation(edge, &caller, &bucket, created).await?;
     }
     if created == Created::AlreadyOwned && &*edge.region != DEFAULT_REGION {
         return Err(error("BucketAlreadyOwnedByYou"));

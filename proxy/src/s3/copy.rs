@@ -23,7 +23,7 @@ use super::objects::{DEFAULT_CHECKSUM, attributes, prepare};
 use super::range::parse_copy;
 use super::request::Caller;
 use super::service::Edge;
-use super::{read, tagging};
+use super::{lifecycle, read, tagging};
 use crate::rules::indirect::{self, Whole};
 use crate::rules::writing::Writing;
 
@@ -160,6 +160,7 @@ pub(crate) async fn object(
     let bucket = edge.bucket(&caller, &input.bucket).await?;
     let source = Source::find(edge, &caller).await?;
     let changes = CopyChanges {
+        extensions: caller.extensions.clone(),
         metadata: if metadata {
             Some((replaced, caller.stored.user()?))
         } else {
@@ -182,6 +183,19 @@ pub(crate) async fn object(
             "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes.",
         ));
     }
+    let expiring = edge.store.recent_lifecycle(&caller.cx, &bucket).await.map(|rules| {
+        let row = &source.whole.reader.head.object;
+        let attributes = changes
+            .metadata
+            .as_ref()
+            .map_or(&row.attributes, |(attributes, _)| attributes);
+        (
+            rules,
+            input.key.clone(),
+            attributes.clone(),
+            changes.tags.as_ref().unwrap_or(&row.tags).clone(),
+        )
+    });
     let target = Target {
         bucket,
         key: input.key,
@@ -204,6 +218,9 @@ pub(crate) async fn object(
     show_checksum!(result, &done.checksum, done.etag.parts);
     Ok(S3Response::new(dto::CopyObjectOutput {
         copy_object_result: Some(result),
+        expiration: expiring.and_then(|(rules, key, attributes, tags)| {
+            lifecycle::expiration_of_put(&rules, &key, &done, &attributes, &tags)
+        }),
         copy_source_version_id: source_version,
         version_id: (done.versioned && !done.null).then(|| version_text(done.seq, false)),
         ..Default::default()
@@ -285,6 +302,7 @@ async fn write_anew(
         attributes,
         user,
         tags: changes.tags.unwrap_or(tags),
+        extensions: changes.extensions,
         length: Some(size),
         digests: vec![keep],
         finish: Box::new(move |digests| checksum(digests).map(Finished::from)),

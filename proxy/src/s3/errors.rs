@@ -2,6 +2,7 @@
 
 use s3s::{S3Error, S3ErrorCode};
 use store::StoreError;
+use store::object_lock::LockRefusal;
 
 use super::names::version_text;
 
@@ -37,6 +38,7 @@ fn status(code: &str) -> Option<http::StatusCode> {
         | "InvalidDigest"
         | "BadDigest"
         | "InvalidTag"
+        | "InvalidRetentionPeriod"
         | "MaxMessageLengthExceeded"
         | "InvalidStorageClass"
         | "RequestHeaderSectionTooLarge"
@@ -77,6 +79,12 @@ pub(crate) fn from_store(store_error: StoreError) -> S3Error {
         StoreError::EntityTooSmall { .. } => error("EntityTooSmall"),
         StoreError::EntityTooLarge => error("EntityTooLarge"),
         StoreError::QuotaExceeded => error("QuotaExceeded"),
+        StoreError::Lock(LockRefusal::Protected) => {
+            error_with("AccessDenied", "Access Denied because object protected by object lock.")
+        }
+        StoreError::Lock(LockRefusal::NotEnabled) => invalid_request("Bucket is missing Object Lock Configuration"),
+        StoreError::Lock(why @ LockRefusal::Unprotectable) => invalid_request(why.to_string()),
+        StoreError::NotUpgraded => error_with("NotImplemented", store_error.to_string()),
         StoreError::BadDigest => error("BadDigest"),
         StoreError::InvalidRange => error_with(
             "InvalidArgument",
@@ -171,6 +179,7 @@ pub(crate) fn message(code: &str) -> &'static str {
         "InvalidPartNumber" => "The requested partnumber is not satisfiable",
         "InvalidPartOrder" => "The list of parts was not in ascending order. Parts must be ordered by part number.",
         "InvalidRange" => "The requested range is not satisfiable",
+        "InvalidRetentionPeriod" => "The default retention period must be 1 day to 100 years.",
         // Such a token is mostly another cloud's, left over in the client's environment.
         "InvalidToken" => {
             "The provided token is malformed or otherwise not valid. This cluster has no session tokens: unset AWS_SESSION_TOKEN, or remove aws_session_token from the profile."
@@ -191,6 +200,7 @@ pub(crate) fn message(code: &str) -> &'static str {
         "NoSuchCORSConfiguration" => "The CORS configuration does not exist",
         "NoSuchKey" => "The specified key does not exist.",
         "NoSuchLifecycleConfiguration" => "The lifecycle configuration does not exist",
+        "NoSuchObjectLockConfiguration" => "The specified object does not have a ObjectLock configuration",
         "NoSuchPublicAccessBlockConfiguration" => "The public access block configuration was not found",
         "NoSuchTagSet" => "The TagSet does not exist",
         "NoSuchUpload" => {

@@ -22,7 +22,9 @@ use super::location::Address;
 use super::query::Query;
 use super::request::{Caller, Ticket};
 use super::stored_headers::StoredHeaders;
-use super::{copy_source, empty_options, keepalive, parts, refuse, small_body, xml_request, xml_response, xml_schema};
+use super::{
+    copy_source, empty_options, keepalive, lock, parts, refuse, small_body, xml_request, xml_response, xml_schema,
+};
 use crate::host::Domains;
 use crate::weight;
 
@@ -113,7 +115,11 @@ impl Interpreter {
         refuse::check(&method, target.has_key, &query, &headers)?;
         let permit = self.admit(&key.project, &headers)?;
 
-        let cx = RequestContext::new(ticket.id, key.project.clone(), self.deadline);
+        let mut cx = RequestContext::new(ticket.id, key.project.clone(), self.deadline);
+        cx.bypass_governance = lock::asks_bypass(&headers);
+        if cx.bypass_governance {
+            ticket.audit.bypasses_governance();
+        }
         let mut caller = Caller {
             trailers,
             is_signer,
@@ -278,6 +284,7 @@ fn read(
     let conditions = Conditions::take(headers, "");
     let copy_conditions = Conditions::take(headers, "x-amz-copy-source-");
     Ok(Caller {
+        extensions: lock::take_requested(headers, cx.request.made_ms())?,
         ticket,
         cx,
         key,

@@ -12,7 +12,6 @@
 //! answer <- answer     error documents completed, XML in AWS's order (`xml_response`), HEAD and 304 without bodies
 //! ```
 
-mod abandoned;
 mod answer;
 mod auditing;
 mod auth;
@@ -33,8 +32,11 @@ mod form_post;
 mod guard;
 mod interpret;
 mod keepalive;
+mod lifecycle;
+mod lifecycle_xml;
 pub(crate) mod list;
 mod location;
+mod lock;
 mod multipart;
 mod names;
 mod objects;
@@ -61,12 +63,12 @@ mod xml_request;
 mod xml_response;
 mod xml_schema;
 
+use std::num::NonZeroU16;
 use std::time::Duration;
 
 use http_server::AdmissionOptions;
 use serde::{Deserialize, Serialize};
 
-pub use abandoned::end_old_uploads;
 pub use edge::{EdgeBody, S3Edge};
 pub use refuse::parameters;
 pub use service::OPERATIONS;
@@ -94,8 +96,10 @@ pub struct S3Options {
     pub domains: Vec<String>,
     /// Whether signature version 2 is accepted. Off by default: it does not cover the query or the payload.
     pub sigv2: bool,
-    /// After how many days an upload that nobody finished ends ([`end_old_uploads`]); never without.
+    /// After how many days an upload that nobody finished ends ([`Expirer`](crate::rules::Expirer)); never without.
     pub unfinished_upload_days: Option<u32>,
+    /// For tests only: the length of a lifecycle rule's day, in seconds.
+    pub lifecycle_day_s: Option<NonZeroU16>,
     /// The largest XML document a request may carry, in bytes.
     #[serde(skip)]
     pub document_bytes_max: usize,
@@ -123,6 +127,7 @@ impl Default for S3Options {
             domains: Vec::new(),
             sigv2: false,
             unfinished_upload_days: None,
+            lifecycle_day_s: None,
             document_bytes_max: 8 << 20,
             deadline: Duration::from_secs(20),
             body_idle: Duration::from_secs(30),

@@ -12,7 +12,7 @@ use super::names::{etag, md5_etag, parse_etag, version_text};
 use super::objects::{DEFAULT_CHECKSUM, attributes, declared, prepare};
 use super::request::Caller;
 use super::service::Edge;
-use super::{tagging, upload};
+use super::{lifecycle, tagging, upload};
 use crate::rules::writing::Writing;
 
 /// Parts asked for in one round while sizes are summed.
@@ -47,6 +47,7 @@ pub(crate) async fn create(
         attributes,
         user: caller.stored.user()?,
         tags: tagging::from_header(caller.tagging.as_deref())?,
+        extensions: caller.extensions.clone(),
         // Complete may name the whole object's checksum without any word of it here.
         checksum: asked.or(Some((DEFAULT_CHECKSUM, ChecksumKind::FullObject))),
     };
@@ -56,7 +57,12 @@ pub(crate) async fn create(
         .create_upload(&caller.cx, &bucket, input.key.clone().into_bytes(), new)
         .await;
     let id = created.map_err(from_store)?;
+    let (abort_date, abort_rule_id) = lifecycle::abort(edge, &caller, &bucket, &input.key, caller.cx.request.made_ms())
+        .await
+        .unzip();
     Ok(S3Response::new(dto::CreateMultipartUploadOutput {
+        abort_date,
+        abort_rule_id,
         bucket: Some(input.bucket),
         checksum_algorithm: asked.map(|(algorithm, _)| algorithm_dto(algorithm)),
         checksum_type: asked.map(|(_, kind)| kind_dto(kind)),
@@ -250,6 +256,12 @@ pub(crate) async fn complete(
         .upload(&caller.cx, &bucket, &key, id)
         .await
         .map_err(from_store)?;
+    // Some clients repeat the headers that they began the upload with.
+    if !caller.extensions.is_empty() && caller.extensions != row.extensions {
+        return Err(invalid_request(
+            "An upload's object lock is set by CreateMultipartUpload.",
+        ));
+    }
     let mut others = Vec::new();
     let parts = named_parts(
         input.multipart_upload.and_then(|upload| upload.parts),
@@ -286,7 +298,9 @@ pub(crate) async fn complete(
         .store
         .complete_upload(&caller.cx, &bucket, key, id, parts, condition, expected);
     let object = completed.await.map_err(from_store)?.object;
+    let rules = edge.store.recent_lifecycle(&caller.cx, &bucket).await;
     let mut output = dto::CompleteMultipartUploadOutput {
+        expiration: rules.and_then(|rules| lifecycle::expiration(Some(&rules), &input.key, (&object).into())),
         checksum_type: object.checksum.as_ref().map(|checksum| kind_dto(checksum.kind)),
         e_tag: Some(etag(&object.etag)),
         location: Some(caller.address.url(&input.bucket, &input.key)),

@@ -37,6 +37,15 @@ pub(crate) fn timestamp(ms: u64) -> dto::Timestamp {
         .into()
 }
 
+/// The end of the year 9999, the latest time that a response can show.
+pub(crate) const LAST_DATE_MS: u64 = 253_402_300_799_999;
+
+/// A request's time in milliseconds, if it is in the years 1970 to 9999.
+pub(crate) fn milliseconds(time: dto::Timestamp) -> Option<u64> {
+    let ms = time::OffsetDateTime::from(time).unix_timestamp_nanos() / 1_000_000;
+    u64::try_from(ms).ok().filter(|ms| *ms <= LAST_DATE_MS)
+}
+
 /// A time as HTTP headers show it.
 pub(crate) fn http_date(ms: u64) -> String {
     httpdate::fmt_http_date(std::time::UNIX_EPOCH + std::time::Duration::from_secs(ms / 1000))

@@ -9,7 +9,7 @@ use super::errors::{error_with, from_store, invalid_argument};
 use super::names::{etag, version_text};
 use super::request::Caller;
 use super::service::Edge;
-use super::{tagging, upload};
+use super::{lifecycle, tagging, upload};
 use crate::rules::archive::{self, Fault};
 use crate::rules::expiry;
 use crate::rules::writing::Writing;
@@ -68,6 +68,7 @@ pub(crate) async fn put(
         attributes,
         user: caller.stored.user()?,
         tags: tagging::from_header(caller.tagging.as_deref())?,
+        extensions: caller.extensions.clone(),
         length: declared(input.content_length),
         digests,
         finish: Box::new(move |digests| check(digests).map(Finished::from)),
@@ -82,6 +83,8 @@ pub(crate) async fn put(
         bytes: put.length.unwrap_or(0),
     };
     prepare(edge, &caller, writing).await?;
+    let rules = edge.store.recent_lifecycle(&caller.cx, &bucket).await;
+    let expiring = rules.map(|rules| (rules, input.key.clone(), put.attributes.clone(), put.tags.clone()));
     let body = upload::body(input.body, caller.ticket.clone());
     let done = edge
         .store
@@ -91,6 +94,9 @@ pub(crate) async fn put(
     let mut output = dto::PutObjectOutput {
         checksum_type: done.checksum.as_ref().map(|checksum| kind_dto(checksum.kind)),
         e_tag: Some(etag(&done.etag)),
+        expiration: expiring.and_then(|(rules, key, attributes, tags)| {
+            lifecycle::expiration_of_put(&rules, &key, &done, &attributes, &tags)
+        }),
         // AWS sends no version id for null versions.
         version_id: (done.versioned && !done.null).then(|| version_text(done.seq, false)),
         ..Default::default()

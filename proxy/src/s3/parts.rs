@@ -9,9 +9,9 @@ use super::errors::{from_store, invalid_argument};
 use super::list::{page_size, shown_owner};
 use super::multipart::upload_id;
 use super::names::{etag_text, length, md5_etag, timestamp, version_selector, version_text};
-use super::read;
 use super::request::Caller;
 use super::service::Edge;
+use super::{lifecycle, read};
 
 /// Reads a part-number marker.
 fn marker(asked: Option<i32>) -> S3Result<u16> {
@@ -57,7 +57,12 @@ pub(crate) async fn list(
     parts.truncate(limit);
     let more = more && limit > 0;
     let owner = shown_owner(&row.owner, &caller);
+    let (abort_date, abort_rule_id) = lifecycle::abort(edge, &caller, &bucket, &input.key, row.created_ms)
+        .await
+        .unzip();
     Ok(S3Response::new(dto::ListPartsOutput {
+        abort_date,
+        abort_rule_id,
         bucket: Some(input.bucket),
         checksum_algorithm: row.checksum.map(|(algorithm, _)| algorithm_dto(algorithm)),
         checksum_type: row.checksum.map(|(_, kind)| kind_dto(kind)),

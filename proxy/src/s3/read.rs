@@ -17,8 +17,7 @@ use super::multipart::part_number;
 use super::names::{etag_text, http_date, version_selector, version_text};
 use super::request::Caller;
 use super::service::Edge;
-use super::stored_headers;
-use crate::rules::expiry;
+use super::{lifecycle, lock, stored_headers};
 use crate::rules::indirect::{self, Fault, Whole};
 use crate::rules::manifest::dated_ms;
 
@@ -168,9 +167,8 @@ fn decide(caller: &Caller, head: &ObjectHead) -> S3Result<()> {
     }
 }
 
-/// When the object ends, as S3's clients read it, and by which rule: here by its own header.
+/// When the object ends, as S3's clients read it, and by which rule.
 const EXPIRATION: HeaderName = HeaderName::from_static("x-amz-expiration");
-const EXPIRY_RULE: &str = "swift-object-expiration";
 const VERSION_ID: HeaderName = HeaderName::from_static("x-amz-version-id");
 
 fn put(headers: &mut HeaderMap, name: HeaderName, value: &str) {
@@ -193,14 +191,7 @@ fn headers(caller: &Caller, head: &ObjectHead, span: &Span) -> HeaderMap {
     headers.insert(header::ACCEPT_RANGES, HeaderValue::from_static("bytes"));
     headers.insert(header::CONTENT_TYPE, DEFAULT_TYPE);
     stored_headers::write(object, &mut headers);
-    if let Some(at) = expiry::end_of(&object.attributes) {
-        let date = http_date(at.saturating_mul(1000));
-        put(
-            &mut headers,
-            EXPIRATION,
-            &format!("expiry-date=\"{date}\", rule-id=\"{EXPIRY_RULE}\""),
-        );
-    }
+    lock::write_headers(object.extensions.lock(), &mut headers);
     for (name, value) in &caller.overrides {
         headers.insert(name, value.clone());
     }
@@ -253,8 +244,18 @@ async fn find(edge: &Edge, caller: &Caller, asked: &Asked<'_>) -> S3Result<Found
     } else {
         None
     };
+    let mut headers = headers(caller, head, &span);
+    // A version that is named by its id may be noncurrent.
+    let rules = edge
+        .store
+        .recent_lifecycle(&caller.cx, &bucket)
+        .await
+        .filter(|_| asked.version.is_none());
+    if let Some(expiration) = lifecycle::expiration(rules.as_deref(), asked.key, (&head.object).into()) {
+        put(&mut headers, EXPIRATION, &expiration);
+    }
     Ok(Found {
-        headers: headers(caller, head, &span),
+        headers,
         checksum,
         parts: head.parts.filter(|_| asked.part.is_none()).unwrap_or(0),
         span,

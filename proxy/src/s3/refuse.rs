@@ -6,9 +6,10 @@ use store::AWS_CLASSES;
 
 use super::errors::{error, error_with, invalid_argument, not_implemented};
 use super::interpret::OVERRIDES;
+use super::lock;
 use super::query::Query;
 
-/// Headers that change what a request means, by the beginning of their names; none of them is implemented.
+/// Headers that change what a request means, by the beginning of their names; of them only a new version's lock is implemented.
 const HEADERS: [&str; 16] = [
     "x-amz-server-side-encryption",
     "x-amz-copy-source-server-side-encryption",
@@ -131,13 +132,19 @@ pub(crate) fn is_read(name: &str) -> bool {
 /// Refuses what is not implemented.
 pub(crate) fn check(method: &Method, has_key: bool, query: &Query, headers: &HeaderMap) -> S3Result<()> {
     subresources(method, has_key, query)?;
-    for name in headers.keys() {
+    let may_lock = writes_version(method, has_key, query);
+    for name in headers
+        .keys()
+        .filter(|name| !(may_lock && lock::HEADERS.contains(&name.as_str())))
+    {
         if HEADERS.iter().any(|refused| name.as_str().starts_with(refused)) {
             return Err(not_implemented(name.as_str()));
         }
     }
     let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or_default());
-    if text("x-amz-bucket-object-lock-enabled").is_some_and(|value| !value.eq_ignore_ascii_case("false")) {
+    if text("x-amz-bucket-object-lock-enabled").is_some_and(|value| !value.eq_ignore_ascii_case("false"))
+        && !creates_bucket(method, has_key, query)
+    {
         return Err(not_implemented("x-amz-bucket-object-lock-enabled"));
     }
     if text("x-amz-object-ownership").is_some_and(|value| value != "BucketOwnerEnforced") {
@@ -168,6 +175,12 @@ pub(crate) fn is_subresource(name: &str) -> bool {
 /// Whether a request makes a bucket.
 pub(crate) fn creates_bucket(method: &Method, has_key: bool, query: &Query) -> bool {
     *method == Method::PUT && !has_key && !query.pairs().any(|(name, _)| is_subresource(name))
+}
+
+/// PutObject, CopyObject, and the start and end of a multipart upload.
+fn writes_version(method: &Method, has_key: bool, query: &Query) -> bool {
+    let is_plain = || !query.pairs().any(|(name, _)| is_subresource(name));
+    has_key && (*method == Method::POST || *method == Method::PUT && is_plain())
 }
 
 fn subresources(method: &Method, has_key: bool, query: &Query) -> S3Result<()> {

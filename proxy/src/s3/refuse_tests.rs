@@ -19,7 +19,7 @@ fn con_3_headers_that_change_the_meaning_are_refused() {
     for header in [
         ("x-amz-server-side-encryption", "AES256"),
         ("x-amz-server-side-encryption-customer-algorithm", "AES256"),
-        ("x-amz-object-lock-mode", "GOVERNANCE"),
+        ("x-amz-object-lock-days", "1"),
         ("x-amz-website-redirect-location", "/"),
         ("x-amz-request-payer", "requester"),
         ("x-amz-storage-class", "GLACIER"),
@@ -64,7 +64,6 @@ fn what_changes_nothing_is_accepted() {
         ("x-amz-acl", "bucket-owner-full-control"),
         ("x-amz-storage-class", "STANDARD"),
         ("x-amz-bucket-object-lock-enabled", "false"),
-        // There is nothing to bypass: no bucket has object lock.
         ("x-amz-bypass-governance-retention", "true"),
         ("x-amz-meta-a", "b"),
         ("x-amz-user-agent", "x"),

@@ -93,6 +93,8 @@ pub(crate) struct Caller {
     pub(crate) stored: StoredHeaders,
     /// `x-amz-tagging`.
     pub(crate) tagging: Option<String>,
+    /// `x-amz-object-lock-*`.
+    pub(crate) extensions: store::Extensions,
     /// The document of a CreateBucket, whose tags s3s does not know.
     pub(crate) bucket_configuration: Option<Element>,
     /// `response-*`, as headers.

@@ -11,8 +11,8 @@ use store::{Bucket, Store};
 use super::errors::{error, from_store};
 use super::request::Caller;
 use super::{
-    S3Options, buckets, copy, cors, deletes, list, multipart, objects, parts, public_access, read, tagging,
-    unconfigured, versions,
+    S3Options, buckets, copy, cors, deletes, lifecycle, list, lock, multipart, objects, parts, public_access, read,
+    tagging, unconfigured, versions,
 };
 
 /// The operations over one store. Cheap to clone.
@@ -135,20 +135,26 @@ operations! {
     put_bucket_cors(PutBucketCorsInput) -> PutBucketCorsOutput, S3WriteBucket = cors::put_bucket;
     delete_bucket_cors(DeleteBucketCorsInput) -> DeleteBucketCorsOutput, S3WriteBucket = cors::delete_bucket;
 
+    get_object_lock_configuration(GetObjectLockConfigurationInput) -> GetObjectLockConfigurationOutput, S3ReadBucket = lock::get_configuration;
+    put_object_lock_configuration(PutObjectLockConfigurationInput) -> PutObjectLockConfigurationOutput, S3WriteBucket = lock::put_configuration;
+    get_object_retention(GetObjectRetentionInput) -> GetObjectRetentionOutput, S3ReadObject = lock::get_retention;
+    put_object_retention(PutObjectRetentionInput) -> PutObjectRetentionOutput, S3WriteObject = lock::put_retention;
+    get_object_legal_hold(GetObjectLegalHoldInput) -> GetObjectLegalHoldOutput, S3ReadObject = lock::get_legal_hold;
+    put_object_legal_hold(PutObjectLegalHoldInput) -> PutObjectLegalHoldOutput, S3WriteObject = lock::put_legal_hold;
+    get_bucket_lifecycle_configuration(GetBucketLifecycleConfigurationInput) -> GetBucketLifecycleConfigurationOutput, S3ReadBucket = lifecycle::get;
+    put_bucket_lifecycle_configuration(PutBucketLifecycleConfigurationInput) -> PutBucketLifecycleConfigurationOutput, S3WriteBucket = lifecycle::put;
+    delete_bucket_lifecycle(DeleteBucketLifecycleInput) -> DeleteBucketLifecycleOutput, S3WriteBucket = lifecycle::delete;
+
     get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput, S3ReadBucket = unconfigured::bucket_acl;
     put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput, S3WriteBucket = unconfigured::put_bucket_acl;
     get_object_acl(GetObjectAclInput) -> GetObjectAclOutput, S3ReadObject = unconfigured::object_acl;
     put_object_acl(PutObjectAclInput) -> PutObjectAclOutput, S3WriteObject = unconfigured::put_object_acl;
     get_bucket_policy(GetBucketPolicyInput) -> GetBucketPolicyOutput, S3ReadBucket = unconfigured::policy;
     get_bucket_policy_status(GetBucketPolicyStatusInput) -> GetBucketPolicyStatusOutput, S3ReadBucket = unconfigured::policy_status;
-    get_bucket_lifecycle_configuration(GetBucketLifecycleConfigurationInput) -> GetBucketLifecycleConfigurationOutput, S3ReadBucket = unconfigured::lifecycle;
     get_bucket_encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput, S3ReadBucket = unconfigured::encryption;
     put_public_access_block(PutPublicAccessBlockInput) -> PutPublicAccessBlockOutput, S3WriteBucket = public_access::put;
     get_public_access_block(GetPublicAccessBlockInput) -> GetPublicAccessBlockOutput, S3ReadBucket = public_access::get;
     delete_public_access_block(DeletePublicAccessBlockInput) -> DeletePublicAccessBlockOutput, S3WriteBucket = public_access::delete;
-    get_object_lock_configuration(GetObjectLockConfigurationInput) -> GetObjectLockConfigurationOutput, S3ReadBucket = unconfigured::object_lock;
-    get_object_retention(GetObjectRetentionInput) -> GetObjectRetentionOutput, S3ReadObject = unconfigured::retention;
-    get_object_legal_hold(GetObjectLegalHoldInput) -> GetObjectLegalHoldOutput, S3ReadObject = unconfigured::legal_hold;
     get_bucket_replication(GetBucketReplicationInput) -> GetBucketReplicationOutput, S3ReadBucket = unconfigured::replication;
     get_bucket_website(GetBucketWebsiteInput) -> GetBucketWebsiteOutput, S3ReadBucket = unconfigured::website;
     get_bucket_ownership_controls(GetBucketOwnershipControlsInput) -> GetBucketOwnershipControlsOutput, S3ReadBucket = unconfigured::ownership;
@@ -157,5 +163,4 @@ operations! {
     get_bucket_logging(GetBucketLoggingInput) -> GetBucketLoggingOutput, S3ReadBucket = unconfigured::logging;
     get_bucket_notification_configuration(GetBucketNotificationConfigurationInput) -> GetBucketNotificationConfigurationOutput, S3ReadBucket = unconfigured::notification;
     delete_bucket_policy(DeleteBucketPolicyInput) -> DeleteBucketPolicyOutput, S3WriteBucket = unconfigured::delete_policy;
-    delete_bucket_lifecycle(DeleteBucketLifecycleInput) -> DeleteBucketLifecycleOutput, S3WriteBucket = unconfigured::delete_lifecycle;
 }

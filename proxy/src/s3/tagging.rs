@@ -12,7 +12,7 @@ use super::service::Edge;
 use super::xml_request::Element;
 
 /// Tags of one object (AWS).
-const OBJECT_TAGS_MAX: usize = 10;
+pub(crate) const OBJECT_TAGS_MAX: usize = 10;
 /// Tags of one bucket (AWS).
 const BUCKET_TAGS_MAX: usize = 50;
 /// Characters of a tag's key (AWS counts UTF-16).
@@ -88,7 +88,7 @@ fn decoded(text: &str) -> Option<String> {
         .map(std::borrow::Cow::into_owned)
 }
 
-fn from_document(tagging: Tagging, max: usize) -> S3Result<Attributes> {
+pub(crate) fn from_document(tagging: Tagging, max: usize) -> S3Result<Attributes> {
     let pair = |tag: Tag| {
         Ok((
             tag.key.ok_or_else(|| error("MalformedXML"))?,

@@ -41,9 +41,7 @@ macro_rules! empty {
 none! {
     policy(GetBucketPolicyInput) -> GetBucketPolicyOutput, "GetBucketPolicy", "NoSuchBucketPolicy";
     policy_status(GetBucketPolicyStatusInput) -> GetBucketPolicyStatusOutput, "GetBucketPolicyStatus", "NoSuchBucketPolicy";
-    lifecycle(GetBucketLifecycleConfigurationInput) -> GetBucketLifecycleConfigurationOutput, "GetBucketLifecycleConfiguration", "NoSuchLifecycleConfiguration";
     encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput, "GetBucketEncryption", "ServerSideEncryptionConfigurationNotFoundError";
-    object_lock(GetObjectLockConfigurationInput) -> GetObjectLockConfigurationOutput, "GetObjectLockConfiguration", "ObjectLockConfigurationNotFoundError";
     replication(GetBucketReplicationInput) -> GetBucketReplicationOutput, "GetBucketReplication", "ReplicationConfigurationNotFoundError";
     website(GetBucketWebsiteInput) -> GetBucketWebsiteOutput, "GetBucketWebsite", "NoSuchWebsiteConfiguration";
 }
@@ -55,7 +53,6 @@ empty! {
     request_payment(GetBucketRequestPaymentInput) -> GetBucketRequestPaymentOutput, "GetBucketRequestPayment", GetBucketRequestPaymentOutput { payer: Some(Payer::from_static(Payer::BUCKET_OWNER)) };
     ownership(GetBucketOwnershipControlsInput) -> GetBucketOwnershipControlsOutput, "GetBucketOwnershipControls", GetBucketOwnershipControlsOutput { ownership_controls: Some(enforced()) };
     delete_policy(DeleteBucketPolicyInput) -> DeleteBucketPolicyOutput, "DeleteBucketPolicy", DeleteBucketPolicyOutput {};
-    delete_lifecycle(DeleteBucketLifecycleInput) -> DeleteBucketLifecycleOutput, "DeleteBucketLifecycle", DeleteBucketLifecycleOutput {};
 }
 
 /// The bucket's owner owns everything in it: AWS's default, and the only rule there is here.
@@ -171,30 +168,4 @@ pub(crate) async fn put_object_acl(
     let canned = input.acl.as_ref().map(ObjectCannedACL::as_str);
     only_private(canned, input.access_control_policy, caller.project())?;
     Ok(S3Response::new(PutObjectAclOutput::default()))
-}
-
-/// GetObjectRetention: the bucket has no object lock.
-pub(crate) async fn retention(
-    edge: &Edge,
-    request: S3Request<GetObjectRetentionInput>,
-) -> S3Result<S3Response<GetObjectRetentionOutput>> {
-    let caller = Caller::of(&request, "GetObjectRetention")?;
-    let input = &request.input;
-    exists(edge, &caller, &input.bucket, &input.key, input.version_id.as_deref()).await?;
-    Err(super::errors::invalid_request(
-        "Bucket is missing Object Lock Configuration",
-    ))
-}
-
-/// GetObjectLegalHold: the bucket has no object lock.
-pub(crate) async fn legal_hold(
-    edge: &Edge,
-    request: S3Request<GetObjectLegalHoldInput>,
-) -> S3Result<S3Response<GetObjectLegalHoldOutput>> {
-    let caller = Caller::of(&request, "GetObjectLegalHold")?;
-    let input = &request.input;
-    exists(edge, &caller, &input.bucket, &input.key, input.version_id.as_deref()).await?;
-    Err(super::errors::invalid_request(
-        "Bucket is missing Object Lock Configuration",
-    ))
 }

@@ -250,9 +250,9 @@ fn typed(mut element: Element, content: Content) -> Result<Option<Element>, Stri
             "false" | "0" => "false".to_owned(),
             _ => return Err(format!("{name} is neither true nor false")),
         },
-        Content::Integer => match token.parse::<i32>() {
-            Ok(number) => number.to_string(),
-            Err(_) => return Err(format!("{name} is not an integer")),
+        Content::Integer | Content::Long => match token.parse::<i64>() {
+            Ok(number) if matches!(content, Content::Long) || i32::try_from(number).is_ok() => number.to_string(),
+            _ => return Err(format!("{name} is not an integer")),
         },
     };
     Ok(Some(element))

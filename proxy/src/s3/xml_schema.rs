@@ -19,6 +19,8 @@ pub(crate) enum Content {
     Boolean,
     /// An empty element counts as absent.
     Integer,
+    /// An integer of 64 bits, which must not be empty.
+    Long,
     /// Text that repeats what the server reported earlier and asks for nothing.
     Echo,
     /// Another server's extension, accepted only with the value that asks for nothing.
@@ -27,7 +29,7 @@ pub(crate) enum Content {
     Group(&'static [(&'static str, Content)]),
 }
 
-use Content::{Boolean, Echo, Group, Integer, OptionalToken, Text, Token};
+use Content::{Boolean, Echo, Group, Integer, Long, OptionalToken, Text, Token};
 
 /// A document.
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +58,8 @@ const fn schema(root: &'static str, children: &'static [(&'static str, Content)]
     }
 }
 
-const TAGS: Content = Group(&[("Tag*", Group(&[("Key", Text), ("Value", Text)]))]);
+const TAG: Content = Group(&[("Key", Text), ("Value", Text)]);
+const TAGS: Content = Group(&[("Tag*", TAG)]);
 
 pub(crate) const TAGGING: Schema = schema("Tagging", &[("TagSet", TAGS)]);
 
@@ -147,6 +150,77 @@ const ACL: Schema = schema(
     ],
 );
 
+const DEFAULT_RETENTION: Content = Group(&[("Mode", Token), ("Days", Integer), ("Years", Integer)]);
+
+const OBJECT_LOCK: Schema = schema(
+    "ObjectLockConfiguration",
+    &[
+        ("ObjectLockEnabled", Token),
+        ("Rule", Group(&[("DefaultRetention", DEFAULT_RETENTION)])),
+    ],
+);
+
+const RETENTION: Schema = schema(
+    "Retention",
+    &[("Mode", OptionalToken), ("RetainUntilDate", OptionalToken)],
+)
+.or_root(&["ObjectLockRetention"]);
+
+const LEGAL_HOLD: Schema = schema("LegalHold", &[("Status", Token)]).or_root(&["ObjectLockLegalHold"]);
+
+const AND: Content = Group(&[
+    ("Prefix", Text),
+    ("Tag*", TAG),
+    ("ObjectSizeGreaterThan", Long),
+    ("ObjectSizeLessThan", Long),
+]);
+
+const FILTER: Content = Group(&[
+    ("Prefix", Text),
+    ("Tag", TAG),
+    ("ObjectSizeGreaterThan", Long),
+    ("ObjectSizeLessThan", Long),
+    ("And", AND),
+]);
+
+const LIFECYCLE_RULE: Content = Group(&[
+    ("ID", Text),
+    ("Status", Token),
+    ("Prefix", Text),
+    ("Filter", FILTER),
+    (
+        "Expiration",
+        Group(&[
+            ("Days", Integer),
+            ("Date", Token),
+            ("ExpiredObjectDeleteMarker", Boolean),
+        ]),
+    ),
+    (
+        "NoncurrentVersionExpiration",
+        Group(&[("NoncurrentDays", Integer), ("NewerNoncurrentVersions", Long)]),
+    ),
+    (
+        "AbortIncompleteMultipartUpload",
+        Group(&[("DaysAfterInitiation", Integer)]),
+    ),
+    (
+        "Transition*",
+        Group(&[("Days", Integer), ("Date", Token), ("StorageClass", Token)]),
+    ),
+    (
+        "NoncurrentVersionTransition*",
+        Group(&[
+            ("NoncurrentDays", Integer),
+            ("NewerNoncurrentVersions", Integer),
+            ("StorageClass", Token),
+        ]),
+    ),
+]);
+
+const LIFECYCLE: Schema =
+    schema("LifecycleConfiguration", &[("Rule*", LIFECYCLE_RULE)]).or_root(&["BucketLifecycleConfiguration"]);
+
 /// The schema of a request's document; `None` for operations that take none or are not implemented.
 pub(crate) fn of(method: &Method, has_key: bool, query: &Query) -> Option<Schema> {
     if refuse::creates_bucket(method, has_key, query) {
@@ -156,7 +230,11 @@ pub(crate) fn of(method: &Method, has_key: bool, query: &Query) -> Option<Schema
         "acl" => Some(ACL),
         "cors" => Some(CORS),
         "delete" => Some(DELETE),
+        "legal-hold" => Some(LEGAL_HOLD),
+        "lifecycle" => Some(LIFECYCLE),
+        "object-lock" => Some(OBJECT_LOCK),
         "publicAccessBlock" => Some(PUBLIC_ACCESS_BLOCK),
+        "retention" => Some(RETENTION),
         "tagging" => Some(TAGGING),
         "uploadId" => Some(COMPLETE),
         "versioning" => Some(VERSIONING),

@@ -28,7 +28,7 @@ use super::{
     put as objects, quota, ratelimit, read, remap, slo, staticweb, sync, versions,
 };
 use crate::host::Domains;
-use crate::rules::expiry;
+use crate::rules::Expirer;
 use crate::{reached, weight};
 
 /// Old clients ask for it, and look whether it is granted.
@@ -70,15 +70,10 @@ impl SwiftEdge {
         Self { swift, domains }
     }
 
-    /// Removes expired objects again and again; ends when dropped. Boxed, as [`Self::sync`] and each answer are, so that
-    /// it is compiled here and not again by each crate that awaits it. After an upgrade it also tells shards the quotas
-    /// that were set before.
-    pub fn sweep(self) -> BoxFuture<'static, ()> {
-        let (sweeper, every) = (self.sweeper(), self.swift.options.sweep_every);
-        let told = quota::tell_when_kept(self.swift.clone());
-        Box::pin(async move {
-            futures::future::join(expiry::sweep_forever(sweeper, every), told).await;
-        })
+    /// After an upgrade, gives shards the quotas that were set before. Boxed, as [`Self::sync`] and each answer are, so that it
+    /// is compiled here and not again by each crate that awaits it.
+    pub fn migrate_quotas(self) -> BoxFuture<'static, ()> {
+        Box::pin(quota::tell_when_kept(self.swift))
     }
 
     /// Tells shards the quotas that were set before they kept them; answers whether that is done.
@@ -89,21 +84,14 @@ impl SwiftEdge {
         quota::tell_all_shards(&self.swift).await
     }
 
-    /// Removes what has expired by now; answers how many objects.
-    ///
-    /// # Errors
-    /// When the store does not answer; what is left is found the next time.
-    pub async fn sweep_once(&self) -> Result<usize, store::StoreError> {
-        expiry::sweep(&self.sweeper()).await
-    }
-
-    fn sweeper(&self) -> expiry::Sweeper {
-        let swift = &self.swift;
-        expiry::Sweeper {
-            store: swift.store.clone(),
-            clock: Arc::clone(&swift.clock),
-            dice: Arc::clone(&swift.dice),
-            deadline: swift.options.deadline,
+    /// The task that removes this edge's expired objects, without the settings of S3.
+    #[must_use]
+    pub fn expirer(&self) -> Expirer {
+        Expirer {
+            store: self.swift.store.clone(),
+            clock: self.swift.clock.clone(),
+            dice: self.swift.dice.clone(),
+            unfinished_upload_days: None,
         }
     }
 

@@ -71,7 +71,7 @@ use std::time::Duration;
 use http_server::AdmissionOptions;
 use serde::{Deserialize, Serialize};
 
-use crate::rules::expiry;
+use crate::rules::expirer;
 
 pub use edge::{ResponseBody, SwiftBody, SwiftEdge};
 pub use formpost::FORM_FIELDS;
@@ -100,9 +100,6 @@ pub struct SwiftOptions {
     /// How long a client may be silent in the middle of its body.
     #[serde(skip)]
     pub body_idle: Duration,
-    /// The pause between two sweeps over expired objects.
-    #[serde(skip)]
-    pub sweep_every: Duration,
     /// How often an account and a container may be written to and listed.
     #[serde(rename = "ratelimit")]
     pub rate_limits: RateLimits,
@@ -121,9 +118,8 @@ impl Default for SwiftOptions {
             domains: Vec::new(),
             v1: None,
             read_only: false,
-            deadline: expiry::DEADLINE,
+            deadline: expirer::DEADLINE,
             body_idle: Duration::from_secs(30),
-            sweep_every: expiry::SWEEP_EVERY,
             rate_limits: RateLimits::default(),
             sync: SyncOptions::default(),
             admission: AdmissionOptions::default(),

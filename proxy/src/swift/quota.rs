@@ -176,6 +176,6 @@ pub(crate) async fn tell_when_kept(swift: Swift) {
                 tracing::warn!(%error, "container quotas and archive settings do not apply to S3 requests yet")
             }
         }
-        tokio::time::sleep(swift.options.sweep_every).await;
+        tokio::time::sleep(crate::rules::expirer::ROUND).await;
     }
 }

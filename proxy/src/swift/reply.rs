@@ -189,10 +189,10 @@ pub(crate) fn from_store(error: StoreError) -> Refused {
         | StoreError::NoSuchUpload => not_found(),
         StoreError::PreconditionFailed => refuse(StatusCode::PRECONDITION_FAILED),
         StoreError::BucketNotEmpty | StoreError::BucketBusy | StoreError::BucketTaken => refuse(StatusCode::CONFLICT),
-        StoreError::RecordConflict { .. } | StoreError::RecordRefused { .. } | StoreError::InvalidState(_) => {
-            refuse(StatusCode::CONFLICT)
-        }
+        StoreError::RecordConflict { .. } | StoreError::RecordRefused { .. } => refuse(StatusCode::CONFLICT),
         StoreError::EntityTooLarge => refuse(StatusCode::PAYLOAD_TOO_LARGE),
+        StoreError::Lock(why) => refuse_with(StatusCode::FORBIDDEN, why.to_string()),
+        StoreError::InvalidState(why) => refuse_with(StatusCode::CONFLICT, why),
         StoreError::QuotaExceeded => over_quota(),
         StoreError::InvalidRange => refuse(StatusCode::RANGE_NOT_SATISFIABLE),
         StoreError::IncompleteBody => refuse(client_gone()),

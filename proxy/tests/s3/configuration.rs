@@ -216,7 +216,6 @@ async fn con_3_setting_what_does_not_exist_is_refused() {
     Call::put("/bkt/k").body("x").send(&edge).await.ok();
     for name in [
         "policy",
-        "lifecycle",
         "encryption",
         "replication",
         "website",
@@ -251,7 +250,7 @@ async fn con_3_setting_what_does_not_exist_is_refused() {
     for (name, value) in [
         ("x-amz-server-side-encryption", "AES256"),
         ("x-amz-storage-class", "GLACIER"),
-        ("x-amz-object-lock-mode", "COMPLIANCE"),
+        ("x-amz-object-lock-days", "1"),
     ] {
         Call::put("/bkt/new")
             .header(name, value)

@@ -21,7 +21,7 @@ pub(crate) async fn swept(edge: &Edge) -> usize {
     let tokens = Arc::new(StaticTokens::default());
     let (clock, dice) = (Arc::new(cluster.clock.clone()), Arc::new(SystemDice));
     let swift = SwiftEdge::new(cluster.store.clone(), tokens, clock, dice, SwiftOptions::default());
-    swift.sweep_once().await.expect("the store answers")
+    swift.expirer().sweep_delete_at().await.expect("the store answers")
 }
 
 #[tokio::test]

@@ -12,6 +12,9 @@ const DELETE_MD5: &str = "5DKh5iefM5MSKvRILIuFwQ==";
 const TAGGING: &str = "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>";
 const COMPLETE: &str = "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>\"00000000000000000000000000000000\"</ETag></Part></CompleteMultipartUpload>";
 const CORS: &str = "<CORSConfiguration><CORSRule><AllowedMethod>GET</AllowedMethod><AllowedOrigin>*</AllowedOrigin></CORSRule></CORSConfiguration>";
+const LOCK: &str = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>";
+const HOLD: &str = "<LegalHold><Status>ON</Status></LegalHold>";
+const LIFECYCLE: &str = "<LifecycleConfiguration><Rule><Status>Enabled</Status><Expiration><Days>1</Days></Expiration></Rule></LifecycleConfiguration>";
 const BLOCK: &str =
     "<PublicAccessBlockConfiguration><BlockPublicAcls>true</BlockPublicAcls></PublicAccessBlockConfiguration>";
 
@@ -71,6 +74,10 @@ fn case(operation: &str, id: &str) -> Option<Call> {
         "get_public_access_block" => bucket(Call::get, "publicAccessBlock"),
         "delete_public_access_block" => bucket(Call::delete, "publicAccessBlock"),
         "get_object_lock_configuration" => bucket(Call::get, "object-lock"),
+        "put_object_lock_configuration" => Some(bucket(Call::put, "object-lock")?.body(LOCK)),
+        "put_object_retention" => Some(object(Call::put, "retention")?.body("<Retention/>")),
+        "put_object_legal_hold" => Some(object(Call::put, "legal-hold")?.body(HOLD)),
+        "put_bucket_lifecycle_configuration" => Some(bucket(Call::put, "lifecycle")?.body(LIFECYCLE)),
         "get_object_retention" => object(Call::get, "retention"),
         "get_object_legal_hold" => object(Call::get, "legal-hold"),
         "get_bucket_replication" => bucket(Call::get, "replication"),

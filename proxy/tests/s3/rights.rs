@@ -48,6 +48,8 @@ const WORDS: &[&str] = &[
     "x-amz-expected-bucket-owner: alt",
     "x-amz-grant-read: uri=http://acs.amazonaws.com/groups/global/AllUsers",
     "x-amz-object-attributes: ETag,ObjectSize",
+    "x-amz-object-lock-legal-hold: ON",
+    "x-amz-object-lock-mode: COMPLIANCE + x-amz-object-lock-retain-until-date: 9999-01-01T00:00:00Z",
     "x-amz-security-token: main",
     "x-amz-storage-class: STANDARD",
     "x-amz-tagging: a=b",

@@ -258,16 +258,16 @@ async fn expired_objects_are_gone_and_swept() {
         .is(202);
     assert!(!head("/c/o").send(&edge).await.is(200).header("x-delete-at").is_empty());
     assert_eq!(
-        edge.ahead(2 * 86_400).sweep_once().await,
+        edge.ahead(2 * 86_400).expirer().sweep_delete_at().await,
         Ok(0),
         "a wrong clock ends nothing"
     );
     edge.pass_seconds(11);
     get("/c/o").send(&edge).await.is(404);
     post("/c/posted").send(&edge).await.is(404);
-    assert_eq!(edge.edge.sweep_once().await, Ok(2));
+    assert_eq!(edge.edge.expirer().sweep_delete_at().await, Ok(2));
     assert_eq!(get("/c").send(&edge).await.is(200).lines(), ["kept"]);
-    assert_eq!(edge.edge.sweep_once().await, Ok(0));
+    assert_eq!(edge.edge.expirer().sweep_delete_at().await, Ok(0));
     put("/c/o")
         .header("x-delete-at", "1")
         .body("x")

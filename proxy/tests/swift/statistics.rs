@@ -170,7 +170,7 @@ async fn con_2_counts_are_those_of_a_recount_after_any_load() {
         worked += usize::from(reply.status < 300);
         edge.pass_seconds(load.pick(2));
         if step % 100 == 99 {
-            edge.edge.sweep_once().await.expect("it answers");
+            edge.edge.expirer().sweep_delete_at().await.expect("it answers");
             compare(&edge, step).await;
         }
     }

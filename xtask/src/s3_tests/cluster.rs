@@ -14,7 +14,7 @@ use crate::cargo::output;
 const PORTS: u16 = 400;
 /// The users that the suite's configuration names: the section, and what it holds beside the user.
 const USERS: [(&str, &str); 6] = [
-    ("s3 main", "api_name = us-east-1"),
+    ("s3 main", "api_name = us-east-1\nlc_debug_interval = 15"),
     ("s3 alt", ""),
     ("s3 tenant", "tenant = testx"),
     ("iam", ""),
@@ -45,6 +45,8 @@ impl Cluster {
         ])
         .arg(data);
         up.env("HALO_PROXY__SIGV2", "true");
+        // Shorter than `lc_debug_interval`, because the suite allows no time after AWS's rounding up to midnight.
+        up.env("HALO_PROXY__LIFECYCLE_DAY_S", "13");
         let told: Value = serde_json::from_str(&output(&mut up)?).context("what `halo up` printed")?;
         let endpoint = told["s3"]["endpoint"].as_str().unwrap_or_default().to_owned();
         let cluster = Self {

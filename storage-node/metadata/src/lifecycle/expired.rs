@@ -55,7 +55,7 @@ impl Evaluation {
     }
 
     pub(super) fn rule_for_current(&self, key: &[u8], object: &ObjectRow) -> Option<&str> {
-        self.if_reached(self.rules.object_expiry(key, object, self.day_ms))
+        self.if_reached(self.rules.object_expiry(key, object.into(), self.day_ms))
     }
 
     fn if_reached<'a>(&self, expiry: Option<(u64, &'a str)>) -> Option<&'a str> {
@@ -82,7 +82,7 @@ impl Evaluation {
         if object.is_some_and(|object| object.extensions.lock().protects(attempt)) {
             return Ok(None);
         }
-        let fewest_kept = self.rules.earliest(key, object, |action| match action {
+        let fewest_kept = self.rules.earliest(key, object.map(Into::into), |action| match action {
             Action::ExpireNoncurrent { days, keep }
                 if midnight_after(since_ms, days, self.day_ms) <= self.trusted_ms =>
             {

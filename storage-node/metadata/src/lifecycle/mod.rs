@@ -17,7 +17,7 @@ pub(crate) mod scan;
 use ids::{BucketId, MultipartId, Seq};
 use serde::{Deserialize, Serialize};
 
-pub use self::rules::{Action, FilterForm, Predicate, Rule, Rules};
+pub use self::rules::{Action, FilterForm, Predicate, Rule, Rules, Version};
 use crate::clock_guard::ClockGuard;
 use crate::model::Key;
 

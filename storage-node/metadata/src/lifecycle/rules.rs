@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
-use crate::model::{BucketConfig, INDIRECT_ATTRIBUTES, ObjectRow};
+use crate::model::{Attributes, BucketConfig, INDIRECT_ATTRIBUTES, ObjectRow};
 
 /// A bucket's lifecycle configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,6 +73,30 @@ pub enum Action {
     AbortUploadsAfter(u32),
 }
 
+/// What rules look at in an object version.
+#[derive(Clone, Copy, Debug)]
+pub struct Version<'a> {
+    /// Its date.
+    pub modified_ms: u64,
+    /// Its length in bytes.
+    pub size: u64,
+    /// Its standard headers.
+    pub attributes: &'a Attributes,
+    /// Its tags.
+    pub tags: &'a Attributes,
+}
+
+impl<'a> From<&'a ObjectRow> for Version<'a> {
+    fn from(row: &'a ObjectRow) -> Self {
+        Self {
+            modified_ms: row.modified_ms,
+            size: row.size,
+            attributes: &row.attributes,
+            tags: &row.tags,
+        }
+    }
+}
+
 /// The first midnight UTC after `days` have passed.
 pub(super) fn midnight_after(since_ms: u64, days: u32, day_ms: u64) -> u64 {
     let day = since_ms.checked_div(day_ms);
@@ -103,9 +127,9 @@ impl Rule {
     }
 
     /// Delete markers and uploads have no `object`, so only a prefix selects them.
-    fn selects(&self, key: &[u8], object: Option<&ObjectRow>) -> bool {
+    fn selects(&self, key: &[u8], object: Option<Version<'_>>) -> bool {
         // The row of a manifest or symlink does not have the size that clients see.
-        let is_direct = |object: &&ObjectRow| {
+        let is_direct = |object: &Version<'_>| {
             !object
                 .attributes
                 .iter()
@@ -135,7 +159,7 @@ impl Rules {
 
     /// When a current version expires, and by which rule.
     #[must_use]
-    pub fn object_expiry(&self, key: &[u8], object: &ObjectRow, day_ms: u64) -> Option<(u64, &str)> {
+    pub fn object_expiry(&self, key: &[u8], object: Version<'_>, day_ms: u64) -> Option<(u64, &str)> {
         self.earliest(key, Some(object), |action| action.expiry_ms(object.modified_ms, day_ms))
     }
 
@@ -152,7 +176,7 @@ impl Rules {
     pub(super) fn earliest(
         &self,
         key: &[u8],
-        object: Option<&ObjectRow>,
+        object: Option<Version<'_>>,
         value: impl Fn(Action) -> Option<u64>,
     ) -> Option<(u64, &str)> {
         let selecting = self
