@@ -109,7 +109,10 @@ impl Whole {
         if !named && has_expired(&reader.head.object, cx.request.made_ms()) {
             return Err(StoreError::NoSuchKey.into());
         }
+        // The lock of a symlink's target does not protect the symlink.
+        let own = reader.head.object.extensions.clone();
         let mut reader = source.follow(reader).await?;
+        reader.head.object.extensions = own;
         let segments = source.segments(&reader).await?;
         if let Some(segments) = &segments {
             let count = u16::try_from(segments.count).unwrap_or(u16::MAX);

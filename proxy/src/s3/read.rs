@@ -50,8 +50,8 @@ struct Span {
     parts: Option<u16>,
 }
 
-/// Opens an object as what it stands for.
-async fn open(edge: &Edge, caller: &Caller, asked: &Asked<'_>) -> S3Result<(Bucket, Whole)> {
+/// Opens an object as what it stands for. Also returns its own expiry by lifecycle rules.
+async fn open(edge: &Edge, caller: &Caller, asked: &Asked<'_>) -> S3Result<(Bucket, Whole, Option<String>)> {
     let selector = version_selector(asked.version)?;
     let bucket = edge.bucket(caller, asked.bucket).await?;
     let reader = edge
@@ -59,8 +59,13 @@ async fn open(edge: &Edge, caller: &Caller, asked: &Asked<'_>) -> S3Result<(Buck
         .open_object(&caller.cx, &bucket, asked.key.as_bytes(), selector)
         .await
         .map_err(from_store)?;
+    let rules = edge.store.recent_lifecycle(&caller.cx, &bucket).await;
+    // A version that is named by its id may be noncurrent.
+    let rules = rules.filter(|_| asked.version.is_none());
+    let expiration =
+        rules.and_then(|rules| lifecycle::expiration(Some(&rules), asked.key, (&reader.head.object).into()));
     let whole = whole(edge, caller, &bucket, reader, asked.version.is_some()).await?;
-    Ok((bucket, whole))
+    Ok((bucket, whole, expiration))
 }
 
 /// What an object of `bucket` stands for: itself, unless the Swift API put it together. `named` is one of its versions.
@@ -235,7 +240,7 @@ struct Found {
 
 /// Opens the object, decides the conditions, and says all but its bytes.
 async fn find(edge: &Edge, caller: &Caller, asked: &Asked<'_>) -> S3Result<Found> {
-    let (bucket, whole) = open(edge, caller, asked).await?;
+    let (bucket, whole, expiration) = open(edge, caller, asked).await?;
     let head = &whole.reader.head;
     decide(caller, head)?;
     let span = span(&whole, caller, asked.part)?;
@@ -245,13 +250,7 @@ async fn find(edge: &Edge, caller: &Caller, asked: &Asked<'_>) -> S3Result<Found
         None
     };
     let mut headers = headers(caller, head, &span);
-    // A version that is named by its id may be noncurrent.
-    let rules = edge
-        .store
-        .recent_lifecycle(&caller.cx, &bucket)
-        .await
-        .filter(|_| asked.version.is_none());
-    if let Some(expiration) = lifecycle::expiration(rules.as_deref(), asked.key, (&head.object).into()) {
+    if let Some(expiration) = expiration.or_else(|| lifecycle::expiration(None, asked.key, (&head.object).into())) {
         put(&mut headers, EXPIRATION, &expiration);
     }
     Ok(Found {

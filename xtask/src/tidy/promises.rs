@@ -4,9 +4,9 @@
 use super::TrackedFile;
 
 /// The promises.
-const PROMISES: [&str; 14] = [
+const PROMISES: [&str; 15] = [
     "DUR-1", "DUR-2", "DUR-3", "DUR-4", "DUR-5", "CON-1", "CON-2", "CON-3", "INT-1", "KEY-1", "MEM-1", "SEC-1",
-    "HEAL-1", "REB-1",
+    "HEAL-1", "REB-1", "LOCK-1",
 ];
 /// What begins an assertion.
 const ASSERTIONS: [&str; 3] = ["assert!(", "assert_eq!(", "assert_ne!("];
