@@ -123,6 +123,24 @@ groups:
           summary: The clock of node {{ $labels.peer }} differs from the other nodes' clocks
           description: Correct the clock and keep it synchronized with NTP. See docs/operations.md#a-clock-is-wrong
 
+      - alert: HaloLifecycleStopped
+        expr: max by (job) (halo_lifecycle_stopped) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Object locks hold and nothing expires after a clock jump or an outage of more than a day
+          description: Check the clocks, then run halo admin clock accept. See docs/operations.md#a-clock-is-wrong
+
+      - alert: HaloLifecycleBehind
+        expr: max by (job) (halo_lifecycle_waiting_seconds) > 86400
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: A bucket has waited {{ $value | humanizeDuration }} for its lifecycle pass
+          description: Check halo admin status and the proxies' logs. See docs/operations.md#quotas-and-lifecycle
+
       - alert: HaloCertificateEnds
         expr: 0 < halo_certificate_remaining_seconds < 14 * 86400
         for: 10m

@@ -71,12 +71,28 @@ tests:
         exp_samples:
           - { labels: '{alertname="HaloClockOff", peer="3"}', value: 1 }
 
+  # Every proxy reports the same lifecycle gauges; each alert fires once.
+  - interval: 1m
+    input_series:
+      - { series: 'halo_lifecycle_stopped{job="halo", instance="a"}', values: "1x60" }
+      - { series: 'halo_lifecycle_stopped{job="halo", instance="b"}', values: "1x60" }
+      - { series: 'halo_lifecycle_waiting_seconds{job="halo", instance="a"}', values: "86401x60" }
+      - { series: 'halo_lifecycle_waiting_seconds{job="halo", instance="b"}', values: "86401x60" }
+    promql_expr_test:
+      - eval_time: 1h
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="HaloLifecycleStopped"}', value: 1 }
+          - { labels: '{alertname="HaloLifecycleBehind"}', value: 1 }
+
   # A cluster that is well, and others' processes that are not: no alert, not even one that waits.
   - interval: 1m
     input_series:
       - { series: 'up{job="halo", instance="a"}', values: "1x60" }
       - { series: 'up{job="node", instance="a"}', values: "0x60" }
       - { series: 'halo_shard_led{job="halo", instance="a", shard="1"}', values: "1x60" }
+      - { series: 'halo_lifecycle_stopped{job="halo", instance="a"}', values: "0x60" }
+      - { series: 'halo_lifecycle_waiting_seconds{job="halo", instance="a"}', values: "86400x60" }
       # A replica that is cut off from the others.
       - { series: 'halo_shard_led{job="halo", instance="b", shard="1"}', values: "0x60" }
       - { series: 'halo_shard_lost_chunks{job="halo", instance="a", shard="1"}', values: "0x60" }

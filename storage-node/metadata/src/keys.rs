@@ -57,14 +57,29 @@ pub(crate) const META: &[u8] = b"s";
 /// Which outcomes the shard's commands have, see [`crate::APPLY_VERSION`]; no row is version 0.
 pub(crate) const APPLY_VERSION: &[u8] = b"a";
 
-/// Whether release 0.1 would misjudge a shard with this row: a record of a bucket, or the row that gives commands other outcomes.
-/// Whatever else it does not know is written only where that row is there already.
+/// The releases that differ in the rows they can read, oldest first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Release {
+    /// The first.
+    #[default]
+    V0_1,
+    /// Adds records of buckets, and apply versions 1 and 2.
+    V0_2,
+    /// Adds apply version 3.
+    V0_3,
+}
+
+/// The oldest release that may open a shard with this row. Other new rows are written only after the apply version was raised.
 #[must_use]
-pub fn is_unknown_to_0_1(shard: ShardKind, family: Family, key: &[u8]) -> bool {
+pub fn oldest_reader(shard: ShardKind, family: Family, key: &[u8], value: Option<&[u8]>) -> Release {
     match family {
-        Family::Records => shard == ShardKind::Keys,
-        Family::Meta => key == APPLY_VERSION,
-        later => later > Family::Changes,
+        Family::Meta if key == APPLY_VERSION => match value.map(crate::codec::decode_row::<u32>) {
+            Some(Ok(version)) if version < crate::LOCK_AND_LIFECYCLE_SINCE => Release::V0_2,
+            _ => Release::V0_3,
+        },
+        Family::Records if shard == ShardKind::Keys => Release::V0_2,
+        later if later > Family::Changes => Release::V0_2,
+        _ => Release::V0_1,
     }
 }
 

@@ -119,6 +119,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "store",
             "audit",
             "identity",
+            "proxy",
             "compute",
             "halo-cli",
             "halo-config",

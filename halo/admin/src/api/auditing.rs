@@ -17,8 +17,8 @@ use super::refusal::ApiError;
 /// Begins with the head of a request.
 pub(super) fn begin(log: &AuditLog, action: Action, request: &Request) -> (Trail, Change) {
     let (method, path) = (request.method(), request.uri().path());
-    // `halo admin verify` sends a request for each page of a count.
-    let importance = if path == "/v1/verify" {
+    // Their commands change nothing, and send a request for each page.
+    let importance = if matches!(path, "/v1/verify" | "/v1/lifecycle/dry-run") {
         Importance::Routine
     } else {
         Importance::Important

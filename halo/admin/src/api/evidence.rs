@@ -5,18 +5,22 @@ use std::time::Duration;
 use client::ClusterClient;
 use halo_cli::terminal;
 use identity::Identity;
-use node::health::{self, Answers};
+use node::health::{self, Answers, LifecycleLine};
 use node::shard::{RESTORED_KEY, RESTORED_TABLE};
+use store::LifecycleBacklog;
 
 use super::AdminParts;
+use super::handlers::context;
 
 /// How long the system shard may take to say something.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
+/// Shorter, so that the backlog of the available shards still arrives in time.
+const BACKLOG_QUERY_MAX: Duration = Duration::from_secs(2);
 
 /// All answers.
 pub(super) async fn gather(parts: &AdminParts) -> Answers {
     let operator = &parts.operator;
-    let (answers, directories, restored_ms) = tokio::join!(
+    let (answers, directories, restored_ms, backlog) = tokio::join!(
         health::ask(
             parts.planes.metadata.as_ref(),
             operator.cluster(),
@@ -26,11 +30,14 @@ pub(super) async fn gather(parts: &AdminParts) -> Answers {
         ),
         directories(&parts.identity),
         restored_ms(operator.cluster()),
+        backlog(parts),
     );
     Answers {
         cluster: parts.cluster.to_string(),
         directories,
         restored: restored_ms.map(terminal::date),
+        lifecycle: backlog.as_ref().and_then(lifecycle_line),
+        clock_jump: backlog.and_then(|backlog| backlog.stopped_at_ms).map(terminal::date),
         ..answers
     }
 }
@@ -45,4 +52,20 @@ async fn restored_ms(cluster: Option<&ClusterClient>) -> Option<u64> {
 async fn directories(identity: &Identity) -> Vec<String> {
     let asked = tokio::time::timeout(ANSWER_MAX, identity.directory_problems()).await;
     asked.ok().and_then(Result::ok).unwrap_or_default()
+}
+
+async fn backlog(parts: &AdminParts) -> Option<LifecycleBacklog> {
+    let mut cx = context(parts, "");
+    cx.deadline = BACKLOG_QUERY_MAX;
+    tokio::time::timeout(ANSWER_MAX, parts.store.lifecycle_backlog(&cx))
+        .await
+        .ok()
+}
+
+fn lifecycle_line(backlog: &LifecycleBacklog) -> Option<LifecycleLine> {
+    backlog.error.is_none().then(|| LifecycleLine {
+        buckets: backlog.buckets,
+        due: backlog.due.len() as u64,
+        waiting_s: backlog.due.iter().map(|due| due.waiting_ms / 1000).max().unwrap_or(0),
+    })
 }

@@ -27,8 +27,8 @@ const BUCKET_PAGE: usize = 1000;
 /// Chunks whose copies are asked for by one `where`: 4 GiB of an object.
 const WHERE_CHUNKS_MAX: usize = 1024;
 
-type Parts = State<Arc<AdminParts>>;
-type Answer<T> = Result<Json<T>, ApiError>;
+pub(super) type Parts = State<Arc<AdminParts>>;
+pub(super) type Answer<T> = Result<Json<T>, ApiError>;
 
 pub(super) async fn status(State(parts): Parts) -> Json<Status> {
     Json(health::status(&evidence::gather(&parts).await))
@@ -167,6 +167,33 @@ pub(super) fn context(parts: &AdminParts, project: &str) -> RequestContext {
     RequestContext::new(request, project.to_owned(), ACTION_MAX)
 }
 
+/// The bucket of a project, given by id or name; without a project, the one with that global name.
+pub(super) async fn named_bucket(parts: &AdminParts, name: &str, project: Option<&str>) -> Result<Bucket, ApiError> {
+    let (owner, absent) = match project {
+        Some(project) => (
+            parts.directory.project_meant(project).await?,
+            "the project has no such bucket",
+        ),
+        None => (
+            String::new(),
+            "no such bucket: pass --project if its name is not global",
+        ),
+    };
+    match parts.store.bucket(&context(parts, &owner), name).await {
+        Ok(bucket) if project.is_none() || bucket.info.project == owner => Ok(bucket),
+        Ok(_) | Err(store::StoreError::NoSuchBucket) => Err(ApiError::new(StatusCode::NOT_FOUND, absent)),
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub(super) fn version_text(seq: Seq, null: bool) -> String {
+    if null {
+        "null".to_owned()
+    } else {
+        format!("{:016x}", seq.0)
+    }
+}
+
 pub(super) async fn locate(State(parts): Parts, Document(wanted): Document<Where>) -> Answer<Place> {
     let version = match wanted.version.as_deref() {
         None => VersionSelector::Latest,
@@ -214,11 +241,7 @@ fn place(wanted: Where, shard: ShardId, located: &Located) -> Place {
     Place {
         bucket: wanted.bucket,
         key: wanted.key,
-        version: if object.null {
-            "null".to_owned()
-        } else {
-            format!("{:016x}", object.seq.0)
-        },
+        version: version_text(object.seq, object.null),
         size: object.size,
         etag: format!("{}{parts}", hex::encode(object.etag.md5)),
         shard: shard.0,

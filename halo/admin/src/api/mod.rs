@@ -17,9 +17,11 @@ mod handlers;
 mod health;
 pub mod hosts;
 mod identity_admin;
+pub mod lifecycle;
 pub mod model;
 pub mod nodes;
 pub mod policies;
+pub mod quota;
 pub mod recovery;
 mod refusal;
 mod repairs;
@@ -29,6 +31,7 @@ mod routes;
 pub mod stopping;
 #[cfg(test)]
 pub(crate) mod tests;
+mod upgrade;
 mod uploads;
 
 use std::collections::BTreeMap;

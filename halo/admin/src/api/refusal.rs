@@ -6,6 +6,7 @@ use axum::response::{IntoResponse, Response};
 use halo_cli::admin_client::Refusal;
 use http::StatusCode;
 use identity::IdentityError;
+use proxy::rules::SettingsError;
 use serde::de::DeserializeOwned;
 use store::{Class, StoreError};
 
@@ -59,6 +60,18 @@ impl From<StoreError> for ApiError {
             Class::Conflict => StatusCode::CONFLICT,
             Class::Later => StatusCode::SERVICE_UNAVAILABLE,
             Class::Lost | Class::Bug => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        Self::new(status, error.to_string())
+    }
+}
+
+impl From<SettingsError> for ApiError {
+    fn from(error: SettingsError) -> Self {
+        let status = match &error {
+            SettingsError::Unreadable => StatusCode::INTERNAL_SERVER_ERROR,
+            SettingsError::OverLimit(_) => StatusCode::BAD_REQUEST,
+            SettingsError::Contended => StatusCode::SERVICE_UNAVAILABLE,
+            SettingsError::Store(cause) => return cause.clone().into(),
         };
         Self::new(status, error.to_string())
     }

@@ -12,8 +12,8 @@ use identity::policy::Action;
 use super::authorize::{Guard, authorize};
 use super::refusal::ApiError;
 use super::{
-    AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, certificates, handlers, health, hosts, identity_admin, nodes, policies,
-    recovery, repairs, rings, stopping, uploads,
+    AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, certificates, handlers, health, hosts, identity_admin, lifecycle,
+    nodes, policies, quota, recovery, repairs, rings, stopping, upgrade, uploads,
 };
 
 /// One endpoint, for the test that walks them.
@@ -62,6 +62,11 @@ routes! {
     post "/v1/certificates/reload" ClusterWrite => certificates::reload; // this process takes what its files hold
     get "/v1/buckets" ClusterRead => handlers::buckets;
     get "/v1/uploads" ClusterRead => uploads::list; // what unfinished uploads hold, by bucket
+    get "/v1/quota" ClusterRead => quota::show; // of `?bucket=NAME` or `?project=ID`
+    post "/v1/quota" ClusterWrite => quota::set;
+    post "/v1/lifecycle/dry-run" ClusterWrite => lifecycle::dry_run; // one page; it names objects, so it is not for readers
+    post "/v1/clock/accept" ClusterWrite => lifecycle::accept_clock;
+    post "/v1/upgrade/finish" ClusterWrite => upgrade::finish;
     post "/v1/objects/where" ClusterRead => handlers::locate; // every copy of every chunk
     post "/v1/devices/{id}/rebuild-index" ClusterWrite => handlers::rebuild_index;
     post "/v1/devices/{id}/approve-orphans" ClusterWrite => handlers::approve_orphans;

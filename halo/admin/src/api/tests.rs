@@ -307,7 +307,7 @@ fn the_docs_list_every_endpoint_with_its_right() {
 }
 
 /// What endpoints read of a request's address.
-const PARAMETERS: [&str; 3] = ["", "?policy=default", "?policy=1&token=admin"];
+const PARAMETERS: [&str; 4] = ["", "?bucket=b&project=p", "?policy=default", "?policy=1&token=admin"];
 
 /// Every endpoint against those who may not use it: nobody, somebody of a project, somebody who only reads; and nobody gets more
 /// by a parameter.

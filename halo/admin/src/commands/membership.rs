@@ -510,6 +510,7 @@ mod tests {
             deleted_bytes: Some(0),
             metadata_backup: None,
             last_passes: None,
+            lifecycle: None,
         }
     }
 

@@ -6,8 +6,10 @@
 mod audit_search;
 mod check;
 mod hosts;
+mod lifecycle;
 mod membership;
 mod policy;
+mod quota;
 mod recovery;
 mod removal;
 mod repair;
@@ -23,6 +25,7 @@ use halo_cli::terminal;
 use halo_deploy::reach::Reach;
 use serde::Serialize;
 
+use crate::api::lifecycle::AcceptClock;
 use crate::api::model::{
     Buckets, DoneLine, IssuedKeyLine, Keys, NewKey, NewProject, Place, ProjectLine, Projects, Status, Uploads, Where,
 };
@@ -64,6 +67,18 @@ enum Action {
     /// List buckets and incomplete uploads.
     #[command(subcommand)]
     Bucket(BucketAction),
+    /// Limit the size of buckets and projects.
+    #[command(subcommand)]
+    Quota(quota::QuotaAction),
+    /// Preview lifecycle rules.
+    #[command(subcommand)]
+    Lifecycle(lifecycle::LifecycleAction),
+    /// Confirm the time after a clock jump or a long outage.
+    #[command(subcommand)]
+    Clock(ClockAction),
+    /// Finish an upgrade early.
+    #[command(subcommand)]
+    Upgrade(UpgradeAction),
     /// Locate an object's data.
     #[command(subcommand)]
     Object(ObjectAction),
@@ -162,6 +177,26 @@ enum ObjectAction {
         #[arg(long)]
         verify: bool,
     },
+}
+
+#[derive(Subcommand, Debug)]
+enum ClockAction {
+    /// Let retention and lifecycle rules follow the clocks again after a jump or outage of more than a day. Check the
+    /// clocks first: a time in the future ends locks and expires objects early.
+    #[command(after_help = "Example:\n  halo admin clock accept")]
+    Accept {
+        /// Accept the time although the status reports a wrong clock.
+        #[arg(long)]
+        force: bool,
+    },
+}
+
+#[derive(Subcommand, Debug)]
+enum UpgradeAction {
+    /// Enable this release's features now instead of a day after the last node's upgrade. Upgrade all nodes and proxies
+    /// first. There is no way back to an earlier release afterwards.
+    #[command(after_help = "Example:\n  halo admin upgrade finish")]
+    Finish,
 }
 
 #[derive(Subcommand, Debug)]
@@ -276,6 +311,16 @@ pub async fn run(args: AdminArgs) -> anyhow::Result<bool> {
             };
             let place: Place = client.post("/v1/objects/where", &wanted).await?;
             shown.show(&place, || tables::place(&place))?;
+        }
+        Action::Quota(action) => quota::run(&client, action, &shown).await?,
+        Action::Lifecycle(action) => lifecycle::run(&client, action, &shown).await?,
+        Action::Clock(ClockAction::Accept { force }) => {
+            let done: DoneLine = client.post("/v1/clock/accept", &AcceptClock { force }).await?;
+            shown.show(&done, || terminal::line(&done.done))?;
+        }
+        Action::Upgrade(UpgradeAction::Finish) => {
+            let done: DoneLine = client.post("/v1/upgrade/finish", &serde_json::json!({})).await?;
+            shown.show(&done, || terminal::line(&done.done))?;
         }
         Action::Policy(action) => policy::run(&client, action, &shown).await?,
         Action::Repair(RepairAction::Status) => {

@@ -21,6 +21,9 @@ use super::Shown;
 use crate::api::model::{Accepted, DoneLine};
 use crate::api::recovery::{BACKUP_MAX, BackUp, JoinToken, NewToken, Recover, Recovered};
 
+const LOCKS_GO_BACK: &str = "warning: retention, legal holds and lifecycle rules go back in time too, so repeat \
+     later changes to them at once";
+
 #[derive(Subcommand, Debug)]
 pub(super) enum ShardAction {
     /// Recover each shard that has lost its majority from its newest surviving replica. Prints the plan first.
@@ -122,9 +125,11 @@ pub(super) async fn shard(client: &AdminClient, action: ShardAction, shown: &Sho
     let described = describe(&plan, SystemClock.now_ms());
     if !accept_data_loss {
         shown.show(&plan, || terminal::line(&described))?;
+        terminal::note(LOCKS_GO_BACK);
         bail!("nothing was changed: bring the lost nodes back if you can, or else add --accept-data-loss");
     }
     terminal::note(described);
+    terminal::note(LOCKS_GO_BACK);
     wanted.give_up = Some(plan.given_up.into_keys().collect());
     let done: Recovered = client
         .post_within("/v1/shards/recover", &wanted, RECOVERY_WITHIN)
@@ -189,7 +194,7 @@ pub(super) fn restored(from: &Path, config: &Path) -> anyhow::Result<DoneLine> {
     Ok(DoneLine {
         done: format!(
             "node {} has the metadata of {} shards as of {}; start the cluster, run `halo admin metadata check` to \
-             list the objects whose data is gone, then run `halo admin metadata accept`",
+             list the objects whose data is gone, then run `halo admin metadata accept`\n{LOCKS_GO_BACK}",
             section.node,
             restored.shards,
             terminal::date(restored.taken_ms)

@@ -34,6 +34,13 @@ pub(super) fn status(status: &Status) {
             ago(checks.scrub_ended_ms)
         ));
     }
+    if let Some(lifecycle) = status.lifecycle.filter(|lifecycle| lifecycle.buckets > 0) {
+        let due = match lifecycle.due {
+            0 => "none due".to_owned(),
+            due => format!("{due} due, waiting up to {}", age(lifecycle.waiting_s)),
+        };
+        terminal::line(format!("lifecycle: {} buckets with rules, {due}", lifecycle.buckets));
+    }
     let mut nodes = terminal::table(&["node", "state", "leads", "syncs", "problem"]);
     for node in &status.nodes {
         let state = if node.up {

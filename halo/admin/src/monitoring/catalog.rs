@@ -121,6 +121,12 @@ catalog! {
     Counter "halo_store_pool_refusals_total" (pool) "Failed attempts to get memory from the pool";
     Gauge "halo_store_pool_used_bytes" (pool) "Memory in use from the pool";
 
+    Counter "halo_store_lock_refusals_total" () "Deletions and changes refused by object lock";
+    Counter "halo_store_expired_total" (by) "Versions and uploads expired by lifecycle, delete_at or unfinished_upload_days";
+    Gauge "halo_lifecycle_buckets_due" () "Buckets waiting for a lifecycle pass. Every proxy reports all lifecycle gauges, so take the maximum";
+    Gauge "halo_lifecycle_waiting_seconds" () "Longest wait for a lifecycle pass";
+    Gauge "halo_lifecycle_stopped" () "1 after a clock jump or long outage, until halo admin clock accept";
+
     Counter "halo_container_sync_syncs_total" () "Container syncs that succeeded";
     Counter "halo_container_sync_failures_total" () "Container syncs that failed and will be retried";
     Counter "halo_container_sync_skips_total" () "Container syncs that were skipped";

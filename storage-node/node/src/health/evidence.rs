@@ -81,6 +81,8 @@ pub async fn ask(
         made_anew,
         directories: Vec::new(),
         restored: None,
+        lifecycle: None,
+        clock_jump: None,
     }
 }
 

@@ -44,6 +44,20 @@ pub struct Status {
     /// The last whole passes of the background checks. Null as above.
     #[serde(default)]
     pub last_passes: Option<LastPasses>,
+    /// The backlog of lifecycle rules. Null when a shard could not be asked.
+    #[serde(default)]
+    pub lifecycle: Option<LifecycleLine>,
+}
+
+/// The backlog of lifecycle rules.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LifecycleLine {
+    /// Buckets with rules.
+    pub buckets: u64,
+    /// Those whose pass is due or unfinished.
+    pub due: u64,
+    /// The longest wait among them, in seconds.
+    pub waiting_s: u64,
 }
 
 /// When the background checks last ended a whole pass, in milliseconds since the Unix epoch.

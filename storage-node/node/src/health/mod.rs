@@ -10,7 +10,8 @@ mod summary;
 
 pub use evidence::ask;
 pub use lines::{
-    DELETED_COUNTED_MAX, DeviceLine, LastPasses, MemberLine, NodeLine, ProblemLine, ShardHealth, ShardLine, Status,
+    DELETED_COUNTED_MAX, DeviceLine, LastPasses, LifecycleLine, MemberLine, NodeLine, ProblemLine, ShardHealth,
+    ShardLine, Status,
 };
 pub use problems::{first_clause, metadata_disk_hangs, metadata_disk_is_full, unproven};
 pub use stopping::against_stopping;

@@ -48,6 +48,7 @@ pub(super) enum Kind {
     Directory,
     RestoreCheck,
     Restored,
+    ClockJump,
     ShardFault,
     ShardBehind,
     BackupOld,
@@ -82,6 +83,7 @@ impl Kind {
             Self::RestoreCheck => "restore_check",
             Self::VotersInOneZone => "voters_in_one_zone",
             Self::Restored => "restored",
+            Self::ClockJump => "clock_jump",
             Self::ShardFault => "shard_fault",
             Self::ShardBehind => "shard_behind",
             Self::BackupOld => "backup_old",
@@ -147,6 +149,7 @@ pub(super) fn problems(answers: &Answers, shards: &[ShardLine]) -> Vec<ProblemLi
     let directories = answers.directories.iter();
     found.extend(directories.map(|sentence| (Kind::Directory, sentence.clone())));
     found.extend(answers.restored.as_deref().map(restored));
+    found.extend(answers.clock_jump.as_deref().map(clock_jump));
     found.extend(devices(answers));
     found.extend(metadata_beside_disks(answers));
     found.extend(members(answers, shards));
@@ -289,6 +292,14 @@ fn another_time(answers: &Answers) -> Option<Problem> {
         least_ms.div_ceil(1000)
     );
     Some((Kind::ClockOff, sentence))
+}
+
+fn clock_jump(date: &str) -> Problem {
+    let sentence = format!(
+        "the clocks jumped, or a shard was down, for more than a day after {date}: object locks hold and nothing \
+         expires until you check the clocks and run `halo admin clock accept`"
+    );
+    (Kind::ClockJump, sentence)
 }
 
 fn no_majority(shards: &[ShardLine], cause: Option<&Problem>) -> Option<Problem> {

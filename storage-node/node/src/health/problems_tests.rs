@@ -52,6 +52,11 @@ type Case = (fn(&mut Answers), &'static str, &'static str);
 // What nodes say is written out here, because those of another release say it in these very words.
 const CASES: &[Case] = &[
     (
+        |a| a.clock_jump = Some("2026-01-01".into()),
+        "clock_jump",
+        "`halo admin clock accept`",
+    ),
+    (
         |a| a.shards[0].1 = Err("no leader".into()),
         "no_majority",
         "shard 1, so the buckets there are unavailable: a leader election takes a few seconds",

@@ -7,7 +7,7 @@ use ids::{DeviceId, NodeId, ShardId};
 use metadata::query::Summary;
 use wire::status::{DISK_HANGS, DeviceStatus, NodeDetails, NodeStatus, ShardRole, ShardStatus};
 
-use super::lines::{DeviceLine, LastPasses, MemberLine, NodeLine, ShardHealth, ShardLine, Status};
+use super::lines::{DeviceLine, LastPasses, LifecycleLine, MemberLine, NodeLine, ShardHealth, ShardLine, Status};
 use super::problems::problems;
 use crate::backups::BackupState;
 use crate::work::passes::Passes;
@@ -44,6 +44,10 @@ pub struct Answers {
     pub directories: Vec<String>,
     /// The date of the backup that the metadata was restored from, until an operator has accepted that.
     pub restored: Option<String>,
+    /// The backlog of lifecycle rules; unset when a shard does not respond.
+    pub lifecycle: Option<LifecycleLine>,
+    /// The date at which locks and lifecycle rules stopped, until an operator has accepted the clocks.
+    pub clock_jump: Option<String>,
     /// What operators call the nodes' computers, as far as that is known.
     pub names: BTreeMap<NodeId, String>,
     /// Members whose disks have no weight in any ring.
@@ -114,6 +118,7 @@ pub fn status(answers: &Answers) -> Status {
         problems,
         metadata_backup: answers.backups.clone(),
         last_passes: answers.passes.as_ref().map(LastPasses::of),
+        lifecycle: answers.lifecycle,
     }
 }
 

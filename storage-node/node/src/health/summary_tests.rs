@@ -86,6 +86,8 @@ pub(crate) fn answers(nodes: Vec<(NodeId, Result<NodeStatus, String>)>, summary:
         made_anew: MadeAnew::default(),
         directories: Vec::new(),
         restored: None,
+        lifecycle: None,
+        clock_jump: None,
         names: BTreeMap::new(),
         drained: BTreeSet::new(),
         backups: None,

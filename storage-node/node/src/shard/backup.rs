@@ -245,7 +245,7 @@ impl Shards {
 
 fn frame(shard: ShardId, part: Part) -> Result<Frame, Failure> {
     match part {
-        Part::NotFor0_1 => Err(Failure::Source(format!("shard {shard} sent an unexpected part"))),
+        Part::NotFor0_1 | Part::NotFor0_2 => Err(Failure::Source(format!("shard {shard} sent an unexpected part"))),
         Part::Begin { applied, .. } => Ok(Frame::Shard { shard, applied }),
         Part::Rows { number, rows } => Ok(Frame::Rows { number, rows }),
         Part::End { parts, hash } => Ok(Frame::ShardEnd { parts, hash }),

@@ -3,22 +3,27 @@
 //! ```text
 //! version 1 | postcard(StoreIdentity)     every release
 //! version 2 | postcard(StoreIdentity)     a shard has rows that release 0.1 would misjudge
+//! version 3 | postcard(StoreIdentity)     a shard has apply version 3 or more, which release 0.2 would misjudge
 //! ```
 //! Every release reads this row before any other, and does not start when it does not know the version. The version goes up in the
 //! very write that brings the first such row (STORE-1), and never down.
 
+use metadata::keys::Release;
+use parking_lot::Mutex;
+
 use super::layout::{self, VALUE_FORMAT};
 use super::store_identity::StoreIdentity;
 use super::types::{from_value, to_value};
-use crate::shard::{ReadSpaces, Space, StoreFailed, WriteSet};
+use crate::shard::{ReadSpaces, RowStore, Space, StoreFailed, WriteSet};
 
 const SINCE_0_2: u8 = 2;
+const SINCE_0_3: u8 = 3;
 
 /// Who the store is; `None` before its birth.
 pub(super) fn read(store: &dyn ReadSpaces) -> Result<Option<StoreIdentity>, StoreFailed> {
     let value = store.get(Space::State, &layout::identity())?;
     let identity = value.map(|value| match value.first() {
-        Some(&SINCE_0_2) => from_value(&with_version(&value, VALUE_FORMAT)),
+        Some(&(SINCE_0_2 | SINCE_0_3)) => from_value(&with_version(&value, VALUE_FORMAT)),
         _ => from_value(&value),
     });
     identity.transpose()
@@ -33,19 +38,38 @@ pub(super) fn put(store: &dyn ReadSpaces, set: &mut WriteSet, identity: StoreIde
     Ok(())
 }
 
-/// Keeps release 0.1 from opening the store once `set` is written.
-pub(super) fn shut_out_0_1(store: &dyn ReadSpaces, set: &mut WriteSet) -> Result<(), StoreFailed> {
+/// Writes `set`, and in the same write shuts out the releases before `reader`. All shards of a store pass the same `lock`, so
+/// that none overwrites a higher version.
+pub(super) fn write_for(
+    store: &dyn RowStore,
+    lock: &Mutex<()>,
+    mut set: WriteSet,
+    reader: Release,
+) -> Result<(), StoreFailed> {
+    let version = match reader {
+        Release::V0_1 => return store.write(&set),
+        Release::V0_2 => SINCE_0_2,
+        Release::V0_3 => SINCE_0_3,
+    };
+    let raising = lock.lock();
     let value = store.get(Space::State, &layout::identity())?;
-    if let Some(value) = value.filter(|value| value.first() == Some(&VALUE_FORMAT)) {
-        set.put(Space::State, layout::identity(), with_version(&value, SINCE_0_2));
+    match value.filter(|value| value.first().is_some_and(|stored| *stored < version)) {
+        Some(value) => {
+            set.put(Space::State, layout::identity(), with_version(&value, version));
+        }
+        None => drop(raising),
     }
-    Ok(())
+    store.write(&set)
 }
 
-/// Whether release 0.1 is kept from opening the store.
-pub(super) fn shuts_out_0_1(store: &dyn ReadSpaces) -> Result<bool, StoreFailed> {
+/// The oldest release that may open the store.
+pub(super) fn oldest_reader(store: &dyn ReadSpaces) -> Result<Release, StoreFailed> {
     let value = store.get(Space::State, &layout::identity())?;
-    Ok(value.is_some_and(|value| value.first() == Some(&SINCE_0_2)))
+    Ok(match value.and_then(|value| value.first().copied()) {
+        Some(SINCE_0_3..) => Release::V0_3,
+        Some(SINCE_0_2) => Release::V0_2,
+        _ => Release::V0_1,
+    })
 }
 
 fn with_version(value: &[u8], version: u8) -> Vec<u8> {

@@ -232,7 +232,9 @@ impl Link {
     async fn send_part(&self, message: &SnapshotMessage) -> Result<SnapshotAnswer, SnapshotError> {
         let (deadline, attempts) = match message.part {
             Part::End { .. } => (INSTALL_DEADLINE, 1),
-            Part::NotFor0_1 | Part::Begin { .. } | Part::Rows { .. } => (PART_DEADLINE, PART_ATTEMPTS),
+            Part::NotFor0_1 | Part::NotFor0_2 | Part::Begin { .. } | Part::Rows { .. } => {
+                (PART_DEADLINE, PART_ATTEMPTS)
+            }
         };
         let mut attempt = 1;
         loop {

@@ -112,8 +112,8 @@ impl ShardGroup {
     async fn is_replaced(&self) -> bool {
         let Some(at) = self.outdated_by() else { return false };
         let store = Arc::clone(&self.node.store);
-        let is_upgraded = threads::blocking(move || identity_row::shuts_out_0_1(store.as_ref())).await;
-        if !matches!(is_upgraded, Ok(Ok(true))) {
+        let reader = threads::blocking(move || identity_row::oldest_reader(store.as_ref())).await;
+        if !matches!(reader, Ok(Ok(release)) if release > metadata::keys::Release::V0_1) {
             return false;
         }
         let Some(now) = self.members_as_told().await else {

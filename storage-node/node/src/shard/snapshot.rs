@@ -15,6 +15,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use metadata::keys::Release;
 use metadata::rows::Visit;
 use openraft::SnapshotMeta;
 use serde::{Deserialize, Serialize};
@@ -85,6 +86,8 @@ pub(crate) enum Part {
     /// Before the first, from a store that shuts release 0.1 out. That release cannot decode it, and so takes no rows that it
     /// would misjudge.
     NotFor0_1,
+    /// In its place, from a store that shuts release 0.2 out too.
+    NotFor0_2,
 }
 
 /// One row in a [`Part`].
@@ -106,8 +109,13 @@ pub(crate) fn read_parts(
 ) -> Result<(), StoreFailed> {
     let mut outcome = Ok(());
     state.store.with_view(ReadPurpose::Bulk, &mut |view| {
-        outcome = identity_row::shuts_out_0_1(view).and_then(|is_later| {
-            if is_later && !send(Part::NotFor0_1) {
+        outcome = identity_row::oldest_reader(view).and_then(|reader| {
+            let is_accepted = match reader {
+                Release::V0_1 => true,
+                Release::V0_2 => send(Part::NotFor0_1),
+                Release::V0_3 => send(Part::NotFor0_2),
+            };
+            if !is_accepted {
                 return Ok(());
             }
             read_view(state, view, vote, send)

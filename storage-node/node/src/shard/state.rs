@@ -14,7 +14,7 @@ use std::sync::Arc;
 use ids::ShardId;
 use metadata::apply::{ShardKind, apply_batch};
 use metadata::codec::decode_batch;
-use metadata::keys::is_unknown_to_0_1;
+use metadata::keys::{Release, oldest_reader};
 use metadata::rows::{Overlay, RowChange};
 use openraft::EntryPayload;
 use parking_lot::Mutex;
@@ -144,16 +144,18 @@ impl ShardState {
         }
         let prefix = layout::generation(self.shard, generation);
         let mut set = WriteSet::new();
-        let mut is_unknown = false;
+        let mut reader = Release::default();
         for change in overlay.into_changes() {
-            is_unknown |= is_unknown_to_0_1(self.kind(), change.family, &change.key);
+            reader = reader.max(oldest_reader(
+                self.kind(),
+                change.family,
+                &change.key,
+                change.value.as_deref(),
+            ));
             set.push(space_row(&prefix, change));
         }
-        if is_unknown {
-            identity_row::shut_out_0_1(self.store.as_ref(), &mut set)?;
-        }
         set.put(Space::State, layout::applied(self.shard), to_value(&applied));
-        self.store.write(&set)?;
+        self.write_for(set, reader)?;
         self.note_applied(applied, digests);
         if let Some(feed) = &self.feed {
             fed.into_iter().for_each(|(index, changes)| feed.push(index, changes));
@@ -191,17 +193,22 @@ impl ShardState {
         let prefix = layout::generation(self.shard, number);
         let mut set = WriteSet::new();
         let shared = rows.iter().filter(|row| row.space == Space::Rows);
-        let mut named = shared.filter_map(|row| layout::in_rows(&row.key));
-        if named.any(|(family, key)| is_unknown_to_0_1(self.kind(), family, key)) {
-            identity_row::shut_out_0_1(self.store.as_ref(), &mut set)?;
-        }
+        let readers = shared.filter_map(|row| {
+            let (family, key) = layout::in_rows(&row.key)?;
+            Some(oldest_reader(self.kind(), family, key, row.value.as_deref()))
+        });
+        let reader = readers.max().unwrap_or_default();
         for row in rows {
             set.push(SpaceRow {
                 key: [prefix.as_slice(), &row.key].concat(),
                 ..row
             });
         }
-        self.store.write(&set)
+        self.write_for(set, reader)
+    }
+
+    fn write_for(&self, set: WriteSet, reader: Release) -> Result<(), StoreFailed> {
+        identity_row::write_for(self.store.as_ref(), &self.writer.identity_lock, set, reader)
     }
 
     /// Makes `number` the live generation, as of `applied`, and the log purged up to there: one batch. The old generation's

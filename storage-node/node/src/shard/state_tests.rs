@@ -297,3 +297,40 @@ fn release_0_1_is_shut_out_by_a_snapshot_with_records_of_a_bucket() {
         assert_eq!(opens_with_0_1(&store), opens, "{shard} {family:?}");
     }
 }
+
+/// Release 0.2 knows the identity's versions 1 and 2.
+fn opens_with_0_2(store: &MemoryStore) -> bool {
+    assert_eq!(identity_row::read(store).unwrap(), Some(IDENTITY));
+    store.get(Space::State, &layout::identity()).unwrap().unwrap()[0] <= 2
+}
+
+#[test]
+fn release_0_2_is_shut_out_by_the_write_that_brings_apply_version_3() {
+    let store = born();
+    let state = open(&store);
+    for (index, version) in [(1, 2), (2, 3)] {
+        store.sync().unwrap();
+        state
+            .apply(vec![entry(index, Command::RaiseApplyVersion { version })])
+            .unwrap();
+    }
+    assert!(opens_with_0_2(&store.crash(0)));
+    assert!(!opens_with_0_2(&store.crash(1)));
+}
+
+#[test]
+fn release_0_2_stays_shut_out_after_a_snapshot_with_apply_version_3() {
+    let store = born();
+    let state = open(&store);
+    for (version, opens) in [(2_u32, true), (3, false), (2, false)] {
+        let row = SpaceRow {
+            space: Space::Rows,
+            key: vec![Family::Meta as u8, b'a'],
+            value: Some(metadata::codec::encode_row(&version)),
+        };
+        state
+            .fill_generation(state.begin_generation().unwrap(), vec![row])
+            .unwrap();
+        assert_eq!(opens_with_0_2(&store), opens);
+    }
+}

@@ -46,6 +46,8 @@ pub(crate) struct Writer {
     jobs: mpsc::Sender<Job>,
     store: Arc<FailStopStore>,
     counts: Arc<Counts>,
+    /// Held while a shard raises the version of the store's identity.
+    pub(super) identity_lock: Arc<parking_lot::Mutex<()>>,
     /// Last, because the thread ends when `jobs` is gone.
     _thread: Arc<threads::Running>,
 }
@@ -75,6 +77,7 @@ impl Writer {
             jobs,
             store,
             counts,
+            identity_lock: Arc::default(),
             _thread: Arc::new(thread),
         })
     }

@@ -2,9 +2,10 @@
 //!
 //! ```text
 //! a new cluster       -> as soon as its founders have said what they know
-//! an upgraded one     -> when every node has known them for a day; until then the release before can be started again
+//! an upgraded one     -> when every node has known them for a day, or at [`finish`]; until then the release before can be
+//!                        started again
 //!
-//! table "upgrades", key = apply version in decimal: JSON of [`Known`]
+//! table "upgrades", key = apply version in decimal: JSON of `Known`
 //! ```
 //! A new shard begins with version 0 too: a founder may run the release before, and would decide its first entries differently.
 //!
@@ -13,11 +14,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use client::{LEVEL_OF_APPLY_VERSION, MetadataPlane, NodeRecord, below_level};
+use client::{ClusterClient, LEVEL_OF_APPLY_VERSION, MetadataPlane, NodeRecord, below_level, summary_of};
 use ids::{NodeId, ShardId};
 use metadata::APPLY_VERSION;
 use metadata::command::{Command, RecordCondition};
-use metadata::query::{Found, Query};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -100,7 +100,7 @@ async fn begin(context: &WorkContext) -> Result<(), String> {
         if !all_know(&context.shards.voters(shard), &nodes) {
             return Ok(());
         }
-        raise(context, shard).await?;
+        raise(&context.client, shard).await?;
         let ended = context.shards.end_founding(shard).await;
         ended.map_err(|fault| fault.to_string())?;
     }
@@ -114,12 +114,11 @@ async fn upgrade(context: &WorkContext) -> Result<(), String> {
     let record = client.record(UPGRADES_TABLE, &key, SHARD_DEADLINE).await;
     let record = record.map_err(|e| e.to_string())?;
     let noted: Option<Known> = record.and_then(|record| serde_json::from_slice(&record.value).ok());
-    let now_ms = system_time_ms(context).await?;
-    let known = match decide(&nodes, noted, now_ms, context.options.upgrade_patience) {
+    let now_ms = system_time_ms(client).await?;
+    match decide(&nodes, noted, now_ms, context.options.upgrade_patience) {
         Step::Rest => return Ok(()),
         Step::Wait(behind) => {
-            let behind: Vec<String> = behind.iter().map(ToString::to_string).collect();
-            let line = format!("waiting for the upgrade of node {}", behind.join(", "));
+            let line = format!("waiting for the upgrade of node {}", listed(&behind));
             context.board.state(NAME, line);
             if noted.is_some() {
                 let deleted = client.delete_record(UPGRADES_TABLE, &key, SHARD_DEADLINE).await;
@@ -127,42 +126,76 @@ async fn upgrade(context: &WorkContext) -> Result<(), String> {
             }
             return Ok(());
         }
-        Step::Note => Known {
-            since_ms: now_ms,
-            used: false,
-        },
-        Step::Use => {
-            for shard in (0..=client.key_shards()).map(ShardId) {
-                raise(context, shard).await?;
-            }
-            tracing::info!(
-                version = APPLY_VERSION,
-                "the upgrade is complete: older releases cannot be started any more"
-            );
-            Known {
-                since_ms: now_ms,
-                used: true,
-            }
-        }
-    };
+        Step::Note => note(client, now_ms, false).await?,
+        Step::Use => raise_all(client, now_ms).await?,
+    }
     context.board.state(NAME, "every node supports the newest version");
-    let value = serde_json::to_vec(&known).expect("two numbers are JSON");
+    Ok(())
+}
+
+/// Why an upgrade was not finished.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FinishError {
+    /// The ids of the nodes to upgrade first. Nothing was changed.
+    #[error("an earlier release still runs on node {0}: upgrade or remove each of these nodes first")]
+    EarlierRelease(String),
+    /// Some shards may have the new version already.
+    #[error("the upgrade is not finished in all shards; run the command again: {0}")]
+    Unavailable(String),
+}
+
+/// Ends the wait now, after which no earlier release can be started. It may be repeated.
+///
+/// # Errors
+/// See [`FinishError`].
+pub async fn finish(client: &ClusterClient) -> Result<(), FinishError> {
+    let nodes = client.node_records(SHARD_DEADLINE).await;
+    may_finish(&nodes.map_err(|e| FinishError::Unavailable(e.to_string()))?)?;
+    let now_ms = system_time_ms(client).await.map_err(FinishError::Unavailable)?;
+    raise_all(client, now_ms).await.map_err(FinishError::Unavailable)
+}
+
+fn may_finish(nodes: &[NodeRecord]) -> Result<(), FinishError> {
+    match below_level(nodes, LEVEL_OF_APPLY_VERSION).as_slice() {
+        [] if nodes.is_empty() => Err(FinishError::Unavailable("no node has registered yet".to_owned())),
+        [] => Ok(()),
+        behind => Err(FinishError::EarlierRelease(listed(behind))),
+    }
+}
+
+fn listed(nodes: &[NodeId]) -> String {
+    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
+async fn raise_all(client: &ClusterClient, now_ms: u64) -> Result<(), String> {
+    for shard in (0..=client.key_shards()).map(ShardId) {
+        raise(client, shard).await?;
+    }
+    tracing::info!(
+        version = APPLY_VERSION,
+        "the upgrade is complete: older releases cannot be started any more"
+    );
+    note(client, now_ms, true).await
+}
+
+async fn note(client: &ClusterClient, since_ms: u64, used: bool) -> Result<(), String> {
+    let key = APPLY_VERSION.to_string();
+    let value = serde_json::to_vec(&Known { since_ms, used }).expect("two numbers are JSON");
     let put = client.put_record(UPGRADES_TABLE, &key, RecordCondition::Any, value.into(), SHARD_DEADLINE);
     put.await.map(|_| ()).map_err(|e| e.to_string())
 }
 
 /// The system shard's time. One clock that jumps does not move it, and what is decided by it here cannot be taken back.
-async fn system_time_ms(context: &WorkContext) -> Result<u64, String> {
-    match context.ask(ShardId::SYSTEM, Query::Summary).await? {
-        Found::Summary(summary) => Ok(summary.time_ms),
-        _ => Err("unexpected response type from the system shard".to_owned()),
-    }
+async fn system_time_ms(client: &ClusterClient) -> Result<u64, String> {
+    Ok(summary_of(client, ShardId::SYSTEM, SHARD_DEADLINE).await?.time_ms)
 }
 
-async fn raise(context: &WorkContext, shard: ShardId) -> Result<(), String> {
-    let version = APPLY_VERSION;
-    let told = context.tell(shard, Command::RaiseApplyVersion { version }).await;
-    told.map(|_| ())
+async fn raise(client: &ClusterClient, shard: ShardId) -> Result<(), String> {
+    let command = Command::RaiseApplyVersion { version: APPLY_VERSION };
+    let reply = client
+        .propose(shard, client.request_id(shard), command, SHARD_DEADLINE)
+        .await;
+    reply.map_err(|e| e.to_string())?.map(drop).map_err(|e| e.to_string())
 }
 
 #[cfg(test)]
@@ -172,6 +205,7 @@ mod tests {
 
     use clock::{ManualClock, SystemClock, SystemDice};
     use ids::ClusterId;
+    use metadata::query::{Found, Query};
     use wire::calls::ReadFrom;
     use wire::{NodeAddress, Secret};
 
@@ -222,6 +256,15 @@ mod tests {
         assert_eq!(decide(&all, known(day_ms + 1, false), day_ms, DAY), Step::Note);
         assert_eq!(decide(&half, known(0, true), day_ms, DAY), Step::Rest);
         assert_eq!(decide(&[], None, day_ms, DAY), Step::Wait(Vec::new()));
+    }
+
+    #[test]
+    fn an_operator_cannot_finish_while_a_node_runs_an_earlier_release() {
+        let (old, new) = (LEVEL_OF_APPLY_VERSION - 1, LEVEL_OF_APPLY_VERSION);
+        let refused = may_finish(&[node(1, old), node(2, new), node(3, old)]);
+        assert_eq!(refused, Err(FinishError::EarlierRelease("1, 3".to_owned())));
+        assert_eq!(may_finish(&[node(1, new)]), Ok(()));
+        assert!(may_finish(&[]).is_err());
     }
 
     #[test]
@@ -287,6 +330,10 @@ mod tests {
         .await;
         clock.advance_ms(2 * u64::try_from(DAY.as_millis()).unwrap());
         assert!(noted().await.is_some_and(|known| !known.used));
+        for _ in 0..2 {
+            finish(&context.client).await.unwrap();
+        }
+        assert!(noted().await.is_some_and(|known| known.used), "an operator does");
         drop(context);
         node.stop().await;
     }

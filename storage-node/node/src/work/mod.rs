@@ -5,7 +5,7 @@
 //! the lead stops at its next step, and what two nodes might do at once is safe to do twice. Work on a device is done by
 //! the node that has it. Nothing here removes a blob without the metadata log's word (DUR-3).
 
-mod apply_version;
+pub mod apply_version;
 #[cfg(test)]
 mod backlog_tests;
 mod bookmark;
