@@ -51,6 +51,7 @@ fn part(number: u16, bytes: &[u8], algorithm: ChecksumAlgorithm) -> PartRow {
             value,
         }),
         modified_ms: 0,
+        extensions: Default::default(),
     }
 }
 

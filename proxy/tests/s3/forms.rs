@@ -53,7 +53,7 @@ impl Form {
     }
 
     /// Adds a field and the condition that it is so.
-    fn field(self, name: &str, value: &str) -> Self {
+    pub(crate) fn field(self, name: &str, value: &str) -> Self {
         self.with(name, value)
             .allowing(&format!("[\"eq\",\"${name}\",\"{value}\"]"))
     }

@@ -7,6 +7,7 @@ mod kit;
 mod large;
 mod led;
 mod limits;
+mod object_lock;
 mod objects;
 mod policies;
 mod policy_walk;

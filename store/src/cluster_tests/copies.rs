@@ -75,6 +75,7 @@ async fn a_copy_across_shards_has_blobs_of_its_own() {
         let changes = CopyChanges {
             metadata: None,
             tags: Some(vec![("t".into(), "3".into())]),
+            extensions: Default::default(),
         };
         let (cx, to) = (cluster.request(), target(&there, "to"));
         let done = cluster

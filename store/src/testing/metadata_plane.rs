@@ -57,14 +57,22 @@ impl MemoryMetadata {
             state: Mutex::default(),
         };
         // As in every new cluster.
-        for shard in (0..=key_shards).map(ShardId) {
-            let request = RequestId::new(plane.clock.now_ms(), 0);
-            let version = metadata::APPLY_VERSION;
-            let raised = plane.execute(shard, request, Command::RaiseApplyVersion { version });
-            raised.expect("the version is this program's");
-        }
-        plane.state.lock().commands.clear();
+        plane.reset(metadata::APPLY_VERSION);
         plane
+    }
+
+    /// Empties all shards and gives them an apply version.
+    ///
+    /// # Panics
+    /// When the version is newer than this program's.
+    pub fn reset(&self, version: u32) {
+        for shard in (0..self.shards.len() as u64).map(ShardId) {
+            *self.rows(shard).lock() = MemoryRows::new();
+            let request = RequestId::new(self.clock.now_ms(), 0);
+            let raised = self.execute(shard, request, Command::RaiseApplyVersion { version });
+            raised.expect("this program knows the version");
+        }
+        self.state.lock().commands.clear();
     }
 
     /// Switches an outage on or off.

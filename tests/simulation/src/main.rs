@@ -12,6 +12,7 @@ mod disk;
 mod history;
 mod keeper;
 mod ledger;
+mod locked_bucket;
 mod machine;
 mod net;
 mod operator;
@@ -50,21 +51,35 @@ struct Args {
     /// Runs only the recovery of lost metadata stores, whatever the seed.
     #[arg(long)]
     recovery: bool,
+    /// Runs only the scenario of object lock and lifecycle rules, whatever the seed.
+    #[arg(long, conflicts_with = "recovery")]
+    locks: bool,
 }
 
 /// Every so many seeds end with the recovery of lost metadata stores, in a second cluster.
 const RECOVERY_EVERY: u64 = 5;
+/// Seeds with this last digit end with object lock and lifecycle rules instead. Half of them use erasure coding.
+const LOCKS_DIGIT: u64 = 7;
 
-fn simulate(seed: u64, only_recovery: bool, trace: Trace) -> Outcome {
+fn simulate(seed: u64, args: &Args, trace: Trace) -> Outcome {
     let nodes = 3 + seed % 3;
-    if only_recovery {
+    if args.locks {
+        return World::run_locks(seed, trace);
+    }
+    if args.recovery {
         return World::run_recovery(seed, nodes, trace);
     }
     let first = World::new(seed, trace.clone()).run();
-    if !first.broken.is_empty() || !seed.is_multiple_of(RECOVERY_EVERY) {
+    if !first.broken.is_empty() {
         return first;
     }
-    let second = World::run_recovery(seed, nodes, trace);
+    let second = if seed.is_multiple_of(RECOVERY_EVERY) {
+        World::run_recovery(seed, nodes, trace)
+    } else if seed % 10 == LOCKS_DIGIT {
+        World::run_locks(seed, trace)
+    } else {
+        return first;
+    };
     Outcome {
         operations: first.operations,
         answered: first.answered,
@@ -102,7 +117,7 @@ fn main() -> ExitCode {
     // A thread of its own, so that its hash keys and what follows are drawn after the randomness was seeded.
     let run = std::thread::spawn(move || {
         os::seed_randomness(seed);
-        simulate(seed, args.recovery, trace)
+        simulate(seed, &args, trace)
     });
     let Ok(outcome) = run.join() else {
         return ExitCode::FAILURE;

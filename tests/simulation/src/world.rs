@@ -27,6 +27,7 @@ use crate::store_client::{Client, Notebook};
 use crate::trace::Trace;
 use crate::truth::Lasting;
 
+mod locks;
 mod recovery;
 mod site;
 mod truth;
@@ -67,6 +68,7 @@ enum Due {
     Mend,
     Calm,
     DiskGood(MachineId, u64),
+    Strike(Fault),
     NextFault,
     NextOrder,
     Site(site::SiteDue),
@@ -276,6 +278,7 @@ impl World {
             Due::Mend => self.net.mend(),
             Due::Calm => self.net.set_weather(Weather::FAIR),
             Due::DiskGood(node, number) => self.set_disk(node, number, DiskFaults::default()),
+            Due::Strike(fault) => self.strike(fault),
             Due::NextFault if self.faults_on => {
                 let fault = self.plan.fault(&self.dice);
                 self.trace.event(&format!("fault {fault:?}"));

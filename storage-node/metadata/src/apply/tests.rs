@@ -8,6 +8,8 @@ mod changes;
 mod endings;
 mod exactly_once;
 mod interleavings;
+mod lifecycle;
+mod locks;
 mod multipart;
 mod quotas;
 mod random;
@@ -169,6 +171,7 @@ pub(crate) fn object(body: NewBody, etag: ETag) -> NewObject {
         attributes: pair("content-type", "text/plain"),
         user: pair("colour", "blue"),
         tags: Vec::new(),
+        extensions: Default::default(),
     }
 }
 

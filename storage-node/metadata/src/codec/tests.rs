@@ -49,6 +49,7 @@ fn object() -> ObjectRow {
         attributes: vec![("a".into(), "ä".into())],
         user: Vec::new(),
         tags: Vec::new(),
+        extensions: Default::default(),
     }
 }
 
@@ -61,6 +62,7 @@ fn commands() -> Vec<Command> {
         attributes: Vec::new(),
         user: vec![("k".into(), "v".into())],
         tags: Vec::new(),
+        extensions: Default::default(),
     };
     let (bucket, key) = (BucketId(u64::MAX), vec![0, 0xFF, b'k']);
     let condition = Condition::ETagIn(vec![ETag { md5: [2; 16], parts: 5 }]);
@@ -88,6 +90,7 @@ fn commands() -> Vec<Command> {
             changes: CopyChanges {
                 metadata: Some(Default::default()),
                 tags: Some(Vec::new()),
+                extensions: Default::default(),
             },
             owner: "o".into(),
         },

@@ -302,6 +302,7 @@ impl Bench {
             attributes: Vec::new(),
             user: Vec::new(),
             tags: Vec::new(),
+            extensions: Default::default(),
         };
         let put = Command::PutObject {
             bucket: self.bucket.id,

@@ -152,6 +152,7 @@ impl Cluster {
             attributes: Vec::new(),
             user: Vec::new(),
             tags: Vec::new(),
+            extensions: Default::default(),
         };
         let command = Command::PutObject {
             bucket: self.bucket.id,

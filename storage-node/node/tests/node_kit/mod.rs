@@ -258,6 +258,7 @@ impl Cluster {
             attributes: Vec::new(),
             user: Vec::new(),
             tags: Vec::new(),
+            extensions: Default::default(),
         };
         let (bucket, key) = (self.bucket.id, key.as_bytes().to_vec());
         let put = Command::PutObject {

@@ -25,6 +25,7 @@ fn put_object(key: &str) -> Command {
         attributes: vec![("content-type".into(), "application/octet-stream".into())],
         user: Vec::new(),
         tags: Vec::new(),
+        extensions: Default::default(),
     };
     Command::PutObject {
         bucket: BucketId(1),

@@ -277,7 +277,7 @@ impl World {
     }
 
     /// A shard as its leader shows it.
-    fn led(&self, shard: ShardId) -> Option<ShardStatus> {
+    pub(super) fn led(&self, shard: ShardId) -> Option<ShardStatus> {
         let lines = self.replicas(shard).map(|(_, line)| line);
         lines.filter(ShardStatus::decides).max_by_key(|line| line.term)
     }

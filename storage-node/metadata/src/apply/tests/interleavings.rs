@@ -73,6 +73,7 @@ fn copy_onto_itself() -> Command {
         changes: CopyChanges {
             metadata: Some((Vec::new(), Vec::new())),
             tags: None,
+            extensions: Default::default(),
         },
         owner: String::new(),
     }

@@ -309,6 +309,7 @@ impl World {
                 changes: CopyChanges {
                     metadata: replace.then(|| (Vec::new(), vec![("copied".to_owned(), "yes".to_owned())])),
                     tags: replace.then(Vec::new),
+                    extensions: Default::default(),
                 },
                 owner: "carol".to_owned(),
             },

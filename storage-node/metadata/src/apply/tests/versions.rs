@@ -351,6 +351,7 @@ fn dur_3_a_copy_onto_itself_keeps_the_stream() {
         let changes = CopyChanges {
             metadata: Some((Vec::new(), user.clone())),
             tags: None,
+            extensions: Default::default(),
         };
         let Done::Put(done) = shard.done(copy(LATEST, changes)) else {
             panic!("a copy answers a put")

@@ -105,6 +105,7 @@ impl Author {
             attributes: self.attributes(),
             user: self.attributes(),
             tags: self.attributes(),
+            extensions: Default::default(),
         }
     }
 

@@ -74,7 +74,11 @@ impl Author {
             bucket,
             key,
             condition: self.condition(),
-            changes: CopyChanges { metadata, tags },
+            changes: CopyChanges {
+                metadata,
+                tags,
+                extensions: Default::default(),
+            },
             owner: self.owner(),
         }
     }

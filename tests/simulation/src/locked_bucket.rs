@@ -1,0 +1,340 @@
+//! A client that sends random commands to a bucket with object lock and lifecycle rules, and compares its versions after each
+//! (LOCK-1). A command without a response may take effect late, so the checks allow for all that was ever requested.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use client::MetadataPlane;
+use futures::TryStreamExt;
+use ids::{Seq, ShardId};
+use metadata::lifecycle::{Action, FilterForm, Rule, Rules};
+use metadata::lock::{BucketLock, LockChange, Mode, Period, Retention};
+use metadata::query::{Found, ListVersions, Query, VersionFound};
+use store::Condition::Always;
+use store::VersionSelector::{Id, Latest};
+use store::{
+    Bucket, CompletedPart, CopyChanges, CopySource, CopyTarget, DAY_MS, Key, NewUpload, ObjectRow, PutObject, PutPart,
+    StoreError, Totals, Versioning,
+};
+
+use crate::cluster::{DEADLINE, Held};
+use crate::store_client::{Client, body};
+use crate::values::bytes_of;
+
+const COMMANDS_PER_ROUND: usize = 12;
+/// More than a round can take.
+const MARGIN_MS: u64 = 600_000;
+const PAUSE: Duration = Duration::from_millis(200);
+/// The prefix of keys that are written once, and then left to the rules.
+const AGEING: &str = "ageing/";
+
+/// Repeats a request until it succeeds. The world bounds the time.
+macro_rules! retry {
+    ($request:expr) => {
+        loop {
+            if let Ok(done) = $request.await {
+                break done;
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    };
+}
+
+#[derive(Clone, Debug)]
+struct Version {
+    key: Key,
+    object: ObjectRow,
+    latest: bool,
+}
+
+/// The bucket, and what its client has seen and requested.
+pub(crate) struct LockedBucket {
+    client: Client,
+    bucket: Bucket,
+    versions: BTreeMap<Seq, Version>,
+    deleted: BTreeSet<Seq>,
+    bypassed: BTreeSet<Seq>,
+    released: BTreeSet<Seq>,
+}
+
+impl LockedBucket {
+    pub(crate) async fn create(client: Client) -> Self {
+        let store = &client.store;
+        let (bucket, _) = retry!(store.create_bucket(&client.cx(), "locked", true));
+        retry!(store.enable_lock(&client.cx(), &bucket));
+        let default = Some((Mode::Governance, Period::Days(2)));
+        retry!(store.set_bucket_lock(&client.cx(), &bucket, BucketLock { default }));
+        let rule = Rule {
+            id: "all".to_owned(),
+            enabled: true,
+            form: FilterForm::Filter,
+            filter: Vec::new(),
+            actions: vec![
+                Action::ExpireAfter(1),
+                Action::ExpireNoncurrent { days: 1, keep: None },
+                Action::AbortUploadsAfter(1),
+            ],
+        };
+        let rules = Rules {
+            rules: vec![rule],
+            ..Rules::default()
+        };
+        retry!(store.set_lifecycle(&client.cx(), &bucket, Some(&rules)));
+        Self {
+            client,
+            bucket,
+            versions: BTreeMap::new(),
+            deleted: BTreeSet::new(),
+            bypassed: BTreeSet::new(),
+            released: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) fn shard(&self) -> ShardId {
+        self.bucket.info.shard
+    }
+
+    /// Works at the time `true_ms`, whatever the clocks show.
+    pub(crate) async fn round(mut self, true_ms: u64, accepts_clock: bool) -> Self {
+        if accepts_clock {
+            retry!(self.client.store.accept_clock(&self.client.cx()));
+        }
+        retry!(self.put(format!("{AGEING}{}", self.client.dice.next()).into_bytes()));
+        let pass = tokio::spawn(expire(self.client.clone()));
+        for _ in 0..COMMANDS_PER_ROUND {
+            let outcome = self.command(true_ms).await;
+            self.client.notebook.trace.event(&format!("told  {outcome:?}"));
+            self.compare(true_ms).await;
+        }
+        pass.await.expect("a panic ends the run");
+        self.compare(true_ms).await;
+        for version in self.versions.values() {
+            if self.is_protected(&version.object, true_ms)
+                && retry!(self.read(version)) != bytes_of(version.object.size)
+            {
+                self.client.broke(format!("LOCK-1: other bytes in {version:?}"));
+            }
+        }
+        self
+    }
+
+    /// Releases all legal holds and runs a pass. Also returns whether the bucket is empty.
+    pub(crate) async fn release(mut self, true_ms: u64) -> (Self, bool) {
+        let client = self.client.clone();
+        retry!(client.store.accept_clock(&client.cx()));
+        for (seq, version) in &self.versions {
+            if version.object.extensions.lock().legal_hold == Some(true) {
+                self.released.insert(*seq);
+                let (cx, key, off) = (client.cx(), version.key.clone(), LockChange::LegalHold(false));
+                // The next call repeats a release that failed.
+                drop(client.store.change_lock(&cx, &self.bucket, key, Id(*seq), off).await);
+            }
+        }
+        expire(client.clone()).await;
+        self.compare(true_ms).await;
+        let (_, totals) = retry!(client.store.bucket_state(&client.cx(), &self.bucket));
+        (self, totals == Totals::default())
+    }
+
+    /// Ends when the bucket's shard has no stream left.
+    pub(crate) async fn reclaimed(self, held: Held) {
+        loop {
+            let found = retry!(held.client.query(self.shard(), Query::Summary, DEADLINE));
+            if matches!(found, Ok(Found::Summary(summary)) if summary.streams + summary.reclaim_streams == 0) {
+                return;
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    async fn command(&mut self, true_ms: u64) -> Result<(), StoreError> {
+        let (store, dice, bucket) = (&self.client.store, &self.client.dice, &self.bucket);
+        let other = format!("key/{}", dice.below(3)).into_bytes();
+        let targets: Vec<&Version> = self
+            .versions
+            .values()
+            .filter(|one| !one.key.starts_with(AGEING.as_bytes()))
+            .collect();
+        let Some((key, seq)) = dice.pick(&targets).map(|one| (one.key.clone(), one.object.seq)) else {
+            return self.put(other).await;
+        };
+        let (mut cx, kind) = (self.client.cx(), dice.below(18));
+        cx.bypass_governance = kind < 8 && dice.chance(300);
+        self.bypassed.extend(cx.bypass_governance.then_some(seq));
+        self.client
+            .notebook
+            .trace
+            .event(&format!("op    {kind} on {seq:?}, bypass {}", cx.bypass_governance));
+        let pairs = vec![("note".to_owned(), dice.next().to_string())];
+        match kind {
+            0..4 => {
+                self.deleted.insert(seq);
+                store.delete_object(&cx, bucket, key, Id(seq), Always).await.map(drop)
+            }
+            4..8 => {
+                let mode = if dice.chance(600) {
+                    Mode::Compliance
+                } else {
+                    Mode::Governance
+                };
+                let until_ms = true_ms + dice.below(4 * DAY_MS);
+                let change = LockChange::Retention(dice.chance(800).then_some(Retention { mode, until_ms }));
+                store.change_lock(&cx, bucket, key, Id(seq), change).await
+            }
+            8 => {
+                let is_on = dice.chance(700);
+                self.released.extend((!is_on).then_some(seq));
+                store
+                    .change_lock(&cx, bucket, key, Id(seq), LockChange::LegalHold(is_on))
+                    .await
+            }
+            9 => store.delete_object(&cx, bucket, key, Latest, Always).await.map(drop),
+            10 => store.set_tags(&cx, bucket, key, Id(seq), pairs).await,
+            11 => store.post_object(&cx, bucket, key, Vec::new(), pairs, Vec::new()).await,
+            12 => {
+                let mode = if dice.chance(500) {
+                    Mode::Compliance
+                } else {
+                    Mode::Governance
+                };
+                let default = Some((mode, Period::Days(3)));
+                store.set_bucket_lock(&cx, bucket, BucketLock { default }).await?;
+                store.set_versioning(&cx, bucket, Versioning::Suspended).await
+            }
+            13 => {
+                let from = CopySource {
+                    bucket: bucket.clone(),
+                    key,
+                    version: Id(seq),
+                    condition: Always,
+                };
+                let to = CopyTarget {
+                    bucket: bucket.clone(),
+                    key: other,
+                    condition: Always,
+                };
+                store
+                    .copy_object(&cx, from, to, CopyChanges::default(), None)
+                    .await
+                    .map(drop)
+            }
+            14 | 15 => self.upload(other, kind == 14).await,
+            _ => self.put(other).await,
+        }
+    }
+
+    async fn put(&self, key: Key) -> Result<(), StoreError> {
+        let (store, cx, size) = (&self.client.store, self.client.cx(), self.client.dice.within(1..10_000));
+        let put = PutObject {
+            length: Some(size),
+            ..PutObject::plain()
+        };
+        store
+            .put_object(&cx, &self.bucket, key, put, body(size))
+            .await
+            .map(drop)
+    }
+
+    async fn upload(&self, key: Key, completes: bool) -> Result<(), StoreError> {
+        let (store, cx, bucket) = (&self.client.store, self.client.cx(), &self.bucket);
+        let size = self.client.dice.within(1..20_000);
+        let id = store
+            .create_upload(&cx, bucket, key.clone(), NewUpload::default())
+            .await?;
+        let put = PutPart {
+            length: Some(size),
+            digests: Vec::new(),
+            finish: Box::new(|_| Ok(None)),
+        };
+        let md5 = store
+            .put_part(&cx, bucket, key.clone(), id, 1, put, body(size))
+            .await?
+            .md5;
+        if completes {
+            let parts = vec![CompletedPart {
+                number: 1,
+                md5,
+                checksum: None,
+            }];
+            store.complete_upload(&cx, bucket, key, id, parts, Always, None).await?;
+        }
+        Ok(())
+    }
+
+    async fn read(&self, version: &Version) -> Result<Vec<u8>, StoreError> {
+        let (store, cx, id) = (&self.client.store, self.client.cx(), Id(version.object.seq));
+        let reader = store.open_object(&cx, &self.bucket, &version.key, id).await?;
+        let pieces: Vec<bytes::Bytes> = reader.read(0..u64::MAX).try_collect().await?;
+        Ok(pieces.concat())
+    }
+
+    fn binding_retention(&self, object: &ObjectRow, true_ms: u64) -> Option<Retention> {
+        let retention = object.extensions.lock().retention?;
+        let is_bypassed = retention.mode == Mode::Governance && self.bypassed.contains(&object.seq);
+        (retention.until_ms > true_ms + MARGIN_MS && !is_bypassed).then_some(retention)
+    }
+
+    fn is_protected(&self, object: &ObjectRow, true_ms: u64) -> bool {
+        let is_held = object.extensions.lock().legal_hold == Some(true) && !self.released.contains(&object.seq);
+        is_held || self.binding_retention(object, true_ms).is_some()
+    }
+
+    /// Whether a version may have become `after` by the time `true_ms`.
+    fn may_become(&self, before: &Version, after: Option<&Version>, true_ms: u64) -> bool {
+        let old = &before.object;
+        let is_aged = old.modified_ms + DAY_MS <= true_ms + MARGIN_MS;
+        let is_protected = self.is_protected(old, true_ms);
+        let Some(Version { key, object, latest }) = after else {
+            return !is_protected && (is_aged || self.deleted.contains(&old.seq));
+        };
+        let retention = object.extensions.lock().retention;
+        let is_kept =
+            |old: Retention| retention.is_some_and(|new| new.mode == old.mode && new.until_ms >= old.until_ms);
+        let content = ObjectRow {
+            tags: old.tags.clone(),
+            extensions: old.extensions.clone(),
+            ..object.clone()
+        };
+        (!is_protected || (content == *old && self.is_protected(object, true_ms)))
+            && self.binding_retention(old, true_ms).is_none_or(is_kept)
+            && (*latest || is_aged || !key.starts_with(AGEING.as_bytes()))
+    }
+
+    async fn compare(&mut self, true_ms: u64) {
+        let list = ListVersions {
+            limit: 1000,
+            ..ListVersions::default()
+        };
+        let page = retry!(
+            self.client
+                .store
+                .list_versions(&self.client.cx(), &self.bucket, list.clone())
+        );
+        let mut versions = BTreeMap::new();
+        for (key, found) in page.entries {
+            if let VersionFound::Object { object, latest } = found {
+                let is_new = !self.versions.contains_key(&object.seq);
+                if object.null || (is_new && object.extensions.lock().retention.is_none()) {
+                    self.client.broke(format!("LOCK-1: {object:?} was written unprotected"));
+                }
+                versions.insert(object.seq, Version { key, object, latest });
+            }
+        }
+        for (seq, before) in &self.versions {
+            let after = versions.get(seq);
+            if !self.may_become(before, after, true_ms) {
+                self.client
+                    .broke(format!("LOCK-1: at {true_ms}, {before:?} became {after:?}"));
+            }
+        }
+        self.versions = versions;
+    }
+}
+
+/// Two workers run the due passes, even after a jump: the shard must refuse them then.
+async fn expire(client: Client) {
+    let (store, first, second) = (&client.store, client.cx(), client.cx());
+    let due = store.lifecycle_backlog(&first).await.due;
+    let one = store.run_lifecycle(&first, due.clone(), DEADLINE);
+    futures::future::join(one, store.run_lifecycle(&second, due, DEADLINE)).await;
+}
