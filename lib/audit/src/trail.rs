@@ -11,15 +11,19 @@ use crate::line::{self, Actor, Line, Outcome, bounded, cut};
 use crate::queue::{AuditLog, Queue};
 
 /// The fields of JSON documents whose values are recorded. All others may hold a secret, and only their names are.
-const SAFE_FIELDS: [&str; 17] = [
+const SAFE_FIELDS: [&str; 21] = [
+    "bucket",
+    "bytes",
     "domain_id",
     "enabled",
     "failed",
     "folder",
+    "force",
     "id",
     "member_id",
     "name",
     "node",
+    "objects",
     "owner",
     "policy",
     "project",

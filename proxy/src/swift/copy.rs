@@ -231,7 +231,7 @@ async fn share(
     };
     let changes = CopyChanges {
         metadata: Some((said.attributes.clone(), said.user.clone())),
-        tags: None,
+        ..CopyChanges::default()
     };
     let done = target
         .swift

@@ -153,6 +153,7 @@ serde_with_extensions!(ObjectRow: seq null modified_ms size etag [checksum] body
 
 /// A noncurrent version or a delete marker, as the `versions` family holds it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::large_enum_variant, reason = "most versions are objects")]
 pub enum VersionRow {
     /// An object that another version or a marker hides.
     Object(ObjectRow),

@@ -286,6 +286,7 @@ pub struct Page<T> {
 
 /// One entry of a listing of versions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::large_enum_variant, reason = "most versions are objects")]
 pub enum VersionFound {
     /// An object; `latest` when it is the key's newest version.
     Object { object: ObjectRow, latest: bool },

@@ -58,7 +58,6 @@ fn strike(config: &mut DocumentMut, node: u64) {
 
 #[cfg(test)]
 mod tests {
-    use clock::{ManualClock, SeededDice};
 
     use super::*;
     use crate::up::create::{create_for_test, read};

@@ -74,6 +74,8 @@ impl Evaluation {
         let (Some(row), Some(since_ms), true) = (version(seq)?, since_ms, newer > seq) else {
             return Ok(None);
         };
+        // Container sync can date a newer version before this one.
+        let since_ms = since_ms.max(row.modified_ms());
         let object = row.object();
         let attempt = Attempt {
             trusted_ms: self.trusted_ms,
