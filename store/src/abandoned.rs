@@ -90,7 +90,7 @@ impl Store {
         loop {
             let (parts, more) = self.parts_page(cx, bucket, upload, after, PAGE).await?;
             count += parts.len() as u64;
-            bytes += parts.iter().map(|part| part.stream.size).sum::<u64>();
+            bytes += parts.iter().map(|part| part.size()).sum::<u64>();
             match parts.last() {
                 Some(last) if more => after = last.number,
                 _ => return Ok((count, bytes)),

@@ -172,8 +172,13 @@ impl Store {
     /// [`StoreError::BucketNotEmpty`], [`StoreError::BucketBusy`] when others delete it at the same time.
     pub async fn delete_bucket(&self, cx: &RequestContext, bucket: &Bucket) -> Result<(), StoreError> {
         self.inner.suspects.mark(&bucket.info.name);
-        let (store, cx, info) = (self.clone(), cx.clone(), bucket.info.clone());
-        let deleting = tokio::spawn(async move { store.delete_in_steps(&cx, &info).await });
+        let (store, cx, bucket) = (self.clone(), cx.clone(), bucket.clone());
+        let deleting = tokio::spawn(async move {
+            store.delete_in_steps(&cx, &bucket.info).await?;
+            // Bucket ids are not used again, so a record that stays does no harm.
+            store.write_default_record(&cx, &bucket, None).await.ok();
+            Ok(())
+        });
         deleting
             .await
             .map_err(|_| StoreError::Internal("the deletion's task stopped".into()))?

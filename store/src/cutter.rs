@@ -121,6 +121,20 @@ impl Cutter {
         Ok(added)
     }
 
+    /// Waits until it is known whether the last chunk was given out, which a body without a declared length shows only later.
+    pub(crate) async fn look_ahead(&mut self) -> Result<(), StoreError> {
+        while self.declared.is_none() && !self.ended && self.rest.is_empty() {
+            match self.input.next().await {
+                Some(piece) => {
+                    self.rest = piece?;
+                    self.count(self.rest.len())?;
+                }
+                None => self.end()?,
+            }
+        }
+        Ok(())
+    }
+
     /// True when all declared bytes came in, so that only the body's end may follow.
     fn complete(&self) -> bool {
         self.declared == Some(self.taken)

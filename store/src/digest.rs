@@ -113,7 +113,7 @@ fn combined<'a>(algorithm: ChecksumAlgorithm, parts: impl Iterator<Item = &'a Pa
     for part in parts {
         let value = value_of(part, algorithm)?;
         let part_crc = value.iter().fold(0_u64, |crc, byte| crc << 8 | u64::from(*byte));
-        whole = crc_fast::checksum_combine(crc, whole, part_crc, part.stream.size);
+        whole = crc_fast::checksum_combine(crc, whole, part_crc, part.size());
     }
     Ok(crc_bytes(crc, whole))
 }

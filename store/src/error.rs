@@ -2,9 +2,11 @@
 
 use client::PlaneError;
 use ids::Seq;
+use metadata::class::{Classes, StorageClass};
 use metadata::lock::LockRefusal;
 use metadata::reply::{RecordRefusal, Refusal};
 
+use crate::encryption::KeyError;
 use crate::request::{BodyError, Rejected, Tapped};
 
 /// Why an operation did not happen. Closed on purpose: every variant has one line in each edge's table of codes.
@@ -94,10 +96,19 @@ pub enum StoreError {
     /// Object lock does not allow it.
     #[error(transparent)]
     Lock(LockRefusal),
-    /// The cluster can still return to a release without object lock and lifecycle rules.
+    /// The object cannot be encrypted or decrypted.
+    #[error(transparent)]
+    Key(#[from] KeyError),
+    /// The operator has not mapped the storage class.
+    #[error("this cluster does not have the storage class; it has {existing}")]
+    UnmappedClass {
+        /// The names of the classes that it has.
+        existing: String,
+    },
+    /// The cluster can still return to a release without these features.
     #[error(
-        "object lock and lifecycle rules are available a day after the last node was upgraded, or once an operator runs \
-         `halo admin upgrade finish`"
+        "object lock, lifecycle rules, encryption and storage classes are available a day after the last node was \
+         upgraded, or once an operator runs `halo admin upgrade finish`"
     )]
     NotUpgraded,
     /// A record stands otherwise than expected; its version now, 0 = absent.
@@ -161,6 +172,14 @@ impl Class {
 }
 
 impl StoreError {
+    /// The error for a class that is not among `classes`.
+    #[must_use]
+    pub fn unmapped_class(classes: &Classes) -> Self {
+        let all = std::iter::once(&StorageClass::Standard).chain(classes.keys());
+        let existing = all.map(|class| class.name()).collect::<Vec<_>>().join(", ");
+        Self::UnmappedClass { existing }
+    }
+
     /// What the caller may do next.
     #[must_use]
     pub fn class(&self) -> Class {
@@ -170,7 +189,10 @@ impl StoreError {
             | Self::NoSuchVersion
             | Self::DeleteMarker { .. }
             | Self::NoSuchUpload => Class::Absent,
+            Self::Key(KeyError::Unavailable(_)) => Class::Later,
             Self::InvalidPart(_)
+            | Self::Key(_)
+            | Self::UnmappedClass { .. }
             | Self::InvalidPartOrder
             | Self::EntityTooSmall { .. }
             | Self::EntityTooLarge

@@ -9,6 +9,7 @@
 //! ```text
 //! PUT:  body -> cutter (chunks of 4 MiB, of slow clients 128 KiB; memory before bytes)
 //!            -> digests (MD5 and what was asked), frame CRCs and BLAKE3, each once, beside the I/O; so are taps
+//!            -> encryption, if the request or the bucket asks for it
 //!            -> chunk write: primaries at once, handoffs for the dead, on at quorum
 //!            -> one commit that names the stream, its chunks that lack copies, and records that change with it
 //! GET:  one query -> slices read ahead from the nearest copies, hedged, verified -> body
@@ -21,12 +22,14 @@ mod bucket_records;
 mod chain;
 mod changes;
 mod chunk_write;
+mod classes;
 #[cfg(test)]
 mod cluster_tests;
 mod context;
 mod copy;
 mod cutter;
 mod digest;
+mod encryption;
 mod error;
 mod fetch;
 mod findings;
@@ -53,11 +56,13 @@ mod records;
 mod request;
 mod seats;
 mod short;
+mod storage;
 mod store;
 mod sums;
 mod suspects;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+mod transition;
 mod unfinished;
 mod verify;
 mod wanted_parts;
@@ -68,6 +73,7 @@ pub use crate::bucket::{Bucket, Created};
 pub use crate::bucket_records::{ObjectChange, RecordsChanged};
 pub use crate::context::RequestContext;
 pub use crate::copy::{CopyOutcome, CopySource, CopyTarget};
+pub use crate::encryption::{Encrypt, KeyError, KeyService, SecretKey, check_customer_key};
 pub use crate::error::{Class, StoreError};
 pub use crate::lifecycle::{DuePass, LifecycleBacklog};
 pub use crate::locate::{CopyState, LocateDepth, Located, LocatedChunk, LocatedCopy, LocatedStream};
@@ -79,6 +85,7 @@ pub use crate::quota::{ProjectQuotas, ReadQuota, Scope as QuotaScope};
 pub use crate::request::{
     Body, BodyError, BodyStream, Digests, Finish, FinishPart, Finished, PutObject, Rejected, Tap, Tapped,
 };
+pub use crate::storage::Storage;
 pub use crate::store::Store;
 pub use crate::verify::{Lack, NotWhole, Verified, VerifyAfter};
 pub use client::{AWS_CLASSES, Planes, Policy, PolicyKind, PolicyList};
@@ -86,7 +93,9 @@ pub use ids::{
     BadId, BlobId, BucketId, ClusterId, DeviceId, MultipartId, NodeId, PolicyId, RequestId, Seq, ShardId, WriteId,
 };
 pub use metadata::begun::NOTES as NOTES_OF_BEGUN;
+pub use metadata::class::{ClassSetting, ClassTotals, Classes, StorageClass, Tier};
 pub use metadata::command::{CompletedPart, Condition, CopyChanges, NewUpload, RecordChange, RecordCondition};
+pub use metadata::encryption::{BucketEncryption, Encryption, Method as EncryptionMethod};
 pub use metadata::extensions::Extensions;
 pub use metadata::growth::TABLES_OF_USERS;
 pub use metadata::lifecycle as lifecycle_rules;

@@ -60,6 +60,8 @@ pub struct LifecycleBacklog {
     pub buckets: u64,
     /// Those that wait for a pass.
     pub due: Vec<DuePass>,
+    /// The shards with versions that wait to move to another storage class, and their number.
+    pub moves: BTreeMap<ShardId, u64>,
     /// The time at which locks and rules have stopped after a jump or outage, until [`Store::accept_clock`].
     pub stopped_at_ms: Option<u64>,
     /// The error of a shard that is missing in these figures.
@@ -148,6 +150,7 @@ impl Store {
                     cursor,
                     at_ms,
                     day_ms,
+                    classes: self.classes(cx).await?,
                 },
             )
             .await?
@@ -166,6 +169,7 @@ impl Store {
                 Ok(backlog) => {
                     all.buckets += backlog.buckets;
                     all.due.extend(backlog.due);
+                    all.moves.extend(backlog.moves);
                     all.stopped_at_ms = all.stopped_at_ms.or(backlog.stopped_at_ms);
                 }
                 Err(error) => all.error = Some(error),
@@ -190,6 +194,7 @@ impl Store {
             let trusted_ms = page.guard.trusted_ms(page.time_ms, self.inner.clock.now_ms());
             (more, after) = (page.more, page.buckets.last().map(|(bucket, _)| *bucket));
             backlog.stopped_at_ms = page.guard.stopped_at_ms();
+            backlog.moves.extend((page.moves > 0).then_some((shard, page.moves)));
             backlog.buckets += page.buckets.len() as u64;
             backlog
                 .due
@@ -245,6 +250,7 @@ impl Store {
             next: page.next.clone(),
             clock_ms: due.trusted_ms,
             day_ms: self.inner.options.lifecycle_day_ms,
+            classes: self.classes(cx).await?,
         });
         let Done::Expired { count, step } = self.propose(cx, due.shard, command).await? else {
             return Err(unexpected("Expire"));

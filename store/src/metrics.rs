@@ -37,3 +37,11 @@ pub(crate) const POOL_USED_BYTES: &str = "halo_store_pool_used_bytes";
 pub(crate) const LOCK_REFUSALS: &str = "halo_store_lock_refusals_total";
 /// Versions and uploads that expired, `by` which setting.
 pub(crate) const EXPIRED: &str = "halo_store_expired_total";
+/// Data keys that were made for new objects and uploads, by `method`.
+pub(crate) const ENCRYPTED: &str = "halo_encryption_data_keys_total";
+/// Requests that failed because a key was not available.
+pub(crate) const KEY_FAILURES: &str = "halo_encryption_key_failures_total";
+/// Bytes that lifecycle rules moved to another storage class.
+pub(crate) const MOVED_BYTES: &str = "halo_lifecycle_moved_bytes_total";
+/// Moves that failed and will be tried again.
+pub(crate) const MOVE_FAILURES: &str = "halo_lifecycle_move_failures_total";

@@ -6,6 +6,8 @@ use futures::StreamExt;
 use ids::MultipartId;
 use metadata::PARTS_MAX;
 use metadata::command::{Command, CompletedPart, Condition, NewUpload};
+use metadata::encryption::{Encryption, Salt};
+use metadata::extensions::Extensions;
 use metadata::model::{
     Body as BodyPlace, Checksum, ChecksumAlgorithm, ChecksumKind, Key, ObjectRow, PartRow, UploadRow, UploadState,
 };
@@ -17,10 +19,13 @@ use crate::context::RequestContext;
 use crate::copy::{CopySource, full_object};
 use crate::cutter::Input;
 use crate::digest;
+use crate::encryption::SecretKey;
+use crate::encryption::frames::FrameKey;
 use crate::error::StoreError;
 use crate::object::ObjectHead;
 use crate::quota::Coming;
-use crate::request::{Body, Digests, FinishPart};
+use crate::request::{Body, FinishPart};
+use crate::storage::{Destination, Storage};
 use crate::store::{Store, unexpected};
 use crate::write::{BodySpec, Place, Written};
 
@@ -35,12 +40,34 @@ pub struct PutPart {
     pub digests: Vec<ChecksumAlgorithm>,
     /// Called after the last byte: it compares digests, and may refuse. When it keeps no checksum, the upload's is kept.
     pub finish: FinishPart,
+    /// The key of an upload with SSE-C.
+    pub customer_key: Option<SecretKey>,
+}
+
+/// One upload of a part.
+struct OpenPart {
+    key: Key,
+    upload: MultipartId,
+    number: u16,
+    checksum: Option<ChecksumAlgorithm>,
+    destination: Destination,
+    salt: Option<Salt>,
+}
+
+impl OpenPart {
+    fn frame_key(&self) -> Option<FrameKey> {
+        Some(FrameKey::of_part(
+            self.destination.key.as_ref()?,
+            self.number,
+            self.salt?,
+        ))
+    }
 }
 
 /// What a part became.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartOutcome {
-    /// MD5 of its bytes: its entity tag.
+    /// Its entity tag: the MD5 of its bytes, unless encryption hides that.
     pub md5: [u8; 16],
     /// Length in bytes.
     pub size: u64,
@@ -48,6 +75,8 @@ pub struct PartOutcome {
     pub checksum: Option<Checksum>,
     /// Time of the commit, milliseconds since the Unix epoch.
     pub modified_ms: u64,
+    /// How its upload is encrypted.
+    pub encryption: Option<Encryption>,
 }
 
 /// What Complete made.
@@ -69,6 +98,28 @@ impl Store {
         key: Key,
         new: NewUpload,
     ) -> Result<MultipartId, StoreError> {
+        Ok(self
+            .create_upload_with(cx, bucket, key, new, Storage::default())
+            .await?
+            .0)
+    }
+
+    /// As [`Self::create_upload`], with an encryption and a storage class. Also returns how the upload is encrypted.
+    ///
+    /// # Errors
+    /// Also [`StoreError::Key`] and [`StoreError::UnmappedClass`].
+    pub async fn create_upload_with(
+        &self,
+        cx: &RequestContext,
+        bucket: &Bucket,
+        key: Key,
+        mut new: NewUpload,
+        storage: Storage,
+    ) -> Result<(MultipartId, Option<Encryption>), StoreError> {
+        let storage = self.resolve_storage(cx, bucket, storage).await?;
+        let destination = self.destination(cx, bucket, storage, new.extensions).await?;
+        let (bucket, encryption) = (&destination.bucket, destination.extensions.encryption());
+        new.extensions = destination.extensions;
         self.room_beside_parts(cx, bucket, Coming::Upload(&key), 1).await?;
         let upload = MultipartId::new(self.inner.clock.now_ms(), self.inner.dice.u128());
         self.check_extensions(cx, bucket, &new.extensions).await?;
@@ -93,8 +144,9 @@ impl Store {
                 new,
             }
         };
-        match self.change(cx, bucket, command).await? {
-            Done::UploadCreated(id) => Ok(id),
+        let done = self.change(cx, bucket, command).await;
+        match self.retry_if_plain(cx, bucket, done).await? {
+            Done::UploadCreated(id) => Ok((id, encryption)),
             _ => Err(unexpected("CreateUpload")),
         }
     }
@@ -117,7 +169,10 @@ impl Store {
         put: PutPart,
         body: Body,
     ) -> Result<PartOutcome, StoreError> {
-        let checksum = self.open_upload(cx, bucket, &key, upload, number).await?;
+        let part = self
+            .open_part(cx, bucket, key, upload, number, put.customer_key.as_ref())
+            .await?;
+        let (bucket, checksum) = (&part.destination.bucket, part.checksum);
         let mut digests = put.digests;
         digests.extend(checksum);
         let (coming, declared) = (Coming::Part(upload, number), put.length.unwrap_or(0));
@@ -130,6 +185,7 @@ impl Store {
             inline_max: None,
             taps: Vec::new(),
             noted: false,
+            key: part.frame_key(),
         };
         let written = self.write_body(cx, bucket, spec, Input::Client(body)).await?;
         let kept = match (put.finish)(&written.digests)? {
@@ -141,7 +197,7 @@ impl Store {
             Some(kept) => Some(kept),
             None => checksum.and_then(|algorithm| full_object(&written.digests, algorithm)),
         };
-        self.commit_part(cx, bucket, key, upload, number, kept, written).await
+        self.commit_part(cx, part, kept, written).await
     }
 
     /// Stores one part out of the bytes of another object; `None` copies all of it.
@@ -162,9 +218,12 @@ impl Store {
         key: Key,
         upload: MultipartId,
         number: u16,
+        customer_key: Option<&SecretKey>,
     ) -> Result<PartOutcome, StoreError> {
-        let checksum = self.open_upload(cx, bucket, &key, upload, number).await?;
-        let source = self.open_source(cx, &from).await?;
+        let part = self.open_part(cx, bucket, key, upload, number, customer_key).await?;
+        let (bucket, checksum) = (&part.destination.bucket, part.checksum);
+        let mut source = self.open_source(cx, &from).await?;
+        source.load_key(from.customer_key.as_ref()).await?;
         let range = range.unwrap_or(0..source.head.object.size);
         if range.end > source.head.object.size || range.start > range.end {
             return Err(StoreError::InvalidRange);
@@ -180,70 +239,99 @@ impl Store {
             inline_max: None,
             taps: Vec::new(),
             noted: false,
+            key: part.frame_key(),
         };
         let written = self
             .write_body(cx, bucket, spec, Input::Copy(source.read(range)))
             .await?;
         let kept = checksum.and_then(|algorithm| full_object(&written.digests, algorithm));
-        self.commit_part(cx, bucket, key, upload, number, kept, written).await
+        self.commit_part(cx, part, kept, written).await
     }
 
-    /// The upload must be open before a byte of a part is taken. Answers the checksum its parts carry.
-    async fn open_upload(
-        &self,
-        cx: &RequestContext,
-        bucket: &Bucket,
-        key: &[u8],
-        upload: MultipartId,
-        number: u16,
-    ) -> Result<Option<ChecksumAlgorithm>, StoreError> {
-        if !(1..=PARTS_MAX).contains(&number) {
-            return Err(StoreError::InvalidRequest(format!(
-                "the part number must be 1 to {PARTS_MAX}"
-            )));
-        }
-        let row = self.upload(cx, bucket, key, upload).await?;
-        if row.state != UploadState::Open {
-            return Err(StoreError::NoSuchUpload);
-        }
-        Ok(row.checksum.map(|(algorithm, _)| algorithm))
-    }
-
-    #[allow(
-        clippy::too_many_arguments,
-        reason = "the names of a part are its bucket, key, upload and number"
-    )]
-    async fn commit_part(
+    /// The upload must be open before a byte of a part is taken.
+    async fn open_part(
         &self,
         cx: &RequestContext,
         bucket: &Bucket,
         key: Key,
         upload: MultipartId,
         number: u16,
-        checksum: Option<Checksum>,
-        written: Written,
-    ) -> Result<PartOutcome, StoreError> {
-        let Digests { md5, size, .. } = written.digests;
-        let Place::Stored(stored, unfinished) = written.place else {
-            return Err(unexpected("a part"));
-        };
-        let bucket_id = bucket.info.id;
-        let kept = checksum.clone();
-        let command = Command::CommitPart {
-            bucket: bucket_id,
+        customer_key: Option<&SecretKey>,
+    ) -> Result<OpenPart, StoreError> {
+        if !(1..=PARTS_MAX).contains(&number) {
+            return Err(StoreError::InvalidRequest(format!(
+                "the part number must be 1 to {PARTS_MAX}"
+            )));
+        }
+        let row = self.upload(cx, bucket, &key, upload).await?;
+        if row.state != UploadState::Open {
+            return Err(StoreError::NoSuchUpload);
+        }
+        Ok(OpenPart {
             key,
             upload,
             number,
-            stored,
-            md5,
-            checksum: kept,
+            checksum: row.checksum.map(|(algorithm, _)| algorithm),
+            salt: row
+                .extensions
+                .is_encrypted()
+                .then(|| self.inner.dice.u128().to_be_bytes()),
+            destination: Destination {
+                bucket: bucket.in_tier(row.extensions.tier()),
+                key: self.data_key(cx, &row.extensions, customer_key).await?,
+                extensions: row.extensions,
+            },
+        })
+    }
+
+    async fn commit_part(
+        &self,
+        cx: &RequestContext,
+        part: OpenPart,
+        checksum: Option<Checksum>,
+        written: Written,
+    ) -> Result<PartOutcome, StoreError> {
+        let OpenPart {
+            key,
+            upload,
+            number,
+            destination,
+            salt,
+            ..
+        } = part;
+        let Place::Stored(stored, unfinished) = written.place else {
+            return Err(unexpected("a part"));
         };
-        match self.commit(cx, bucket, command, unfinished).await? {
+        let (md5, size) = (destination.etag_digest(written.digests.md5), written.digests.size);
+        let (bucket, extensions) = (destination.bucket.info.id, Extensions::default().with_salt(salt));
+        let command = match extensions.is_empty() {
+            true => Command::CommitPart {
+                bucket,
+                key,
+                upload,
+                number,
+                stored,
+                md5,
+                checksum: checksum.clone(),
+            },
+            false => Command::CommitExtendedPart {
+                bucket,
+                key,
+                upload,
+                number,
+                stored,
+                md5,
+                checksum: checksum.clone(),
+                extensions,
+            },
+        };
+        match self.commit(cx, &destination.bucket, command, unfinished).await? {
             Done::PartCommitted { modified_ms } => Ok(PartOutcome {
                 md5,
                 size,
                 checksum,
                 modified_ms,
+                encryption: destination.extensions.encryption(),
             }),
             _ => Err(unexpected("CommitPart")),
         }
@@ -275,6 +363,7 @@ impl Store {
             )));
         }
         let row = self.upload(cx, bucket, &key, upload).await?;
+        let bucket = &bucket.in_tier(row.extensions.tier());
         if row.state == UploadState::Open && !self.project_quotas(cx, bucket).await?.is_empty() {
             self.check_sum(cx, bucket, &key, upload, &parts).await?;
         }
@@ -307,9 +396,14 @@ impl Store {
         &self,
         cx: &RequestContext,
         bucket: &Bucket,
-        upload: MultipartId,
+        upload: &UploadRow,
         checksums: &[(u16, ChecksumAlgorithm, Vec<u8>)],
+        customer_key: Option<&SecretKey>,
     ) -> Result<(), StoreError> {
+        if checksums.is_empty() {
+            return Ok(());
+        }
+        let (data_key, upload) = (self.data_key(cx, &upload.extensions, customer_key).await?, upload.id);
         for of_part in checksums.chunk_by(|a, b| a.0 == b.0) {
             let number = of_part[0].0;
             let (rows, _) = self.parts_page(cx, bucket, upload, number.saturating_sub(1), 1).await?;
@@ -317,7 +411,9 @@ impl Store {
             let row = row.ok_or(StoreError::InvalidPart(number))?;
             let algorithms: Vec<ChecksumAlgorithm> = of_part.iter().map(|(_, algorithm, _)| *algorithm).collect();
             let mut sums = digest::BodyChecksums::new(&algorithms);
-            let mut body = self.read_stream(cx, bucket, row.stream);
+            let salt = row.extensions.salt().unwrap_or_default();
+            let key = data_key.as_ref().map(|key| FrameKey::of_part(key, number, salt));
+            let mut body = self.read_stream(cx, bucket, row.stream, key);
             while let Some(bytes) = body.next().await {
                 sums.update(&bytes?.into());
             }
@@ -342,7 +438,7 @@ impl Store {
         named: &[CompletedPart],
     ) -> Result<(), StoreError> {
         let rows = self.named_parts(cx, bucket, upload, named).await?;
-        let size = rows.iter().map(|part| part.stream.size).sum();
+        let size = rows.iter().map(|part| part.size()).sum();
         self.project_room(cx, bucket, Some(key), size).await.map(drop)
     }
 

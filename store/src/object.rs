@@ -8,6 +8,7 @@ use ids::Seq;
 use metadata::STREAM_BYTES_MAX;
 use metadata::begun::note;
 use metadata::command::{Command, Condition, NewBody, NewObject, ObjectChange, RecordChange};
+use metadata::encryption::Encryption;
 use metadata::extensions::Extensions;
 use metadata::lock::LockRefusal;
 use metadata::model::{Attributes, Body as BodyPlace, Checksum, ETag, Key, ManifestRow, ObjectRow, VersionSelector};
@@ -18,6 +19,8 @@ use crate::begun::unnoted;
 use crate::bucket::Bucket;
 use crate::context::RequestContext;
 use crate::cutter::Input;
+use crate::encryption::SecretKey;
+use crate::encryption::frames::FrameKey;
 use crate::error::StoreError;
 use crate::lock::count_refusal;
 use crate::request::{Body, Finished, PutObject};
@@ -48,6 +51,8 @@ pub struct PutOutcome {
     pub checksum: Option<Checksum>,
     /// The version of all records that were written in the same entry; 0 when none was.
     pub records_version: u64,
+    /// How it is encrypted.
+    pub encryption: Option<Encryption>,
 }
 
 /// What HEAD answers.
@@ -71,12 +76,13 @@ pub struct ObjectReader {
     pub(crate) bucket: Bucket,
     pub(crate) inline: Option<Bytes>,
     pub(crate) manifest: Option<ManifestRow>,
+    /// The data key, once it is loaded.
+    pub(crate) key: Option<SecretKey>,
 }
 
 /// What is said about an object besides its bytes.
 pub(crate) struct AboutObject {
-    /// What it is to be known by; otherwise the digest of its bytes.
-    pub(crate) etag: Option<ETag>,
+    pub(crate) etag: ETag,
     pub(crate) attributes: Attributes,
     pub(crate) user: Attributes,
     pub(crate) tags: Attributes,
@@ -109,6 +115,7 @@ impl Store {
             user,
             tags,
             extensions,
+            storage,
             length,
             bytes_max,
             digests,
@@ -117,6 +124,9 @@ impl Store {
             finish,
         } = put;
         self.check_extensions(cx, bucket, &extensions).await?;
+        let storage = self.resolve_storage(cx, bucket, storage).await?;
+        let destination = self.destination(cx, bucket, storage, extensions).await?;
+        let bucket = &destination.bucket;
         let body_bytes_max = self.inner.options.body_bytes_max;
         let spec = BodySpec {
             room: self.room(cx, bucket, &key, &condition, length).await?,
@@ -126,6 +136,7 @@ impl Store {
             inline_max: Some(self.inline_bytes_max()),
             taps,
             noted,
+            key: destination.key.as_ref().map(FrameKey::of_object),
         };
         let written = self.write_body(cx, bucket, spec, Input::Client(body)).await?;
         let Finished { checksum, mut records } = finish(&written.digests)?;
@@ -133,11 +144,14 @@ impl Store {
             records.push(unnoted(note(stored.stream.write)));
         }
         let about = AboutObject {
-            etag: None,
+            etag: ETag {
+                md5: destination.etag_digest(written.digests.md5),
+                parts: 0,
+            },
             attributes,
             user,
             tags,
-            extensions,
+            extensions: destination.extensions,
             checksum,
             records,
         };
@@ -163,10 +177,7 @@ impl Store {
             checksum,
             records,
         } = about;
-        let etag = etag.unwrap_or(ETag {
-            md5: written.digests.md5,
-            parts: 0,
-        });
+        let encryption = extensions.encryption();
         let (body, unfinished) = match written.place {
             Place::Inline(bytes) => (NewBody::Inline(bytes), None),
             Place::Stored(stored, unfinished) => (NewBody::Stored(stored), Some(unfinished)),
@@ -199,10 +210,10 @@ impl Store {
             }
         };
         let done = match unfinished {
-            Some(unfinished) => self.commit(cx, bucket, command, unfinished).await?,
-            None => self.change(cx, bucket, command).await?,
+            Some(unfinished) => self.commit(cx, bucket, command, unfinished).await,
+            None => self.change(cx, bucket, command).await,
         };
-        let (done, records_version) = match done {
+        let (done, records_version) = match self.retry_if_plain(cx, bucket, done).await? {
             Done::Put(done) => (done, 0),
             Done::RecordsChanged {
                 version,
@@ -219,6 +230,7 @@ impl Store {
             etag,
             checksum,
             records_version,
+            encryption,
         })
     }
 
@@ -260,6 +272,7 @@ impl Store {
             bucket: bucket.clone(),
             inline: found.inline,
             manifest: found.manifest,
+            key: None,
         })
     }
 

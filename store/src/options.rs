@@ -1,9 +1,11 @@
 //! The store's limits and times. Every queue, buffer and wait of this crate is bounded by one of them (MEM-1).
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use ids::ClusterId;
 
+use crate::encryption::KeyService;
 use crate::quota::ProjectQuotas;
 
 const KIB: usize = 1024;
@@ -34,6 +36,8 @@ pub struct StoreOptions {
     pub lifecycle_day_ms: u64,
     /// How much projects may hold; `None`: any amount.
     pub project_quotas: Option<ProjectQuotas>,
+    /// The keys of SSE-S3 and SSE-KMS; `None` refuses both.
+    pub keys: Option<Arc<dyn KeyService>>,
 
     /// Memory of all bodies that are being written, in bytes.
     pub write_pool_bytes: usize,
@@ -91,6 +95,7 @@ impl StoreOptions {
             part_bytes_min: 5 * 1024 * 1024,
             lifecycle_day_ms: metadata::DAY_MS,
             project_quotas: None,
+            keys: None,
             write_pool_bytes: 96 * MIB,
             laggard_pool_bytes: 24 * MIB,
             read_pool_bytes: 64 * MIB,

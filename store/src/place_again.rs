@@ -17,6 +17,7 @@ use client::erasure::{Code, CodeError};
 use client::{PlaneError, chunk_key, chunk_len};
 use futures::StreamExt;
 use ids::{DeviceId, PolicyId, ShardId, WriteId};
+use metadata::class::MoveStep;
 use metadata::command::{Command, NewBody, ObjectChange};
 use metadata::model::{ShortChunks, Stored, Stream};
 use metadata::reply::{Refusal, Reply};
@@ -307,7 +308,9 @@ fn stored_of(command: &mut Command) -> Option<&mut Stored> {
             NewBody::Stored(stored) => Some(stored),
             NewBody::Inline(_) => None,
         },
-        Command::CommitPart { stored, .. } => Some(stored),
+        Command::CommitPart { stored, .. }
+        | Command::CommitExtendedPart { stored, .. }
+        | Command::Move(MoveStep::Swap { stored, .. }) => Some(stored),
         _ => None,
     }
 }

@@ -181,7 +181,7 @@ impl Store {
     ) -> Result<u64, StoreError> {
         let (next, _) = self.parts_page(cx, bucket, upload, number.saturating_sub(1), 1).await?;
         let part = next.first().filter(|part| part.number == number);
-        Ok(part.map_or(0, |part| part.stream.size))
+        Ok(part.map_or(0, |part| part.size()))
     }
 
     /// What the bucket's project may hold, if that is limited: in all its buckets, and in those under the bucket's policy.

@@ -11,12 +11,16 @@ use std::ops::Range;
 use blobs::FRAME_BYTES;
 use bytes::Bytes;
 use client::{chunk_key, chunk_len};
+use futures::TryStreamExt;
 use ids::MultipartId;
+use metadata::encryption::{plain_bytes, stored_bytes};
 use metadata::model::{Body as BodyPlace, PartRow, Stream};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::bucket::Bucket;
 use crate::context::RequestContext;
+use crate::encryption::SecretKey;
+use crate::encryption::frames::{Decryptor, FrameKey, not_authentic};
 use crate::error::StoreError;
 use crate::fetch::Slice;
 use crate::object::ObjectReader;
@@ -43,13 +47,14 @@ struct Segment {
 /// What a body consists of.
 enum Source {
     /// At most one stream.
-    One(Option<Segment>),
+    One(Option<(Segment, Option<FrameKey>)>),
     /// Parts of a multipart object.
     Parts(PartsSource),
 }
 
 struct PartsSource {
     upload: MultipartId,
+    key: Option<SecretKey>,
     wanted: WantedParts,
     /// Rows fetched for the parts at the front of `wanted`.
     rows: VecDeque<PartRow>,
@@ -68,28 +73,50 @@ struct Reading {
     /// Bytes to send in short slices and without read-ahead: as many as were released, so that a client that stalls again and
     /// again at most doubles its reads.
     short_bytes_due: usize,
+    /// One for each encrypted segment that was begun and is not sent yet.
+    decryptors: VecDeque<Decryptor>,
+    /// What is left of the slice that is being decrypted.
+    encrypted: Bytes,
+}
+
+/// Plain bytes that keep their ciphertext's share of the pool until they are sent.
+struct Decrypted {
+    plain: Bytes,
+    _encrypted: Bytes,
+}
+
+impl AsRef<[u8]> for Decrypted {
+    fn as_ref(&self) -> &[u8] {
+        &self.plain
+    }
 }
 
 impl ObjectReader {
     /// The bytes `range` of the object; what lies beyond its end is cut off. The bytes are read when the stream is
     /// polled, and then ahead of it. After an error the stream ends: a body is cut, never continued with other bytes.
     #[must_use]
-    pub fn read(self, range: Range<u64>) -> BodyStream {
+    pub fn read(mut self, range: Range<u64>) -> BodyStream {
         let size = self.head.object.size;
         let range = range.start.min(size)..range.end.min(size);
         if range.is_empty() {
             return Box::pin(futures::stream::empty());
         }
+        if self.key.is_none() && self.head.object.extensions.is_encrypted() {
+            let loading = async move { self.load_key(None).await.map(|()| self.read(range)) };
+            return Box::pin(futures::stream::once(loading).try_flatten());
+        }
+        let key = self.key.as_ref().map(FrameKey::of_object);
         let source = match &self.head.object.body {
-            BodyPlace::Inline => return inline(self.inline, &range, size),
-            BodyPlace::Stream(stream) => Source::One(Some(Segment {
-                stream: stream.clone(),
-                range,
-            })),
+            BodyPlace::Inline => return Box::pin(futures::stream::iter([inline(self.inline, range, size, key)])),
+            BodyPlace::Stream(stream) => {
+                let stream = stream.clone();
+                Source::One(Some((Segment { stream, range }, key)))
+            }
             BodyPlace::Manifest(upload) => {
                 let parts = self.manifest.iter().flat_map(|manifest| &manifest.parts);
                 Source::Parts(PartsSource {
                     upload: *upload,
+                    key: self.key,
                     wanted: WantedParts::of(parts.copied(), &range),
                     rows: VecDeque::new(),
                 })
@@ -100,10 +127,20 @@ impl ObjectReader {
 }
 
 impl Store {
-    /// All bytes of one part.
-    pub(crate) fn read_stream(&self, cx: &RequestContext, bucket: &Bucket, stream: Stream) -> BodyStream {
-        let range = 0..stream.size;
-        let segment = (!range.is_empty()).then_some(Segment { stream, range });
+    /// All bytes of one stream: decrypted with a key, else as they are stored.
+    pub(crate) fn read_stream(
+        &self,
+        cx: &RequestContext,
+        bucket: &Bucket,
+        stream: Stream,
+        key: Option<FrameKey>,
+    ) -> BodyStream {
+        let range = 0..if key.is_some() {
+            plain_bytes(stream.size)
+        } else {
+            stream.size
+        };
+        let segment = (!range.is_empty()).then_some((Segment { stream, range }, key));
         body_stream(self.clone(), cx.clone(), bucket.clone(), Source::One(segment))
     }
 }
@@ -118,6 +155,8 @@ fn body_stream(store: Store, cx: RequestContext, bucket: Bucket, source: Source)
         unread: VecDeque::new(),
         buffer: ReadBuffer::default(),
         short_bytes_due: 0,
+        decryptors: VecDeque::new(),
+        encrypted: Bytes::new(),
     };
     Box::pin(futures::stream::unfold(Some(reading), |reading| async {
         let mut reading = reading?;
@@ -129,17 +168,50 @@ fn body_stream(store: Store, cx: RequestContext, bucket: Bucket, source: Source)
     }))
 }
 
-fn inline(bytes: Option<Bytes>, range: &Range<u64>, size: u64) -> BodyStream {
-    let bytes = bytes.filter(|bytes| bytes.len() as u64 == size);
-    let bytes = bytes.ok_or_else(|| StoreError::Internal("an inline object was returned without its data".into()));
-    // An inline object's size fits a usize, and the range lies within it.
-    let range = range.start as usize..range.end as usize;
-    Box::pin(futures::stream::iter([bytes.map(|bytes| bytes.slice(range))]))
+fn inline(bytes: Option<Bytes>, range: Range<u64>, size: u64, key: Option<FrameKey>) -> Result<Bytes, StoreError> {
+    let stored = if key.is_some() { stored_bytes(size) } else { size };
+    let bytes = bytes.filter(|bytes| bytes.len() as u64 == stored);
+    let mut bytes =
+        bytes.ok_or_else(|| StoreError::Internal("an inline object was returned without its data".into()))?;
+    match key {
+        Some(key) => Decryptor::new(key, size, range).decrypt(&mut bytes),
+        // An inline object's size fits a usize, and the range lies within it.
+        None => Ok(bytes.slice(range.start as usize..range.end as usize)),
+    }
 }
 
 impl Reading {
     /// The next bytes of the body.
     async fn advance(&mut self) -> Result<Option<Bytes>, StoreError> {
+        loop {
+            let mut stored = std::mem::take(&mut self.encrypted);
+            if stored.is_empty() {
+                stored = match self.next_stored().await? {
+                    Some(bytes) => bytes,
+                    None if self.decryptors.is_empty() => return Ok(None),
+                    None => return Err(not_authentic()),
+                };
+            }
+            let Some(decryptor) = self.decryptors.front_mut() else {
+                return Ok(Some(stored));
+            };
+            let decrypted = Decrypted {
+                _encrypted: stored.clone(),
+                plain: decryptor.decrypt(&mut stored)?,
+            };
+            if decryptor.is_done() {
+                self.decryptors.pop_front();
+            } else if !stored.is_empty() {
+                self.encrypted = stored;
+            }
+            if !decrypted.plain.is_empty() {
+                return Ok(Some(Bytes::from_owner(decrypted)));
+            }
+        }
+    }
+
+    /// The next bytes as they are stored.
+    async fn next_stored(&mut self) -> Result<Option<Bytes>, StoreError> {
         // A slice is released only once here: it comes again as short ones, which go out whole.
         loop {
             if let Some(copy) = self.buffer.next_copy(&self.store.inner.read_pool, &self.cx.project) {
@@ -239,17 +311,27 @@ impl Reading {
             {
                 return Ok(Some(slice));
             }
-            self.current = match &mut self.source {
+            let next = match &mut self.source {
                 Source::One(segment) => segment.take(),
                 Source::Parts(_) => self.next_part().await?,
             };
-            if self.current.is_none() {
+            let Some((mut segment, key)) = next else {
                 return Ok(None);
+            };
+            if let Some(key) = key {
+                let size = plain_bytes(segment.stream.size);
+                if segment.range.end > size {
+                    return Err(not_authentic());
+                }
+                let decryptor = Decryptor::new(key, size, segment.range);
+                segment.range = decryptor.stored_range();
+                self.decryptors.push_back(decryptor);
             }
+            self.current = Some(segment);
         }
     }
 
-    async fn next_part(&mut self) -> Result<Option<Segment>, StoreError> {
+    async fn next_part(&mut self) -> Result<Option<(Segment, Option<FrameKey>)>, StoreError> {
         let Source::Parts(parts) = &mut self.source else {
             return Ok(None);
         };
@@ -266,10 +348,11 @@ impl Reading {
             parts.rows = rows.into();
         }
         match parts.rows.pop_front() {
-            Some(row) if row.number == number => Ok(Some(Segment {
-                stream: row.stream,
-                range,
-            })),
+            Some(row) if row.number == number => {
+                let (stream, salt) = (row.stream, row.extensions.salt().unwrap_or_default());
+                let key = parts.key.as_ref().map(|key| FrameKey::of_part(key, number, salt));
+                Ok(Some((Segment { stream, range }, key)))
+            }
             // The object was deleted while it was read.
             _ => Err(StoreError::NoSuchKey),
         }

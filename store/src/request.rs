@@ -9,6 +9,7 @@ use metadata::extensions::Extensions;
 use metadata::model::{Attributes, Checksum, ChecksumAlgorithm};
 
 use crate::error::StoreError;
+use crate::storage::Storage;
 
 /// The bytes of a PUT as they arrive.
 pub type Body = Pin<Box<dyn Stream<Item = Result<Bytes, BodyError>> + Send>>;
@@ -119,6 +120,8 @@ pub struct PutObject {
     pub tags: Attributes,
     /// The lock to give it.
     pub extensions: Extensions,
+    /// Its encryption and storage class.
+    pub storage: Storage,
     /// Declared length in bytes. A body of another length is [`StoreError::IncompleteBody`], and nothing is visible.
     pub length: Option<u64>,
     /// The most bytes that it may have, up to [`STREAM_BYTES_MAX`](crate::STREAM_BYTES_MAX); `None`: as many as S3 and Swift
@@ -146,6 +149,7 @@ impl PutObject {
             user: Attributes::new(),
             tags: Attributes::new(),
             extensions: Extensions::default(),
+            storage: Storage::default(),
             length: None,
             bytes_max: None,
             digests: Vec::new(),

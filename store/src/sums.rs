@@ -138,23 +138,23 @@ impl Store {
         loop {
             let (buckets, more) = self.list_buckets(cx, after, String::new(), BUCKETS_PAGE).await?;
             after = buckets.last().filter(|_| more).map(|info| info.name.clone());
-            let counts = |info: &BucketInfo| {
-                info.state == BucketState::Active && policy.is_none_or(|policy| info.policy == policy)
-            };
-            active.extend(buckets.into_iter().filter(counts));
+            active.extend(buckets.into_iter().filter(|info| info.state == BucketState::Active));
             if after.is_none() {
                 break;
             }
         }
         // All at once: each shard is asked once, not once for each page.
         let (mut sum, mut with_uploads) = (Totals::default(), Vec::new());
-        let totals = self.totals(cx, &active).await?;
-        for (info, totals) in active.into_iter().zip(totals) {
-            sum.bytes += totals.bytes;
-            sum.noncurrent_bytes += totals.noncurrent_bytes;
-            sum.objects += totals.objects;
-            if totals.uploads > 0 {
-                with_uploads.push(info);
+        let totals = self.class_totals(cx, &active).await?;
+        for (info, tiers) in active.into_iter().zip(totals) {
+            for (_, totals) in tiers
+                .iter()
+                .filter(|(tier, _)| policy.is_none_or(|policy| tier.policy == policy))
+            {
+                sum.bytes += totals.bytes;
+                sum.noncurrent_bytes += totals.noncurrent_bytes;
+                sum.objects += totals.objects;
+                with_uploads.extend((totals.uploads > 0).then(|| info.clone()));
             }
         }
         Ok((sum, with_uploads))

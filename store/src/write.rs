@@ -18,6 +18,7 @@ use client::{PlaneError, chunk_key};
 use futures::future::BoxFuture;
 use ids::{DeviceId, WriteId};
 use metadata::command::Command;
+use metadata::encryption::{FRAME_BYTES, plain_bytes, stored_bytes};
 use metadata::model::{ChecksumAlgorithm, Stored, Stream};
 use metadata::reply::{Done, Refusal};
 use tokio::sync::watch;
@@ -28,6 +29,7 @@ use crate::chain::{DigestChain, Taps};
 use crate::chunk_write::{ChunkWrite, Phase, Progress};
 use crate::context::RequestContext;
 use crate::cutter::{Cutter, Input};
+use crate::encryption::frames::FrameKey;
 use crate::error::StoreError;
 use crate::metrics::{SHORT_CHUNKS, WRITTEN_BYTES};
 use crate::placement::Placement;
@@ -56,6 +58,8 @@ pub(crate) struct BodySpec {
     pub(crate) taps: Vec<Box<dyn Tap>>,
     /// Whether the stream is noted before its first blob.
     pub(crate) noted: bool,
+    /// The key that encrypts it. It encrypts nothing else.
+    pub(crate) key: Option<FrameKey>,
 }
 
 /// A body that came in whole.
@@ -85,24 +89,41 @@ impl Store {
             let code = self.inner.code(bucket.info.policy);
             let mut cutter = Cutter::new(input, spec.length, spec.bytes_max)?.within(spec.room);
             let mut taps = Taps::new(&self.inner.hash_threads, spec.taps);
-            let seat = self
-                .inner
-                .seats
-                .take(&cx.project, spec.length, spec.bytes_max, code)
-                .await?;
-            let chunk_bytes = seat.chunk_bytes as usize;
+            // An encrypted chunk is in memory twice, so it has half the size.
+            let key = spec.key.map(Arc::new);
+            let copies = if key.is_some() { 2 } else { 1 };
+            let (length, bytes_max) = (
+                spec.length.map(|length| length * copies),
+                spec.bytes_max.saturating_mul(copies),
+            );
+            let seat = self.inner.seats.take(&cx.project, length, bytes_max, code).await?;
+            let (stored_chunk_bytes, chunk_bytes) = match key {
+                None => (seat.chunk_bytes, seat.chunk_bytes as usize),
+                Some(_) => {
+                    let stored = seat.chunk_bytes.div_ceil(2).next_multiple_of(FRAME_BYTES as u32);
+                    (stored, plain_bytes(stored.into()) as usize)
+                }
+            };
             let mut writer: Option<StreamWriter> = None;
             while !cutter.ended() {
-                let memory = next_memory(&seat, cutter.upper_bound(chunk_bytes), writer.as_mut()).await?;
+                let memory = next_memory(
+                    &seat,
+                    cutter.upper_bound(chunk_bytes) * copies as usize,
+                    writer.as_mut(),
+                )
+                .await?;
                 let chunk = taps.chunk(&mut cutter, chunk_bytes, &memory).await?;
+                if key.is_some() {
+                    cutter.look_ahead().await?;
+                }
                 if writer.is_none() && spec.inline_max.is_some_and(|max| chunk.len() <= max) && cutter.ended() {
                     taps.end().await?;
-                    return self.inline(&spec.digests, &chunk, memory).await;
+                    return self.inline(&spec.digests, &chunk, memory, key).await;
                 }
                 let writer = match &mut writer {
                     Some(writer) => writer,
                     none => {
-                        let begun = StreamWriter::begin(self, bucket, seat.chunk_bytes, &spec.digests).await?;
+                        let begun = StreamWriter::begin(self, bucket, stored_chunk_bytes, &spec.digests).await?;
                         if spec.noted {
                             Box::pin(self.note_begun(cx, bucket, begun.stream.write)).await?;
                         }
@@ -110,14 +131,14 @@ impl Store {
                     }
                 };
                 if !chunk.is_empty() {
-                    writer.push(chunk, memory).await?;
+                    writer.push(chunk, memory, key.clone(), cutter.ended()).await?;
                 }
             }
             taps.end().await?;
             match writer {
                 Some(writer) => writer.finish().await,
                 None => {
-                    let writer = StreamWriter::begin(self, bucket, seat.chunk_bytes, &spec.digests).await?;
+                    let writer = StreamWriter::begin(self, bucket, stored_chunk_bytes, &spec.digests).await?;
                     writer.finish().await
                 }
             }
@@ -129,13 +150,14 @@ impl Store {
         digests: &[ChecksumAlgorithm],
         body: &Pieces,
         memory: Arc<ChunkMemory>,
+        key: Option<Arc<FrameKey>>,
     ) -> Result<Written, StoreError> {
         let mut digests = DigestChain::new(self.inner.hash_threads.clone(), digests);
         digests.feed(body.clone(), memory).await?;
         metrics::counter!(WRITTEN_BYTES).increment(body.len() as u64);
         Ok(Written {
             digests: digests.finish().await?,
-            place: Place::Inline(body.to_bytes()),
+            place: Place::Inline(key.map_or_else(|| body.to_bytes(), |key| key.encrypt(0, body.to_bytes(), true))),
         })
     }
 
@@ -253,7 +275,13 @@ impl StreamWriter {
     }
 
     /// Begins the next chunk; waits while too many are on their way to their quorum.
-    async fn push(&mut self, chunk: Pieces, memory: Arc<ChunkMemory>) -> Result<(), StoreError> {
+    async fn push(
+        &mut self,
+        mut chunk: Pieces,
+        memory: Arc<ChunkMemory>,
+        frame_key: Option<Arc<FrameKey>>,
+        is_last: bool,
+    ) -> Result<(), StoreError> {
         self.digests.feed(chunk.clone(), memory.clone()).await?;
         let in_flight_max = self.store.inner.options.chunks_in_flight.max(1);
         while self.in_flight()? >= in_flight_max {
@@ -266,11 +294,17 @@ impl StreamWriter {
             }
         }
         self.settle_front()?;
-        self.stream.size += chunk.len() as u64;
+        let (offset, plain) = (self.stream.size, chunk.len() as u64);
+        let length = if frame_key.is_some() {
+            stored_bytes(plain)
+        } else {
+            plain
+        };
+        self.stream.size += length;
         let key = chunk_key(&self.stream, self.next_chunk);
         self.next_chunk += 1;
         let header = BlobHeader {
-            len: u32::try_from(chunk.len()).unwrap_or(u32::MAX),
+            len: u32::try_from(length).unwrap_or(u32::MAX),
             ..self.header
         };
         let (progress, watching) = watch::channel(Progress::default());
@@ -287,6 +321,11 @@ impl StreamWriter {
             progress,
         };
         started.tasks.spawn(async move {
+            if let Some(key) = frame_key {
+                let encrypting = hash_threads.run(chunk.len(), move || key.encrypt(offset, chunk.to_bytes(), is_last));
+                let Ok(encrypted) = encrypting.await else { return };
+                chunk = encrypted.into();
+            }
             let pieces = match write.placement.code() {
                 None => hash_threads.seal(key, header, chunk).await.map(|blob| vec![blob]),
                 Some(code) => hash_threads.seal_fragments(code, key, header, chunk).await,

@@ -1,13 +1,15 @@
 //! The one background task that removes expired data: by lifecycle rules, by `X-Delete-At`, and by `unfinished_upload_days`.
 //!
 //! Every proxy runs it. It only proposes deletions, which the shards decide, so several can work at once and any can crash.
+//! It also moves objects between storage classes, beside the deletions, which a large object must not delay.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use clock::{Dice, WallClock};
 use futures::future::BoxFuture;
-use store::{DAY_MS, RequestContext, RequestId, Store, StoreError};
+use store::{DAY_MS, RequestContext, RequestId, ShardId, Store, StoreError};
+use tokio::sync::watch::Sender;
 use tokio::time::Instant;
 
 use super::expiry;
@@ -52,22 +54,48 @@ impl Expirer {
         }
         let pause = ROUND.min(Duration::from_millis(day_ms) / ROUNDS_PER_DAY_MIN);
         Box::pin(async move {
-            let mut uploads_at = Instant::now();
-            loop {
-                tokio::time::sleep(pause).await;
-                while self.round(&mut uploads_at).await {}
-            }
+            let (backlogs, mut queued) = tokio::sync::watch::channel(Vec::new());
+            let expiring = async {
+                let mut uploads_at = Instant::now();
+                loop {
+                    tokio::time::sleep(pause).await;
+                    while self.round(&mut uploads_at, &backlogs).await {}
+                }
+            };
+            let moving = async {
+                while queued.changed().await.is_ok() {
+                    let shards = queued.borrow_and_update().clone();
+                    if self.move_objects(shards).await {
+                        queued.mark_changed();
+                    }
+                }
+            };
+            futures::future::join(expiring, moving).await;
         })
     }
 
+    /// Moves some objects of each shard. Returns whether more are waiting.
+    async fn move_objects(&self, shards: Vec<ShardId>) -> bool {
+        let mut more = false;
+        for shard in shards {
+            match self.store.move_queued(&self.context(""), shard).await {
+                Ok(has_more) => more |= has_more,
+                Err(error) => tracing::warn!(%error, %shard, "could not move objects to their storage classes"),
+            }
+        }
+        more
+    }
+
     /// Does the work that is due. Returns whether lifecycle passes are unfinished.
-    async fn round(&self, uploads_at: &mut Instant) -> bool {
+    async fn round(&self, uploads_at: &mut Instant, backlogs: &Sender<Vec<ShardId>>) -> bool {
         let cx = self.context("");
         let backlog = self.store.lifecycle_backlog(&cx).await;
         let waiting_ms = backlog.due.iter().map(|due| due.waiting_ms).max();
         metrics::gauge!("halo_lifecycle_buckets_due").set(backlog.due.len() as f64);
         metrics::gauge!("halo_lifecycle_waiting_seconds").set(Duration::from_millis(waiting_ms.unwrap_or(0)));
         metrics::gauge!("halo_lifecycle_stopped").set(u8::from(backlog.stopped_at_ms.is_some()));
+        metrics::gauge!("halo_lifecycle_moves_queued").set(backlog.moves.values().sum::<u64>() as f64);
+        backlogs.send_replace(backlog.moves.into_keys().collect());
         if backlog.stopped_at_ms.is_some() {
             return false;
         }

@@ -58,6 +58,13 @@ impl PayloadBuffer {
         self.memory.extend_from_slice(&fitting);
     }
 
+    /// Adds as much of `bytes` as fits, and returns it to be changed in place.
+    pub fn append(&mut self, bytes: &[u8]) -> &mut [u8] {
+        let start = self.memory.len();
+        self.memory.extend_from_slice(&bytes[..bytes.len().min(self.missing())]);
+        &mut self.memory[start..]
+    }
+
     /// What has come since the last call.
     pub fn take(&mut self) -> Bytes {
         self.bytes_max -= self.memory.len();

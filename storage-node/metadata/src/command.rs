@@ -12,6 +12,7 @@ use bytes::Bytes;
 use ids::{BucketId, DeviceId, MultipartId, PolicyId, RequestId, Seq, WriteId};
 use serde::{Deserialize, Serialize};
 
+use crate::class::{Classes, MoveStep};
 use crate::extensions::{Extensions, serde_with_extensions};
 use crate::lifecycle::{Candidate, Cursor};
 use crate::lock::LockChange;
@@ -89,7 +90,7 @@ pub struct NewObject {
     pub user: Attributes,
     /// Tags.
     pub tags: Attributes,
-    /// The lock that the writer asks for.
+    /// The lock that the writer asks for, the encryption and the storage class.
     pub extensions: Extensions,
 }
 serde_with_extensions!(NewObject: body etag [checksum] owner attributes user tags);
@@ -101,7 +102,7 @@ pub struct CopyChanges {
     pub metadata: Option<(Attributes, Attributes)>,
     /// New tags (`x-amz-tagging-directive: REPLACE`).
     pub tags: Option<Attributes>,
-    /// The copy's lock; the source's is never copied.
+    /// The copy's extensions; the source's are never copied.
     pub extensions: Extensions,
 }
 serde_with_extensions!(CopyChanges: metadata [tags]);
@@ -352,8 +353,21 @@ pub enum Command {
     },
     /// An operator has checked the clocks: locks and lifecycle rules follow them again.
     AcceptClock { clock_ms: u64 },
-    /// Deletes those candidates that the bucket's lifecycle rules expire now, and saves the position of the pass.
+    /// Deletes or begins to move the candidates as the bucket's lifecycle rules say now, and saves the position of the pass.
     Expire(Expire),
+    /// [`Command::CommitPart`] with extensions.
+    CommitExtendedPart {
+        bucket: BucketId,
+        key: Key,
+        upload: MultipartId,
+        number: u16,
+        stored: Stored,
+        md5: [u8; 16],
+        checksum: Option<Checksum>,
+        extensions: Extensions,
+    },
+    /// Moves versions to another storage class.
+    Move(MoveStep),
 }
 
 /// What the object of an upload will carry.
@@ -367,7 +381,7 @@ pub struct NewUpload {
     pub tags: Attributes,
     /// The checksum every part shall have, and whether the object's covers its bytes or its parts' checksums.
     pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
-    /// The lock that the writer asks for.
+    /// The lock that the writer asks for, the encryption and the storage class.
     pub extensions: Extensions,
 }
 
@@ -382,6 +396,7 @@ pub struct Expire {
     pub clock_ms: u64,
     /// The length of a day, which tests shorten.
     pub day_ms: u64,
+    pub classes: Classes,
 }
 
 /// A change of one record of a bucket, or a condition alone.

@@ -5,7 +5,9 @@
 //! 01 | value                          Some, no extensions
 //! 02 | option | count | extensions    since apply version 3
 //!
-//! extension = number | length | bytes          1: postcard(ObjectLock)
+//! extension = number | length | postcard
+//!
+//! 1 ObjectLock    2 Encryption    3 Salt of an encrypted part    4 Tier    5 Tier that the version is moving to
 //! ```
 //! A reader keeps the numbers that it does not know, so a new field needs only a number. A field that no reader may ignore needs
 //! a fourth form, which earlier releases cannot decode.
@@ -13,11 +15,18 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::class::{StorageClass, Tier};
+use crate::encryption::{Encryption, Salt, plain_bytes};
 use crate::lock::ObjectLock;
 
 const LOCK: u16 = 1;
+const ENCRYPTION: u16 = 2;
+const SALT: u16 = 3;
+const TIER: u16 = 4;
+const MOVING_TO: u16 = 5;
 
 /// The later fields of an object, an upload or a part.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,13 +52,95 @@ impl Extensions {
 
     /// The same with another lock.
     #[must_use]
-    pub fn with_lock(mut self, lock: ObjectLock) -> Self {
-        if lock == ObjectLock::default() {
-            self.0.remove(&LOCK);
+    pub fn with_lock(self, lock: ObjectLock) -> Self {
+        self.with(LOCK, Some(lock).filter(|lock| *lock != ObjectLock::default()))
+    }
+
+    /// Whether the data of the object, upload or part is encrypted.
+    #[must_use]
+    pub fn is_encrypted(&self) -> bool {
+        self.0.contains_key(&ENCRYPTION) || self.0.contains_key(&SALT)
+    }
+
+    /// The size that clients see of so many stored bytes.
+    pub(crate) fn size_of(&self, stored: u64) -> u64 {
+        if self.is_encrypted() {
+            plain_bytes(stored)
         } else {
-            let bytes = postcard::to_extend(&lock, Vec::new()).expect("a lock always encodes");
-            self.0.insert(LOCK, bytes.into());
+            stored
         }
+    }
+
+    /// The encryption. One that cannot be decoded has no key, so reading fails and returns no ciphertext.
+    #[must_use]
+    pub fn encryption(&self) -> Option<Encryption> {
+        self.is_encrypted().then(|| self.get(ENCRYPTION).unwrap_or_default())
+    }
+
+    /// The same with another encryption.
+    #[must_use]
+    pub fn with_encryption(self, encryption: Option<&Encryption>) -> Self {
+        self.with(ENCRYPTION, encryption)
+    }
+
+    /// The salt of an encrypted part.
+    #[must_use]
+    pub fn salt(&self) -> Option<Salt> {
+        self.get(SALT)
+    }
+
+    /// The same with another salt.
+    #[must_use]
+    pub fn with_salt(self, salt: Option<Salt>) -> Self {
+        self.with(SALT, salt)
+    }
+
+    /// The storage class.
+    #[must_use]
+    pub fn class(&self) -> StorageClass {
+        self.tier().map(|tier| tier.class).unwrap_or_default()
+    }
+
+    /// The class and its policy; `None` for STANDARD.
+    #[must_use]
+    pub fn tier(&self) -> Option<Tier> {
+        self.get(TIER)
+    }
+
+    /// The same with another tier.
+    #[must_use]
+    pub fn with_tier(self, tier: Option<Tier>) -> Self {
+        self.with(TIER, tier)
+    }
+
+    /// The tier that a lifecycle rule is moving the version to.
+    #[must_use]
+    pub fn moving_to(&self) -> Option<Tier> {
+        self.get(MOVING_TO)
+    }
+
+    pub(crate) fn with_moving_to(self, tier: Option<Tier>) -> Self {
+        self.with(MOVING_TO, tier)
+    }
+
+    /// Whether a copy with these extensions can share the data of a version that has `source`.
+    #[must_use]
+    pub fn can_share(&self, source: &Self) -> bool {
+        let policy = |of: &Self| of.tier().map(|tier| tier.policy);
+        self.0.get(&ENCRYPTION) == source.0.get(&ENCRYPTION)
+            && policy(self) == policy(source)
+            && source.moving_to().is_none()
+    }
+
+    fn get<T: DeserializeOwned>(&self, number: u16) -> Option<T> {
+        postcard::from_bytes(self.0.get(&number)?).ok()
+    }
+
+    fn with(mut self, number: u16, value: Option<impl Serialize>) -> Self {
+        match value.map(|value| postcard::to_extend(&value, Vec::new()).expect("an extension always encodes")) {
+            Some(bytes) => self.0.insert(number, bytes.into()),
+            None => self.0.remove(&number),
+        };
         self
     }
 }

@@ -47,6 +47,7 @@ impl Command {
             | Self::CreateUpload { .. }
             | Self::CreateExtendedUpload { .. }
             | Self::CommitPart { .. }
+            | Self::CommitExtendedPart { .. }
             | Self::CompleteUpload { .. }
             | Self::NoteChanges { .. }
             | Self::CreateBucket { .. }
@@ -70,6 +71,7 @@ impl Command {
             | Self::ChangeLock { .. }
             | Self::AcceptClock { .. }
             | Self::Expire(_)
+            | Self::Move(_)
             | Self::DeleteMarked { .. }
             | Self::AbortUpload { .. }
             | Self::SetVersioning { .. }

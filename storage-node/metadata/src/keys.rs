@@ -7,6 +7,9 @@
 //!            'd'                                                 where forgetting deletions goes on
 //!            'c'                                                 jumps of the shard's time
 //!            'l' | bucket                                        the bucket's lifecycle pass
+//!            'm' | due_ms | number                               a version that moves to another storage class
+//!            'n'                                                 how many do
+//!            'u' | bucket                                        the bucket's totals by storage class
 //! Current    bucket | key                                        raw key, so a listing reads it without decoding
 //! Versions   bucket | escaped key | 00 00 | !seq                 a key's versions stand newest first
 //! Nulls      bucket | escaped key | 00 00
@@ -96,6 +99,25 @@ pub(crate) fn pass(bucket: BucketId) -> Vec<u8> {
 
 pub(crate) fn bucket_of_pass(row: &[u8]) -> Option<BucketId> {
     Some(BucketId(u64::from_be_bytes(row.strip_prefix(PASSES)?.try_into().ok()?)))
+}
+
+/// The number of rows made by [`queued_move`].
+pub(crate) const MOVES: &[u8] = b"n";
+
+/// The start of the queued moves that are due at a time.
+pub(crate) fn moves_due_at(due_ms: u64) -> Vec<u8> {
+    tagged(b'm', &[&due_ms.to_be_bytes()])
+}
+
+pub(crate) fn queued_move(position: crate::class::QueuePosition) -> Vec<u8> {
+    tagged(
+        b'm',
+        &[&position.due_ms.to_be_bytes(), &position.number.0.to_be_bytes()],
+    )
+}
+
+pub(crate) fn class_totals(bucket: BucketId) -> Vec<u8> {
+    tagged(b'u', &[&bucket.0.to_be_bytes()])
 }
 
 /// The fence of a policy.

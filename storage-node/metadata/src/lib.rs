@@ -10,9 +10,11 @@
 
 pub mod apply;
 pub mod begun;
+pub mod class;
 pub mod clock_guard;
 pub mod codec;
 pub mod command;
+pub mod encryption;
 pub mod extensions;
 pub mod growth;
 pub mod keys;

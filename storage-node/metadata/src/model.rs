@@ -71,7 +71,7 @@ pub struct Checksum {
 pub struct Stream {
     /// The name its blobs carry.
     pub write: WriteId,
-    /// Length in bytes; more than [`crate::INLINE_BYTES_MAX`] or part of a multipart upload.
+    /// Stored length in bytes, with the tags of encryption; more than [`crate::INLINE_BYTES_MAX`] or part of a multipart upload.
     pub size: u64,
     /// Bytes in every chunk but the last.
     pub chunk_bytes: u32,
@@ -146,7 +146,7 @@ pub struct ObjectRow {
     pub user: Attributes,
     /// Tags.
     pub tags: Attributes,
-    /// Its lock.
+    /// Its lock, encryption and storage class.
     pub extensions: Extensions,
 }
 serde_with_extensions!(ObjectRow: seq null modified_ms size etag [checksum] body owner attributes user tags);
@@ -392,7 +392,7 @@ pub struct UploadRow {
     pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
     /// Open, or what Complete answered.
     pub state: UploadState,
-    /// The lock that the object will get.
+    /// The lock, encryption and storage class that the object will get.
     pub extensions: Extensions,
 }
 serde_with_extensions!(UploadRow: id created_ms owner attributes user tags [checksum] state);
@@ -424,10 +424,18 @@ pub struct PartRow {
     pub checksum: Option<Checksum>,
     /// Shard time of its commit.
     pub modified_ms: u64,
-    /// None is defined for parts yet.
+    /// Its salt, if it is encrypted.
     pub extensions: Extensions,
 }
 serde_with_extensions!(PartRow: number stream md5 [checksum] modified_ms);
+
+impl PartRow {
+    /// Its length in plain bytes.
+    #[must_use]
+    pub fn size(&self) -> u64 {
+        self.extensions.size_of(self.stream.size)
+    }
+}
 
 /// The order and sizes of a completed upload's parts, so that a range finds its parts without reading all part rows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -19,6 +19,7 @@ use bytes::Bytes;
 use ids::{BucketId, DeviceId, MultipartId, PolicyId, Seq, WriteId};
 use serde::{Deserialize, Serialize};
 
+use crate::class::{ClassTotals, Classes};
 use crate::command::ReclaimKey;
 use crate::lifecycle::{Cursor, ExpiredPage, Passes};
 use crate::model::{
@@ -138,7 +139,10 @@ pub enum Query {
         cursor: Cursor,
         at_ms: u64,
         day_ms: u64,
+        classes: Classes,
     },
+    /// As [`Query::Totals`], with the share of each storage class but STANDARD.
+    ClassTotals { buckets: Vec<BucketId> },
 }
 
 /// Parameters of a listing of current objects.
@@ -258,6 +262,8 @@ pub enum Found {
     Passes(Passes),
     /// [`Query::Expired`].
     Expired(ExpiredPage),
+    /// [`Query::ClassTotals`].
+    ClassTotals(Vec<(Totals, ClassTotals)>),
 }
 
 /// One object version, as GET and HEAD need it.

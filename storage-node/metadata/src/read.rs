@@ -73,6 +73,15 @@ pub(crate) fn each<T: DeserializeOwned>(
     })
 }
 
+pub(crate) fn class_totals(rows: &dyn ReadRows, bucket: BucketId) -> Result<crate::class::ClassTotals, RowsError> {
+    Ok(get(rows, Family::Meta, &keys::class_totals(bucket))?.unwrap_or_default())
+}
+
+/// The number of versions that are queued for another storage class.
+pub(crate) fn moves(rows: &dyn ReadRows) -> Result<u64, RowsError> {
+    Ok(get(rows, Family::Meta, keys::MOVES)?.unwrap_or(0))
+}
+
 /// A row's name that does not have its family's form.
 pub(crate) fn misnamed(family: Family, key: &[u8]) -> RowsError {
     damaged(family, key, &"the name does not have the family's form")
@@ -209,7 +218,10 @@ pub(crate) fn inline(
     let row = keys::version(bucket, key, object.seq);
     match rows.get(Family::Inline, &row)? {
         // The first byte is the row format; the bytes follow as they are.
-        Some(value) if value.first() == Some(&codec::ROW_FORMAT) && value.len() as u64 == object.size + 1 => {
+        Some(value)
+            if value.first() == Some(&codec::ROW_FORMAT)
+                && object.extensions.size_of(value.len() as u64 - 1) == object.size =>
+        {
             Ok(Some(value.slice(1..)))
         }
         Some(_) => Err(damaged(
@@ -289,7 +301,7 @@ pub(crate) fn parts_bytes(rows: &dyn ReadRows, upload: MultipartId) -> Result<(u
         return Ok((bytes, 1));
     }
     let parts = parts(rows, upload, 0, usize::from(PARTS_MAX))?;
-    Ok((parts.iter().map(|part| part.stream.size).sum(), 1 + parts.len()))
+    Ok((parts.iter().map(|part| part.size()).sum(), 1 + parts.len()))
 }
 
 /// The numbers of an upload's first `limit` parts.

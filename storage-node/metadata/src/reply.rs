@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use ids::{MultipartId, Seq, WriteId};
 
+use crate::class::Claim;
 use crate::lock::LockRefusal;
 use crate::model::{BucketInfo, ObjectRow};
 
@@ -37,6 +38,8 @@ pub enum Done {
     RecordsChanged { version: u64, object: Option<ObjectDone> },
     /// So many candidates expired, and the lifecycle pass is at this step.
     Expired { count: u32, step: Seq },
+    /// The worker may move these versions; `more` entries may be due.
+    Claimed { claims: Vec<Claim>, more: bool },
 }
 
 /// What became of the object of [`Command::ChangeRecords`](crate::command::Command::ChangeRecords).

@@ -84,6 +84,7 @@ async fn a_part_cut_at_any_await_is_whole_or_nothing() {
             length: None,
             digests: Vec::new(),
             finish: Box::new(|_| Ok(None)),
+            customer_key: None,
         };
         let request = cluster.request();
         let stream = body_in_pieces(&bytes, 3000);

@@ -14,6 +14,7 @@ fn source(bucket: &Bucket, key: &str) -> CopySource {
         key: key.into(),
         version: LATEST,
         condition: Condition::Always,
+        customer_key: None,
     }
 }
 
@@ -22,6 +23,7 @@ fn target(bucket: &Bucket, key: &str) -> CopyTarget {
         bucket: bucket.clone(),
         key: key.into(),
         condition: Condition::Always,
+        storage: Default::default(),
     }
 }
 

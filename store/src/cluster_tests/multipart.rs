@@ -51,6 +51,7 @@ impl Cluster {
             length: Some(bytes.len() as u64),
             digests: Vec::new(),
             finish: Box::new(|_| Ok(None)),
+            customer_key: None,
         };
         let stream = body_in_pieces(bytes, 3000);
         self.store
@@ -309,12 +310,13 @@ async fn parts_are_copied_from_objects_of_any_shard() {
         key: key.into(),
         version: LATEST,
         condition,
+        customer_key: None,
     };
     let cx = cluster.request();
     let copy_part = |source, range, number| {
         cluster
             .store
-            .copy_part(&cx, source, range, &here, b"k".to_vec(), upload, number)
+            .copy_part(&cx, source, range, &here, b"k".to_vec(), upload, number, None)
     };
     let one = copy_part(copy(&here, "s1", Condition::Always), Some(100..20_000), 1)
         .await

@@ -88,11 +88,13 @@ async fn a_copy_into_a_bucket_of_another_policy_moves_the_bytes() {
         key: "k".into(),
         version: LATEST,
         condition: Condition::Always,
+        customer_key: None,
     };
     let to = CopyTarget {
         bucket: pair.clone(),
         key: "copy".into(),
         condition: Condition::Always,
+        storage: Default::default(),
     };
     let request = cluster.request();
     let copied = cluster

@@ -5,6 +5,7 @@
 //! moved.
 
 mod data;
+mod keys;
 mod metadata_plane;
 
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use crate::request::Body;
 use crate::store::Store;
 
 pub use data::{Health, MemoryData};
+pub use keys::TestKeys;
 pub use metadata_plane::{MemoryMetadata, Outage};
 
 /// The cluster id of every test cluster.
@@ -52,7 +54,10 @@ impl Default for Shape {
             replicas: 3,
             key_shards: 2,
             device_bytes: 1 << 30,
-            options: StoreOptions::new(CLUSTER),
+            options: StoreOptions {
+                keys: Some(Arc::new(TestKeys)),
+                ..StoreOptions::new(CLUSTER)
+            },
         }
     }
 }

@@ -207,11 +207,13 @@ impl LockedBucket {
                     key,
                     version: Id(seq),
                     condition: Always,
+                    customer_key: None,
                 };
                 let to = CopyTarget {
                     bucket: bucket.clone(),
                     key: other,
                     condition: Always,
+                    storage: Default::default(),
                 };
                 store
                     .copy_object(&cx, from, to, CopyChanges::default(), None)
@@ -245,6 +247,7 @@ impl LockedBucket {
             length: Some(size),
             digests: Vec::new(),
             finish: Box::new(|_| Ok(None)),
+            customer_key: None,
         };
         let md5 = store
             .put_part(&cx, bucket, key.clone(), id, 1, put, body(size))

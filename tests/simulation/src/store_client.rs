@@ -278,6 +278,7 @@ impl Client {
                     length: Some(range.len() as u64),
                     digests: Vec::new(),
                     finish: Box::new(|_| Ok(None)),
+                    customer_key: None,
                 };
                 let body = pieces(&bytes[range]);
                 let done = self

@@ -5,6 +5,8 @@ use ids::BucketId;
 
 use super::shard::{Fault, Shard};
 use super::{DOCUMENTS_BYTES_MAX, clock, lifecycle, locks};
+use crate::encryption::{BucketEncryption, NOT_ENCRYPTED};
+use crate::extensions::Extensions;
 use crate::lifecycle::Rules;
 use crate::lock::BucketLock;
 use crate::model::{Totals, Versioning};
@@ -27,6 +29,15 @@ pub(crate) fn set_versioning(shard: &mut Shard<'_>, bucket: BucketId, versioning
     }
     shard.config_mut(bucket)?.versioning = versioning;
     Ok(Done::Ok)
+}
+
+/// Refuses plain data in a bucket with default encryption, whichever proxy sends it.
+pub(crate) fn check_encrypted(shard: &mut Shard<'_>, bucket: BucketId, extensions: &Extensions) -> Result<(), Fault> {
+    let has_default = shard.config(bucket)?.documents.contains_key(BucketEncryption::DOCUMENT);
+    match has_default && shard.applies(LOCK_AND_LIFECYCLE_SINCE) && !extensions.is_encrypted() {
+        true => Err(Refusal::InvalidBucketState(NOT_ENCRYPTED.to_owned()).into()),
+        false => Ok(()),
+    }
 }
 
 pub(crate) fn set_document(

@@ -105,6 +105,8 @@ fn take_apart(
         };
         let write = part.stream.write;
         if readable && shard.applies(1) {
+            // A move between classes lets two parts share a stream, and reclaim remembers one.
+            streams::forget_part(shard, write)?;
             let row = PartName { upload, number };
             shard.put(Family::Reclaim, keys::part_of_stream(write), &row);
         } else {

@@ -1,9 +1,10 @@
-//! The command that deletes one page of a lifecycle pass.
+//! The command that applies one page of a lifecycle pass.
 
 use ids::BucketId;
 
 use super::shard::{Fault, Shard};
-use super::{objects, uploads};
+use super::{classes, objects, uploads};
+use crate::class::VersionName;
 use crate::command::{Condition, Expire};
 use crate::lifecycle::expired::Evaluation;
 use crate::lifecycle::{Cursor, PAGE_ROWS, Pass, Rules, Target};
@@ -45,6 +46,7 @@ pub(crate) fn expire(shard: &mut Shard<'_>, command: &Expire) -> Result<Done, Fa
         rules,
         trusted_ms,
         day_ms,
+        classes: command.classes.clone(),
     };
     let attempt = Attempt {
         trusted_ms,
@@ -55,6 +57,11 @@ pub(crate) fn expire(shard: &mut Shard<'_>, command: &Expire) -> Result<Done, Fa
         let Some(expired) = evaluation.expired(&shard.rows, key, *target)? else {
             continue;
         };
+        if let (Some(to), Target::Current(seq) | Target::Noncurrent { seq, .. }) = (expired.moves_to, *target) {
+            let key = key.clone();
+            classes::begin_move(shard, &VersionName { bucket, key, seq }, to)?;
+            continue;
+        }
         count += 1;
         let (version, owner) = match *target {
             Target::Upload(id) => {

@@ -45,7 +45,7 @@ pub(crate) fn of_new_version(
         None if lock != ObjectLock::default() => return Err(LockRefusal::NotEnabled.into()),
         None => {}
     }
-    Ok(Extensions::default().with_lock(lock))
+    Ok(requested.clone().with_lock(lock))
 }
 
 /// Refuses to give a version other headers, if it has a lock or they would keep it from getting one.

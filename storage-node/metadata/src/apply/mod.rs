@@ -27,6 +27,7 @@
 mod bucket_records;
 mod buckets;
 mod changes;
+mod classes;
 mod clock;
 mod conditions;
 mod endings;
@@ -50,6 +51,7 @@ use ids::{PolicyId, RequestId};
 use shard::{Fault, Shard};
 
 use crate::command::{Batch, Command, Envelope, NewUpload};
+use crate::extensions::Extensions;
 use crate::lock::Attempt;
 use crate::reply::{Done, Refusal, Reply};
 use crate::rows::{Family, ReadRows, RowChange, RowsError};
@@ -214,7 +216,9 @@ fn execute(shard: &mut Shard<'_>, command: &Command, kind: ShardKind) -> Result<
             owner,
             new,
         } => uploads::create(shard, *bucket, key, *upload, owner, new.clone()),
-        Command::CommitPart { .. } => uploads::commit_part(shard, command),
+        Command::CommitPart { .. } => uploads::commit_part(shard, command, Extensions::default()),
+        Command::CommitExtendedPart { extensions, .. } => uploads::commit_part(shard, command, extensions.clone()),
+        Command::Move(step) => classes::step(shard, step),
         Command::CompleteUpload { .. } => uploads::complete(shard, command),
         Command::AbortUpload { bucket, key, upload } => uploads::abort(shard, *bucket, key, *upload),
         Command::SetVersioning { bucket, versioning } => buckets::set_versioning(shard, *bucket, *versioning),

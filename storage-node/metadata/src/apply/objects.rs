@@ -4,8 +4,9 @@ use ids::BucketId;
 
 use super::conditions::{check, check_key, check_metadata, etag};
 use super::shard::{Fault, Shard};
-use super::{changes, locks, quota, streams, versions};
+use super::{buckets, changes, locks, quota, streams, versions};
 use crate::command::{Command, Condition, NewBody, NewObject};
+use crate::encryption::NOT_SHAREABLE;
 use crate::lock::Attempt;
 use crate::model::{Attributes, Body, MarkerRow, ObjectRow, VersionRow, VersionSelector, Versioning};
 use crate::reply::{DeleteDone, Done, PutDone, Refusal};
@@ -25,8 +26,9 @@ pub(crate) fn put(
     let current = read::current(&shard.rows, bucket, key)?;
     check(condition, etag(current.as_ref()))?;
     let modified_ms = changes::time_of(shard, bucket, key, current.as_ref(), condition)?;
-    let (body, size) = match &new.body {
-        NewBody::Inline(bytes) if bytes.len() > INLINE_BYTES_MAX => {
+    buckets::check_encrypted(shard, bucket, &new.extensions)?;
+    let (body, stored_bytes) = match &new.body {
+        NewBody::Inline(bytes) if new.extensions.size_of(bytes.len() as u64) > INLINE_BYTES_MAX as u64 => {
             return Err(Fault::invalid("the bytes are too many to be kept inline"));
         }
         NewBody::Inline(bytes) => (Body::Inline, bytes.len() as u64),
@@ -35,6 +37,7 @@ pub(crate) fn put(
             (Body::Stream(stored.stream.clone()), stored.stream.size)
         }
     };
+    let size = new.extensions.size_of(stored_bytes);
     quota::check(shard, bucket, condition, current.is_some(), size)?;
     let extensions = locks::of_new_version(shard, bucket, &new.attributes, &new.extensions)?;
     let object = ObjectRow {
@@ -200,6 +203,10 @@ pub(crate) fn copy(shard: &mut Shard<'_>, command: &Command) -> Result<Done, Fau
     let versioning = shard.writable(*bucket)?;
     let source = object_of(shard, *source_bucket, source_key, *source_version)?.0;
     check(source_condition, Some(&source.etag))?;
+    if !replaced.extensions.can_share(&source.extensions) {
+        return Err(Refusal::InvalidBucketState(NOT_SHAREABLE.to_owned()).into());
+    }
+    buckets::check_encrypted(shard, *bucket, &replaced.extensions)?;
     let current = read::current(&shard.rows, *bucket, key)?;
     check(condition, etag(current.as_ref()))?;
     let modified_ms = changes::time_of(shard, *bucket, key, current.as_ref(), condition)?;

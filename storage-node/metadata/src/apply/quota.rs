@@ -43,7 +43,7 @@ pub(crate) fn with_part(
         return Ok(0);
     }
     let (held, _) = read::parts_bytes(&shard.rows, upload)?;
-    let sum = (held + bytes).saturating_sub(replaced.map_or(0, |part| part.stream.size));
+    let sum = (held + bytes).saturating_sub(replaced.map_or(0, |part| part.size()));
     check(shard, bucket, &Condition::Always, true, sum)?;
     Ok(sum)
 }

@@ -196,7 +196,7 @@ pub(crate) fn reclaimed(shard: &mut Shard<'_>, entries: &[ReclaimKey]) -> Result
 }
 
 /// Drops the row of the part that a reclaimed stream was.
-fn forget_part(shard: &mut Shard<'_>, write: WriteId) -> Result<(), RowsError> {
+pub(crate) fn forget_part(shard: &mut Shard<'_>, write: WriteId) -> Result<(), RowsError> {
     if !shard.applies(1) {
         return Ok(());
     }

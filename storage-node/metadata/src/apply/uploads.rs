@@ -7,7 +7,7 @@ use super::conditions::check;
 use super::conditions::{check_key, check_metadata, etag};
 use super::objects::become_latest;
 use super::shard::{Fault, Shard};
-use super::{changes, endings, locks, quota, streams};
+use super::{buckets, changes, endings, locks, quota, streams};
 use crate::command::{Command, CompletedPart, Condition, NewUpload};
 use crate::extensions::Extensions;
 use crate::model::{
@@ -34,6 +34,7 @@ pub(crate) fn create(
     if is_known(shard, upload)? {
         return Err(Fault::invalid("the upload id is in use"));
     }
+    buckets::check_encrypted(shard, bucket, &new.extensions)?;
     // The default retention begins when the upload is completed.
     locks::of_new_version(shard, bucket, &new.attributes, &new.extensions)?;
     let replaces = read::current(&shard.rows, bucket, key)?.is_some();
@@ -56,7 +57,7 @@ pub(crate) fn create(
 }
 
 /// Parts and manifests stand under the id alone, so an id that is in use anywhere is not used again.
-fn is_known(shard: &Shard<'_>, upload: MultipartId) -> Result<bool, RowsError> {
+pub(crate) fn is_known(shard: &Shard<'_>, upload: MultipartId) -> Result<bool, RowsError> {
     let rows = &shard.rows;
     Ok(rows.get(Family::Uploads, &keys::open_id(upload))?.is_some()
         || rows.get(Family::Uploads, &keys::completed(upload))?.is_some()
@@ -64,8 +65,8 @@ fn is_known(shard: &Shard<'_>, upload: MultipartId) -> Result<bool, RowsError> {
         || !read::part_numbers(rows, upload, 1)?.is_empty())
 }
 
-pub(crate) fn commit_part(shard: &mut Shard<'_>, command: &Command) -> Result<Done, Fault> {
-    let Command::CommitPart {
+pub(crate) fn commit_part(shard: &mut Shard<'_>, command: &Command, extensions: Extensions) -> Result<Done, Fault> {
+    let (Command::CommitPart {
         bucket,
         key,
         upload,
@@ -73,7 +74,17 @@ pub(crate) fn commit_part(shard: &mut Shard<'_>, command: &Command) -> Result<Do
         stored,
         md5,
         checksum,
-    } = command
+    }
+    | Command::CommitExtendedPart {
+        bucket,
+        key,
+        upload,
+        number,
+        stored,
+        md5,
+        checksum,
+        ..
+    }) = command
     else {
         return Err(Fault::invalid("not a part"));
     };
@@ -90,9 +101,18 @@ pub(crate) fn commit_part(shard: &mut Shard<'_>, command: &Command) -> Result<Do
             "the part's checksum is of another algorithm than the upload's",
         ));
     }
+    if extensions.is_encrypted() != row.extensions.is_encrypted() {
+        return Err(Fault::invalid("the part is not encrypted like its upload"));
+    }
     streams::check_commit(shard, stored)?;
     let replaced: Option<PartRow> = read::get(&shard.rows, Family::Parts, &keys::part(*upload, *number))?;
-    let bytes = quota::with_part(shard, *bucket, *upload, replaced.as_ref(), stored.stream.size)?;
+    let bytes = quota::with_part(
+        shard,
+        *bucket,
+        *upload,
+        replaced.as_ref(),
+        extensions.size_of(stored.stream.size),
+    )?;
     streams::commit(shard, *bucket, stored);
     if let Some(part) = replaced {
         streams::release_stream(shard, part.stream.write, shard.now_ms())?;
@@ -104,7 +124,7 @@ pub(crate) fn commit_part(shard: &mut Shard<'_>, command: &Command) -> Result<Do
         md5: *md5,
         checksum: checksum.clone(),
         modified_ms,
-        extensions: Extensions::default(),
+        extensions,
     };
     shard.put(Family::Parts, keys::part(*upload, *number), &part);
     quota::note_parts(shard, *upload, bytes);
@@ -136,7 +156,7 @@ pub(crate) fn complete(shard: &mut Shard<'_>, command: &Command) -> Result<Done,
     let modified_ms = changes::time_of(shard, *bucket, key, current.as_ref(), condition)?;
     let listed = choose_parts(shard, *upload, parts, row.checksum, *part_bytes_min)?;
     check_checksum(checksum.as_ref(), row.checksum)?;
-    let size = listed.iter().map(|part| part.stream.size).sum();
+    let size = listed.iter().map(|part| part.size()).sum();
     quota::check(shard, *bucket, condition, current.is_some(), size)?;
     let extensions = locks::of_new_version(shard, *bucket, &row.attributes, &row.extensions)?;
 
@@ -145,7 +165,7 @@ pub(crate) fn complete(shard: &mut Shard<'_>, command: &Command) -> Result<Done,
     endings::parts(shard, *upload, others, false)?;
     let manifest = ManifestRow {
         references: 1,
-        parts: listed.iter().map(|part| (part.number, part.stream.size)).collect(),
+        parts: listed.iter().map(|part| (part.number, part.size())).collect(),
     };
     shard.put(Family::Manifests, keys::manifest(*upload), &manifest);
     let object = ObjectRow {
@@ -186,7 +206,7 @@ fn choose_parts(
     for (index, want) in wanted.iter().enumerate() {
         let part = listed.get(index).ok_or(Refusal::InvalidPart(want.number))?;
         check_part(want, part, asked)?;
-        let size = part.stream.size;
+        let size = part.size();
         if size < part_bytes_min && index + 1 < wanted.len() {
             return Err(Refusal::EntityTooSmall {
                 number: want.number,

@@ -14,6 +14,7 @@
 
 use ids::BucketId;
 
+use super::classes::{self, Count};
 use super::shard::Shard;
 use super::{changes, streams};
 use crate::model::{MarkerRow, ObjectRow, VersionRow, Versioning};
@@ -54,6 +55,7 @@ pub(crate) fn set_current(
     let totals = shard.totals_mut(bucket)?;
     totals.objects += 1;
     totals.bytes += object.size;
+    classes::count(shard, bucket, object, true, Count::Add)?;
     changes::written(shard, bucket, key)
 }
 
@@ -136,7 +138,9 @@ fn add_noncurrent(shard: &mut Shard<'_>, bucket: BucketId, key: &[u8], row: &Ver
     let totals = shard.totals_mut(bucket)?;
     totals.noncurrent += 1;
     totals.noncurrent_bytes += size_of_version(row);
-    Ok(())
+    row.object().map_or(Ok(()), |object| {
+        classes::count(shard, bucket, object, false, Count::Add)
+    })
 }
 
 fn take_current(shard: &mut Shard<'_>, bucket: BucketId, key: &[u8], object: &ObjectRow) -> Result<(), RowsError> {
@@ -144,7 +148,7 @@ fn take_current(shard: &mut Shard<'_>, bucket: BucketId, key: &[u8], object: &Ob
     let totals = shard.totals_mut(bucket)?;
     totals.objects -= 1;
     totals.bytes -= object.size;
-    Ok(())
+    classes::count(shard, bucket, object, true, Count::Remove)
 }
 
 fn take_noncurrent(shard: &mut Shard<'_>, bucket: BucketId, key: &[u8], row: &VersionRow) -> Result<(), RowsError> {
@@ -157,7 +161,9 @@ fn take_noncurrent(shard: &mut Shard<'_>, bucket: BucketId, key: &[u8], row: &Ve
     let totals = shard.totals_mut(bucket)?;
     totals.noncurrent -= 1;
     totals.noncurrent_bytes -= size_of_version(row);
-    Ok(())
+    row.object().map_or(Ok(()), |object| {
+        classes::count(shard, bucket, object, false, Count::Remove)
+    })
 }
 
 fn size_of_version(row: &VersionRow) -> u64 {

@@ -1,9 +1,10 @@
-//! The one decision whether something has expired, for the scan, the dry run and the command that deletes.
+//! The one decision whether something expires or moves, for the scan, the dry run and the command.
 
 use ids::{BucketId, Seq};
 
 use super::rules::midnight_after;
 use super::{Action, Expired, Rules, Target};
+use crate::class::{Classes, Tier};
 use crate::lock::Attempt;
 use crate::model::{ObjectRow, VersionRow};
 use crate::rows::{Family, ReadRows, RowsError};
@@ -19,10 +20,11 @@ pub(crate) struct Evaluation {
     /// See [`crate::clock_guard`].
     pub(crate) trusted_ms: u64,
     pub(crate) day_ms: u64,
+    pub(crate) classes: Classes,
 }
 
-/// Whether the version id is `null`, the size, and the rule.
-type Verdict<'a> = Option<(bool, u64, &'a str)>;
+/// Whether the version id is `null`, the size, the rule, and the new tier of a version that is not deleted.
+type Verdict<'a> = Option<(bool, u64, &'a str, Option<Tier>)>;
 
 impl Evaluation {
     /// `None` if the rules or a lock keep the target, or if it is no longer what it was.
@@ -35,27 +37,42 @@ impl Evaluation {
         let verdict = match target {
             Target::Current(seq) => {
                 let object = read::current(rows, self.bucket, key)?.filter(|object| object.seq == seq);
-                object.and_then(|object| Some((object.null, object.size, self.rule_for_current(key, &object)?)))
+                object.and_then(|object| self.of_current(key, &object))
             }
             Target::Noncurrent { seq, newer } => self.noncurrent(rows, key, seq, newer)?,
             Target::LoneMarker(seq) => self.lone_marker(rows, key, seq)?,
             Target::Upload(id) => {
                 let upload = read::open_upload(rows, self.bucket, key, id)?;
                 let expiry = upload.and_then(|upload| self.rules.upload_expiry(key, upload.created_ms, self.day_ms));
-                self.if_reached(expiry).map(|rule| (false, 0, rule))
+                self.if_reached(expiry).map(|rule| (false, 0, rule, None))
             }
         };
-        Ok(verdict.map(|(null, size, rule)| Expired {
+        Ok(verdict.map(|(null, size, rule, moves_to)| Expired {
             key: key.to_vec(),
             target,
             null,
             size,
             rule: rule.to_owned(),
+            moves_to,
         }))
     }
 
-    pub(super) fn rule_for_current(&self, key: &[u8], object: &ObjectRow) -> Option<&str> {
-        self.if_reached(self.rules.object_expiry(key, object.into(), self.day_ms))
+    pub(super) fn of_current(&self, key: &[u8], object: &ObjectRow) -> Verdict<'_> {
+        if let Some(rule) = self.if_reached(self.rules.object_expiry(key, object.into(), self.day_ms)) {
+            return Some((object.null, object.size, rule, None));
+        }
+        let (tier, rule) = self
+            .rules
+            .transition(key, object, &self.classes, |action| match action {
+                Action::MoveAfter(days, class) if self.have_passed(object.modified_ms, days) => Some(class),
+                Action::MoveAt(at_ms, class) if at_ms <= self.trusted_ms => Some(class),
+                _ => None,
+            })?;
+        Some((object.null, object.size, rule, Some(tier)))
+    }
+
+    fn have_passed(&self, since_ms: u64, days: u32) -> bool {
+        midnight_after(since_ms, days, self.day_ms) <= self.trusted_ms
     }
 
     fn if_reached<'a>(&self, expiry: Option<(u64, &'a str)>) -> Option<&'a str> {
@@ -81,30 +98,54 @@ impl Evaluation {
             trusted_ms: self.trusted_ms,
             bypass_governance: false,
         };
-        if object.is_some_and(|object| object.extensions.lock().protects(attempt)) {
-            return Ok(None);
-        }
-        let fewest_kept = self.rules.earliest(key, object.map(Into::into), |action| match action {
-            Action::ExpireNoncurrent { days, keep }
-                if midnight_after(since_ms, days, self.day_ms) <= self.trusted_ms =>
-            {
+        let is_locked = object.is_some_and(|object| object.extensions.lock().protects(attempt));
+        let newer_count = self.count_newer(rows, key, &row, current.is_some())?;
+        let is_due = |days, keep: Option<u8>| self.have_passed(since_ms, days) && newer_count >= keep.unwrap_or(0);
+        let expiry = self.rules.earliest(key, object.map(Into::into), |action| match action {
+            Action::ExpireNoncurrent { days, keep } if !is_locked && is_due(days, keep) => {
                 Some(keep.unwrap_or(0).into())
             }
             _ => None,
         });
-        let Some((mut missing, rule)) = fewest_kept else {
-            return Ok(None);
-        };
-        if missing > 0 {
+        let outcome = expiry.map(|(_, rule)| (rule, None)).or_else(|| {
+            let (tier, rule) = self
+                .rules
+                .transition(key, object?, &self.classes, |action| match action {
+                    Action::MoveNoncurrent { days, keep, class } if is_due(days, keep) => Some(class),
+                    _ => None,
+                })?;
+            Some((rule, Some(tier)))
+        });
+        Ok(outcome.map(|(rule, tier)| (row.is_null(), object.map_or(0, |object| object.size), rule, tier)))
+    }
+
+    /// The number of noncurrent versions that are newer than `row`, as far as a rule asks for it.
+    fn count_newer(
+        &self,
+        rows: &dyn ReadRows,
+        key: &[u8],
+        row: &VersionRow,
+        has_current: bool,
+    ) -> Result<u8, RowsError> {
+        let rules = self
+            .rules
+            .rules
+            .iter()
+            .filter(|rule| rule.enabled && key.starts_with(rule.prefix()));
+        let kept = rules.flat_map(|rule| &rule.actions).filter_map(|action| match action {
+            Action::ExpireNoncurrent { keep, .. } | Action::MoveNoncurrent { keep, .. } => *keep,
+            _ => None,
+        });
+        let mut count = 0;
+        if let Some(enough) = kept.max() {
             self.newest_rows(rows, key, |at, other| {
-                let is_latest = at == 0 && current.is_none();
+                let (is_latest, is_newer) = (at == 0 && !has_current, other.seq() > row.seq());
                 // A delete marker holds no data, so it does not take the place of a version that is to be kept.
-                let counts = !is_latest && other.seq() > seq && (object.is_none() || other.object().is_some());
-                missing -= u64::from(counts);
-                missing > 0 && other.seq() > seq
+                count += u8::from(!is_latest && is_newer && (row.object().is_none() || other.object().is_some()));
+                count < enough && is_newer
             })?;
         }
-        Ok((missing == 0).then(|| (row.is_null(), object.map_or(0, |object| object.size), rule)))
+        Ok(count)
     }
 
     fn lone_marker(&self, rows: &dyn ReadRows, key: &[u8], seq: Seq) -> Result<Verdict<'_>, RowsError> {
@@ -123,7 +164,7 @@ impl Evaluation {
         Ok(self
             .if_reached(expiry)
             .filter(|_| marker.seq == seq)
-            .map(|rule| (marker.null, 0, rule)))
+            .map(|rule| (marker.null, 0, rule, None)))
     }
 
     /// Visits a key's rows in `Versions`, newest first, until `visit` returns false.

@@ -18,6 +18,7 @@ use ids::{BucketId, MultipartId, Seq};
 use serde::{Deserialize, Serialize};
 
 pub use self::rules::{Action, FilterForm, Predicate, Rule, Rules, Version};
+use crate::class::Tier;
 use crate::clock_guard::ClockGuard;
 use crate::model::Key;
 
@@ -45,7 +46,7 @@ pub enum Target {
 /// A target with its key.
 pub type Candidate = (Key, Target);
 
-/// A candidate that the rules expire.
+/// A candidate that the rules expire, or move to another storage class.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expired {
     /// Its key.
@@ -58,6 +59,8 @@ pub struct Expired {
     pub size: u64,
     /// The id of the rule.
     pub rule: String,
+    /// `None` if it is deleted.
+    pub moves_to: Option<Tier>,
 }
 
 /// One page of a pass.
@@ -116,6 +119,8 @@ pub struct Passes {
     pub time_ms: u64,
     /// Its guard.
     pub guard: ClockGuard,
+    /// The number of versions that are queued for another storage class.
+    pub moves: u64,
     /// By id.
     pub buckets: Vec<(BucketId, Pass)>,
     /// Whether another page may follow.

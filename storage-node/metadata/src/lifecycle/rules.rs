@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::class::{Classes, StorageClass, Tier};
 use crate::codec;
 use crate::model::{Attributes, BucketConfig, INDIRECT_ATTRIBUTES, ObjectRow};
 
@@ -25,7 +26,7 @@ pub struct Rule {
     pub form: FilterForm,
     /// All must hold.
     pub filter: Vec<Predicate>,
-    /// What expires.
+    /// What expires or moves.
     pub actions: Vec<Action>,
 }
 
@@ -71,6 +72,19 @@ pub enum Action {
     },
     /// Unfinished uploads expire so many days after they began.
     AbortUploadsAfter(u32),
+    /// Current versions move to a class so many days after their creation.
+    MoveAfter(u32, StorageClass),
+    /// They move from this time on.
+    MoveAt(u64, StorageClass),
+    /// Noncurrent versions move to a class.
+    MoveNoncurrent {
+        /// So many days after they became noncurrent.
+        days: u32,
+        /// Except for so many of the newest.
+        keep: Option<u8>,
+        /// The class.
+        class: StorageClass,
+    },
 }
 
 /// What rules look at in an object version.
@@ -170,6 +184,36 @@ impl Rules {
             Action::AbortUploadsAfter(days) => Some(midnight_after(created_ms, days, day_ms)),
             _ => None,
         })
+    }
+
+    /// The last of the tiers that rules move a version to, with that rule's id. `due` gives the class of an action that is due.
+    pub(super) fn transition(
+        &self,
+        key: &[u8],
+        object: &ObjectRow,
+        classes: &Classes,
+        due: impl Fn(Action) -> Option<StorageClass>,
+    ) -> Option<(Tier, &str)> {
+        if classes.is_empty() || object.extensions.moving_to().is_some() {
+            return None;
+        }
+        let selecting = self
+            .rules
+            .iter()
+            .filter(|rule| rule.enabled && rule.selects(key, Some(object.into())));
+        let actions = selecting.flat_map(|rule| rule.actions.iter().map(move |action| (rule, *action)));
+        let tiers = actions.filter_map(|(rule, action)| {
+            let class = due(action).filter(|class| *class > object.extensions.class())?;
+            let setting = classes.get(&class)?;
+            let by_size =
+                |predicate: &Predicate| matches!(predicate, Predicate::LargerThan(_) | Predicate::SmallerThan(_));
+            let is_large_enough = object.size >= setting.transition_bytes_min
+                || rule.filter.iter().any(by_size)
+                || (self.minimum_size_varies && class >= StorageClass::Glacier);
+            let policy = setting.policy;
+            is_large_enough.then_some((Tier { class, policy }, rule.id.as_str()))
+        });
+        tiers.max_by_key(|(tier, _)| *tier)
     }
 
     /// The least value that an action of a selecting rule gives, with that rule's id.

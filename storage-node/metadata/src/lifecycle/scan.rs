@@ -4,6 +4,7 @@ use ids::BucketId;
 
 use super::expired::Evaluation;
 use super::{Action, Cursor, ExpiredPage, PAGE_ROWS, Passes, Phase, Rules, Target};
+use crate::class::Classes;
 use crate::model::ObjectRow;
 use crate::rows::{Family, ReadRows, RowsError, Visit};
 use crate::{keys, read};
@@ -25,6 +26,7 @@ pub(crate) fn passes(rows: &dyn ReadRows, after: Option<BucketId>) -> Result<Pas
     Ok(Passes {
         time_ms: read::counters(rows)?.time_ms,
         guard: read::clock_guard(rows)?,
+        moves: read::moves(rows)?,
         more: buckets.len() == PAGE_ROWS,
         buckets,
     })
@@ -47,7 +49,10 @@ impl Phase {
     fn range(self, bucket: BucketId, rules: &Rules, from: &[u8]) -> Option<(Family, Vec<u8>, Vec<u8>)> {
         let applies = |action: &Action| match action {
             Action::ExpireAfter(_) | Action::ExpireAt(_) => self != Self::Uploads,
-            Action::ExpireLoneMarkers(_) | Action::ExpireNoncurrent { .. } => self == Self::Versions,
+            Action::ExpireLoneMarkers(_) | Action::ExpireNoncurrent { .. } | Action::MoveNoncurrent { .. } => {
+                self == Self::Versions
+            }
+            Action::MoveAfter(..) | Action::MoveAt(..) => self == Self::Current,
             Action::AbortUploadsAfter(_) => self == Self::Uploads,
         };
         let rules = rules
@@ -75,6 +80,7 @@ pub(crate) fn page(
     cursor: &Cursor,
     at_ms: u64,
     day_ms: u64,
+    classes: &Classes,
 ) -> Result<ExpiredPage, RowsError> {
     let rules = Rules::of(&read::bucket_config(rows, bucket)?).unwrap_or_default();
     let evaluation = Evaluation {
@@ -82,11 +88,12 @@ pub(crate) fn page(
         rules,
         trusted_ms: at_ms,
         day_ms,
+        classes: classes.clone(),
     };
     let Cursor { phase, mut kept, .. } = cursor.clone();
     let Some((family, start, end)) = phase.range(bucket, &evaluation.rules, &cursor.from) else {
         return phase.next().map_or(Ok(ExpiredPage::default()), |next| {
-            page(rows, bucket, &next, at_ms, day_ms)
+            page(rows, bucket, &next, at_ms, day_ms, classes)
         });
     };
     let (mut candidates, mut count, mut from) = (Vec::new(), 0, end.clone());
@@ -101,7 +108,7 @@ pub(crate) fn page(
             Phase::Current => {
                 let key = keys::key_of_current(name).ok_or_else(misnamed)?;
                 let object: ObjectRow = read::decode(family, name, value)?;
-                if evaluation.rule_for_current(key, &object).is_some() {
+                if evaluation.of_current(key, &object).is_some() {
                     candidates.push((key.to_vec(), Target::Current(object.seq)));
                 }
             }
@@ -127,14 +134,15 @@ pub(crate) fn page(
             Some((same, newer)) if *same == key => Some(*newer),
             _ => read::current(rows, bucket, &key)?.map(|object| object.seq),
         };
-        match evaluation.expired(
+        let found = evaluation.expired(
             rows,
             &key,
             newer.map_or(target, |newer| Target::Noncurrent { seq, newer }),
-        )? {
-            Some(found) => expired.push(found),
-            None => kept = Some((key, seq)),
+        )?;
+        if found.as_ref().is_none_or(|found| found.moves_to.is_some()) {
+            kept = Some((key, seq));
         }
+        expired.extend(found);
     }
     Ok(ExpiredPage {
         expired,

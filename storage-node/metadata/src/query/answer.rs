@@ -102,7 +102,7 @@ pub fn answer(rows: &dyn ReadRows, query: &Query) -> Result<Answer, RowsError> {
         Query::ListRecords { table, after, limit } => {
             system::list_records(rows, table, after.as_deref(), (*limit).min(PAGE_MAX))?
         }
-        Query::Totals { buckets } if buckets.len() > PAGE_MAX => {
+        Query::Totals { buckets } | Query::ClassTotals { buckets } if buckets.len() > PAGE_MAX => {
             return Ok(Err(Refusal::Invalid("too many buckets in one query".to_owned())));
         }
         Query::Totals { buckets } => {
@@ -121,7 +121,13 @@ pub fn answer(rows: &dyn ReadRows, query: &Query) -> Result<Answer, RowsError> {
             cursor,
             at_ms,
             day_ms,
-        } => Found::Expired(scan::page(rows, *bucket, cursor, *at_ms, *day_ms)?),
+            classes,
+        } => Found::Expired(scan::page(rows, *bucket, cursor, *at_ms, *day_ms, classes)?),
+        Query::ClassTotals { buckets } => {
+            let of =
+                |bucket: &ids::BucketId| Ok((read::bucket_totals(rows, *bucket)?, read::class_totals(rows, *bucket)?));
+            Found::ClassTotals(buckets.iter().map(of).collect::<Result<_, RowsError>>()?)
+        }
         Query::ShortOf { write } => Found::ShortOf(streams::short_of(rows, *write)?),
     };
     Ok(Ok(found))

@@ -77,6 +77,7 @@ fn next_page(shard: &TestShard) -> Expire {
         &pass.cursor.unwrap_or_default(),
         shard.now_ms,
         DAY_MS,
+        &Default::default(),
     )
     .unwrap();
     Expire {
@@ -86,6 +87,7 @@ fn next_page(shard: &TestShard) -> Expire {
         next: page.next,
         clock_ms: shard.now_ms,
         day_ms: DAY_MS,
+        classes: Default::default(),
     }
 }
 
