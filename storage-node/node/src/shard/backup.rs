@@ -33,6 +33,8 @@ const STEP_WITHIN: Duration = Duration::from_secs(10);
 /// How long a shard may be without a leader.
 const LEADER_WITHIN: Duration = Duration::from_secs(20);
 const LEADER_PAUSE: Duration = Duration::from_millis(250);
+/// After each part a backup pauses half as long as the part took, and at most this long, to leave time for clients.
+const PART_PAUSE_MAX: Duration = Duration::from_millis(100);
 /// How often views that wait for their turn are kept open.
 const KEEP_OPEN_EVERY: Duration = Duration::from_secs(15);
 /// How often a backup starts, if nodes fail while they are read.
@@ -181,6 +183,7 @@ impl Shards {
         for (at, (view, first)) in views.iter().enumerate() {
             let mut part = first.clone();
             loop {
+                let begun = Instant::now();
                 let is_last = matches!(part, Part::End { .. });
                 output = output.write(frame(view.shard, part)?).await?;
                 if is_last {
@@ -194,6 +197,7 @@ impl Shards {
                 }
                 let failed = |why| Failure::Source(format!("shard {} on node {}: {why}", view.shard, view.node));
                 part = self.part(*view, ExportStep::Next).await.map_err(failed)?;
+                tokio::time::sleep((begun.elapsed() / 2).min(PART_PAUSE_MAX)).await;
             }
         }
         let bytes = output.write(Frame::Tail { shards }).await?.finish().await?;
