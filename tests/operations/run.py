@@ -6,6 +6,7 @@
   guide                       docs/operations.md
   restic, rclone, pgbackrest  docs/backups.md
   from_minio                  docs/from-minio.md
+  barman, cold_storage, opentofu   no page: encryption and storage classes with those clients
 
 How a block is written: `tests/kit/page.py`.
 """
@@ -22,7 +23,7 @@ sys.path.append(str(Path(__file__).resolve().parents[1]))
 from kit import page, runner  # noqa: E402
 
 ROOT = Path(__file__).resolve().parents[2]
-CASES = ("guide", "restic", "rclone", "pgbackrest", "from_minio")
+CASES = ("guide", "restic", "rclone", "pgbackrest", "from_minio", "barman", "cold_storage", "opentofu")
 
 
 def stop_all(folder, environment):
@@ -50,7 +51,7 @@ def guide(options, folder):
 
 
 def case(options, name, folder):
-    return guide(options, folder) if name == "guide" else runner.module(name)(runner.World(options, folder))
+    return guide(options, folder) if name == "guide" else runner.module(name)(runner.OwnClusters(options, folder))
 
 
 def main():
