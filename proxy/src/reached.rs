@@ -19,6 +19,11 @@ pub(crate) fn scheme(extensions: &Extensions, headers: &HeaderMap) -> &'static s
     }
 }
 
+/// Whether the client uses TLS. Here only a trusted reverse proxy's word counts.
+pub(crate) fn over_tls(extensions: &Extensions) -> bool {
+    scheme(extensions, &HeaderMap::new()) == "https"
+}
+
 /// The scheme, host and port of the client's URL.
 pub(crate) fn origin(extensions: &Extensions, headers: &HeaderMap) -> String {
     let forwarded = extensions.get::<Forwarded>().and_then(|said| said.host.as_deref());

@@ -195,15 +195,22 @@ impl<'a> Archived<'a> {
     }
 
     async fn keep(&self, archive: &Bucket, row: &ObjectRow) -> Result<(), Fault> {
+        if store::check_customer_key(&row.extensions, None).is_err() {
+            let why = "an object with a customer-provided key (SSE-C) cannot be archived; remove the container's \
+                       X-Versions-Location or X-History-Location to replace or delete it";
+            return Err(StoreError::InvalidState(why.to_owned()).into());
+        }
         let name = self.archived(row);
         expiry::note(self.store, &self.cx, archive, &name, &row.attributes).await?;
         let from = CopySource {
+            customer_key: None,
             bucket: self.container.bucket.clone(),
             key: self.key(),
             version: VersionSelector::Latest,
             condition: Condition::ETagIn(vec![row.etag]),
         };
         let to = CopyTarget {
+            storage: Default::default(),
             bucket: archive.clone(),
             key: name.into_bytes(),
             condition: self.store.moving(&self.cx).await,
@@ -316,12 +323,14 @@ impl<'a> Archived<'a> {
         let bucket = &self.container.bucket;
         expiry::note(self.store, &self.cx, bucket, self.object, &row.attributes).await?;
         let from = CopySource {
+            customer_key: None,
             bucket: archive.clone(),
             key: key.clone(),
             version: VersionSelector::Latest,
             condition: Condition::Always,
         };
         let to = CopyTarget {
+            storage: Default::default(),
             bucket: bucket.clone(),
             key: self.key(),
             condition: self.store.moving(&self.cx).await,

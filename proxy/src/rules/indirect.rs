@@ -10,8 +10,8 @@ use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use md5::{Digest, Md5};
 use store::{
-    BodyStream, ETag, INDIRECT_ATTRIBUTES, ListObjects, ObjectReader, ObjectRow, RequestContext, Store, StoreError,
-    VersionSelector,
+    BodyStream, ETag, INDIRECT_ATTRIBUTES, ListObjects, ObjectReader, ObjectRow, RequestContext, SecretKey, Store,
+    StoreError, VersionSelector,
 };
 
 use super::attributes::{
@@ -110,9 +110,9 @@ impl Whole {
             return Err(StoreError::NoSuchKey.into());
         }
         // The lock of a symlink's target does not protect the symlink.
-        let own = reader.head.object.extensions.clone();
+        let own = reader.head.object.extensions.lock();
         let mut reader = source.follow(reader).await?;
-        reader.head.object.extensions = own;
+        reader.head.object.extensions = reader.head.object.extensions.with_lock(own);
         let segments = source.segments(&reader).await?;
         if let Some(segments) = &segments {
             let count = u16::try_from(segments.count).unwrap_or(u16::MAX);
@@ -141,12 +141,22 @@ impl Whole {
     ///
     /// # Errors
     /// See [`Fault`].
-    pub(crate) async fn read(self, range: Range<u64>) -> Result<BodyStream, Fault> {
+    pub(crate) async fn read(self, range: Range<u64>, customer_key: Option<&SecretKey>) -> Result<BodyStream, Fault> {
         match self.segments {
-            None => Ok(self.reader.read(range)),
+            None => Ok(read_with_key(self.reader, range, customer_key).await?),
             Some(segments) => Source::read(self.source, &segments, range, 0).await,
         }
     }
+}
+
+/// Gets an object's key and then reads it, so that a missing key is an error response and not a truncated body.
+pub(crate) async fn read_with_key(
+    mut reader: ObjectReader,
+    range: Range<u64>,
+    customer_key: Option<&SecretKey>,
+) -> Result<BodyStream, StoreError> {
+    reader.load_key(customer_key).await?;
+    Ok(reader.read(range))
 }
 
 fn dynamic_etag(segments: &Segments, parts: u16) -> ETag {
@@ -215,6 +225,7 @@ impl Source {
         let stored = manifest::stored(reader.clone(), &self.store, &self.cx.project).await;
         stored.map(Some).map_err(|error| match error {
             ManifestError::Store(StoreError::SlowDown | StoreError::Unavailable(_)) => StoreError::SlowDown.into(),
+            ManifestError::Store(error @ StoreError::Key(_)) => error.into(),
             ManifestError::Store(error) if error.class() != store::Class::Absent => {
                 tracing::error!(%error, "a request failed");
                 Fault::Broken
@@ -302,6 +313,6 @@ impl Source {
         {
             return Self::read(Arc::clone(self), &segments, reference.range, depth + 1).await;
         }
-        Ok(reader.read(reference.range))
+        Ok(read_with_key(reader, reference.range, None).await?)
     }
 }

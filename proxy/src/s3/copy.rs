@@ -17,7 +17,7 @@ use super::checksums::{self, Promise, kind_dto, show_checksum};
 use super::conditions::Verdict;
 use super::copy_source::SourceName;
 use super::errors::{error, from_store, invalid_argument, invalid_request, message};
-use super::multipart::{part_number, upload_id};
+use super::multipart::{check_part, part_number, upload_id};
 use super::names::{etag, md5_etag, timestamp, version_selector, version_text};
 use super::objects::{DEFAULT_CHECKSUM, attributes, prepare};
 use super::range::parse_copy;
@@ -66,6 +66,7 @@ impl Source {
         let head = reader.head.clone();
         let whole = read::whole(edge, caller, &bucket, reader, name.version.is_some()).await?;
         let shown = &whole.reader.head.object;
+        store::check_customer_key(&shown.extensions, caller.encryption.source_key.as_ref()).map_err(from_store)?;
         match caller.copy_conditions.verdict(&shown.etag, shown.modified_ms) {
             Verdict::Proceed => Ok(Self {
                 bucket,
@@ -79,7 +80,7 @@ impl Source {
 
     /// The source for the store: exactly the version that was looked at, or nothing. Its dates were decided here, so the
     /// store is held to the same bytes.
-    fn exact(&self) -> CopySource {
+    fn exact(&self, caller: &Caller) -> CopySource {
         let object = &self.head.object;
         let version = if self.head.versioned && !object.null {
             VersionSelector::Id(object.seq)
@@ -93,6 +94,7 @@ impl Source {
             key: self.name.key.clone().into_bytes(),
             version,
             condition: Condition::ETagIn(vec![object.etag]),
+            customer_key: caller.encryption.source_key.clone(),
         }
     }
 
@@ -104,8 +106,9 @@ impl Source {
 }
 
 /// The bytes of what a large object or a link stands for.
-async fn bytes(whole: Whole, range: Range<u64>) -> S3Result<Body> {
-    let stream = whole.read(range).await.map_err(read::unreadable)?;
+async fn bytes(caller: &Caller, whole: Whole, range: Range<u64>) -> S3Result<Body> {
+    let stream = whole.read(range, caller.encryption.source_key.as_ref());
+    let stream = stream.await.map_err(read::unreadable)?;
     Ok(stream.map(|piece| piece.map_err(broken_off)).boxed())
 }
 
@@ -137,6 +140,19 @@ fn replaces(directive: Option<&str>, name: &str) -> S3Result<bool> {
         Some("REPLACE") => Ok(true),
         Some(_) => Err(invalid_argument(format!("Unknown {name} directive."))),
     }
+}
+
+/// Whether a copy onto itself sets the object's encryption or changes its class.
+async fn changes_storage(edge: &Edge, caller: &Caller, source: &Source) -> S3Result<bool> {
+    let (asked, class) = (&caller.encryption, source.head.object.extensions.class());
+    if asked.encrypt().is_some() || asked.source_key.is_some() || caller.class != class {
+        return Ok(true);
+    }
+    let default = edge.store.bucket_encryption(&caller.cx, &source.bucket).await;
+    let method = source.head.object.extensions.encryption().map(|its| its.method);
+    Ok(default
+        .map_err(from_store)?
+        .is_some_and(|default| Some(default.method) != method))
 }
 
 /// CopyObject.
@@ -178,7 +194,8 @@ pub(crate) async fn object(
         .map(|algorithm| checksums::parse_name(algorithm.as_str()));
     let wanted = wanted.transpose()?;
     let onto_itself = source.bucket.info.id == bucket.info.id && source.name.key == input.key;
-    if onto_itself && changes == CopyChanges::default() && source.name.version.is_none() && wanted.is_none() {
+    let keeps_data = onto_itself && wanted.is_none() && !changes_storage(edge, &caller, &source).await?;
+    if keeps_data && changes == CopyChanges::default() && source.name.version.is_none() {
         return Err(invalid_request(
             "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes.",
         ));
@@ -203,7 +220,7 @@ pub(crate) async fn object(
     };
     let source_version = source.version_id();
     // Onto itself it depends on nothing new: only what is said of it changes.
-    let anew = indirect::stands_for_others(&source.head.object) && (!onto_itself || wanted.is_some());
+    let anew = indirect::stands_for_others(&source.head.object) && !keeps_data;
     let done = if anew {
         write_anew(edge, &caller, source.whole, target, changes, wanted).await?
     } else {
@@ -216,7 +233,7 @@ pub(crate) async fn object(
         ..Default::default()
     };
     show_checksum!(result, &done.checksum, done.etag.parts);
-    Ok(S3Response::new(dto::CopyObjectOutput {
+    let output = dto::CopyObjectOutput {
         copy_object_result: Some(result),
         expiration: expiring.and_then(|(rules, key, attributes, tags)| {
             lifecycle::expiration_of_put(&rules, &key, &done, &attributes, &tags)
@@ -224,7 +241,11 @@ pub(crate) async fn object(
         copy_source_version_id: source_version,
         version_id: (done.versioned && !done.null).then(|| version_text(done.seq, false)),
         ..Default::default()
-    }))
+    };
+    Ok(S3Response::with_headers(
+        output,
+        caller.encryption.headers(done.encryption),
+    ))
 }
 
 /// Where CopyObject writes.
@@ -266,10 +287,11 @@ async fn share(
         bucket: target.bucket,
         key: target.key.into_bytes(),
         condition: target.condition,
+        storage: caller.storage(),
     };
     let copied = edge
         .store
-        .copy_object(&caller.cx, source.exact(), to, changes, wanted)
+        .copy_object(&caller.cx, source.exact(caller), to, changes, wanted)
         .await;
     Ok(copied.map_err(from_store)?.put)
 }
@@ -285,7 +307,7 @@ async fn write_anew(
 ) -> S3Result<PutOutcome> {
     let row = whole.reader.head.object.clone();
     check_size(row.size)?;
-    let body = bytes(whole, 0..row.size).await?;
+    let body = bytes(caller, whole, 0..row.size).await?;
     let ObjectRow {
         mut attributes,
         user,
@@ -299,6 +321,7 @@ async fn write_anew(
     let checksum = Promise::default().finish(None, Some(keep));
     let put = PutObject {
         condition: target.condition,
+        storage: caller.storage(),
         attributes,
         user,
         tags: changes.tags.unwrap_or(tags),
@@ -353,17 +376,28 @@ pub(crate) async fn part(
     let length = range.as_ref().map_or(size, |range| range.end - range.start);
     check_size(length)?;
     let (store, cx, key) = (&edge.store, &caller.cx, input.key.into_bytes());
+    check_part(edge, &caller, &bucket, &key, upload).await?;
     let copied = if indirect::stands_for_others(&source.head.object) {
         let put = PutPart {
             length: Some(length),
             digests: Vec::new(),
+            customer_key: caller.encryption.key.clone(),
             finish: Box::new(|_| Ok(None)),
         };
-        let body = bytes(source.whole, range.unwrap_or(0..size)).await?;
+        let body = bytes(&caller, source.whole, range.unwrap_or(0..size)).await?;
         store.put_part(cx, &bucket, key, upload, number, put, body).await
     } else {
         store
-            .copy_part(cx, source.exact(), range, &bucket, key, upload, number)
+            .copy_part(
+                cx,
+                source.exact(&caller),
+                range,
+                &bucket,
+                key,
+                upload,
+                number,
+                caller.encryption.key.as_ref(),
+            )
             .await
     };
     let done = copied.map_err(from_store)?;
@@ -373,9 +407,13 @@ pub(crate) async fn part(
         ..Default::default()
     };
     show_checksum!(result, &done.checksum, 0);
-    Ok(S3Response::new(dto::UploadPartCopyOutput {
+    let output = dto::UploadPartCopyOutput {
         copy_part_result: Some(result),
         copy_source_version_id: source_version,
         ..Default::default()
-    }))
+    };
+    Ok(S3Response::with_headers(
+        output,
+        caller.encryption.headers(done.encryption),
+    ))
 }

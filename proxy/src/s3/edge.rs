@@ -81,6 +81,7 @@ impl S3Edge {
             admission: admission.clone(),
             document_bytes_max: options.document_bytes_max,
             deadline: options.deadline,
+            customer_keys_without_tls: options.customer_keys_without_tls,
             keepalive: Timing {
                 after: options.keepalive_after,
                 every: options.keepalive_every,
@@ -283,7 +284,11 @@ impl Inner {
         match bucket {
             Some(bucket) if rest == "/" && query.pairs().next().is_none() => {
                 let address = Address::of(&parts.extensions, &parts.headers, &self.domains);
-                Ok(Some(FormTarget { bucket, address }))
+                Ok(Some(FormTarget {
+                    bucket,
+                    address,
+                    extensions: parts.extensions.clone(),
+                }))
             }
             _ => Err(error("MethodNotAllowed")),
         }

@@ -1,8 +1,8 @@
 //! What clients are told: one table from the store's errors to S3's codes, and AWS's text for each code.
 
 use s3s::{S3Error, S3ErrorCode};
-use store::StoreError;
 use store::object_lock::LockRefusal;
+use store::{KeyError, StoreError};
 
 use super::names::version_text;
 
@@ -38,6 +38,7 @@ fn status(code: &str) -> Option<http::StatusCode> {
         | "InvalidDigest"
         | "BadDigest"
         | "InvalidTag"
+        | "KMS.NotFoundException"
         | "InvalidRetentionPeriod"
         | "MaxMessageLengthExceeded"
         | "InvalidStorageClass"
@@ -85,6 +86,8 @@ pub(crate) fn from_store(store_error: StoreError) -> S3Error {
         StoreError::Lock(LockRefusal::NotEnabled) => invalid_request("Bucket is missing Object Lock Configuration"),
         StoreError::Lock(why @ LockRefusal::Unprotectable) => invalid_request(why.to_string()),
         StoreError::NotUpgraded => error_with("NotImplemented", store_error.to_string()),
+        StoreError::Key(why) => error_with(key_code(&why), why.to_string()),
+        StoreError::UnmappedClass { .. } => error_with("InvalidStorageClass", store_error.to_string()),
         StoreError::BadDigest => error("BadDigest"),
         StoreError::InvalidRange => error_with(
             "InvalidArgument",
@@ -110,6 +113,16 @@ pub(crate) fn from_store(store_error: StoreError) -> S3Error {
             tracing::error!(why, "internal error in the object store");
             error("InternalError")
         }
+    }
+}
+
+fn key_code(why: &KeyError) -> &'static str {
+    match why {
+        KeyError::CustomerKeyMissing | KeyError::CustomerKeyWrong | KeyError::CustomerKeyUnexpected => "InvalidRequest",
+        KeyError::CustomerKeyBlocked => "AccessDenied",
+        KeyError::UnknownKey(_) => "KMS.NotFoundException",
+        KeyError::NotConfigured => "NotImplemented",
+        KeyError::Unavailable(_) => "ServiceUnavailable",
     }
 }
 
@@ -173,6 +186,10 @@ pub(crate) fn message(code: &str) -> &'static str {
             "A chunk of the request body does not match its declared length, or declares no valid length."
         }
         "InvalidDigest" => "The Content-MD5 you specified was invalid.",
+        "InvalidEncryptionAlgorithmError" => {
+            "The encryption request that you specified is not valid. The valid value is AES256."
+        }
+        "InvalidObjectState" => "Restore is not allowed for the object's current storage class",
         "InvalidPart" => {
             "One or more of the specified parts could not be found. The part might not have been uploaded, or the specified entity tag might not have matched the part's entity tag."
         }

@@ -17,6 +17,7 @@ use time::format_description::well_known::Iso8601;
 use super::errors::{error, error_with, invalid_argument};
 use super::form::Fields;
 use super::guard::V2_IS_OFF;
+use super::sigv4::{MASK, is_secret};
 use super::sigv4_parse::parse_amz_date;
 use super::{sigv2, sigv4};
 
@@ -139,7 +140,8 @@ impl std::fmt::Display for Condition {
             Self::Begins(name, value) => ("starts-with", name, value),
             Self::Length(min, max) => return write!(f, "[\"content-length-range\", {min}, {max}]"),
         };
-        let (name, value) = (Value::from(format!("${name}")), Value::from(value.as_str()));
+        let value = if is_secret(name) { MASK } else { value.as_str() };
+        let (name, value) = (Value::from(format!("${name}")), Value::from(value));
         write!(f, "[\"{kind}\", {name}, {value}]")
     }
 }

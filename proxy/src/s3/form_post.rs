@@ -38,6 +38,8 @@ pub(crate) struct FormTarget {
     pub(crate) bucket: String,
     /// How the browser addresses it.
     pub(crate) address: Address,
+    /// What the server knows about the connection.
+    pub(crate) extensions: http::Extensions,
 }
 
 /// What is needed to serve forms.
@@ -84,6 +86,7 @@ impl Forms {
         let (mut parts, ()) = http::Request::new(()).into_parts();
         parts.method = Method::PUT;
         parts.uri = uri;
+        parts.extensions = target.extensions.clone();
         parts.headers = headers(&fields, &target.address.host)?;
         let request = Verified {
             key: signer,

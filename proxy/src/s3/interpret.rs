@@ -23,10 +23,11 @@ use super::query::Query;
 use super::request::{Caller, Ticket};
 use super::stored_headers::StoredHeaders;
 use super::{
-    copy_source, empty_options, keepalive, lock, parts, refuse, small_body, xml_request, xml_response, xml_schema,
+    classes, copy_source, empty_options, encryption, keepalive, lock, parts, refuse, small_body, xml_request,
+    xml_response, xml_schema,
 };
 use crate::host::Domains;
-use crate::weight;
+use crate::{reached, weight};
 
 /// The longest body of one PUT or one part (AWS: 5 GiB).
 const BODY_BYTES_MAX: u64 = 5 << 30;
@@ -61,6 +62,7 @@ pub(crate) struct Interpreter {
     pub(crate) admission: Admission,
     pub(crate) document_bytes_max: usize,
     pub(crate) deadline: Duration,
+    pub(crate) customer_keys_without_tls: bool,
     pub(crate) keepalive: keepalive::Timing,
 }
 
@@ -112,6 +114,9 @@ impl Interpreter {
         empty_options::remove(&mut headers, &mut query);
         let address = Address::of(&extensions, &headers, &self.domains);
         let target = self.target(&uri, &address.host)?;
+        let accepts_keys = self.customer_keys_without_tls || reached::over_tls(&extensions);
+        let writes_data = refuse::writes_data(&method, target.has_key, &query);
+        let encryption = encryption::Requested::take(&mut headers, writes_data, accepts_keys)?;
         refuse::check(&method, target.has_key, &query, &headers)?;
         let permit = self.admit(&key.project, &headers)?;
 
@@ -123,6 +128,7 @@ impl Interpreter {
         let mut caller = Caller {
             trailers,
             is_signer,
+            encryption,
             ..read(ticket.clone(), cx.clone(), key, &query, &mut headers, address)?
         };
         for spent in SPENT {
@@ -132,6 +138,10 @@ impl Interpreter {
             headers.remove(header::CONTENT_LENGTH);
         }
         let in_bucket = !refuse::creates_bucket(&method, target.has_key, &query);
+        // In CreateBucket the header names a storage policy.
+        if in_bucket {
+            caller.class = classes::requested(&self.store, &cx, &headers).await?;
+        }
         if small_body::is_document(&method, target.has_key, &query) {
             let document = small_body::Document {
                 method: &method,
@@ -149,7 +159,7 @@ impl Interpreter {
                 let growth = xml.len().saturating_sub(bytes.len());
                 ticket.hold(growth).map_err(|_| error("SlowDown"))?;
                 bytes = xml.into();
-                caller.bucket_configuration = (!in_bucket).then_some(root);
+                caller.bucket_configuration = (!in_bucket || query.has("encryption")).then_some(root);
             }
             headers.insert(header::CONTENT_LENGTH, HeaderValue::from(bytes.len()));
             body = Body::from(bytes);
@@ -300,6 +310,8 @@ fn read(
         stored,
         tagging,
         bucket_configuration: None,
+        encryption: Default::default(),
+        class: Default::default(),
         overrides: overrides(query)?,
         trailers: None,
         payload: payload_digest(headers),

@@ -40,8 +40,9 @@ pub(crate) async fn put(
     let given = input
         .lifecycle_configuration
         .ok_or_else(|| error("MissingRequestBodyError"))?;
+    let classes = edge.store.classes(&caller.cx).await.map_err(from_store)?;
     let rules = Rules {
-        rules: lifecycle_xml::read(given.rules, caller.cx.request)?,
+        rules: lifecycle_xml::read(given.rules, caller.cx.request, &classes)?,
         minimum_size_varies: varies.ok_or_else(|| invalid_request("Invalid TransitionDefaultMinimumObjectSize."))?,
     };
     let set = edge.store.set_lifecycle(&caller.cx, &bucket, Some(&rules));

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use s3s::S3Result;
 use s3s::dto::{self, ExpirationStatus};
 use store::lifecycle_rules::{Action, FilterForm, Predicate, Rule};
-use store::{DAY_MS, KEY_BYTES_MAX, RequestId};
+use store::{Classes, DAY_MS, KEY_BYTES_MAX, RequestId, StorageClass, StoreError};
 
-use super::errors::{error, invalid_argument, invalid_request, not_implemented};
+use super::errors::{error, from_store, invalid_argument, invalid_request};
 use super::names::{length, milliseconds, timestamp};
 use super::tagging;
 
@@ -17,7 +17,7 @@ const ID_CHARS_MAX: usize = 255;
 const KEPT_VERSIONS_MAX: u8 = 100;
 
 /// Validates a document's rules. A rule without an id gets one that is derived from the request's.
-pub(crate) fn read(given: Vec<dto::LifecycleRule>, request: RequestId) -> S3Result<Vec<Rule>> {
+pub(crate) fn read(given: Vec<dto::LifecycleRule>, request: RequestId, classes: &Classes) -> S3Result<Vec<Rule>> {
     if given.is_empty() {
         return Err(error("MalformedXML"));
     }
@@ -38,18 +38,19 @@ pub(crate) fn read(given: Vec<dto::LifecycleRule>, request: RequestId) -> S3Resu
                 "A rule's ID must be unique and have at most {ID_CHARS_MAX} characters."
             )));
         }
-        read_rule(id, rule)
+        read_rule(id, rule, classes)
     });
     rules.collect()
 }
 
-fn read_rule(id: String, given: dto::LifecycleRule) -> S3Result<Rule> {
+fn read_rule(id: String, given: dto::LifecycleRule, classes: &Classes) -> S3Result<Rule> {
     let enabled = match given.status.as_str() {
         ExpirationStatus::ENABLED => true,
         ExpirationStatus::DISABLED => false,
         _ => return Err(error("MalformedXML")),
     };
-    let actions = read_actions(&given)?;
+    let actions = read_actions(&given, classes)?;
+    check_order(&actions)?;
     let (form, filter) = read_filter(given.prefix, given.filter)?;
     let is_prefix = |predicate: &Predicate| matches!(predicate, Predicate::Prefix(_));
     let needs_prefix =
@@ -79,19 +80,80 @@ fn midnight(date: &dto::Timestamp) -> S3Result<u64> {
     at_ms.ok_or_else(|| invalid_argument("'Date' must be at midnight GMT."))
 }
 
-fn read_actions(given: &dto::LifecycleRule) -> S3Result<Vec<Action>> {
-    if given.transitions.is_some() || given.noncurrent_version_transitions.is_some() {
-        for date in given
-            .transitions
-            .iter()
-            .flatten()
-            .filter_map(|transition| transition.date.as_ref())
-        {
-            midnight(date)?;
-        }
-        return Err(not_implemented("lifecycle transitions"));
-    }
+fn kept_versions(count: i32) -> S3Result<u8> {
+    let count = u8::try_from(count)
+        .ok()
+        .filter(|count| (1..=KEPT_VERSIONS_MAX).contains(count));
+    count.ok_or_else(|| invalid_argument(format!("'NewerNoncurrentVersions' must be 1 to {KEPT_VERSIONS_MAX}.")))
+}
+
+fn read_transitions(given: &dto::LifecycleRule, classes: &Classes) -> S3Result<Vec<Action>> {
+    let days = |days: Option<i32>| {
+        let days = u32::try_from(days.ok_or_else(|| error("MalformedXML"))?);
+        days.map_err(|_| invalid_argument("The days of a transition cannot be negative."))
+    };
+    let class = |name: Option<&dto::TransitionStorageClass>| match name.map(|name| StorageClass::named(name.as_str())) {
+        None | Some(Some(StorageClass::Standard | StorageClass::ReducedRedundancy)) => Err(error("MalformedXML")),
+        Some(Some(class)) if classes.contains_key(&class) => Ok(class),
+        Some(_) => Err(from_store(StoreError::unmapped_class(classes))),
+    };
     let mut actions = Vec::new();
+    for transition in given.transitions.iter().flatten() {
+        let class = class(transition.storage_class.as_ref());
+        actions.push(match (transition.days, &transition.date) {
+            (after, None) => Action::MoveAfter(days(after)?, class?),
+            (None, Some(date)) => Action::MoveAt(midnight(date)?, class?),
+            _ => return Err(error("MalformedXML")),
+        });
+    }
+    for transition in given.noncurrent_version_transitions.iter().flatten() {
+        actions.push(Action::MoveNoncurrent {
+            days: days(transition.noncurrent_days)?,
+            keep: transition.newer_noncurrent_versions.map(kept_versions).transpose()?,
+            class: class(transition.storage_class.as_ref())?,
+        });
+    }
+    Ok(actions)
+}
+
+/// Within a rule, a version moves to each class once, to colder classes later, and expires last.
+fn check_order(actions: &[Action]) -> S3Result<()> {
+    const EXPIRED: u8 = u8::MAX;
+    let (mut by_days, mut by_date, mut noncurrent) = (Vec::new(), Vec::new(), Vec::new());
+    for action in actions {
+        match *action {
+            Action::MoveAfter(days, class) => by_days.push((class as u8, days.into())),
+            Action::ExpireAfter(days) => by_days.push((EXPIRED, days.into())),
+            Action::MoveAt(at_ms, class) => by_date.push((class as u8, at_ms)),
+            Action::ExpireAt(at_ms) => by_date.push((EXPIRED, at_ms)),
+            Action::MoveNoncurrent { days, class, .. } => noncurrent.push((class as u8, days.into())),
+            Action::ExpireNoncurrent { days, .. } => noncurrent.push((EXPIRED, days.into())),
+            Action::ExpireLoneMarkers(_) | Action::AbortUploadsAfter(_) => {}
+        }
+    }
+    if !by_days.is_empty() && !by_date.is_empty() {
+        return Err(invalid_request(
+            "A rule cannot mix 'Date' and 'Days' in its Expiration and Transition actions.",
+        ));
+    }
+    for mut steps in [by_days, by_date, noncurrent] {
+        steps.sort_unstable();
+        if !steps.is_sorted_by(|a, b| a.0 < b.0) {
+            return Err(invalid_request(
+                "'StorageClass' must be different for each transition of a rule.",
+            ));
+        }
+        if !steps.is_sorted_by(|a, b| a.1 < b.1) {
+            return Err(invalid_argument(
+                "A transition to a colder class must come later, and the expiration after all transitions.",
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn read_actions(given: &dto::LifecycleRule, classes: &Classes) -> S3Result<Vec<Action>> {
+    let mut actions = read_transitions(given, classes)?;
     if let Some(expiration) = &given.expiration {
         let markers = expiration.expired_object_delete_marker;
         match (expiration.days, &expiration.date, markers) {
@@ -103,16 +165,9 @@ fn read_actions(given: &dto::LifecycleRule) -> S3Result<Vec<Action>> {
         actions.extend(markers.map(Action::ExpireLoneMarkers));
     }
     if let Some(noncurrent) = &given.noncurrent_version_expiration {
-        let keep = noncurrent.newer_noncurrent_versions.map(|count| {
-            let count = u8::try_from(count)
-                .ok()
-                .filter(|count| (1..=KEPT_VERSIONS_MAX).contains(count));
-            count
-                .ok_or_else(|| invalid_argument(format!("'NewerNoncurrentVersions' must be 1 to {KEPT_VERSIONS_MAX}.")))
-        });
         actions.push(Action::ExpireNoncurrent {
             days: days(noncurrent.noncurrent_days, "NoncurrentDays")?,
-            keep: keep.transpose()?,
+            keep: noncurrent.newer_noncurrent_versions.map(kept_versions).transpose()?,
         });
     }
     if let Some(abort) = &given.abort_incomplete_multipart_upload {
@@ -206,8 +261,22 @@ fn write_filter(form: FilterForm, predicates: Vec<Predicate>) -> (Option<String>
 pub(crate) fn write(rule: Rule) -> dto::LifecycleRule {
     let (prefix, filter) = write_filter(rule.form, rule.filter);
     let (mut expiration, mut noncurrent, mut abort) = (None::<dto::LifecycleExpiration>, None, None);
+    let (mut moves, mut noncurrent_moves) = (Vec::new(), Vec::new());
+    let name = |class: StorageClass| Some(dto::TransitionStorageClass::from_static(class.name()));
+    let transition = |days, date, class| dto::Transition {
+        date,
+        days,
+        storage_class: name(class),
+    };
     for action in rule.actions {
         match action {
+            Action::MoveAfter(days, class) => moves.push(transition(days.try_into().ok(), None, class)),
+            Action::MoveAt(at_ms, class) => moves.push(transition(None, Some(timestamp(at_ms)), class)),
+            Action::MoveNoncurrent { days, keep, class } => noncurrent_moves.push(dto::NoncurrentVersionTransition {
+                newer_noncurrent_versions: keep.map(i32::from),
+                noncurrent_days: days.try_into().ok(),
+                storage_class: name(class),
+            }),
             Action::ExpireAfter(days) => expiration.get_or_insert_default().days = days.try_into().ok(),
             Action::ExpireAt(at_ms) => expiration.get_or_insert_default().date = Some(timestamp(at_ms)),
             Action::ExpireLoneMarkers(is_on) => {
@@ -237,9 +306,9 @@ pub(crate) fn write(rule: Rule) -> dto::LifecycleRule {
         filter,
         id: Some(rule.id),
         noncurrent_version_expiration: noncurrent,
-        noncurrent_version_transitions: None,
+        noncurrent_version_transitions: Some(noncurrent_moves),
         prefix,
         status: ExpirationStatus::from_static(status),
-        transitions: None,
+        transitions: Some(moves),
     }
 }

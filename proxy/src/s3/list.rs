@@ -7,6 +7,7 @@ use s3s::{S3Request, S3Response, S3Result};
 use store::{Key, ListObjects, ListUploads, MultipartId, ObjectRow, Page, UploadRow};
 
 use super::checksums::{algorithm_dto, kind_dto};
+use super::classes;
 use super::errors::{from_store, invalid_argument};
 use super::names::{etag, length, listed, owner, timestamp};
 use super::request::Caller;
@@ -71,7 +72,7 @@ fn object(key: &[u8], row: ObjectRow, url: bool, with_owner: Option<&Caller>) ->
         owner: with_owner.map(|caller| shown_owner(&row.owner, caller)),
         restore_status: None,
         size: Some(length(size)),
-        storage_class: Some(dto::ObjectStorageClass::from_static(dto::ObjectStorageClass::STANDARD)),
+        storage_class: Some(classes::shown(&row.extensions)),
     }
 }
 
@@ -245,7 +246,7 @@ fn upload(key: &[u8], row: UploadRow, url: bool, caller: &Caller) -> dto::Multip
         }),
         key: Some(listed(key, url)),
         owner: Some(owner),
-        storage_class: Some(dto::StorageClass::from_static(dto::StorageClass::STANDARD)),
+        storage_class: Some(classes::shown(&row.extensions)),
         upload_id: Some(row.id.to_string()),
     }
 }

@@ -19,6 +19,8 @@ pub(crate) const HEADERS: [&str; 3] = [MODE, UNTIL, LEGAL_HOLD];
 const BYPASS: &str = "x-amz-bypass-governance-retention";
 /// The longest default retention (AWS).
 const YEARS_MAX: u16 = 100;
+/// A shorter body costs less than asking the shard whether its bucket has object lock.
+const EARLY_CHECK_BYTES_MIN: u64 = 8 << 20;
 
 fn mode_text(mode: Mode) -> &'static str {
     match mode {
@@ -48,7 +50,7 @@ fn retention(mode: Mode, until: dto::Timestamp, now_ms: u64) -> S3Result<Retenti
     Ok(Retention { mode, until_ms })
 }
 
-fn take(headers: &mut HeaderMap, name: &'static str) -> S3Result<Option<String>> {
+pub(crate) fn take(headers: &mut HeaderMap, name: &'static str) -> S3Result<Option<String>> {
     if headers.get_all(name).iter().count() > 1 {
         return Err(invalid_argument(format!("{name} is given twice.")));
     }
@@ -77,6 +79,16 @@ pub(crate) fn take_requested(headers: &mut HeaderMap, now_ms: u64) -> S3Result<E
         take(headers, LEGAL_HOLD)?.map(|text| parse_hold(&text).ok_or_else(|| must(LEGAL_HOLD, "ON or OFF")));
     let legal_hold = legal_hold.transpose()?;
     Ok(Extensions::default().with_lock(ObjectLock { retention, legal_hold }))
+}
+
+/// Refuses a lock in a bucket without object lock before a long body is read.
+pub(crate) async fn check_early(edge: &Edge, caller: &Caller, bucket: &Bucket, length: Option<u64>) -> S3Result<()> {
+    if caller.extensions.is_empty() || length.is_some_and(|length| length < EARLY_CHECK_BYTES_MIN) {
+        return Ok(());
+    }
+    let lock = edge.store.bucket_lock(&caller.cx, bucket).await.map_err(from_store)?;
+    lock.map(drop)
+        .ok_or_else(|| from_store(StoreError::Lock(LockRefusal::NotEnabled)))
 }
 
 /// Whether the request asks to bypass governance retention. Every caller who may delete may do so.

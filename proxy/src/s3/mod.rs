@@ -18,6 +18,7 @@ mod auth;
 mod buckets;
 mod checksums;
 mod chunked;
+mod classes;
 mod conditions;
 mod copy;
 mod copy_source;
@@ -25,6 +26,7 @@ mod cors;
 pub(crate) mod deletes;
 mod edge;
 mod empty_options;
+mod encryption;
 mod errors;
 mod form;
 mod form_policy;
@@ -100,6 +102,9 @@ pub struct S3Options {
     pub unfinished_upload_days: Option<u32>,
     /// For tests only: the length of a lifecycle rule's day, in seconds.
     pub lifecycle_day_s: Option<NonZeroU16>,
+    /// Whether SSE-C is accepted over plain HTTP. Operators set it under `[encryption]`.
+    #[serde(skip)]
+    pub customer_keys_without_tls: bool,
     /// The largest XML document a request may carry, in bytes.
     #[serde(skip)]
     pub document_bytes_max: usize,
@@ -128,6 +133,7 @@ impl Default for S3Options {
             sigv2: false,
             unfinished_upload_days: None,
             lifecycle_day_s: None,
+            customer_keys_without_tls: false,
             document_bytes_max: 8 << 20,
             deadline: Duration::from_secs(20),
             body_idle: Duration::from_secs(30),

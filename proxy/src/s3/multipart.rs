@@ -54,13 +54,19 @@ pub(crate) async fn create(
     let bucket = edge.bucket(&caller, &input.bucket).await?;
     let created = edge
         .store
-        .create_upload(&caller.cx, &bucket, input.key.clone().into_bytes(), new)
+        .create_upload_with(
+            &caller.cx,
+            &bucket,
+            input.key.clone().into_bytes(),
+            new,
+            caller.storage(),
+        )
         .await;
-    let id = created.map_err(from_store)?;
+    let (id, encryption) = created.map_err(from_store)?;
     let (abort_date, abort_rule_id) = lifecycle::abort(edge, &caller, &bucket, &input.key, caller.cx.request.made_ms())
         .await
         .unzip();
-    Ok(S3Response::new(dto::CreateMultipartUploadOutput {
+    let output = dto::CreateMultipartUploadOutput {
         abort_date,
         abort_rule_id,
         bucket: Some(input.bucket),
@@ -69,7 +75,23 @@ pub(crate) async fn create(
         key: Some(input.key),
         upload_id: Some(id.to_string()),
         ..Default::default()
-    }))
+    };
+    Ok(S3Response::with_headers(output, caller.encryption.headers(encryption)))
+}
+
+/// Refuses a part that asks for another mode of encryption than its upload has.
+pub(crate) async fn check_part(
+    edge: &Edge,
+    caller: &Caller,
+    bucket: &Bucket,
+    key: &[u8],
+    id: MultipartId,
+) -> S3Result<()> {
+    if caller.encryption.method.is_none() {
+        return Ok(());
+    }
+    let row = edge.store.upload(&caller.cx, bucket, key, id).await;
+    caller.encryption.check_mode(&row.map_err(from_store)?)
 }
 
 /// UploadPart.
@@ -85,10 +107,12 @@ pub(crate) async fn upload_part(
     let id = upload_id(&input.upload_id)?;
     let bucket = edge.bucket(&caller, &input.bucket).await?;
     let key = input.key.into_bytes();
+    check_part(edge, &caller, &bucket, &key, id).await?;
     let of_nothing = promise.is_of_nothing();
     let put = PutPart {
         length: declared(input.content_length),
         digests: promise.digests(),
+        customer_key: caller.encryption.key.clone(),
         // What is kept is the upload's own algorithm, whatever this client promised.
         finish: promise.clone().finish(caller.trailers.clone(), None),
     };
@@ -101,7 +125,10 @@ pub(crate) async fn upload_part(
     };
     show_checksum!(output, &done.checksum, 0);
     show_checksum!(output, &promise.sent(caller.trailers.as_ref()), 0);
-    Ok(S3Response::new(output))
+    Ok(S3Response::with_headers(
+        output,
+        caller.encryption.headers(done.encryption),
+    ))
 }
 
 /// A part's checksum in another algorithm than the upload's.
@@ -223,7 +250,7 @@ async fn check_size(
         let (_, rows, more) = page.map_err(from_store)?;
         for row in &rows {
             if parts.binary_search_by_key(&row.number, |part| part.number).is_ok() {
-                total = total.saturating_add(row.stream.size);
+                total = total.saturating_add(row.size());
             }
         }
         match rows.last() {
@@ -257,11 +284,12 @@ pub(crate) async fn complete(
         .await
         .map_err(from_store)?;
     // Some clients repeat the headers that they began the upload with.
-    if !caller.extensions.is_empty() && caller.extensions != row.extensions {
+    if !caller.extensions.is_empty() && caller.extensions.lock() != row.extensions.lock() {
         return Err(invalid_request(
             "An upload's object lock is set by CreateMultipartUpload.",
         ));
     }
+    let shows_checksum = caller.encryption.check_upload(&row)?;
     let mut others = Vec::new();
     let parts = named_parts(
         input.multipart_upload.and_then(|upload| upload.parts),
@@ -283,8 +311,11 @@ pub(crate) async fn complete(
     }
     // Who asks again whether it was completed replaces nothing.
     if matches!(row.state, store::UploadState::Open) {
-        let verified = edge.store.verify_parts(&caller.cx, &bucket, id, &others).await;
-        verified.map_err(from_store)?;
+        let customer_key = caller.encryption.key.as_ref();
+        let verified = edge
+            .store
+            .verify_parts(&caller.cx, &bucket, &row, &others, customer_key);
+        verified.await.map_err(from_store)?;
         let writing = Writing {
             bucket: &bucket,
             object: &input.key,
@@ -297,7 +328,8 @@ pub(crate) async fn complete(
     let completed = edge
         .store
         .complete_upload(&caller.cx, &bucket, key, id, parts, condition, expected);
-    let object = completed.await.map_err(from_store)?.object;
+    let mut object = completed.await.map_err(from_store)?.object;
+    object.checksum.take_if(|_| !shows_checksum);
     let rules = edge.store.recent_lifecycle(&caller.cx, &bucket).await;
     let mut output = dto::CompleteMultipartUploadOutput {
         expiration: rules.and_then(|rules| lifecycle::expiration(Some(&rules), &input.key, (&object).into())),
@@ -310,7 +342,10 @@ pub(crate) async fn complete(
         ..Default::default()
     };
     show_checksum!(output, &object.checksum, object.etag.parts);
-    Ok(S3Response::new(output))
+    Ok(S3Response::with_headers(
+        output,
+        caller.encryption.headers(object.extensions.encryption()),
+    ))
 }
 
 /// AbortMultipartUpload.

@@ -9,7 +9,7 @@ use super::errors::{error_with, from_store, invalid_argument};
 use super::names::{etag, version_text};
 use super::request::Caller;
 use super::service::Edge;
-use super::{lifecycle, tagging, upload};
+use super::{lifecycle, lock, tagging, upload};
 use crate::rules::archive::{self, Fault};
 use crate::rules::expiry;
 use crate::rules::writing::Writing;
@@ -71,10 +71,12 @@ pub(crate) async fn put(
         extensions: caller.extensions.clone(),
         length: declared(input.content_length),
         digests,
+        storage: caller.storage(),
         finish: Box::new(move |digests| check(digests).map(Finished::from)),
         ..PutObject::plain()
     };
     let bucket = edge.bucket(&caller, &input.bucket).await?;
+    lock::check_early(edge, &caller, &bucket, put.length).await?;
     let writing = Writing {
         bucket: &bucket,
         object: &input.key,
@@ -102,5 +104,8 @@ pub(crate) async fn put(
         ..Default::default()
     };
     show_checksum!(output, &done.checksum, 0);
-    Ok(S3Response::new(output))
+    Ok(S3Response::with_headers(
+        output,
+        caller.encryption.headers(done.encryption),
+    ))
 }

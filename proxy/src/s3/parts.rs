@@ -11,7 +11,7 @@ use super::multipart::upload_id;
 use super::names::{etag_text, length, md5_etag, timestamp, version_selector, version_text};
 use super::request::Caller;
 use super::service::Edge;
-use super::{lifecycle, read};
+use super::{classes, lifecycle, read};
 
 /// Reads a part-number marker.
 fn marker(asked: Option<i32>) -> S3Result<u16> {
@@ -27,7 +27,7 @@ fn part(row: &PartRow) -> dto::Part {
         e_tag: Some(md5_etag(row.md5)),
         last_modified: Some(timestamp(row.modified_ms)),
         part_number: Some(i32::from(row.number)),
-        size: Some(length(row.stream.size)),
+        size: Some(length(row.size())),
         ..Default::default()
     };
     show_checksum!(part, &row.checksum, 0);
@@ -55,6 +55,9 @@ pub(crate) async fn list(
         return Err(super::errors::error("NoSuchUpload"));
     }
     parts.truncate(limit);
+    if !caller.encryption.check_upload(&row)? {
+        parts.iter_mut().for_each(|part| part.checksum = None);
+    }
     let more = more && limit > 0;
     let owner = shown_owner(&row.owner, &caller);
     let (abort_date, abort_rule_id) = lifecycle::abort(edge, &caller, &bucket, &input.key, row.created_ms)
@@ -77,7 +80,7 @@ pub(crate) async fn list(
         owner: Some(owner),
         part_number_marker: Some(i32::from(after)),
         parts: Some(parts.iter().map(part).collect()),
-        storage_class: Some(dto::StorageClass::from_static(dto::StorageClass::STANDARD)),
+        storage_class: Some(classes::shown(&row.extensions)),
         upload_id: Some(input.upload_id),
         ..Default::default()
     }))
@@ -144,7 +147,7 @@ async fn object_parts(
     let shown = |row: &PartRow| {
         let mut part = dto::ObjectPart {
             part_number: Some(i32::from(row.number)),
-            size: Some(length(row.stream.size)),
+            size: Some(length(row.size())),
             ..Default::default()
         };
         show_checksum!(part, &row.checksum, 0);
@@ -179,20 +182,20 @@ pub(crate) async fn attributes(
         .await;
     let (reader, named) = (opened.map_err(from_store)?, input.version_id.is_some());
     let head = read::whole(edge, &caller, &bucket, reader, named).await?.reader.head;
+    store::check_customer_key(&head.object.extensions, caller.encryption.key.as_ref()).map_err(from_store)?;
     let object_parts = if wanted.parts {
         object_parts(edge, &caller, &bucket, &head, size, after).await?
     } else {
         None
     };
     let object = &head.object;
-    let standard = || dto::StorageClass::from_static(dto::StorageClass::STANDARD);
     Ok(S3Response::new(dto::GetObjectAttributesOutput {
         checksum: if wanted.checksum { checksum(&head) } else { None },
         e_tag: wanted.etag.then(|| dto::ETag::Strong(etag_text(&object.etag))),
         last_modified: Some(timestamp(object.modified_ms)),
         object_parts,
         object_size: wanted.size.then(|| length(object.size)),
-        storage_class: wanted.storage_class.then(standard),
+        storage_class: wanted.storage_class.then(|| classes::shown(&object.extensions)),
         version_id: head.versioned.then(|| version_text(object.seq, object.null)),
         ..Default::default()
     }))

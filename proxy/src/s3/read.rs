@@ -17,7 +17,7 @@ use super::multipart::part_number;
 use super::names::{etag_text, http_date, version_selector, version_text};
 use super::request::Caller;
 use super::service::Edge;
-use super::{lifecycle, lock, stored_headers};
+use super::{classes, lifecycle, lock, stored_headers};
 use crate::rules::indirect::{self, Fault, Whole};
 use crate::rules::manifest::dated_ms;
 
@@ -197,6 +197,8 @@ fn headers(caller: &Caller, head: &ObjectHead, span: &Span) -> HeaderMap {
     headers.insert(header::CONTENT_TYPE, DEFAULT_TYPE);
     stored_headers::write(object, &mut headers);
     lock::write_headers(object.extensions.lock(), &mut headers);
+    classes::write_headers(object.extensions.class(), &mut headers);
+    headers.extend(caller.encryption.headers(object.extensions.encryption()));
     for (name, value) in &caller.overrides {
         headers.insert(name, value.clone());
     }
@@ -242,6 +244,7 @@ struct Found {
 async fn find(edge: &Edge, caller: &Caller, asked: &Asked<'_>) -> S3Result<Found> {
     let (bucket, whole, expiration) = open(edge, caller, asked).await?;
     let head = &whole.reader.head;
+    store::check_customer_key(&head.object.extensions, caller.encryption.key.as_ref()).map_err(from_store)?;
     decide(caller, head)?;
     let span = span(&whole, caller, asked.part)?;
     let checksum = if asked.checksum() {
@@ -311,7 +314,8 @@ pub(crate) async fn get(
     let status = status(&found.span);
     let left = found.span.range.end - found.span.range.start;
     if left > 0 {
-        let stream = found.whole.read(found.span.range).await.map_err(unreadable)?;
+        let stream = found.whole.read(found.span.range, caller.encryption.key.as_ref());
+        let stream = stream.await.map_err(unreadable)?;
         output.body = Some(StreamingBlob::from(Body::http_body_unsync(Bytes { stream, left })));
     }
     let mut response = S3Response::with_headers(output, found.headers);

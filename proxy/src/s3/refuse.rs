@@ -2,14 +2,14 @@
 
 use http::{HeaderMap, Method};
 use s3s::S3Result;
-use store::AWS_CLASSES;
 
-use super::errors::{error, error_with, invalid_argument, not_implemented};
+use super::errors::{error, invalid_argument, not_implemented};
 use super::interpret::OVERRIDES;
 use super::lock;
 use super::query::Query;
 
 /// Headers that change what a request means, by the beginning of their names; of them only a new version's lock is implemented.
+/// The known encryption headers have been taken out before.
 const HEADERS: [&str; 16] = [
     "x-amz-server-side-encryption",
     "x-amz-copy-source-server-side-encryption",
@@ -160,11 +160,7 @@ pub(crate) fn check(method: &Method, has_key: bool, query: &Query, headers: &Hea
     if headers.keys().any(|name| name.as_str().starts_with("x-amz-grant-")) {
         return Err(error("AccessControlListNotSupported"));
     }
-    // On a bucket it names a storage policy, see `buckets::create`.
-    if creates_bucket(method, has_key, query) {
-        return Ok(());
-    }
-    storage_class(text("x-amz-storage-class"))
+    Ok(())
 }
 
 /// Whether a parameter names a sub-resource.
@@ -181,6 +177,11 @@ pub(crate) fn creates_bucket(method: &Method, has_key: bool, query: &Query) -> b
 fn writes_version(method: &Method, has_key: bool, query: &Query) -> bool {
     let is_plain = || !query.pairs().any(|(name, _)| is_subresource(name));
     has_key && (*method == Method::POST || *method == Method::PUT && is_plain())
+}
+
+/// The same, and the parts of an upload.
+pub(crate) fn writes_data(method: &Method, has_key: bool, query: &Query) -> bool {
+    writes_version(method, has_key, query) || *method == Method::PUT && query.has("uploadId")
 }
 
 fn subresources(method: &Method, has_key: bool, query: &Query) -> S3Result<()> {
@@ -206,17 +207,6 @@ pub(crate) fn acl(value: Option<&str>) -> S3Result<()> {
         None | Some("private" | "bucket-owner-full-control") => Ok(()),
         Some(known) if ACLS.contains(&known) => Err(error("AccessControlListNotSupported")),
         Some(_) => Err(invalid_argument("The canned ACL is not known.")),
-    }
-}
-
-fn storage_class(value: Option<&str>) -> S3Result<()> {
-    match value {
-        None | Some("STANDARD") => Ok(()),
-        Some(known) if AWS_CLASSES.contains(&known) => Err(not_implemented(&format!("x-amz-storage-class: {known}"))),
-        Some(_) => Err(error_with(
-            "InvalidStorageClass",
-            "The storage class you specified is not valid",
-        )),
     }
 }
 

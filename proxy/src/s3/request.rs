@@ -95,7 +95,11 @@ pub(crate) struct Caller {
     pub(crate) tagging: Option<String>,
     /// `x-amz-object-lock-*`.
     pub(crate) extensions: store::Extensions,
-    /// The document of a CreateBucket, whose tags s3s does not know.
+    /// `x-amz-server-side-encryption*`.
+    pub(crate) encryption: super::encryption::Requested,
+    /// `x-amz-storage-class`.
+    pub(crate) class: store::StorageClass,
+    /// The document of a CreateBucket or PutBucketEncryption, which s3s knows only in part.
     pub(crate) bucket_configuration: Option<Element>,
     /// `response-*`, as headers.
     pub(crate) overrides: http::HeaderMap,
@@ -116,6 +120,15 @@ impl Caller {
             .ok_or_else(|| error("InternalError"))?;
         let _ = caller.ticket.operation.set(operation);
         Ok(Arc::clone(caller))
+    }
+
+    /// How the data that it writes is stored.
+    pub(crate) fn storage(&self) -> store::Storage {
+        store::Storage {
+            encrypt: self.encryption.encrypt(),
+            class: self.class,
+            hides_md5: true,
+        }
     }
 
     /// Who acts.

@@ -11,8 +11,8 @@ use store::{Bucket, Store};
 use super::errors::{error, from_store};
 use super::request::Caller;
 use super::{
-    S3Options, buckets, copy, cors, deletes, lifecycle, list, lock, multipart, objects, parts, public_access, read,
-    tagging, unconfigured, versions,
+    S3Options, buckets, classes, copy, cors, deletes, encryption, lifecycle, list, lock, multipart, objects, parts,
+    public_access, read, tagging, unconfigured, versions,
 };
 
 /// The operations over one store. Cheap to clone.
@@ -116,6 +116,7 @@ operations! {
     delete_objects(DeleteObjectsInput) -> DeleteObjectsOutput, S3WriteObject = deletes::many;
     copy_object(CopyObjectInput) -> CopyObjectOutput, S3WriteObject = copy::object;
     get_object_attributes(GetObjectAttributesInput) -> GetObjectAttributesOutput, S3ReadObject = parts::attributes;
+    restore_object(RestoreObjectInput) -> RestoreObjectOutput, S3WriteObject = classes::restore;
 
     create_multipart_upload(CreateMultipartUploadInput) -> CreateMultipartUploadOutput, S3WriteObject = multipart::create;
     upload_part(UploadPartInput) -> UploadPartOutput, S3WriteObject = multipart::upload_part;
@@ -144,6 +145,9 @@ operations! {
     get_bucket_lifecycle_configuration(GetBucketLifecycleConfigurationInput) -> GetBucketLifecycleConfigurationOutput, S3ReadBucket = lifecycle::get;
     put_bucket_lifecycle_configuration(PutBucketLifecycleConfigurationInput) -> PutBucketLifecycleConfigurationOutput, S3WriteBucket = lifecycle::put;
     delete_bucket_lifecycle(DeleteBucketLifecycleInput) -> DeleteBucketLifecycleOutput, S3WriteBucket = lifecycle::delete;
+    get_bucket_encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput, S3ReadBucket = encryption::get;
+    put_bucket_encryption(PutBucketEncryptionInput) -> PutBucketEncryptionOutput, S3WriteBucket = encryption::put;
+    delete_bucket_encryption(DeleteBucketEncryptionInput) -> DeleteBucketEncryptionOutput, S3WriteBucket = encryption::delete;
 
     get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput, S3ReadBucket = unconfigured::bucket_acl;
     put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput, S3WriteBucket = unconfigured::put_bucket_acl;
@@ -151,7 +155,6 @@ operations! {
     put_object_acl(PutObjectAclInput) -> PutObjectAclOutput, S3WriteObject = unconfigured::put_object_acl;
     get_bucket_policy(GetBucketPolicyInput) -> GetBucketPolicyOutput, S3ReadBucket = unconfigured::policy;
     get_bucket_policy_status(GetBucketPolicyStatusInput) -> GetBucketPolicyStatusOutput, S3ReadBucket = unconfigured::policy_status;
-    get_bucket_encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput, S3ReadBucket = unconfigured::encryption;
     put_public_access_block(PutPublicAccessBlockInput) -> PutPublicAccessBlockOutput, S3WriteBucket = public_access::put;
     get_public_access_block(GetPublicAccessBlockInput) -> GetPublicAccessBlockOutput, S3ReadBucket = public_access::get;
     delete_public_access_block(DeletePublicAccessBlockInput) -> DeletePublicAccessBlockOutput, S3WriteBucket = public_access::delete;

@@ -15,7 +15,7 @@ use super::query::Query;
 const ENCODED_IN_QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 const ENCODED_IN_PATH: &AsciiSet = &ENCODED_IN_QUERY.remove(b'/');
 const SHA256_OF_NOTHING: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
-const MASK: &str = "***";
+pub(crate) const MASK: &str = "***";
 
 /// The key that a secret gives for one day, region and service.
 pub(crate) fn signing_key(secret: &str, day: &str, region: &str, service: &str) -> Hmac<Sha256> {
@@ -222,7 +222,7 @@ fn removed_by_proxy(name: &str, headers: &HeaderMap) -> Option<&'static str> {
     }
 }
 
-fn is_secret(name: &str) -> bool {
+pub(crate) fn is_secret(name: &str) -> bool {
     let is_token = name.ends_with("token") && name != "continuation-token";
     is_token || name.contains("customer-key") || name == "x-amz-mfa"
 }

@@ -41,7 +41,6 @@ macro_rules! empty {
 none! {
     policy(GetBucketPolicyInput) -> GetBucketPolicyOutput, "GetBucketPolicy", "NoSuchBucketPolicy";
     policy_status(GetBucketPolicyStatusInput) -> GetBucketPolicyStatusOutput, "GetBucketPolicyStatus", "NoSuchBucketPolicy";
-    encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput, "GetBucketEncryption", "ServerSideEncryptionConfigurationNotFoundError";
     replication(GetBucketReplicationInput) -> GetBucketReplicationOutput, "GetBucketReplication", "ReplicationConfigurationNotFoundError";
     website(GetBucketWebsiteInput) -> GetBucketWebsiteOutput, "GetBucketWebsite", "NoSuchWebsiteConfiguration";
 }

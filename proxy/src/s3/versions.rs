@@ -6,6 +6,7 @@ use s3s::{S3Request, S3Response, S3Result};
 use store::{Bucket, Key, ListVersions, Page, Seq, VersionFound, VersionSelector, Versioning};
 
 use super::checksums::{algorithm_dto, kind_dto};
+use super::classes;
 use super::errors::{error, from_store, invalid_argument, not_implemented};
 use super::list::{delimiter_bytes, last_of, page_size, prefixes, shown_owner, url_encoded};
 use super::names::{etag, length, listed, parse_seq, timestamp, version_text};
@@ -61,7 +62,14 @@ pub(crate) async fn put(
     edge.store
         .set_versioning(&caller.cx, &bucket, versioning)
         .await
-        .map_err(from_store)?;
+        .map_err(|cause| match cause {
+            // OpenTofu's AWS provider can destroy a locked bucket only if it finds AWS's text.
+            store::StoreError::InvalidState(_) => super::errors::error_with(
+                "InvalidBucketState",
+                "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed.",
+            ),
+            other => from_store(other),
+        })?;
     Ok(S3Response::new(dto::PutBucketVersioningOutput {}))
 }
 
@@ -120,9 +128,7 @@ fn entries(page: Page<(Key, VersionFound)>, url: bool, caller: &Caller) -> S3Res
                     owner: Some(shown_owner(&object.owner, caller)),
                     restore_status: None,
                     size: Some(length(size)),
-                    storage_class: Some(dto::ObjectVersionStorageClass::from_static(
-                        dto::ObjectVersionStorageClass::STANDARD,
-                    )),
+                    storage_class: Some(classes::shown(&object.extensions)),
                     version_id: Some(version_text(object.seq, object.null)),
                 }
             }),

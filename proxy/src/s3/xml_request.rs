@@ -58,7 +58,12 @@ impl Element {
                 other => xml.push(other),
             }
         }
-        for child in &self.children {
+        // s3s would refuse this element; `encryption` reads it from the tree.
+        for child in self
+            .children
+            .iter()
+            .filter(|child| child.name != "BlockedEncryptionTypes")
+        {
             child.write(xml);
         }
         xml.extend(["</", self.name, ">"]);

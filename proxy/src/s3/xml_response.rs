@@ -44,9 +44,11 @@ fn order(parent: &str) -> &'static str {
         "CopyObjectResult" | "CopyPartResult" => "LastModified ETag",
         "Deleted" | "Error" => "Key VersionId",
         "AccessControlPolicy" => "Owner AccessControlList",
-        "Rule" => "ID Prefix Filter Status Expiration NoncurrentVersionExpiration",
+        "Rule" => {
+            "ID Prefix Filter Status Transition Expiration NoncurrentVersionTransition NoncurrentVersionExpiration"
+        }
         "Filter" | "And" => "Prefix Tag",
-        "NoncurrentVersionExpiration" => "NoncurrentDays",
+        "NoncurrentVersionTransition" | "NoncurrentVersionExpiration" => "NoncurrentDays",
         "DefaultRetention" => "Mode",
         "CORSRule" => "ID AllowedOrigin AllowedMethod MaxAgeSeconds ExposeHeader AllowedHeader",
         "GetObjectAttributesResponse" => "ETag Checksum ObjectParts StorageClass ObjectSize",

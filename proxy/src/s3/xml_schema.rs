@@ -221,6 +221,27 @@ const LIFECYCLE_RULE: Content = Group(&[
 const LIFECYCLE: Schema =
     schema("LifecycleConfiguration", &[("Rule*", LIFECYCLE_RULE)]).or_root(&["BucketLifecycleConfiguration"]);
 
+const ENCRYPTION_RULE: Content = Group(&[
+    (
+        "ApplyServerSideEncryptionByDefault",
+        Group(&[("SSEAlgorithm", Token), ("KMSMasterKeyID", OptionalToken)]),
+    ),
+    ("BucketKeyEnabled", Boolean),
+    ("BlockedEncryptionTypes", Group(&[("EncryptionType*", Token)])),
+]);
+
+const ENCRYPTION: Schema = schema("ServerSideEncryptionConfiguration", &[("Rule", ENCRYPTION_RULE)]);
+
+const RESTORE: Schema = schema(
+    "RestoreRequest",
+    &[
+        ("Days", Integer),
+        ("GlacierJobParameters", Group(&[("Tier", Token)])),
+        ("Tier", OptionalToken),
+        ("Description", Text),
+    ],
+);
+
 /// The schema of a request's document; `None` for operations that take none or are not implemented.
 pub(crate) fn of(method: &Method, has_key: bool, query: &Query) -> Option<Schema> {
     if refuse::creates_bucket(method, has_key, query) {
@@ -230,10 +251,12 @@ pub(crate) fn of(method: &Method, has_key: bool, query: &Query) -> Option<Schema
         "acl" => Some(ACL),
         "cors" => Some(CORS),
         "delete" => Some(DELETE),
+        "encryption" => Some(ENCRYPTION),
         "legal-hold" => Some(LEGAL_HOLD),
         "lifecycle" => Some(LIFECYCLE),
         "object-lock" => Some(OBJECT_LOCK),
         "publicAccessBlock" => Some(PUBLIC_ACCESS_BLOCK),
+        "restore" => Some(RESTORE),
         "retention" => Some(RETENTION),
         "tagging" => Some(TAGGING),
         "uploadId" => Some(COMPLETE),

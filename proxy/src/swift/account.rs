@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use http::{Method, StatusCode};
-use store::{BucketInfo, PolicyId, Totals};
+use store::{BucketInfo, ClassTotals, PolicyId};
 
 use super::acl::AccountAcl;
 use super::authorize::{ACCOUNT_ACL, OWNERS_ONLY};
@@ -40,14 +40,10 @@ async fn show(request: &SwiftRequest) -> Answer {
     let page = Page::of(request)?;
     let settings = Settings::of_account(&request.swift.store, &request.cx).await?;
     let all = all_buckets(request).await?;
-    let totals = request
-        .swift
-        .store
-        .totals(&request.cx, &all)
-        .await
-        .map_err(from_store)?;
-    let objects: u64 = totals.iter().map(|totals| totals.objects).sum();
-    let bytes: u64 = totals.iter().map(|totals| totals.bytes + totals.noncurrent_bytes).sum();
+    let totals = request.swift.store.class_totals(&request.cx, &all).await;
+    let totals = totals.map_err(from_store)?;
+    let objects: u64 = totals.iter().map(objects_of).sum();
+    let bytes: u64 = totals.iter().map(bytes_of).sum();
     let mut reply = Reply::new(StatusCode::NO_CONTENT);
     reply.set("x-account-container-count", all.len().to_string());
     reply.set("x-account-object-count", objects.to_string());
@@ -78,8 +74,8 @@ async fn show(request: &SwiftRequest) -> Answer {
         .zip(totals)
         .map(|(info, totals)| Entry::Container {
             name: info.name,
-            count: totals.objects,
-            bytes: totals.bytes + totals.noncurrent_bytes,
+            count: objects_of(&totals),
+            bytes: bytes_of(&totals),
             modified_ms: info.created_ms,
             policy: policies::name_of(&policies, &request.swift.options.policy, info.policy),
         })
@@ -92,6 +88,17 @@ async fn show(request: &SwiftRequest) -> Answer {
     Ok(reply)
 }
 
+fn objects_of(tiers: &ClassTotals) -> u64 {
+    tiers.values().map(|totals| totals.objects).sum()
+}
+
+fn bytes_of(tiers: &ClassTotals) -> u64 {
+    tiers
+        .values()
+        .map(|totals| totals.bytes + totals.noncurrent_bytes)
+        .sum()
+}
+
 /// The domain of the account's project, which a token tells that is for this project.
 fn domain(request: &SwiftRequest) -> Option<&str> {
     let own = request.principal.as_ref()?.context.project()?;
@@ -99,11 +106,13 @@ fn domain(request: &SwiftRequest) -> Option<&str> {
 }
 
 /// Containers, objects and bytes of each policy that the account uses; of the default one always.
-fn tell_by_policy(request: &SwiftRequest, all: &[BucketInfo], totals: &[Totals], reply: &mut Reply) {
+fn tell_by_policy(request: &SwiftRequest, all: &[BucketInfo], totals: &[ClassTotals], reply: &mut Reply) {
     let mut sums = BTreeMap::from([(PolicyId::default(), (0, 0, 0))]);
-    for (info, totals) in all.iter().zip(totals) {
-        let (containers, objects, bytes): &mut (u64, u64, u64) = sums.entry(info.policy).or_default();
-        *containers += 1;
+    for info in all {
+        sums.entry(info.policy).or_default().0 += 1;
+    }
+    for (tier, totals) in totals.iter().flatten() {
+        let (_, objects, bytes): &mut (u64, u64, u64) = sums.entry(tier.policy).or_default();
         *objects += totals.objects;
         *bytes += totals.bytes + totals.noncurrent_bytes;
     }

@@ -194,6 +194,16 @@ async fn prepare(target: &Arc<SwiftRequest>, place: &Target, said: &ObjectHeader
     Ok(prepared.await?)
 }
 
+/// The encryption and class that an object keeps when it is copied onto itself. A Swift request cannot name them.
+pub(crate) fn storage_of(row: &ObjectRow) -> store::Storage {
+    let encryption = row.extensions.encryption();
+    store::Storage {
+        hides_md5: encryption.as_ref().is_some_and(|its| its.hides_md5),
+        encrypt: encryption.map(|its| store::Encrypt::Managed(its.method)),
+        class: row.extensions.class(),
+    }
+}
+
 /// Copies inside the store.
 async fn share(
     target: &Arc<SwiftRequest>,
@@ -215,6 +225,7 @@ async fn share(
         .await?
         .ok_or_else(not_found)?;
     let from = CopySource {
+        customer_key: None,
         bucket,
         key: seen.object.as_bytes().to_vec(),
         version: match (seen.reader.head.versioned, row.null) {
@@ -224,7 +235,13 @@ async fn share(
         },
         condition: store::Condition::ETagIn(vec![row.etag]),
     };
+    let onto_itself = from.bucket.info.id == place.container.bucket.info.id && seen.object == target.path.object();
     let to = CopyTarget {
+        storage: if onto_itself {
+            storage_of(row)
+        } else {
+            store::Storage::default()
+        },
         bucket: place.container.bucket.clone(),
         key: target.path.object().as_bytes().to_vec(),
         condition: place.condition.clone(),

@@ -24,6 +24,7 @@ use super::reply::{Refused, bad_request, from_store, refuse};
 use super::request::{Query, SwiftRequest};
 use crate::object_text::unquote;
 use crate::rules::attributes::{DLO, SLO, SLO_ETAG, attribute, told_etag};
+use crate::rules::indirect::read_with_key;
 use crate::rules::manifest::{DYNAMIC_SEGMENTS_MAX, SUB_DEPTH_MAX, listed, segment_failed, stored};
 use crate::rules::segments::{Gathering, Reference, Segment, Segments};
 
@@ -184,7 +185,9 @@ fn open_segment<'a>(
             let large = open(&inner, &seen).await?;
             return large.read_at(&inner, reference.range, depth + 1).await;
         }
-        Ok(seen.reader.read(reference.range))
+        read_with_key(seen.reader, reference.range, None)
+            .await
+            .map_err(from_store)
     }
     .boxed()
 }

@@ -20,6 +20,7 @@ use crate::rules::archive::DELETED_TYPE;
 use crate::rules::attributes::{LINK, LINK_ACCOUNT, LINK_ETAG, SLO, attribute, link_etag};
 use crate::rules::expiry::has_expired;
 use crate::rules::indirect::LINKS_MAX;
+use crate::rules::indirect::read_with_key;
 
 /// An object found at the end of its links.
 pub(crate) struct Seen {
@@ -188,7 +189,7 @@ impl Bytes {
     /// Reads a range. What fails at the first byte is refused, later the body is cut.
     pub(crate) async fn read(&self, request: &Arc<SwiftRequest>, range: Range<u64>) -> Result<BodyStream, Refused> {
         match self {
-            Self::Plain(reader) => Ok(reader.clone().read(range)),
+            Self::Plain(reader) => read_with_key((**reader).clone(), range, None).await.map_err(from_store),
             Self::Large(large) => large.read(request, range).await,
         }
     }

@@ -193,6 +193,11 @@ pub(crate) fn from_store(error: StoreError) -> Refused {
         StoreError::EntityTooLarge => refuse(StatusCode::PAYLOAD_TOO_LARGE),
         StoreError::Lock(why) => refuse_with(StatusCode::FORBIDDEN, why.to_string()),
         StoreError::InvalidState(why) => refuse_with(StatusCode::CONFLICT, why),
+        StoreError::Key(store::KeyError::Unavailable(_) | store::KeyError::NotConfigured) => {
+            refuse_with(StatusCode::SERVICE_UNAVAILABLE, error.to_string())
+        }
+        StoreError::Key(_) | StoreError::UnmappedClass { .. } => bad_request(error.to_string()),
+        StoreError::NotUpgraded => refuse_with(StatusCode::NOT_IMPLEMENTED, error.to_string()),
         StoreError::QuotaExceeded => over_quota(),
         StoreError::InvalidRange => refuse(StatusCode::RANGE_NOT_SATISFIABLE),
         StoreError::IncompleteBody => refuse(client_gone()),

@@ -244,12 +244,18 @@ pub(crate) async fn restore(request: &Arc<SwiftRequest>) -> Answer {
         .prepare(&request.swift.store, &request.cx, Some(&container))
         .await?;
     let from = CopySource {
+        customer_key: None,
         bucket: bucket.clone(),
         key: key.clone(),
         version: selector,
         condition: condition.clone(),
     };
-    let to = CopyTarget { bucket, key, condition };
+    let to = CopyTarget {
+        bucket,
+        key,
+        condition,
+        storage: super::copy::storage_of(&head.object),
+    };
     let done = request
         .swift
         .store
@@ -257,7 +263,7 @@ pub(crate) async fn restore(request: &Arc<SwiftRequest>) -> Answer {
         .await;
     let put = done.map_err(from_store)?.put;
     let mut reply = Reply::new(StatusCode::CREATED);
-    reply.set("etag", etag_text(&head.object.etag));
+    reply.set("etag", etag_text(&put.etag));
     reply.set("last-modified", http_date(put.modified_ms));
     reply.set("x-object-version-id", version_text(put.seq, put.null));
     Ok(reply)
