@@ -17,12 +17,10 @@ fn code(method: Method, has_key: bool, query: &str, header: Option<(&'static str
 #[test]
 fn con_3_headers_that_change_the_meaning_are_refused() {
     for header in [
-        ("x-amz-server-side-encryption", "AES256"),
-        ("x-amz-server-side-encryption-customer-algorithm", "AES256"),
+        ("x-amz-server-side-encryption-other", "x"),
         ("x-amz-object-lock-days", "1"),
         ("x-amz-website-redirect-location", "/"),
         ("x-amz-request-payer", "requester"),
-        ("x-amz-storage-class", "GLACIER"),
         ("x-amz-if-match-size", "1"),
         ("x-amz-write-offset-bytes", "1"),
         ("x-amz-bucket-object-lock-enabled", "true"),
@@ -34,7 +32,6 @@ fn con_3_headers_that_change_the_meaning_are_refused() {
         );
     }
     for (header, expected) in [
-        (("x-amz-storage-class", "SHINY"), "InvalidStorageClass"),
         (("x-amz-acl", "shiny"), "InvalidArgument"),
         (("x-amz-acl", "public-read"), "AccessControlListNotSupported"),
         (("x-amz-grant-read", "id=x"), "AccessControlListNotSupported"),

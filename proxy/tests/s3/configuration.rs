@@ -214,15 +214,7 @@ async fn what_is_not_configured_is_answered_as_aws_does() {
 async fn con_3_setting_what_does_not_exist_is_refused() {
     let edge = Edge::with_bucket().await;
     Call::put("/bkt/k").body("x").send(&edge).await.ok();
-    for name in [
-        "policy",
-        "encryption",
-        "replication",
-        "website",
-        "logging",
-        "notification",
-        "abac",
-    ] {
+    for name in ["policy", "replication", "website", "logging", "notification", "abac"] {
         let reply = Call::put("/bkt")
             .query(name, "")
             .body("<X/>")
@@ -234,22 +226,19 @@ async fn con_3_setting_what_does_not_exist_is_refused() {
             reply.error()
         );
     }
-    let restore = Call::post("/bkt/k").query("restore", "").body("<RestoreRequest/>");
-    let refused = restore.send(&edge).await.is("501 NotImplemented");
-    assert_eq!(refused.element("Message"), "The requested resource is not implemented");
-    Call::get("/bkt/k")
+    let refused = Call::get("/bkt/k")
         .query("torrent", "")
         .send(&edge)
         .await
         .is("501 NotImplemented");
+    assert_eq!(refused.element("Message"), "The requested resource is not implemented");
     Call::delete("/bkt")
         .query("policyStatus", "")
         .send(&edge)
         .await
         .is("501 NotImplemented");
     for (name, value) in [
-        ("x-amz-server-side-encryption", "AES256"),
-        ("x-amz-storage-class", "GLACIER"),
+        ("x-amz-server-side-encryption", "aws:kms:dsse"),
         ("x-amz-object-lock-days", "1"),
     ] {
         Call::put("/bkt/new")

@@ -47,7 +47,7 @@ impl Form {
     }
 
     /// Adds a condition.
-    fn allowing(mut self, condition: &str) -> Self {
+    pub(crate) fn allowing(mut self, condition: &str) -> Self {
         self.conditions.push(condition.to_owned());
         self
     }

@@ -34,7 +34,9 @@ pub(crate) struct Setup {
 
 impl Edge {
     pub(crate) async fn start() -> Self {
-        Self::start_with(Setup::default()).await
+        let mut setup = Setup::default();
+        setup.options.customer_keys_without_tls = true;
+        Self::start_with(setup).await
     }
 
     pub(crate) async fn start_with(setup: Setup) -> Self {

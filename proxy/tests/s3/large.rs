@@ -8,7 +8,7 @@ const NAMES: [&str; 3] = ["static", "dynamic", "link"];
 const MD5: &str = "5eb63bbbe01eeed093cb22bb8f5acdc3";
 
 /// The container `docs` with all of them, and `safe` for copies.
-async fn with_large() -> Both {
+pub(crate) async fn with_large() -> Both {
     let both = Both::start().await;
     for container in ["docs", "segments", "safe"] {
         both.container(container, &[]).await;
@@ -28,7 +28,7 @@ async fn with_large() -> Both {
     both
 }
 
-fn copy(to: &str, from: &str) -> Call {
+pub(crate) fn copy(to: &str, from: &str) -> Call {
     Call::put(to).header("x-amz-copy-source", from)
 }
 

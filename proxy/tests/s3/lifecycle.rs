@@ -78,7 +78,7 @@ async fn bad_rules_get_aws_error_codes_and_leave_the_old_ones() {
         ),
         (
             action("Transition", "<Days>30</Days><StorageClass>GLACIER</StorageClass>"),
-            "501 NotImplemented",
+            "400 InvalidStorageClass",
         ),
     ] {
         assert_eq!(put_rules(&rules).send(&edge).await.error(), expected, "{rules:.300}");

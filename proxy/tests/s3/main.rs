@@ -2,10 +2,12 @@
 
 mod bodies;
 mod buckets;
+mod classes;
 mod conditions;
 mod configuration;
 mod copies;
 mod empty_options;
+mod encryption;
 mod expiry;
 mod forms;
 mod hostile;

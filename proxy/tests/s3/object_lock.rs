@@ -234,3 +234,13 @@ async fn lock_1_a_version_2_url_for_an_upload_does_not_change_locks() {
     let head = Call::head("/bkt/k").send(&edge).await.ok();
     assert_eq!([head.header(MODE), head.header(HOLD)], ["", "ON"]);
 }
+
+#[tokio::test]
+async fn a_lock_in_a_bucket_without_object_lock_is_refused_before_a_long_body() {
+    let edge = Edge::with_bucket().await;
+    let put = Call::put("/bkt/k").header("x-amz-object-lock-legal-hold", "ON");
+    let put = put
+        .header("content-length", "100000000")
+        .unsigned("expect", "100-continue");
+    put.send(&edge).await.is("400 InvalidRequest");
+}

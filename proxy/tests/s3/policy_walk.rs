@@ -15,6 +15,7 @@ const CORS: &str = "<CORSConfiguration><CORSRule><AllowedMethod>GET</AllowedMeth
 const LOCK: &str = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>";
 const HOLD: &str = "<LegalHold><Status>ON</Status></LegalHold>";
 const LIFECYCLE: &str = "<LifecycleConfiguration><Rule><Status>Enabled</Status><Expiration><Days>1</Days></Expiration></Rule></LifecycleConfiguration>";
+const ENCRYPTION: &str = "<ServerSideEncryptionConfiguration><Rule><BucketKeyEnabled>true</BucketKeyEnabled></Rule></ServerSideEncryptionConfiguration>";
 const BLOCK: &str =
     "<PublicAccessBlockConfiguration><BlockPublicAcls>true</BlockPublicAcls></PublicAccessBlockConfiguration>";
 
@@ -69,6 +70,9 @@ fn case(operation: &str, id: &str) -> Option<Call> {
         "get_bucket_policy" => bucket(Call::get, "policy"),
         "get_bucket_policy_status" => bucket(Call::get, "policyStatus"),
         "get_bucket_lifecycle_configuration" => bucket(Call::get, "lifecycle"),
+        "put_bucket_encryption" => Some(bucket(Call::put, "encryption")?.body(ENCRYPTION)),
+        "delete_bucket_encryption" => bucket(Call::delete, "encryption"),
+        "restore_object" => Some(object(Call::post, "restore")?.body("<RestoreRequest/>")),
         "get_bucket_encryption" => bucket(Call::get, "encryption"),
         "put_public_access_block" => Some(bucket(Call::put, "publicAccessBlock")?.body(BLOCK)),
         "get_public_access_block" => bucket(Call::get, "publicAccessBlock"),

@@ -51,6 +51,14 @@ const WORDS: &[&str] = &[
     "x-amz-object-lock-legal-hold: ON",
     "x-amz-object-lock-mode: COMPLIANCE + x-amz-object-lock-retain-until-date: 9999-01-01T00:00:00Z",
     "x-amz-security-token: main",
+    "x-amz-server-side-encryption: aws:kms + x-amz-server-side-encryption-aws-kms-key-id: key-1 + \
+     x-amz-server-side-encryption-context: e30= + x-amz-server-side-encryption-bucket-key-enabled: true",
+    "x-amz-server-side-encryption-customer-algorithm: AES256 + \
+     x-amz-server-side-encryption-customer-key: pO3upElrwuEXSoFwCfnZPdSsmt/xWeFa0N9KgDijwVs= + \
+     x-amz-server-side-encryption-customer-key-md5: DWygnHRtgiJ77HCm+1rvHw==",
+    "x-amz-copy-source: bkt/hidden + x-amz-copy-source-server-side-encryption-customer-algorithm: AES256 + \
+     x-amz-copy-source-server-side-encryption-customer-key: pO3upElrwuEXSoFwCfnZPdSsmt/xWeFa0N9KgDijwVs= + \
+     x-amz-copy-source-server-side-encryption-customer-key-md5: DWygnHRtgiJ77HCm+1rvHw==",
     "x-amz-storage-class: STANDARD",
     "x-amz-tagging: a=b",
     "x-delete-after: 1",
@@ -69,7 +77,7 @@ const HEADERS: &str = "bytes cache-control close connection content-disposition 
     x-amz-decoded-content-length x-amz-delete-if-match x-amz-delete-marker x-amz-expiration x-amz-expires \
     x-amz-fwd-status x-amz-id-2 x-amz-if-match-size x-amz-meta-a x-amz-mfa x-amz-mp-parts-count \
     x-amz-object-annotation x-amz-object-lock-mode x-amz-object-ownership x-amz-outpost-id x-amz-rename-source \
-    x-amz-request-id x-amz-request-payer x-amz-request-route x-amz-sdk-checksum-algorithm \
+    x-amz-request-id x-amz-request-payer x-amz-request-route x-amz-restore x-amz-sdk-checksum-algorithm \
     x-amz-server-side-encryption x-amz-signature x-amz-signedheaders x-amz-tagging-count x-amz-trailer \
     x-amz-version-id x-amz-website-redirect-location x-amz-write-offset-bytes x-forwarded-proto x-id x-ignore-a \
     x-robots-tag accept chunked identity accept-encoding user-agent x-amz-optional-object-attributes x-amz-trailer-signature";
@@ -128,6 +136,7 @@ fn words(version: &str, upload: &str) -> Vec<Word> {
 async fn filled(sigv2: bool) -> Filled {
     let options = S3Options {
         sigv2,
+        customer_keys_without_tls: true,
         ..S3Options::default()
     };
     let edge = Edge::start_with(Setup {

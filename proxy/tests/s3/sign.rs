@@ -120,7 +120,7 @@ fn canonical(call: &Call, query: &[(String, String)], headers: &[(String, String
         .iter()
         .map(|(name, value)| format!("{}={}", encode(name, false), encode(value, false)))
         .collect();
-    pairs.sort();
+    pairs.sort_by(|a, b| a.split('=').cmp(b.split('=')));
     let lines: String = headers
         .iter()
         .map(|(name, value)| format!("{name}:{}\n", value.trim()))

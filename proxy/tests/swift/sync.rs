@@ -745,3 +745,25 @@ async fn a_container_that_ends_leaves_nothing_behind() {
     let left = store.list_records(&cx(), "swift-sync", None, 10).await.expect("asked");
     assert!(left.0.is_empty());
 }
+
+#[tokio::test]
+async fn an_object_without_its_key_does_not_hold_up_the_others() {
+    let pair = Pair::new().await;
+    let kms = |id: &str| {
+        store::Encrypt::Managed(store::EncryptionMethod::Kms {
+            key_id: Some(id.into()),
+            context: None,
+        })
+    };
+    let customer = store::Encrypt::Customer(store::SecretKey::random(&clock::SystemDice));
+    for (name, encrypt) in [("a", customer), ("b", kms("write-only")), ("c", kms("key-1"))] {
+        let (store, cx) = (&pair.a.cluster.store, pair.a.cluster.request());
+        let (bucket, mut put) = (store.bucket(&cx, "c").await.unwrap(), store::PutObject::plain());
+        (put.storage.encrypt, put.storage.hides_md5) = (Some(encrypt), true);
+        let body = Box::pin(futures::stream::iter([Ok("plain".into())]));
+        store.put_object(&cx, &bucket, name.into(), put, body).await.unwrap();
+    }
+    pair.settle().await;
+    assert_eq!(names(&pair.b, "c").await, ["c"]);
+    assert_eq!(get("/c/c").send(&pair.b).await.text(), "plain");
+}

@@ -21,6 +21,8 @@ const USERS: [(&str, &str); 6] = [
     ("iam root", ""),
     ("iam alt root", ""),
 ];
+/// The suite's default `kms_keyid` and `kms_keyid2`.
+const KMS_KEYS: [&str; 2] = ["testkey-1", "testkey-2"];
 
 /// A running cluster; stopped when dropped.
 pub struct Cluster {
@@ -45,6 +47,7 @@ impl Cluster {
         ])
         .arg(data);
         up.env("HALO_PROXY__SIGV2", "true");
+        up.env("HALO_ENCRYPTION__CUSTOMER_KEYS_WITHOUT_TLS", "true");
         // Shorter than `lc_debug_interval`, because the suite allows no time after AWS's rounding up to midnight.
         up.env("HALO_PROXY__LIFECYCLE_DAY_S", "13");
         let told: Value = serde_json::from_str(&output(&mut up)?).context("what `halo up` printed")?;
@@ -75,10 +78,23 @@ impl Cluster {
         serde_json::from_str(&output(&mut command)?).with_context(|| words.join(" "))
     }
 
-    /// Makes a project with a key for each user of the suite, and writes its configuration.
-    pub fn configuration(&self) -> anyhow::Result<String> {
+    /// Maps two classes beside STANDARD, and returns their names.
+    pub fn map_classes(&self) -> anyhow::Result<&'static str> {
+        self.admin(&["policy", "create", "pair", "--copies", "2"])?;
+        self.admin(&["policy", "create", "ec-2-1", "--data-fragments", "2", "--parity", "1"])?;
+        for (class, policy) in [("STANDARD_IA", "pair"), ("GLACIER", "ec-2-1")] {
+            self.admin(&["class", "set", class, "--policy", policy, "--min-size", "0"])?;
+        }
+        Ok("STANDARD_IA, GLACIER")
+    }
+
+    /// Makes the KMS keys and a project with a key for each user of the suite, and writes its configuration.
+    pub fn configuration(&self, classes: &str) -> anyhow::Result<String> {
+        for name in KMS_KEYS {
+            self.admin(&["keys", "create", name])?;
+        }
         let mut text = format!(
-            "[DEFAULT]\nhost = 127.0.0.1\nport = {}\nis_secure = False\nssl_verify = False\n\n[fixtures]\nbucket prefix = ht-{{random}}-\niam name prefix = ht-\niam path prefix = /ht/\n",
+            "[DEFAULT]\nhost = 127.0.0.1\nport = {}\nis_secure = False\nssl_verify = False\nstorage_classes = {classes}\n\n[fixtures]\nbucket prefix = ht-{{random}}-\niam name prefix = ht-\niam path prefix = /ht/\n",
             self.port
         );
         for (section, more) in USERS {

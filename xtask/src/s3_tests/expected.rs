@@ -11,6 +11,8 @@ use std::path::Path;
 
 use anyhow::{Context, bail};
 
+/// The group of tests that exist only with `--classes`.
+const SECOND_RUN: &str = "second run";
 /// What a test's name says about its subject, looked at in this order.
 const GROUPS: [(&str, &[&str]); 25] = [
     ("s3select", &["test_s3select"]),
@@ -18,7 +20,7 @@ const GROUPS: [(&str, &[&str]); 25] = [
     ("object lock", &["object_lock"]),
     ("restore, cloud tiers", &["restore", "cloud"]),
     ("lifecycle", &["lifecycle"]),
-    ("encryption", &["sse_", "encrypt", "_enc_", "noenc", "kms"]),
+    ("encryption", &["sse_", "encrypt", "_enc_", "_enc[", "noenc", "kms"]),
     ("checksums", &["checksum", "cksum"]),
     ("object attributes", &["object_attributes"]),
     (
@@ -181,8 +183,11 @@ impl Verdict {
         }
         if !some {
             let ran: BTreeSet<&String> = outcomes.iter().map(|outcome| &outcome.test).collect();
-            let missing = expected.0.keys().filter(|test| !ran.contains(test));
-            complaints.extend(missing.map(|test| format!("is listed, but did not run: {test}")));
+            let missing = expected
+                .0
+                .iter()
+                .filter(|(test, group)| !ran.contains(test) && *group != SECOND_RUN);
+            complaints.extend(missing.map(|(test, _)| format!("is listed, but did not run: {test}")));
         }
         let mut table = String::from("| group | tests | passed | failed | skipped |\n|---|---|---|---|---|\n");
         for (group, count) in &groups {

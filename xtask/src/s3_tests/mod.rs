@@ -41,8 +41,11 @@ pub struct S3TestsArgs {
     #[arg(long, default_value_t = 300)]
     timeout: u64,
     /// Only tests whose name fits this expression (pytest -k); nothing is compared with the list of the others.
-    #[arg(short, long)]
+    #[arg(short, long, default_value_if("classes", "true", "transition"))]
     keyword: Option<String>,
+    /// The second run: maps three storage classes and, without --keyword, runs the transition tests.
+    #[arg(long)]
+    classes: bool,
     /// Folder for logs and outcomes; a temporary one otherwise.
     #[arg(long)]
     out: Option<PathBuf>,
@@ -68,7 +71,8 @@ pub fn run(args: &S3TestsArgs) -> anyhow::Result<()> {
     let out = out.canonicalize()?;
     let python = python(&checkout)?;
     let cluster = Cluster::start(&halo, &temporary.path().join("data"))?;
-    std::fs::write(out.join("s3tests.conf"), cluster.configuration()?)?;
+    let classes = if args.classes { cluster.map_classes()? } else { "" };
+    std::fs::write(out.join("s3tests.conf"), cluster.configuration(classes)?)?;
     let outcomes = out.join("outcomes.tsv");
     if outcomes.exists() {
         std::fs::remove_file(&outcomes)?;

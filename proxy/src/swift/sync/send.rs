@@ -1,7 +1,7 @@
 //! One change on its way: what the key is now, sent to the other container under the time of its write.
 
 use http::{HeaderMap, Method, StatusCode};
-use store::{Bucket, Change, Class, ObjectReader, RequestContext, StoreError, VersionSelector};
+use store::{Bucket, Change, Class, KeyError, ObjectReader, RequestContext, StoreError, VersionSelector};
 
 use super::KEY;
 use super::realms::{Destination, Realms, Signed};
@@ -38,6 +38,9 @@ pub(super) enum Failure {
     /// This one failed by itself.
     #[error("{0}")]
     This(String),
+    /// This one can never be sent, and leaves the queue.
+    #[error("{0}")]
+    Never(String),
 }
 
 /// A container on its way to another.
@@ -71,11 +74,18 @@ impl Errand {
         }
     }
 
-    async fn put(&self, path: &str, reader: ObjectReader) -> Result<Sent, Failure> {
-        let row = &reader.head.object;
-        if self.is_there(path, row.modified_ms).await? {
+    async fn put(&self, path: &str, mut reader: ObjectReader) -> Result<Sent, Failure> {
+        if self.is_there(path, reader.head.object.modified_ms).await? {
             return Ok(Sent::Nothing);
         }
+        reader.load_key(None).await.map_err(|error| match error {
+            StoreError::Key(KeyError::CustomerKeyMissing) => {
+                Failure::Never(format!("{path} is skipped: it has a customer-provided key (SSE-C)"))
+            }
+            StoreError::Key(why) => Failure::This(why.to_string()),
+            other => ours(&other),
+        })?;
+        let row = &reader.head.object;
         let size = row.size;
         let mut headers = HeaderMap::new();
         describe(row, false, &mut headers);
@@ -83,8 +93,8 @@ impl Errand {
         for name in NOT_SENT {
             headers.remove(name);
         }
-        // The tag of an object of parts is not the digest of its bytes.
-        if row.etag.parts == 0 {
+        // The tag of an object of parts, or with SSE-KMS, is not the digest of its bytes.
+        if row.etag.parts == 0 && !row.extensions.encryption().is_some_and(|its| its.hides_md5) {
             put(&mut headers, "etag", etag_text(&row.etag));
         }
         put(&mut headers, "content-length", size.to_string());

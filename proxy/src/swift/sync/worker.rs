@@ -283,7 +283,8 @@ impl<'a> Work<'a> {
                     count(sent);
                     done.push(seq);
                 }
-                Err(Failure::This(why)) => {
+                Err(failure @ (Failure::This(_) | Failure::Never(_))) => {
+                    let why = failure.to_string();
                     metrics::counter!("halo_container_sync_failures_total").increment(1);
                     tracing::warn!(
                         bucket = self.synced.bucket,
@@ -291,7 +292,10 @@ impl<'a> Work<'a> {
                         "container sync: one object was not sent"
                     );
                     self.synced.problem = Some(why);
-                    *stuck = Some(seq.0);
+                    match failure {
+                        Failure::Never(_) => done.push(seq),
+                        _ => *stuck = Some(seq.0),
+                    }
                 }
                 Err(Failure::Everything(why)) => {
                     failed = Some(why);
