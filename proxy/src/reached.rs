@@ -21,7 +21,10 @@ pub(crate) fn scheme(extensions: &Extensions, headers: &HeaderMap) -> &'static s
 
 /// Whether the client uses TLS. Here only a trusted reverse proxy's word counts.
 pub(crate) fn over_tls(extensions: &Extensions) -> bool {
-    scheme(extensions, &HeaderMap::new()) == "https"
+    match extensions.get::<Forwarded>().and_then(|said| said.scheme) {
+        Some(scheme) => scheme == "https",
+        None => extensions.get::<ConnectionInfo>().is_some_and(|info| info.tls),
+    }
 }
 
 /// The scheme, host and port of the client's URL.
