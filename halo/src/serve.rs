@@ -195,7 +195,11 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
     let operator = Arc::new(WireOperator::new(client, storage.as_ref().map(StorageNode::node)));
     let waiting = Arc::new(Waiting::new(planes.clone(), operator.clone()));
     beside.spawn(waiting.clone().run());
-    let store = parts::store_over(&config, cluster, planes.clone(), &clock_and_dice);
+    let kms = parts::kms(&config, cluster, &clock_and_dice)?;
+    let store = parts::store_over(&config, cluster, planes.clone(), kms.clone(), &clock_and_dice);
+    if let Some(kms) = kms {
+        beside.spawn(kms.watch(store.clone(), parts::process_name(&config)));
+    }
     let at_rest = files::at_rest_key(&config.cluster)?;
     let identity = Arc::new(parts::identity(&config, store.clone(), &at_rest, &clock_and_dice)?);
     let directory = identity.directory();
@@ -390,7 +394,14 @@ impl Edges {
         };
         let mut edges = Self::of(foundation, Role::Proxy);
         let budget = MemoryBudget::here(config);
-        let edge = parts::edge(section, budget, store.clone(), identity.directory(), clock_and_dice);
+        let edge = parts::edge(
+            config,
+            section,
+            budget,
+            store.clone(),
+            identity.directory(),
+            clock_and_dice,
+        );
         for address in &section.listen {
             let server = edges.bind(*address, HeaderCase::Aws).await?;
             edges

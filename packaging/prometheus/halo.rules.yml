@@ -165,3 +165,30 @@ groups:
         annotations:
           summary: The audit log at {{ $labels.instance }} cannot be written or is dropping lines
           description: Free space on its disk or fix its folder's permissions; the process's log has the error. See docs/audit.md#when-the-log-cannot-be-written
+
+      - alert: HaloKeyFileWrong
+        expr: halo_encryption_key_file_wrong == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: The proxy at {{ $labels.instance }} lacks the cluster's root keys
+          description: Copy the key file from another proxy or the key backup. See docs/encryption.md#restore-the-key-file
+
+      - alert: HaloKeysNotBackedUp
+        expr: max by (job) (halo_encryption_key_backup_missing) == 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: Objects are encrypted with a root key that has no backup
+          description: Run halo admin keys backup. See docs/encryption.md#back-up-the-key-file
+
+      - alert: HaloKeyRequestsFail
+        expr: increase(halo_encryption_key_failures_total[10m]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Requests at {{ $labels.instance }} fail because an encryption key is unavailable
+          description: Check halo admin status, Vault and the proxy's token. See docs/encryption.md#vault

@@ -37,7 +37,7 @@ SMALL = (
 
 
 def main() -> int:
-    runner = Runner("acceptance", __doc__, (*SMALL, "node_loss_all_roles", "released_vms", "many_keys", "slow_senders", "reverse_proxies", "proxy_signatures"), SMALL)
+    runner = Runner("acceptance", __doc__, (*SMALL, "node_loss_all_roles", "released_vms", "encryption_keys", "many_keys", "slow_senders", "reverse_proxies", "proxy_signatures"), SMALL)
     options = runner.options()
     with runner.folder(options) as folder:
         return runner.run(options, folder, lambda name, own: module(name)(OwnClusters(options, own)))

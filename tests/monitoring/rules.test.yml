@@ -85,6 +85,22 @@ tests:
           - { labels: '{alertname="HaloLifecycleStopped"}', value: 1 }
           - { labels: '{alertname="HaloLifecycleBehind"}', value: 1 }
 
+  - interval: 1m
+    input_series:
+      - { series: 'halo_encryption_key_file_wrong{job="halo", instance="a"}', values: "1x60" }
+      - { series: 'halo_encryption_key_file_wrong{job="halo", instance="b"}', values: "0x60" }
+      - { series: 'halo_encryption_key_backup_missing{job="halo", instance="a"}', values: "1x60" }
+      - { series: 'halo_encryption_key_backup_missing{job="halo", instance="b"}', values: "1x60" }
+      - { series: 'halo_encryption_key_failures_total{job="halo", instance="a"}', values: "0+1x60" }
+      - { series: 'halo_encryption_key_failures_total{job="halo", instance="b"}', values: "3x60" }
+    promql_expr_test:
+      - eval_time: 1h
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="HaloKeyFileWrong"}', value: 1 }
+          - { labels: '{alertname="HaloKeysNotBackedUp"}', value: 1 }
+          - { labels: '{alertname="HaloKeyRequestsFail"}', value: 1 }
+
   # A cluster that is well, and others' processes that are not: no alert, not even one that waits.
   - interval: 1m
     input_series:

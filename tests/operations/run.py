@@ -5,6 +5,7 @@
 
   guide                       docs/operations.md
   restic, rclone, pgbackrest  docs/backups.md
+  vault                       the policy in docs/encryption.md, with pgBackRest
   from_minio                  docs/from-minio.md
   barman, cold_storage, opentofu   no page: encryption and storage classes with those clients
 
@@ -23,7 +24,7 @@ sys.path.append(str(Path(__file__).resolve().parents[1]))
 from kit import page, runner  # noqa: E402
 
 ROOT = Path(__file__).resolve().parents[2]
-CASES = ("guide", "restic", "rclone", "pgbackrest", "from_minio", "barman", "cold_storage", "opentofu")
+CASES = ("guide", "restic", "rclone", "pgbackrest", "from_minio", "vault", "barman", "cold_storage", "opentofu")
 
 
 def stop_all(folder, environment):

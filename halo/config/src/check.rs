@@ -86,6 +86,9 @@ pub fn all(config: &Config) -> Vec<Fault> {
     let swift = config.proxy.as_ref().and_then(|proxy| proxy.swift.as_ref());
     let authorities = swift.and_then(|swift| swift.container_sync.ca_file.as_ref());
     found.files(authorities, || Ok(()));
+    if let Err(error) = config.check_key_file() {
+        found.add(Consequence::Drawback, error.to_string());
+    }
     found.0
 }
 
@@ -114,6 +117,9 @@ impl Faults {
             found.files(named, || directories::checked(section));
         }
         found.swift(config);
+        if let Some(vault) = config.vault() {
+            found.files(&vault.ca_file, || vault.client().map(drop));
+        }
         found
     }
 

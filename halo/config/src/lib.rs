@@ -13,6 +13,7 @@
 //! [metrics]   # health and metrics once more, for other machines
 //! [http]      # every client port: trusted proxies, the wait at a stop
 //! [audit]     # the audit log
+//! [encryption] # with role "proxy": root keys, Vault
 //! [log]
 //! ```
 //! A section says what a process is made of: addresses, disks, files. How a component works is set by the component's own
@@ -33,6 +34,7 @@ pub mod certificates;
 pub mod check;
 pub mod container_sync;
 pub mod directories;
+pub mod encryption;
 mod file_path;
 pub mod files;
 mod given;
@@ -121,6 +123,8 @@ pub struct Config {
     pub http: Option<HttpSection>,
     /// The audit log; it is on without this section too.
     pub audit: Option<AuditSection>,
+    /// Keys for server-side encryption.
+    pub encryption: Option<encryption::EncryptionSection>,
     /// Logging.
     #[serde(default)]
     pub log: LogSettings,

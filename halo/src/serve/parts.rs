@@ -8,13 +8,15 @@ use std::time::Duration;
 use anyhow::Context;
 use client::{ClientConfig, ClusterClient, RecordError};
 use halo_config::directories::directories;
+use halo_config::encryption::VaultSection;
 use halo_config::files::{cluster_secret, devices, v1_users};
 use halo_config::{
-    ClusterSection, Config, MemoryBudget, ProxySection, StorageSection, SwiftSection, container_sync, listening,
+    ClusterSection, Config, MemoryBudget, ProxySection, Role, StorageSection, SwiftSection, container_sync, listening,
 };
 use http_server::AdmissionOptions;
 use identity::{Directory, Identity, IdentityOptions};
 use ids::{ClusterId, NodeId, PolicyId};
+use kms::Kms;
 use node::NodeConfig;
 use node::shard::VOTERS_WANTED;
 use proxy::rules::quota::project_quotas;
@@ -141,8 +143,40 @@ pub(super) fn remote_client(
     ))
 }
 
+/// The keys of a proxy; other processes need none.
+pub(super) fn kms(
+    config: &Config,
+    cluster: ClusterId,
+    clock_and_dice: &ClockAndDice,
+) -> anyhow::Result<Option<Arc<Kms>>> {
+    if !config.has(Role::Proxy) {
+        return Ok(None);
+    }
+    if let Err(error) = config.check_key_file() {
+        tracing::warn!("{error}");
+    }
+    let vault = config.vault().map(VaultSection::client).transpose()?;
+    let ClockAndDice { clock, dice } = clock_and_dice.clone();
+    Ok(Some(Arc::new(Kms::new(cluster, config.key_file(), vault, clock, dice))))
+}
+
+/// Tells this process from the cluster's others.
+pub(super) fn process_name(config: &Config) -> String {
+    let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    match &config.storage {
+        Some(storage) => format!("node {}", storage.node),
+        None => format!("{host} (admin port {})", config.admin.listen.port()),
+    }
+}
+
 /// The store, its memory divided among writing, laggards, reading and documents (MEM-1).
-pub(super) fn store_over(config: &Config, cluster: ClusterId, planes: Planes, clock_and_dice: &ClockAndDice) -> Store {
+pub(super) fn store_over(
+    config: &Config,
+    cluster: ClusterId,
+    planes: Planes,
+    kms: Option<Arc<Kms>>,
+    clock_and_dice: &ClockAndDice,
+) -> Store {
     let ninth = usize::try_from(MemoryBudget::here(config).proxy_bytes / 9).unwrap_or(usize::MAX / 9);
     let swift = config.proxy.as_ref().and_then(|proxy| proxy.swift.as_ref());
     let policy = swift.map_or_else(
@@ -153,6 +187,7 @@ pub(super) fn store_over(config: &Config, cluster: ClusterId, planes: Planes, cl
     let options = StoreOptions {
         lifecycle_day_ms: day_s.map_or(store::DAY_MS, |seconds| u64::from(seconds.get()) * 1000),
         project_quotas: Some(project_quotas(&policy)),
+        keys: kms.map(|kms| kms as _),
         write_pool_bytes: 4 * ninth,
         laggard_pool_bytes: ninth,
         read_pool_bytes: 3 * ninth,
@@ -168,6 +203,7 @@ pub(super) fn store_over(config: &Config, cluster: ClusterId, planes: Planes, cl
 }
 
 pub(super) fn edge(
+    config: &Config,
     section: &ProxySection,
     budget: MemoryBudget,
     store: Store,
@@ -179,6 +215,10 @@ pub(super) fn edge(
             bytes_max: budget.proxy_bytes,
             ..AdmissionOptions::default()
         },
+        customer_keys_without_tls: config
+            .encryption
+            .as_ref()
+            .is_some_and(|section| section.customer_keys_without_tls),
         ..section.s3.clone()
     };
     S3Edge::new(

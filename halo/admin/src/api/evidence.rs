@@ -9,16 +9,38 @@ use node::health::{self, Answers, LifecycleLine};
 use node::shard::{RESTORED_KEY, RESTORED_TABLE};
 use store::LifecycleBacklog;
 
-use super::AdminParts;
 use super::handlers::context;
+use super::model::FullStatus;
+use super::{AdminParts, encryption};
 
 /// How long the system shard may take to say something.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
 /// Shorter, so that the backlog of the available shards still arrives in time.
 const BACKLOG_QUERY_MAX: Duration = Duration::from_secs(2);
 
+/// The nodes' health, with what only proxies know.
+pub(super) async fn status(parts: &AdminParts) -> FullStatus {
+    let keys = tokio::time::timeout(ANSWER_MAX, encryption::problems(parts));
+    let ((answers, lifecycle_moves), keys) = tokio::join!(answers_and_moves(parts), keys);
+    let mut status = health::status(&answers);
+    status
+        .problems
+        .extend(keys.ok().and_then(Result::ok).unwrap_or_default());
+    // The one problem that needs no action stays last.
+    status.problems.sort_by_key(|problem| problem.kind == "not_compared");
+    status.healthy = status.problems.is_empty();
+    FullStatus {
+        status,
+        lifecycle_moves,
+    }
+}
+
 /// All answers.
 pub(super) async fn gather(parts: &AdminParts) -> Answers {
+    answers_and_moves(parts).await.0
+}
+
+async fn answers_and_moves(parts: &AdminParts) -> (Answers, Option<u64>) {
     let operator = &parts.operator;
     let (answers, directories, restored_ms, backlog) = tokio::join!(
         health::ask(
@@ -32,14 +54,17 @@ pub(super) async fn gather(parts: &AdminParts) -> Answers {
         restored_ms(operator.cluster()),
         backlog(parts),
     );
-    Answers {
+    let complete = backlog.as_ref().filter(|backlog| backlog.error.is_none());
+    let moves = complete.map(|backlog| backlog.moves.values().sum());
+    let answers = Answers {
         cluster: parts.cluster.to_string(),
         directories,
         restored: restored_ms.map(terminal::date),
         lifecycle: backlog.as_ref().and_then(lifecycle_line),
         clock_jump: backlog.and_then(|backlog| backlog.stopped_at_ms).map(terminal::date),
         ..answers
-    }
+    };
+    (answers, moves)
 }
 
 /// When the backup was taken that an operator has yet to accept.

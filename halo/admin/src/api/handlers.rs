@@ -8,14 +8,13 @@ use axum::extract::{Path, State};
 use http::StatusCode;
 use ids::{BucketId, DeviceId, ShardId};
 use metadata::query::{Found, Query};
-use node::health;
 use store::{
     Bucket, BucketInfo, BucketState, CopyState, LocateDepth, Located, RequestContext, RequestId, Seq, VersionSelector,
 };
 
 use super::model::{
-    BucketLine, Buckets, ChunkLine, CopyLine, DoneLine, IssuedKeyLine, KeyLine, Keys, NewKey, NewProject, Place,
-    ProjectLine, Projects, Status, StreamLine, Where,
+    BucketLine, Buckets, ChunkLine, CopyLine, DoneLine, FullStatus, IssuedKeyLine, KeyLine, Keys, NewKey, NewProject,
+    Place, ProjectLine, Projects, StreamLine, Where,
 };
 use super::refusal::{ApiError, Document};
 use super::{AdminParts, evidence};
@@ -30,8 +29,8 @@ const WHERE_CHUNKS_MAX: usize = 1024;
 pub(super) type Parts = State<Arc<AdminParts>>;
 pub(super) type Answer<T> = Result<Json<T>, ApiError>;
 
-pub(super) async fn status(State(parts): Parts) -> Json<Status> {
-    Json(health::status(&evidence::gather(&parts).await))
+pub(super) async fn status(State(parts): Parts) -> Json<FullStatus> {
+    Json(evidence::status(&parts).await)
 }
 
 pub(super) async fn projects(State(parts): Parts) -> Answer<Projects> {
@@ -109,29 +108,39 @@ pub(super) async fn buckets(State(parts): Parts) -> Answer<Buckets> {
     let mut lines = Vec::new();
     let mut after: Option<BucketId> = None;
     loop {
-        let query = Query::AllBuckets {
-            after,
-            limit: BUCKET_PAGE,
-        };
-        let answer = parts.planes.metadata.query(ShardId::SYSTEM, query, ACTION_MAX).await;
-        let (infos, more) = match answer
-            .map_err(store::StoreError::from)?
-            .map_err(store::StoreError::from)?
-        {
-            Found::Buckets { buckets, more } => (buckets, more),
-            _ => {
-                return Err(ApiError::new(
-                    StatusCode::INTERNAL_SERVER_ERROR,
-                    "unexpected response type",
-                ));
-            }
-        };
-        after = infos.last().map(|info| info.id);
+        let (infos, next) = bucket_page(&parts, after).await?;
+        after = next;
         lines.extend(futures::future::join_all(infos.into_iter().map(|info| bucket_line(&parts, info))).await);
-        if !more || after.is_none() {
+        if after.is_none() {
             return Ok(Json(Buckets { buckets: lines }));
         }
     }
+}
+
+/// Some of all buckets, and the position of the next page.
+pub(super) async fn bucket_page(
+    parts: &AdminParts,
+    after: Option<BucketId>,
+) -> Result<(Vec<BucketInfo>, Option<BucketId>), ApiError> {
+    let query = Query::AllBuckets {
+        after,
+        limit: BUCKET_PAGE,
+    };
+    let answer = parts.planes.metadata.query(ShardId::SYSTEM, query, ACTION_MAX).await;
+    let (infos, more) = match answer
+        .map_err(store::StoreError::from)?
+        .map_err(store::StoreError::from)?
+    {
+        Found::Buckets { buckets, more } => (buckets, more),
+        _ => {
+            return Err(ApiError::new(
+                StatusCode::INTERNAL_SERVER_ERROR,
+                "unexpected response type",
+            ));
+        }
+    };
+    let next = infos.last().filter(|_| more).map(|info| info.id);
+    Ok((infos, next))
 }
 
 async fn bucket_line(parts: &AdminParts, info: BucketInfo) -> BucketLine {

@@ -38,7 +38,7 @@ pub struct DryRunPage {
     pub next: Option<Cursor>,
 }
 
-/// Something that a rule would expire.
+/// Something that a rule would expire or move.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ExpiredLine {
     /// The key, with bytes that are not UTF-8 replaced.
@@ -51,6 +51,8 @@ pub struct ExpiredLine {
     pub size: u64,
     /// The id of the rule.
     pub rule: String,
+    /// The storage class that it would move to; null if it would be deleted.
+    pub moves_to: Option<String>,
 }
 
 /// `POST /v1/clock/accept`
@@ -89,6 +91,7 @@ fn line(expired: Expired) -> ExpiredLine {
         version,
         size: expired.size,
         rule: expired.rule,
+        moves_to: expired.moves_to.map(|tier| tier.class.name().to_owned()),
     }
 }
 
@@ -139,6 +142,7 @@ mod tests {
                 null,
                 size: 1,
                 rule: "r".to_owned(),
+                moves_to: None,
             };
             assert_eq!(line(expired).version, version);
         }

@@ -12,6 +12,8 @@
 mod auditing;
 mod authorize;
 mod certificates;
+pub mod classes;
+pub mod encryption;
 mod evidence;
 mod handlers;
 mod health;

@@ -313,3 +313,13 @@ pub struct LostObject {
     /// The upload id; unset for an object.
     pub upload: Option<String>,
 }
+
+/// `GET /v1/status`
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct FullStatus {
+    /// Nodes, devices, shards and problems.
+    #[serde(flatten)]
+    pub status: Status,
+    /// Versions that wait to move to another storage class. Null when a shard could not be asked.
+    pub lifecycle_moves: Option<u64>,
+}

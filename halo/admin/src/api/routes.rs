@@ -12,8 +12,8 @@ use identity::policy::Action;
 use super::authorize::{Guard, authorize};
 use super::refusal::ApiError;
 use super::{
-    AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, certificates, handlers, health, hosts, identity_admin, lifecycle,
-    nodes, policies, quota, recovery, repairs, rings, stopping, upgrade, uploads,
+    AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, certificates, classes, encryption, handlers, health, hosts,
+    identity_admin, lifecycle, nodes, policies, quota, recovery, repairs, rings, stopping, upgrade, uploads,
 };
 
 /// One endpoint, for the test that walks them.
@@ -65,6 +65,15 @@ routes! {
     get "/v1/quota" ClusterRead => quota::show; // of `?bucket=NAME` or `?project=ID`
     post "/v1/quota" ClusterWrite => quota::set;
     post "/v1/lifecycle/dry-run" ClusterWrite => lifecycle::dry_run; // one page; it names objects, so it is not for readers
+    get "/v1/classes" ClusterRead => classes::list; // with the usage of all buckets, or of `?bucket=NAME`
+    post "/v1/classes/{class}" ClusterWrite => classes::set;
+    delete "/v1/classes/{class}" ClusterWrite => classes::remove;
+    get "/v1/encryption/keys" ClusterRead => encryption::list;
+    post "/v1/encryption/keys" ClusterWrite => encryption::create;
+    post "/v1/encryption/keys/rotate" ClusterWrite => encryption::rotate;
+    post "/v1/encryption/roots/rotate" ClusterWrite => encryption::rotate_root;
+    post "/v1/encryption/roots/backed-up" ClusterWrite => encryption::note_backup;
+    post "/v1/encryption/roots/forget" ClusterWrite => encryption::forget;
     post "/v1/clock/accept" ClusterWrite => lifecycle::accept_clock;
     post "/v1/upgrade/finish" ClusterWrite => upgrade::finish;
     post "/v1/objects/where" ClusterRead => handlers::locate; // every copy of every chunk

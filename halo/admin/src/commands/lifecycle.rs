@@ -14,7 +14,7 @@ const NO_RULES: &str = "the bucket has no lifecycle rules";
 
 #[derive(Subcommand, Debug)]
 pub(super) enum LifecycleAction {
-    /// List what a bucket's rules would expire, and by which rule. Deletes nothing.
+    /// List what a bucket's rules would expire or move, and by which rule. Changes nothing.
     #[command(after_help = "Example:\n  halo admin lifecycle dry-run backups --in-days 30")]
     DryRun {
         /// Bucket name.
@@ -40,13 +40,14 @@ pub(super) async fn run(client: &AdminClient, action: LifecycleAction, shown: &S
         in_days,
         after: None,
     };
-    let mut listed = 0;
+    let (mut listed, mut moves) = (0, 0);
     loop {
         let page: DryRunPage = client.post("/v1/lifecycle/dry-run", &call).await?;
+        moves += page.expired.iter().filter(|line| line.moves_to.is_some()).count();
         let output = if shown.json {
             as_json(&page, listed)?
         } else {
-            as_text(&page, listed)
+            as_text(&page, listed, moves)
         };
         match std::io::stdout().write_all(output.as_bytes()) {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(()),
@@ -80,19 +81,30 @@ fn as_json(page: &DryRunPage, listed: usize) -> serde_json::Result<String> {
     Ok(output)
 }
 
-fn as_text(page: &DryRunPage, listed: usize) -> String {
+/// `moves` includes those of this page.
+fn as_text(page: &DryRunPage, listed: usize, moves: usize) -> String {
     let mut output = String::new();
     if listed == 0 && !page.expired.is_empty() {
-        output += "key\tkind\tversion\tsize\trule\n";
+        output += "key\tkind\tversion\tsize\trule\taction\n";
     }
     for line in &page.expired {
         let (key, rule) = (printable(line.key.as_bytes()), printable(line.rule.as_bytes()));
-        output += &format!("{key}\t{}\t{}\t{}\t{rule}\n", line.kind, line.version, line.size);
+        let action = line
+            .moves_to
+            .as_ref()
+            .map_or("expire".to_owned(), |class| format!("move to {class}"));
+        output += &format!(
+            "{key}\t{}\t{}\t{}\t{rule}\t{action}\n",
+            line.kind, line.version, line.size
+        );
     }
     if !page.has_rules {
         output += &format!("{NO_RULES}\n");
     } else if page.next.is_none() {
-        output += &format!("{} would expire; nothing was deleted\n", listed + page.expired.len());
+        output += &format!(
+            "{} would expire, {moves} would move; nothing was changed\n",
+            listed + page.expired.len() - moves
+        );
     }
     output
 }
@@ -110,6 +122,7 @@ mod tests {
             kind: "current".into(),
             version: "null".into(),
             size: 1,
+            moves_to: None,
             rule: "b\u{1b}[2J".into(),
         };
         DryRunPage {
@@ -130,6 +143,6 @@ mod tests {
 
     #[test]
     fn keys_and_rule_ids_cannot_control_the_terminal() {
-        assert!(!as_text(&page(1, false), 0).contains('\u{1b}'));
+        assert!(!as_text(&page(1, false), 0, 0).contains('\u{1b}'));
     }
 }

@@ -5,7 +5,9 @@
 
 mod audit_search;
 mod check;
+mod class;
 mod hosts;
+mod keys;
 mod lifecycle;
 mod membership;
 mod policy;
@@ -27,7 +29,8 @@ use serde::Serialize;
 
 use crate::api::lifecycle::AcceptClock;
 use crate::api::model::{
-    Buckets, DoneLine, IssuedKeyLine, Keys, NewKey, NewProject, Place, ProjectLine, Projects, Status, Uploads, Where,
+    Buckets, DoneLine, FullStatus, IssuedKeyLine, Keys, NewKey, NewProject, Place, ProjectLine, Projects, Uploads,
+    Where,
 };
 use crate::api::ring_model::RepairStatus;
 
@@ -61,6 +64,9 @@ enum Action {
     /// Manage S3 access keys.
     #[command(subcommand)]
     Key(KeyAction),
+    /// Manage and back up encryption keys.
+    #[command(subcommand)]
+    Keys(keys::KeysAction),
     /// Manage projects, which own buckets.
     #[command(subcommand)]
     Project(ProjectAction),
@@ -88,6 +94,9 @@ enum Action {
     /// Manage storage policies: replication or erasure coding, and the devices to use.
     #[command(subcommand)]
     Policy(policy::PolicyAction),
+    /// Map S3 storage classes to policies, and show their usage.
+    #[command(subcommand)]
+    Class(class::ClassAction),
     /// Show the state of repair, as recorded in the shards.
     #[command(subcommand)]
     Repair(RepairAction),
@@ -271,9 +280,9 @@ pub async fn run(args: AdminArgs) -> anyhow::Result<bool> {
     match args.action {
         Action::Audit(_) => unreachable!("handled above"),
         Action::Status => {
-            let status: Status = client.get("/v1/status").await?;
-            shown.show(&status, || tables::status(&status))?;
-            return Ok(status.short_chunks.is_some());
+            let full: FullStatus = client.get("/v1/status").await?;
+            shown.show(&full, || tables::status(&full.status, full.lifecycle_moves))?;
+            return Ok(full.status.short_chunks.is_some());
         }
         Action::Node(action) => return membership::node(&client, &args.reach, action, &shown).await,
         Action::Shard(action) => recovery::shard(&client, action, &shown).await?,
@@ -312,6 +321,8 @@ pub async fn run(args: AdminArgs) -> anyhow::Result<bool> {
             let place: Place = client.post("/v1/objects/where", &wanted).await?;
             shown.show(&place, || tables::place(&place))?;
         }
+        Action::Keys(action) => keys::run(&client, &args.reach, action, &shown).await?,
+        Action::Class(action) => class::run(&client, action, &shown).await?,
         Action::Quota(action) => quota::run(&client, action, &shown).await?,
         Action::Lifecycle(action) => lifecycle::run(&client, action, &shown).await?,
         Action::Clock(ClockAction::Accept { force }) => {

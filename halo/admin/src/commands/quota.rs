@@ -68,7 +68,7 @@ fn count(text: &str) -> Result<Limit, &'static str> {
     }
 }
 
-fn size(text: &str) -> Result<Limit, &'static str> {
+pub(super) fn size(text: &str) -> Result<Limit, &'static str> {
     const EXPECTED: &str = "write a size such as 4096, 500GiB or 2TiB, or none";
     if text == "none" {
         return Ok(None);

@@ -13,7 +13,7 @@ const PROBLEMS_MAX: usize = 10;
 /// Characters of a problem in one cell of a table.
 const CELL_CHARS_MAX: usize = 100;
 
-pub(super) fn status(status: &Status) {
+pub(super) fn status(status: &Status, moves: Option<u64>) {
     terminal::line(format!("cluster {}: {}", status.cluster, verdict(status)));
     for problem in status.problems.iter().skip(1).take(PROBLEMS_MAX) {
         terminal::line(format!("also: {}", problem.sentence));
@@ -40,6 +40,11 @@ pub(super) fn status(status: &Status) {
             due => format!("{due} due, waiting up to {}", age(lifecycle.waiting_s)),
         };
         terminal::line(format!("lifecycle: {} buckets with rules, {due}", lifecycle.buckets));
+    }
+    if let Some(moves @ 1..) = moves {
+        terminal::line(format!(
+            "lifecycle: {moves} versions wait to move to another storage class"
+        ));
     }
     let mut nodes = terminal::table(&["node", "state", "leads", "syncs", "problem"]);
     for node in &status.nodes {

@@ -126,6 +126,13 @@ catalog! {
     Gauge "halo_lifecycle_buckets_due" () "Buckets waiting for a lifecycle pass. Every proxy reports all lifecycle gauges, so take the maximum";
     Gauge "halo_lifecycle_waiting_seconds" () "Longest wait for a lifecycle pass";
     Gauge "halo_lifecycle_stopped" () "1 after a clock jump or long outage, until halo admin clock accept";
+    Gauge "halo_lifecycle_moves_queued" () "Versions waiting to move to another storage class";
+    Counter "halo_lifecycle_moved_bytes_total" () "Bytes moved to another storage class";
+    Counter "halo_lifecycle_move_failures_total" () "Moves that failed and will be retried";
+    Counter "halo_encryption_data_keys_total" (method) "Data keys made for new objects and uploads";
+    Counter "halo_encryption_key_failures_total" () "Requests that failed because a root key or Vault was unavailable";
+    Gauge "halo_encryption_key_file_wrong" () "1 while this proxy's key file is unusable or lacks one of the cluster's root keys";
+    Gauge "halo_encryption_key_backup_missing" () "1 while a root key is in use and has no backup";
 
     Counter "halo_container_sync_syncs_total" () "Container syncs that succeeded";
     Counter "halo_container_sync_failures_total" () "Container syncs that failed and will be retried";
@@ -163,7 +170,7 @@ mod tests {
     /// Names, kinds and labels of a release, which its users' dashboards read.
     const RELEASED: &str = "src/monitoring/released-{}.txt";
     /// Where metrics are counted, seen from this crate.
-    const COUNTING: [&str; 20] = [
+    const COUNTING: [&str; 21] = [
         ".",
         "..",
         "../bench",
@@ -175,6 +182,7 @@ mod tests {
         "../../lib/openstack",
         "../../proxy",
         "../../store",
+        "../../kms",
         "../../identity",
         "../../identity/keystone",
         "../../glance",

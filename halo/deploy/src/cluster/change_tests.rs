@@ -31,6 +31,7 @@ impl PlannedFolder {
     pub(super) fn with_ca(mut plan: PlannedCluster, kept: Files, now_ms: u64, ca: CaChange) -> anyhow::Result<Self> {
         let dice = SeededDice::new(7);
         let inputs = Inputs {
+            new_root_key: false,
             folder: Path::new("/plans/cluster"),
             kept,
             own: BTreeMap::new(),
@@ -268,6 +269,29 @@ fn certificates_are_renewed_in_the_last_third_of_their_life() {
         copied.len() == 3 && copied.iter().all(|line| line.starts_with("scp")),
         "{copied:?}"
     );
+}
+
+#[test]
+fn a_new_root_key_follows_the_earlier_ones_and_a_lost_one_is_not_replaced() {
+    let before = PlannedFolder::first();
+    let inputs = Inputs {
+        new_root_key: true,
+        folder: Path::new("cluster"),
+        kept: before.files.clone(),
+        own: BTreeMap::new(),
+        renew: false,
+        ca: CaChange::None,
+        now_ms: NOW_MS,
+        dice: &SeededDice::new(8),
+    };
+    let mut plan = before.plan.clone();
+    let files = files::make(&mut plan, &inputs).expect("made");
+    let mut after = PlannedFolder::make(plan, files, NOW_MS).expect("made again");
+    let [old, new] = [&before, &after].map(|folder| &folder.files["machines/b/secrets/encryption-keys"]);
+    assert!(new.starts_with(old) && new != old);
+    assert_order(&after.commands(&before.plan), &["machines/b/*", "10.0.0.2 chown halo"]);
+    after.files.remove("secrets/encryption-keys-2");
+    assert!(PlannedFolder::make(after.plan, after.files, NOW_MS).is_err());
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! What a plan changes against the one before: machine by machine, in data for the steps and in sentences for people.
 
 use super::ca_change::CaChange;
-use super::files::of_machine;
+use super::files::{KEY_FILE, of_machine};
 use super::hosts::Machine;
 use super::machine_config;
 use super::planned::{Member, PlannedCluster};
@@ -76,11 +76,15 @@ impl<'a> Difference<'a> {
             }
         }
         let certified = self.machines.iter().filter(|change| !change.joins);
-        let certified = certified.filter(|change| self.has_new(change.machine, "tls/node.crt", "tls/clients.crt"));
+        let certified = certified.filter(|change| self.has_new(change.machine, &["tls/node.crt", "tls/clients.crt"]));
         let names: Vec<&str> = certified.map(|change| change.machine.name.as_str()).collect();
         if !names.is_empty() {
             said.push(format!("{}: new certificates", names.join(", ")));
         }
+        said.extend(
+            self.with_new_keys()
+                .map(|machine| format!("{}: new key file", machine.name)),
+        );
         let is_new = |(path, digest): (&String, &String)| before.files.get(path) != Some(digest);
         let mut of_clients = self.after.files.iter().filter(|(path, _)| path.starts_with("clients/"));
         if of_clients.any(is_new) {
@@ -89,8 +93,18 @@ impl<'a> Difference<'a> {
         said
     }
 
-    fn has_new(&self, machine: &Machine, first: &str, second: &str) -> bool {
-        [first, second].iter().any(|path| {
+    /// Running proxies that get a root key.
+    pub fn with_new_keys(&self) -> impl Iterator<Item = &Machine> {
+        let known = self
+            .machines
+            .iter()
+            .filter(|change| !change.joins)
+            .map(|change| change.machine);
+        known.filter(|machine| self.has_new(machine, &[KEY_FILE]))
+    }
+
+    fn has_new(&self, machine: &Machine, paths: &[&str]) -> bool {
+        paths.iter().any(|path| {
             let path = of_machine(&machine.name) + path;
             let before = self.before.and_then(|before| before.files.get(&path));
             self.after.files.get(&path).is_some_and(|after| before != Some(after))

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! ca/ca.key, ca.crt, and others of a later CA (`authorities`)
-//! secrets/cluster, at-rest, admin-token, first-admin.json
+//! secrets/cluster, at-rest, admin-token, first-admin.json, encryption-keys-N (with the first N root keys)
 //! cluster.ring, ring.builder
 //! clients/ca.crt, clouds.yaml, openrc, awsrc
 //! machines/NAME/node.toml, first-admin.json, cluster.ring, secrets/, tls/ca.crt, node.crt, node.key, clients.crt, clients.key
@@ -16,6 +16,7 @@ use anyhow::{Context, anyhow, bail};
 use clock::Dice;
 use halo_config::Role;
 use ids::DeviceId;
+use kms::KeyFile;
 use ring::Device;
 use sha2::{Digest, Sha256};
 
@@ -35,6 +36,8 @@ pub type Files = BTreeMap<String, Vec<u8>>;
 const MIN_PART_HOURS: u32 = 1;
 const RING: &str = "cluster.ring";
 const CREDENTIALS: &str = "secrets/first-admin.json";
+/// What only proxies are given.
+pub const KEY_FILE: &str = "secrets/encryption-keys";
 /// What every process of the cluster is given.
 const SHARED_SECRETS: [&str; 3] = ["secrets/cluster", "secrets/at-rest", "secrets/admin-token"];
 
@@ -48,6 +51,8 @@ pub struct Inputs<'a> {
     pub own: BTreeMap<String, (Vec<u8>, Vec<u8>)>,
     /// Whether every certificate is made anew.
     pub renew: bool,
+    /// Whether a root key is added.
+    pub new_root_key: bool,
     /// What becomes of the CA.
     pub ca: CaChange,
     pub now_ms: u64,
@@ -87,7 +92,11 @@ pub fn make(plan: &mut PlannedCluster, inputs: &Inputs) -> anyhow::Result<Files>
     let seed = seed.context("no computer has the role \"identity\"")?;
     let trusted = (plan.hosts.https == Https::Cluster).then(|| "tls/ca.crt".to_owned());
     let first_admin = serde_json::to_vec_pretty(&FirstAdmin::new(&plan.hosts.name, trusted, seed))?;
+    let key_file = draft.key_file(plan)?;
     for machine in plan.hosts.machines.clone() {
+        if let Some(bytes) = key_file.as_ref().filter(|_| machine.roles.contains(&Role::Proxy)) {
+            draft.put(&machine, KEY_FILE, bytes.clone());
+        }
         draft.put(&machine, "first-admin.json", first_admin.clone());
         draft.machine(plan, &machine, &ca)?;
     }
@@ -143,6 +152,24 @@ impl Draft<'_> {
         };
         self.files.insert(path.to_owned(), bytes.clone());
         Ok(bytes)
+    }
+
+    /// The root keys. A longer file gets a new name, so an interrupted run leaves the planned one as it was.
+    fn key_file(&mut self, plan: &PlannedCluster) -> anyhow::Result<Option<Vec<u8>>> {
+        let mut file = KeyFile::new(plan.id.parse()?);
+        for path in plan.files.keys().filter(|path| path.starts_with(KEY_FILE)) {
+            let kept = KeyFile::parse(&self.drawn(path, || bail!("a new plan has no files"))?);
+            file = std::cmp::max_by_key(file, kept.context(path.clone())?, |file| file.ids().len());
+        }
+        if self.is_new || self.inputs.new_root_key {
+            file.add(self.inputs.dice)?;
+        }
+        let (count, bytes) = (file.ids().len(), file.reveal().as_bytes().to_vec());
+        if count == 0 {
+            return Ok(None);
+        }
+        self.files.insert(format!("{KEY_FILE}-{count}"), bytes.clone());
+        Ok(Some(bytes))
     }
 
     fn put(&mut self, machine: &Machine, path: &str, bytes: Vec<u8>) {

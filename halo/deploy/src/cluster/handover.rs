@@ -118,7 +118,7 @@ fn files_within(config: &Config, folder: &Path, name: &OsStr) -> BTreeSet<PathBu
     let mut all = Table::try_from(config).unwrap_or_default();
     // Data is no file of the configuration, wherever it lies.
     all.remove("storage");
-    let mut texts = Vec::new();
+    let mut texts = vec![config.key_file().display().to_string()];
     all.values().for_each(|value| collect(value, &mut texts));
     let within = texts
         .iter()

@@ -11,7 +11,7 @@ use super::planned::PlannedCluster;
 /// The section of the identity service.
 const IDENTITY: &str = "identity";
 /// What the file begins with.
-const HEADER: &str =
+pub const HEADER: &str =
     "# Written by halo cluster plan, which writes it anew: change hosts.toml, and see [settings] there.\n";
 
 /// The file's text.

@@ -31,6 +31,8 @@ mod steps;
 mod tolerance;
 mod zone_names;
 
+pub use machine_config::HEADER as PLANNED_HEADER;
+
 use clap::{Args, Subcommand};
 
 const EXAMPLES: &str = "Examples:

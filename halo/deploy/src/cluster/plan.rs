@@ -62,6 +62,9 @@ pub struct PlanArgs {
     /// prints.
     #[arg(long, conflicts_with_all = ["replaced", "renew", "new_ca", "retire_old_ca"])]
     old_ca_retired: bool,
+    /// Add a root key for server-side encryption: the first one of a cluster planned by release 0.2, or the next one.
+    #[arg(long, conflicts_with_all = ["new_ca", "retire_old_ca", "old_ca_retired"])]
+    new_root_key: bool,
     /// Print an example `hosts.toml`.
     #[arg(long)]
     example: bool,
@@ -121,6 +124,7 @@ pub fn run(args: &PlanArgs) -> anyhow::Result<()> {
         kept,
         own,
         renew: args.renew,
+        new_root_key: args.new_root_key,
         ca: args.ca(),
         now_ms: SystemClock.now_ms(),
         dice: &SystemDice,

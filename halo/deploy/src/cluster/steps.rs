@@ -19,7 +19,7 @@ use serde::Serialize;
 use super::authorities::BOTH;
 use super::ca_change::CaChange;
 use super::difference::{Difference, Leaving, MachineChange};
-use super::files::endpoints;
+use super::files::{KEY_FILE, endpoints};
 use super::hosts::Machine;
 use super::planned::PlannedCluster;
 use super::tolerance::can_spare;
@@ -171,6 +171,11 @@ fn changing(difference: &Difference, folder: &Path) -> Vec<Step> {
     steps.push(step(
         "update the other computers; certificates reload automatically, and other changes apply at the next restart",
         informed.map(|change| copy(folder, change.machine)),
+    ));
+    let chown = format!("chown halo /etc/halo/{KEY_FILE}");
+    steps.push(step(
+        "let the proxies read their new key file; then back it up and rotate, as docs/encryption.md describes",
+        difference.with_new_keys().map(|machine| on(machine, &chown)),
     ));
     steps.push(catalog(difference, folder));
     steps

@@ -335,6 +335,7 @@ pub fn config_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) 
         metrics: None,
         http: None,
         audit: None,
+        encryption: None,
         log: LogSettings::default(),
     }
 }

@@ -4,7 +4,8 @@
 //! DIR/cluster.json        what was created: id, nodes, ports; written anew when they change (`cluster_file`)
 //! DIR/credentials.json    the S3 access key and the administrator's password, 0600
 //! DIR/clouds.yaml, openrc  the same for OpenStack's clients, 0600
-//! DIR/secrets/            cluster, at-rest, admin-token; 0600
+//! DIR/secrets/            cluster, at-rest, admin-token, encryption-keys; 0600
+//! DIR/encryption-keys.created   says that a missing key file was lost (`root_key`)
 //! DIR/object.builder, DIR/object.ring
 //! DIR/tls/                certificate.pem, key.pem (with --tls)
 //! DIR/node-1/             node.toml, node.member (says that the node was in use), node.addresses (where the nodes were last),
@@ -92,6 +93,12 @@ impl Folder {
     #[must_use]
     pub fn at_rest_key(&self) -> PathBuf {
         self.0.join("secrets/at-rest")
+    }
+
+    /// The root keys of encrypted objects.
+    #[must_use]
+    pub fn key_file(&self) -> PathBuf {
+        self.at_rest_key().with_file_name(halo_config::encryption::KEY_FILE)
     }
 
     /// The bearer token of the admin API.

@@ -19,6 +19,7 @@ pub mod plan;
 pub mod ports;
 pub mod processes;
 mod root;
+mod root_key;
 pub mod services;
 mod settings_file;
 pub mod shrink;
@@ -221,6 +222,7 @@ async fn begin(
     }
     let mut cluster = find_or_create(folder, args, fixed)?;
     address::update_files(folder, &cluster.plan)?;
+    root_key::ensure(&cluster, &SystemDice)?;
     peers::differences(folder, &cluster.plan)
         .into_iter()
         .for_each(terminal::note);
