@@ -74,6 +74,7 @@ pub struct ObjectReader {
     pub(crate) store: Store,
     pub(crate) cx: RequestContext,
     pub(crate) bucket: Bucket,
+    pub(crate) name: Key,
     pub(crate) inline: Option<Bytes>,
     pub(crate) manifest: Option<ManifestRow>,
     /// The data key, once it is loaded.
@@ -270,6 +271,7 @@ impl Store {
             store: self.clone(),
             cx: cx.clone(),
             bucket: bucket.clone(),
+            name: key.to_vec(),
             inline: found.inline,
             manifest: found.manifest,
             key: None,

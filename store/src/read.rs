@@ -12,9 +12,9 @@ use blobs::FRAME_BYTES;
 use bytes::Bytes;
 use client::{chunk_key, chunk_len};
 use futures::TryStreamExt;
-use ids::MultipartId;
+use ids::{MultipartId, Seq};
 use metadata::encryption::{plain_bytes, stored_bytes};
-use metadata::model::{Body as BodyPlace, PartRow, Stream};
+use metadata::model::{Body as BodyPlace, Key, PartRow, Stream, VersionSelector};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::bucket::Bucket;
@@ -60,12 +60,22 @@ struct PartsSource {
     rows: VecDeque<PartRow>,
 }
 
+/// A version, and the plain bytes of it that are not sent yet.
+struct Rest {
+    name: Key,
+    seq: Seq,
+    null: bool,
+    key: Option<SecretKey>,
+    range: Range<u64>,
+}
+
 /// A body on its way out.
 struct Reading {
     store: Store,
     cx: RequestContext,
     bucket: Bucket,
     source: Source,
+    rest: Option<Rest>,
     current: Option<Segment>,
     /// Slices that come after those in `buffer` and before `current`.
     unread: VecDeque<Slice>,
@@ -105,24 +115,38 @@ impl ObjectReader {
             let loading = async move { self.load_key(None).await.map(|()| self.read(range)) };
             return Box::pin(futures::stream::once(loading).try_flatten());
         }
-        let key = self.key.as_ref().map(FrameKey::of_object);
-        let source = match &self.head.object.body {
-            BodyPlace::Inline => return Box::pin(futures::stream::iter([inline(self.inline, range, size, key)])),
+        let Some(source) = self.source(range.clone()) else {
+            let key = self.key.as_ref().map(FrameKey::of_object);
+            return Box::pin(futures::stream::iter([inline(self.inline, range, size, key)]));
+        };
+        let rest = Rest {
+            name: self.name,
+            seq: self.head.object.seq,
+            null: self.head.object.null,
+            key: self.key,
+            range,
+        };
+        Reading::new(self.store, self.cx, self.bucket, source, Some(rest)).into_stream()
+    }
+
+    /// `None` for an inline object.
+    fn source(&self, range: Range<u64>) -> Option<Source> {
+        Some(match &self.head.object.body {
+            BodyPlace::Inline => return None,
             BodyPlace::Stream(stream) => {
-                let stream = stream.clone();
+                let (stream, key) = (stream.clone(), self.key.as_ref().map(FrameKey::of_object));
                 Source::One(Some((Segment { stream, range }, key)))
             }
             BodyPlace::Manifest(upload) => {
                 let parts = self.manifest.iter().flat_map(|manifest| &manifest.parts);
                 Source::Parts(PartsSource {
                     upload: *upload,
-                    key: self.key,
+                    key: self.key.clone(),
                     wanted: WantedParts::of(parts.copied(), &range),
                     rows: VecDeque::new(),
                 })
             }
-        };
-        body_stream(self.store, self.cx, self.bucket, source)
+        })
     }
 }
 
@@ -141,31 +165,8 @@ impl Store {
             stream.size
         };
         let segment = (!range.is_empty()).then_some((Segment { stream, range }, key));
-        body_stream(self.clone(), cx.clone(), bucket.clone(), Source::One(segment))
+        Reading::new(self.clone(), cx.clone(), bucket.clone(), Source::One(segment), None).into_stream()
     }
-}
-
-fn body_stream(store: Store, cx: RequestContext, bucket: Bucket, source: Source) -> BodyStream {
-    let reading = Reading {
-        store,
-        cx,
-        bucket,
-        source,
-        current: None,
-        unread: VecDeque::new(),
-        buffer: ReadBuffer::default(),
-        short_bytes_due: 0,
-        decryptors: VecDeque::new(),
-        encrypted: Bytes::new(),
-    };
-    Box::pin(futures::stream::unfold(Some(reading), |reading| async {
-        let mut reading = reading?;
-        match reading.advance().await {
-            Ok(Some(bytes)) => Some((Ok(bytes), Some(reading))),
-            Ok(None) => None,
-            Err(error) => Some((Err(error), None)),
-        }
-    }))
 }
 
 fn inline(bytes: Option<Bytes>, range: Range<u64>, size: u64, key: Option<FrameKey>) -> Result<Bytes, StoreError> {
@@ -181,6 +182,57 @@ fn inline(bytes: Option<Bytes>, range: Range<u64>, size: u64, key: Option<FrameK
 }
 
 impl Reading {
+    fn new(store: Store, cx: RequestContext, bucket: Bucket, source: Source, rest: Option<Rest>) -> Self {
+        Self {
+            store,
+            cx,
+            bucket,
+            source,
+            rest,
+            current: None,
+            unread: VecDeque::new(),
+            buffer: ReadBuffer::default(),
+            short_bytes_due: 0,
+            decryptors: VecDeque::new(),
+            encrypted: Bytes::new(),
+        }
+    }
+
+    fn into_stream(self) -> BodyStream {
+        Box::pin(futures::stream::unfold(Some(Box::new(self)), |reading| async {
+            let mut reading = reading?;
+            let mut next = reading.advance().await;
+            if matches!(next, Err(StoreError::NoSuchKey | StoreError::Unavailable(_)))
+                && let Some(moved) = Box::pin(reading.after_move()).await
+            {
+                *reading = moved;
+                next = reading.advance().await;
+            }
+            if let (Ok(Some(bytes)), Some(rest)) = (&next, &mut reading.rest) {
+                rest.range.start += bytes.len() as u64;
+            }
+            let reading = next.is_ok().then_some(reading);
+            Some((next.transpose()?, reading))
+        }))
+    }
+
+    /// Opens the version again if it can have moved to another storage class: a long download outlasts the old blobs.
+    async fn after_move(&mut self) -> Option<Self> {
+        let rest = self.rest.take()?;
+        let version = if rest.null {
+            VersionSelector::Null
+        } else {
+            VersionSelector::Id(rest.seq)
+        };
+        let opened = self.store.open_object(&self.cx, &self.bucket, &rest.name, version);
+        let mut reader = opened.await.ok().filter(|reader| reader.head.object.seq == rest.seq)?;
+        let extensions = &reader.head.object.extensions;
+        extensions.tier().or(extensions.moving_to())?;
+        reader.key.clone_from(&rest.key);
+        let source = reader.source(rest.range.clone())?;
+        Some(Self::new(reader.store, reader.cx, reader.bucket, source, Some(rest)))
+    }
+
     /// The next bytes of the body.
     async fn advance(&mut self) -> Result<Option<Bytes>, StoreError> {
         loop {

@@ -92,10 +92,11 @@ impl Store {
             // An encrypted chunk is in memory twice, so it has half the size.
             let key = spec.key.map(Arc::new);
             let copies = if key.is_some() { 2 } else { 1 };
-            let (length, bytes_max) = (
-                spec.length.map(|length| length * copies),
-                spec.bytes_max.saturating_mul(copies),
-            );
+            let held = |plain| {
+                key.as_ref()
+                    .map_or(plain, |_| stored_bytes(plain).saturating_mul(copies))
+            };
+            let (length, bytes_max) = (spec.length.map(held), held(spec.bytes_max));
             let seat = self.inner.seats.take(&cx.project, length, bytes_max, code).await?;
             let (stored_chunk_bytes, chunk_bytes) = match key {
                 None => (seat.chunk_bytes, seat.chunk_bytes as usize),

@@ -140,14 +140,14 @@ mod tests {
         assert_eq!(
             names(adding),
             "PutObject CopyObject SetTags SetMetadata CreateUpload CommitPart CompleteUpload CreateBucket PostObject \
-             CreateBucketUnder NoteChanges CreateExtendedUpload"
+             CreateBucketUnder NoteChanges CreateExtendedUpload CommitExtendedPart"
         );
         assert_eq!(
             names(others),
             "DeleteObject AbortUpload SetVersioning SetDocument SealBucket UnsealBucket Condemn MarkShort ClearShort \
              Reclaimed Tick BeginDeleteBucket CancelDeleteBucket FinishDeleteBucket PutRecord DeleteRecord RaiseFence \
              SwapDocument DeleteMarked ForgetChanges ChangeRecords RaiseApplyVersion ClearRepaired DeleteRetained \
-             ChangeLock AcceptClock Expire"
+             ChangeLock AcceptClock Expire Move"
         );
     }
 

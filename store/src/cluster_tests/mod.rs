@@ -3,7 +3,9 @@
 mod at_once;
 mod buckets;
 mod cancel;
+mod classes;
 mod copies;
+mod encryption;
 mod fragments;
 mod multipart;
 mod policies;

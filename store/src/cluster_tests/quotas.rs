@@ -20,7 +20,7 @@ fn bytes(most: u64) -> Quota {
 }
 
 /// A cluster where a project's record is its limit in digits.
-fn with_quotas() -> Cluster {
+pub(super) fn with_quotas() -> Cluster {
     let read = |record: &[u8], scope: QuotaScope<'_>| match scope {
         QuotaScope::Project => bytes(String::from_utf8_lossy(record).parse().unwrap()),
         QuotaScope::FirstPolicy | QuotaScope::Policy(_) => Quota::default(),
@@ -34,13 +34,13 @@ fn with_quotas() -> Cluster {
 }
 
 impl Cluster {
-    async fn limit_bucket(&self, bucket: &Bucket, most: u64) {
+    pub(super) async fn limit_bucket(&self, bucket: &Bucket, most: u64) {
         let (cx, quota) = (self.request(), bytes(most).encode());
         let told = self.store.set_document(&cx, bucket, Quota::DOCUMENT, quota).await;
         told.unwrap();
     }
 
-    async fn limit_project(&self, most: u64) {
+    pub(super) async fn limit_project(&self, most: u64) {
         let (cx, record) = (self.request(), most.to_string().into());
         let kept = self
             .store

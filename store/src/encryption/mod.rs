@@ -8,6 +8,8 @@
 mod default;
 pub(crate) mod frames;
 mod key;
+#[cfg(test)]
+mod tests;
 
 use std::fmt::Debug;
 

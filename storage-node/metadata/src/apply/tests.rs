@@ -5,6 +5,7 @@ mod model;
 mod ops;
 
 mod changes;
+mod classes;
 mod endings;
 mod exactly_once;
 mod interleavings;

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use ids::{BucketId, MultipartId, Seq, WriteId};
 use serde::de::DeserializeOwned;
 
+use crate::class::{ClassTotals, VersionName};
+use crate::encryption::stored_bytes;
 use crate::keys::{self, Ending};
 use crate::model::{Body, ManifestRow, ObjectRow, PartRow, Record, RefRow, Totals, VersionRow};
 use crate::rows::{Family, MemoryRows};
@@ -16,6 +18,7 @@ pub(crate) fn check(rows: &MemoryRows) {
     let objects = check_keys(rows);
     check_inline(rows, &objects);
     check_references(rows, &objects);
+    check_classes(rows, &objects);
     check_short(rows);
     check_reclaim(rows);
     check_versions_of_records(rows);
@@ -150,9 +153,48 @@ fn check_inline(rows: &MemoryRows, objects: &BTreeMap<Place, ObjectRow>) {
     let wanted: BTreeMap<Place, u64> = objects
         .iter()
         .filter(|(_, object)| object.body == Body::Inline && object.size > 0)
-        .map(|(place, object)| (place.clone(), object.size))
+        .map(|(place, object)| {
+            (
+                place.clone(),
+                if object.extensions.is_encrypted() {
+                    stored_bytes(object.size)
+                } else {
+                    object.size
+                },
+            )
+        })
         .collect();
     assert_eq!(kept, wanted, "inline bytes stand for exactly the inline objects");
+}
+
+/// Totals by class, and the queue of moves.
+fn check_classes(rows: &MemoryRows, objects: &BTreeMap<Place, ObjectRow>) {
+    let tagged = |tag| {
+        rows.family(Family::Meta)
+            .filter(move |(name, _)| name.len() > 8 && name[0] == tag)
+    };
+    let queue: Vec<VersionName> = tagged(b'm').map(|(_, row)| codec::decode_row(row).unwrap()).collect();
+    assert_eq!(read::moves(rows).unwrap(), queue.len() as u64);
+    let mut totals: BTreeMap<BucketId, ClassTotals> = BTreeMap::new();
+    for ((bucket, key, seq), object) in objects {
+        let entries = queue.iter().filter(|queued| queued.seq == *seq).count();
+        assert_eq!(
+            entries,
+            usize::from(object.extensions.moving_to().is_some()),
+            "a moving version is queued once"
+        );
+        let Some(tier) = object.extensions.tier() else { continue };
+        let total = totals.entry(*bucket).or_default().entry(tier).or_default();
+        if read::current(rows, *bucket, key).unwrap().as_ref() == Some(object) {
+            total.objects += 1;
+            total.bytes += object.size;
+        } else {
+            total.noncurrent += 1;
+            total.noncurrent_bytes += object.size;
+        }
+    }
+    let kept = tagged(b'u').map(|(name, row)| (bucket_of(&name[1..]), codec::decode_row(row).unwrap()));
+    assert_eq!(kept.collect::<BTreeMap<_, ClassTotals>>(), totals, "totals by class");
 }
 
 /// DUR-3: every reference is counted, and nothing else is.
@@ -227,14 +269,14 @@ fn held_parts(rows: &MemoryRows, streams: &mut BTreeMap<WriteId, u32>) -> BTreeM
     for (name, part) in all::<PartRow>(rows, Family::Parts) {
         let upload = MultipartId(u128::from_be_bytes(name[..16].try_into().unwrap()));
         let (number, write) = (part.number, part.stream.write);
-        if let Some(named) = readable.remove(&write) {
-            assert_eq!(named, PartName { upload, number });
+        if readable.get(&write) == Some(&PartName { upload, number }) {
+            readable.remove(&write);
             assert!(
-                read::ending_since(rows, write).unwrap().is_some(),
+                read::ending_since(rows, write).unwrap().is_some() || read::reference(rows, write).unwrap().is_some(),
                 "{write} is gone, its part is not"
             );
         } else {
-            parts.entry(upload).or_default().insert(number, part.stream.size);
+            parts.entry(upload).or_default().insert(number, part.size());
             *streams.entry(write).or_default() += 1;
         }
     }

@@ -16,7 +16,7 @@ use crate::{DAY_MS, codec, read};
 const PAGES_MAX: usize = 30;
 
 /// The tests begin at 08:00 UTC of day 0, so an age of one day is rounded up to midnight 2.
-fn midnight(day: u64) -> u64 {
+pub(super) fn midnight(day: u64) -> u64 {
     (START_MS / DAY_MS + day) * DAY_MS
 }
 
@@ -24,7 +24,7 @@ fn noncurrent(keep: Option<u8>) -> Action {
     ExpireNoncurrent { days: 1, keep }
 }
 
-fn rule(filter: Vec<Predicate>, action: Action) -> Rule {
+pub(super) fn rule(filter: Vec<Predicate>, action: Action) -> Rule {
     Rule {
         id: "r".to_owned(),
         enabled: true,
@@ -34,7 +34,7 @@ fn rule(filter: Vec<Predicate>, action: Action) -> Rule {
     }
 }
 
-fn set_rules(rules: Vec<Rule>) -> Command {
+pub(super) fn set_rules(rules: Vec<Rule>) -> Command {
     let (bucket, name) = (BUCKET, "lifecycle".to_owned());
     let rules = Rules {
         rules,
@@ -44,7 +44,7 @@ fn set_rules(rules: Vec<Rule>) -> Command {
     Command::SetDocument { bucket, name, document }
 }
 
-fn set_action(action: Action) -> Command {
+pub(super) fn set_action(action: Action) -> Command {
     set_rules(vec![rule(Vec::new(), action)])
 }
 
@@ -77,7 +77,7 @@ fn next_page(shard: &TestShard) -> Expire {
         &pass.cursor.unwrap_or_default(),
         shard.now_ms,
         DAY_MS,
-        &Default::default(),
+        &super::classes::mapped(),
     )
     .unwrap();
     Expire {
@@ -87,7 +87,7 @@ fn next_page(shard: &TestShard) -> Expire {
         next: page.next,
         clock_ms: shard.now_ms,
         day_ms: DAY_MS,
-        classes: Default::default(),
+        classes: super::classes::mapped(),
     }
 }
 
@@ -100,7 +100,7 @@ fn expire(shard: &mut TestShard, page: Expire) -> u32 {
 }
 
 /// Runs a whole pass, and returns how much has expired.
-fn pass_at(shard: &mut TestShard, at_ms: u64) -> u32 {
+pub(super) fn pass_at(shard: &mut TestShard, at_ms: u64) -> u32 {
     shard.run_until(at_ms);
     let mut count = 0;
     for _ in 0..PAGES_MAX {
