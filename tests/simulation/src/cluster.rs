@@ -375,6 +375,7 @@ impl ProxyMachine {
         let options = StoreOptions {
             chunk_bytes: 16 * 1024,
             part_bytes_min: 1_000,
+            keys: Some(Arc::new(crate::keys::FixedKey)),
             read_slice_bytes: 16 * 1024,
             ..StoreOptions::new(CLUSTER)
         };
@@ -428,17 +429,7 @@ impl ProxyMachine {
             while held.client.install_ring(PolicyId(0), &ring, DEADLINE).await.is_err() {
                 tokio::time::sleep(Duration::from_millis(200)).await;
             }
-            let mut policy = PolicyId(0);
-            while coded && policy == PolicyId(0) {
-                let made = held.client.create_policy("coded", CODED, None, false, DEADLINE).await;
-                let known = held.client.policies();
-                policy = match made {
-                    Ok(policy) => policy.id(),
-                    // Made by a try whose answer was lost.
-                    Err(_) => known.named("coded").map_or(policy, Policy::id),
-                };
-                tokio::time::sleep(Duration::from_millis(200)).await;
-            }
+            let policy = if coded { held.coded_policy().await } else { PolicyId(0) };
             while held
                 .store
                 .create_bucket_under(&held.cx(), BUCKET, true, policy)
@@ -482,6 +473,22 @@ impl ProxyMachine {
 }
 
 impl Held {
+    /// Creates the erasure coded policy, unless it exists.
+    pub(crate) async fn coded_policy(&self) -> PolicyId {
+        let mut policy = PolicyId(0);
+        while policy == PolicyId(0) {
+            let made = self.client.create_policy("coded", CODED, None, false, DEADLINE).await;
+            let known = self.client.policies();
+            policy = match made {
+                Ok(policy) => policy.id(),
+                // Made by a try whose answer was lost.
+                Err(_) => known.named("coded").map_or(policy, Policy::id),
+            };
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+        policy
+    }
+
     pub(crate) fn cx(&self) -> RequestContext {
         RequestContext::new(RequestId(Dice::u128(&self.dice)), "p".into(), DEADLINE)
     }

@@ -1,20 +1,22 @@
 //! A client that sends random commands to a bucket with object lock and lifecycle rules, and compares its versions after each
 //! (LOCK-1). A command without a response may take effect late, so the checks allow for all that was ever requested.
+//! Most versions are encrypted. Rules move them to erasure coding, and back to copies once they are noncurrent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use client::MetadataPlane;
 use futures::TryStreamExt;
-use ids::{Seq, ShardId};
+use ids::{PolicyId, Seq, ShardId};
 use metadata::lifecycle::{Action, FilterForm, Rule, Rules};
 use metadata::lock::{BucketLock, LockChange, Mode, Period, Retention};
 use metadata::query::{Found, ListVersions, Query, VersionFound};
 use store::Condition::Always;
+use store::StorageClass::{Glacier, Standard, StandardIa};
 use store::VersionSelector::{Id, Latest};
 use store::{
-    Bucket, CompletedPart, CopyChanges, CopySource, CopyTarget, DAY_MS, Key, NewUpload, ObjectRow, PutObject, PutPart,
-    StoreError, Totals, Versioning,
+    Bucket, ClassSetting, CompletedPart, CopyChanges, CopySource, CopyTarget, DAY_MS, Encrypt, EncryptionMethod, Key,
+    NewUpload, ObjectRow, PutObject, PutPart, Storage, StoreError, Totals, Versioning,
 };
 
 use crate::cluster::{DEADLINE, Held};
@@ -22,6 +24,7 @@ use crate::store_client::{Client, body};
 use crate::values::bytes_of;
 
 const COMMANDS_PER_ROUND: usize = 12;
+const PART_BYTES: usize = 7_000;
 /// More than a round can take.
 const MARGIN_MS: u64 = 600_000;
 const PAUSE: Duration = Duration::from_millis(200);
@@ -58,12 +61,19 @@ pub(crate) struct LockedBucket {
 }
 
 impl LockedBucket {
-    pub(crate) async fn create(client: Client) -> Self {
+    pub(crate) async fn create(client: Client, held: Held) -> Self {
         let store = &client.store;
         let (bucket, _) = retry!(store.create_bucket(&client.cx(), "locked", true));
         retry!(store.enable_lock(&client.cx(), &bucket));
         let default = Some((Mode::Governance, Period::Days(2)));
         retry!(store.set_bucket_lock(&client.cx(), &bucket, BucketLock { default }));
+        for (class, policy) in [(StandardIa, held.coded_policy().await), (Glacier, PolicyId(0))] {
+            let setting = ClassSetting {
+                policy,
+                transition_bytes_min: 0,
+            };
+            retry!(store.set_class(&client.cx(), class, Some(setting)));
+        }
         let rule = Rule {
             id: "all".to_owned(),
             enabled: true,
@@ -73,6 +83,12 @@ impl LockedBucket {
                 Action::ExpireAfter(1),
                 Action::ExpireNoncurrent { days: 1, keep: None },
                 Action::AbortUploadsAfter(1),
+                Action::MoveAt(0, StandardIa),
+                Action::MoveNoncurrent {
+                    days: 0,
+                    keep: None,
+                    class: Glacier,
+                },
             ],
         };
         let rules = Rules {
@@ -133,7 +149,16 @@ impl LockedBucket {
         expire(client.clone()).await;
         self.compare(true_ms).await;
         let (_, totals) = retry!(client.store.bucket_state(&client.cx(), &self.bucket));
-        (self, totals == Totals::default())
+        let tiers = retry!(
+            client
+                .store
+                .class_totals(&client.cx(), std::slice::from_ref(&*self.bucket.info))
+        );
+        let backlog = client.store.lifecycle_backlog(&client.cx()).await;
+        (
+            self,
+            totals == Totals::default() && tiers[0].len() == 1 && backlog.moves.is_empty(),
+        )
     }
 
     /// Ends when the bucket's shard has no stream left.
@@ -158,7 +183,7 @@ impl LockedBucket {
         let Some((key, seq)) = dice.pick(&targets).map(|one| (one.key.clone(), one.object.seq)) else {
             return self.put(other).await;
         };
-        let (mut cx, kind) = (self.client.cx(), dice.below(18));
+        let (mut cx, kind) = (self.client.cx(), dice.below(21));
         cx.bypass_governance = kind < 8 && dice.chance(300);
         self.bypassed.extend(cx.bypass_governance.then_some(seq));
         self.client
@@ -201,7 +226,7 @@ impl LockedBucket {
                 store.set_bucket_lock(&cx, bucket, BucketLock { default }).await?;
                 store.set_versioning(&cx, bucket, Versioning::Suspended).await
             }
-            13 => {
+            13 | 18 | 19 => {
                 let from = CopySource {
                     bucket: bucket.clone(),
                     key,
@@ -213,15 +238,24 @@ impl LockedBucket {
                     bucket: bucket.clone(),
                     key: other,
                     condition: Always,
-                    storage: Default::default(),
+                    storage: self.storage(),
                 };
                 store
                     .copy_object(&cx, from, to, CopyChanges::default(), None)
                     .await
                     .map(drop)
             }
-            14 | 15 => self.upload(other, kind == 14).await,
+            14 | 15 | 20 => self.upload(other, kind != 15).await,
             _ => self.put(other).await,
+        }
+    }
+
+    fn storage(&self) -> Storage {
+        let dice = &self.client.dice;
+        Storage {
+            encrypt: dice.chance(750).then_some(Encrypt::Managed(EncryptionMethod::Cluster)),
+            class: if dice.chance(100) { StandardIa } else { Standard },
+            hides_md5: false,
         }
     }
 
@@ -229,6 +263,7 @@ impl LockedBucket {
         let (store, cx, size) = (&self.client.store, self.client.cx(), self.client.dice.within(1..10_000));
         let put = PutObject {
             length: Some(size),
+            storage: self.storage(),
             ..PutObject::plain()
         };
         store
@@ -239,26 +274,29 @@ impl LockedBucket {
 
     async fn upload(&self, key: Key, completes: bool) -> Result<(), StoreError> {
         let (store, cx, bucket) = (&self.client.store, self.client.cx(), &self.bucket);
-        let size = self.client.dice.within(1..20_000);
-        let id = store
-            .create_upload(&cx, bucket, key.clone(), NewUpload::default())
+        let (bytes, mut parts) = (bytes_of(self.client.dice.within(1..20_000)), Vec::new());
+        let (id, _) = store
+            .create_upload_with(&cx, bucket, key.clone(), NewUpload::default(), self.storage())
             .await?;
-        let put = PutPart {
-            length: Some(size),
-            digests: Vec::new(),
-            finish: Box::new(|_| Ok(None)),
-            customer_key: None,
-        };
-        let md5 = store
-            .put_part(&cx, bucket, key.clone(), id, 1, put, body(size))
-            .await?
-            .md5;
-        if completes {
-            let parts = vec![CompletedPart {
-                number: 1,
+        for (number, part) in (1..).zip(bytes.chunks(PART_BYTES)) {
+            let put = PutPart {
+                length: Some(part.len() as u64),
+                digests: Vec::new(),
+                finish: Box::new(|_| Ok(None)),
+                customer_key: None,
+            };
+            let body = Box::pin(futures::stream::iter([Ok(bytes::Bytes::copy_from_slice(part))]));
+            let md5 = store
+                .put_part(&cx, bucket, key.clone(), id, number, put, body)
+                .await?
+                .md5;
+            parts.push(CompletedPart {
+                number,
                 md5,
                 checksum: None,
-            }];
+            });
+        }
+        if completes {
             store.complete_upload(&cx, bucket, key, id, parts, Always, None).await?;
         }
         Ok(())
@@ -294,11 +332,14 @@ impl LockedBucket {
         let is_kept =
             |old: Retention| retention.is_some_and(|new| new.mode == old.mode && new.until_ms >= old.until_ms);
         let content = ObjectRow {
+            body: old.body.clone(),
             tags: old.tags.clone(),
             extensions: old.extensions.clone(),
             ..object.clone()
         };
         (!is_protected || (content == *old && self.is_protected(object, true_ms)))
+            && object.extensions.encryption() == old.extensions.encryption()
+            && object.extensions.class() >= old.extensions.class()
             && self.binding_retention(old, true_ms).is_none_or(is_kept)
             && (*latest || is_aged || !key.starts_with(AGEING.as_bytes()))
     }
@@ -325,6 +366,12 @@ impl LockedBucket {
         }
         for (seq, before) in &self.versions {
             let after = versions.get(seq);
+            if let Some(after) = after.filter(|after| after.object.body != before.object.body) {
+                self.client
+                    .notebook
+                    .trace
+                    .event(&format!("moved {seq:?} to {:?}", after.object.body));
+            }
             if !self.may_become(before, after, true_ms) {
                 self.client
                     .broke(format!("LOCK-1: at {true_ms}, {before:?} became {after:?}"));
@@ -334,10 +381,16 @@ impl LockedBucket {
     }
 }
 
-/// Two workers run the due passes, even after a jump: the shard must refuse them then.
+/// Two workers run the due passes and moves, even after a jump: the shard must refuse the passes then.
 async fn expire(client: Client) {
     let (store, first, second) = (&client.store, client.cx(), client.cx());
     let due = store.lifecycle_backlog(&first).await.due;
     let one = store.run_lifecycle(&first, due.clone(), DEADLINE);
     futures::future::join(one, store.run_lifecycle(&second, due, DEADLINE)).await;
+    for shard in store.lifecycle_backlog(&first).await.moves.into_keys() {
+        // The first worker may die in the middle of a move, which a later round finishes.
+        let life = Duration::from_millis(client.dice.within(1..1_000));
+        let one = tokio::time::timeout(life, store.move_queued(&first, shard));
+        drop(futures::future::join(one, store.move_queued(&second, shard)).await);
+    }
 }

@@ -11,6 +11,7 @@ mod dice;
 mod disk;
 mod history;
 mod keeper;
+mod keys;
 mod ledger;
 mod locked_bucket;
 mod machine;

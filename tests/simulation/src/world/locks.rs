@@ -1,4 +1,4 @@
-//! Days pass, clocks jump and leaders die while a client works on locked and ageing objects (LOCK-1).
+//! Days pass, clocks jump and leaders die while a client works on locked, ageing and moving objects (LOCK-1).
 
 use clock::WallClock;
 use store::DAY_MS;
@@ -34,7 +34,7 @@ impl World {
         self.boot();
         let client = self.client(&self.proxies[&PROXY], "locks".to_owned());
         let client = client.ok_or("the proxy is down")?;
-        let created = self.on_proxy(BOOT_MS, |_| LockedBucket::create(client));
+        let created = self.on_proxy(BOOT_MS, |proxy| LockedBucket::create(client, proxy.held()));
         let mut bucket = created.ok_or("the bucket was not created")?;
         let (shard, mut passed_ms, mut furthest_ms) = (bucket.shard(), 0, 0);
         for round in 0..ROUNDS {
