@@ -120,7 +120,7 @@ def hang(cluster: Cluster, pid: int) -> None:
 def run(world: OwnClusters) -> Figures:
     if not (VAULT.exists() and pgbackrest.UNPACKED.exists()):
         raise Skipped("Vault or PostgreSQL is not installed; see ./dev test --full")
-    reader = Reader(world, "encryption.md")
+    reader = Reader(world, "backups.md")
     pgbackrest.install(reader)
     reader.give_up_root()
 
@@ -129,7 +129,7 @@ def run(world: OwnClusters) -> Figures:
         assert done.returncode == 0, done.stdout + done.stderr
 
     with (
-        running_vault(world.folder / "vault", reader.page) as (pid, vault),
+        running_vault(world.folder / "vault", world.options.docs / "encryption.md") as (pid, vault),
         world.cluster("vault", nodes=5, extra=["--tls"]) as cluster,
         reader.finally_running("pg_ctl -D db -m immediate stop"),
     ):
