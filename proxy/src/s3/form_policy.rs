@@ -14,6 +14,7 @@ use serde_json::{Map, Value};
 use time::OffsetDateTime;
 use time::format_description::well_known::Iso8601;
 
+use super::empty_options::is_optional_header;
 use super::errors::{error, error_with, invalid_argument};
 use super::form::Fields;
 use super::guard::V2_IS_OFF;
@@ -188,7 +189,8 @@ impl FormPolicy {
                 Condition::Length(..) => continue,
                 Condition::Equals(name, value) => fields.get(name) == Some(value.as_str()),
                 Condition::Begins(name, value) => {
-                    let given = fields.get(name);
+                    // An option that may be empty may be absent, which means the same.
+                    let given = fields.get(name).or(is_optional_header(name).then_some(""));
                     // Several types may be given at once: each must begin so.
                     let begins = |text: &str| match name.as_str() {
                         "content-type" => text.split(',').all(|one| one.trim_start().starts_with(value)),

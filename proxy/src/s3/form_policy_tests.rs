@@ -51,6 +51,8 @@ fn every_field_must_be_named_and_fit() {
         assert!(!allowed(conditions, &wrong), "{name}={value}");
     }
     let types = r#"["starts-with","$Content-Type","image/"]"#;
+    assert!(!allowed(types, &[]));
+    assert!(allowed(r#"["starts-with","$x-amz-server-side-encryption",""]"#, &[]));
     assert!(allowed(types, &[("content-type", "image/png, image/gif")]));
     assert!(!allowed(types, &[("content-type", "image/png, text/html")]));
 }

@@ -34,7 +34,7 @@ pub struct Cluster {
 impl Cluster {
     /// Starts one in this folder. Signature version 2 is on: half of the tests of signatures and all of browser forms
     /// use it.
-    pub fn start(halo: &Path, data: &Path) -> anyhow::Result<Self> {
+    pub fn start(halo: &Path, data: &Path, with_classes: bool) -> anyhow::Result<Self> {
         let base = free_ports()?;
         let mut up = Command::new(halo);
         up.args([
@@ -49,7 +49,8 @@ impl Cluster {
         up.env("HALO_PROXY__SIGV2", "true");
         up.env("HALO_ENCRYPTION__CUSTOMER_KEYS_WITHOUT_TLS", "true");
         // Shorter than `lc_debug_interval`, because the suite allows no time after AWS's rounding up to midnight.
-        up.env("HALO_PROXY__LIFECYCLE_DAY_S", "13");
+        // The transition tests allow it, and one needs nine days to outlast eight intervals.
+        up.env("HALO_PROXY__LIFECYCLE_DAY_S", if with_classes { "15" } else { "13" });
         let told: Value = serde_json::from_str(&output(&mut up)?).context("what `halo up` printed")?;
         let endpoint = told["s3"]["endpoint"].as_str().unwrap_or_default().to_owned();
         let cluster = Self {

@@ -70,7 +70,7 @@ pub fn run(args: &S3TestsArgs) -> anyhow::Result<()> {
     std::fs::create_dir_all(&out)?;
     let out = out.canonicalize()?;
     let python = python(&checkout)?;
-    let cluster = Cluster::start(&halo, &temporary.path().join("data"))?;
+    let cluster = Cluster::start(&halo, &temporary.path().join("data"), args.classes)?;
     let classes = if args.classes { cluster.map_classes()? } else { "" };
     std::fs::write(out.join("s3tests.conf"), cluster.configuration(classes)?)?;
     let outcomes = out.join("outcomes.tsv");
