@@ -9,6 +9,7 @@
     reason = "a part of the executable, not a library for others"
 )]
 
+pub mod address_note;
 pub mod api;
 pub mod commands;
 pub mod join;

@@ -51,6 +51,7 @@ secret_file = "secret"
 at_rest_key_file = "at-rest"
 ring_file = "ring"
 key_shards = 1
+first_nodes = [{FOUNDER}]
 nodes = [
   {{ id = {FOUNDER}, wire = "{}", blobs = "{}" }},
   {{ id = {NEWCOMER}, wire = "{wire}", blobs = "{blobs}" }},

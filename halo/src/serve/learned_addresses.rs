@@ -17,41 +17,22 @@
 //! Knows: one file. Must not know: how nodes are reached, how a cluster is founded.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clock::threads;
+use halo_admin::address_note::{AddressNote, NotedNode};
 use halo_config::ClusterSection;
 use ids::{ClusterId, NodeId};
 use node::backends::{Folders, SystemFolders, has_own_file_system};
-use serde::{Deserialize, Serialize};
 use wire::{AddressBook, NodeAddress};
 
 use super::parts;
 
 /// The version of the file.
 const FORMAT: u32 = 1;
-/// The largest file that is read, in bytes: some ten thousand nodes.
-const NOTE_BYTES_MAX: u64 = 4 << 20;
 /// The pause after a change: others often come with it.
 const SETTLES_WITHIN: Duration = Duration::from_secs(1);
-
-#[derive(Debug, Serialize, Deserialize)]
-struct AddressNote {
-    version: u32,
-    cluster: String,
-    nodes: Vec<NotedNode>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    founders: Option<BTreeSet<NodeId>>,
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-struct NotedNode {
-    id: u64,
-    #[serde(flatten)]
-    address: NodeAddress,
-}
 
 /// What a process remembers of where the nodes are.
 pub(super) struct LearnedAddresses {
@@ -70,10 +51,9 @@ impl LearnedAddresses {
     /// # Errors
     /// When the current folder is gone.
     pub(super) fn beside(configuration: &Path, cluster: ClusterId) -> anyhow::Result<Self> {
-        let path = std::path::absolute(configuration)?.with_extension("addresses");
-        let note = match read(&path) {
-            Ok(note) => Some(note).filter(|note| note.cluster == cluster.to_string()),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
+        let path = AddressNote::path_beside(&std::path::absolute(configuration)?);
+        let note = match AddressNote::read(&path, cluster) {
+            Ok(note) => note,
             Err(error) => {
                 tracing::warn!(
                     path = %path.display(),
@@ -163,14 +143,6 @@ impl LearnedAddresses {
         let write = move || SystemFolders(has_own_file_system).replace(&path, &bytes);
         threads::blocking(write).await.map_err(std::io::Error::other)?
     }
-}
-
-fn read(path: &Path) -> std::io::Result<AddressNote> {
-    let mut bytes = Vec::new();
-    std::fs::File::open(path)?
-        .take(NOTE_BYTES_MAX)
-        .read_to_end(&mut bytes)?;
-    Ok(serde_json::from_slice(&bytes)?)
 }
 
 #[cfg(test)]

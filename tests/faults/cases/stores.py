@@ -7,6 +7,7 @@ import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+from cases.grown_stores import wait_whole
 from cases.refusals import newcomer, start
 from cases.rings import wait_settled
 from kit.cluster import SEPARATE, create_bucket, variables
@@ -164,6 +165,8 @@ def restored_after_reclaim(world, nodes=3):
         for bucket in ("copies", "coded"):
             assert cluster.boto().get_object(Bucket=bucket, Key="kept")["Body"].read() == body("kept")
 
+        # The other nodes first wait for their metadata disks, and have no store until they rejoin.
+        wait_whole(cluster)
         # This backup says that a check has ended. A disk is missing when it is restored.
         later = back_up(cluster, world.folder / "later")
         cluster.boto().delete_object(Bucket="coded", Key="kept")

@@ -70,7 +70,11 @@ def empty(prometheus: Prometheus) -> list[str]:
 def run(world) -> dict[str, object]:
     if not apart.entered():
         raise Skipped("a network of its own cannot be made here")
-    with world.cluster("watched", extra=("--tls",)) as cluster, variables({"SSL_CERT_FILE": cluster.s3["ca_file"]}):
+    # `halo up` has no second disk, so without this folder it schedules no backups, which raises an alert.
+    backups = world.folder / "backups"
+    backups.mkdir()
+    scheduled = variables({"HALO_STORAGE__METADATA_BACKUP_DIR": str(backups)})
+    with scheduled, world.cluster("watched", extra=("--tls",)) as cluster, variables({"SSL_CERT_FILE": cluster.s3["ca_file"]}):
         addresses = listeners(cluster)
         token = Keystone(cluster.info["keystone"]).admin()
         with Prometheus(world.folder, addresses) as prometheus:

@@ -142,6 +142,7 @@ pub(super) fn repair_status(
             "search for",
             "change of",
             "watch over",
+            "reclaim",
         ]
         .iter()
         .any(|start| name.starts_with(start))

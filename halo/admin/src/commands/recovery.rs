@@ -18,6 +18,7 @@ use node::shard::{RecoveryPlan, ShardOptions, restore};
 use serde::Serialize;
 
 use super::Shown;
+use crate::address_note::AddressNote;
 use crate::api::model::{Accepted, DoneLine};
 use crate::api::recovery::{BACKUP_MAX, BackUp, JoinToken, NewToken, Recover, Recovered};
 
@@ -182,13 +183,18 @@ pub(super) async fn metadata(client: &AdminClient, action: MetadataAction, shown
 
 /// Restores without the cluster: nobody runs.
 pub(super) fn restored(from: &Path, config: &Path) -> anyhow::Result<DoneLine> {
+    let addresses = AddressNote::path_beside(config);
     let config = load(config, std::env::vars())?.config;
     let section = config.storage.context("the configuration has no section [storage]")?;
     let cluster: ClusterId = config.cluster.id.parse().context("cluster.id")?;
     let mut options = ShardOptions::new(cluster, NodeId(section.node), section.metadata_dir.to_path_buf());
     options.key_shards = config.cluster.key_shards;
     let file = File::open(from).with_context(|| format!("cannot open {}", from.display()))?;
-    let nodes: Vec<NodeId> = config.cluster.nodes.iter().map(|node| NodeId(node.id)).collect();
+    // A node that joined later may be in neither the backup nor the configuration, and its store would overrule this one.
+    let note = AddressNote::read(&addresses, cluster)
+        .with_context(|| format!("cannot read {} (delete it if it is damaged)", addresses.display()))?;
+    let mut nodes: Vec<NodeId> = config.cluster.nodes.iter().map(|node| NodeId(node.id)).collect();
+    nodes.extend(note.iter().flat_map(|note| &note.nodes).map(|node| NodeId(node.id)));
     let restored = restore(&options, &nodes, &mut BufReader::new(file), &SystemDice)
         .with_context(|| format!("{} was not restored", from.display()))?;
     Ok(DoneLine {

@@ -109,7 +109,11 @@ impl Shards {
         others: &[NodeId],
     ) -> Result<BackedUp, String> {
         let done = self.backup_as(folder, ending, Some(in_use), others).await;
-        done.map_err(|e| e.to_string())
+        done.map_err(|fault| match fault {
+            // The reason may be the backup's disk, and not a shard.
+            ShardFault::Unavailable(why) => why,
+            other => other.to_string(),
+        })
     }
 
     async fn backup_as(

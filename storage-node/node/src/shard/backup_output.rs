@@ -42,6 +42,9 @@ impl Output {
             let mut part = options.open(file.with_extension(PART))?;
             // Where locks do not work, nothing is taken for abandoned either.
             drop(part.try_lock());
+            if scheduled.is_some() {
+                keep_reserve(&part)?;
+            }
             write_magic(&mut part)?;
             Ok(Self {
                 file,

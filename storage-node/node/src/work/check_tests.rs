@@ -69,9 +69,9 @@ impl Bench {
         self.summary().await.lost_chunks
     }
 
-    async fn check_waits_for(&self, device: DeviceId) {
+    async fn check_waits_for(&self, devices: &str) {
         until("the check waits for the disk", async || {
-            let name = format!("device {device},");
+            let name = format!("from {devices}, which");
             matches!(self.check().await, RestoreCheck::Running { waits_for: Some(what), .. } if what.contains(&name))
         })
         .await;
@@ -126,9 +126,14 @@ async fn heal_1_the_check_waits_for_a_silent_disk_until_an_operator_gives_it_up(
     })
     .await;
     bench.restore().await;
-    bench.check_waits_for(silent).await;
+    bench.check_waits_for(&format!("devices {silent}, {OUTSIDE}")).await;
     assert_eq!(bench.summary().await.lost_chunks, 0);
     fail(ReportedBy::Operator).await.unwrap();
+    // Data may have moved to this disk after the backup, so it counts until the restore is accepted.
+    bench.check_waits_for(&format!("device {OUTSIDE}")).await;
+    assert_eq!(bench.summary().await.lost_chunks, 0);
+    let accepted = client.delete_record(RESTORED_TABLE, RESTORED_KEY, DEADLINE);
+    accepted.await.unwrap();
     assert_eq!(bench.lost_after_check().await, 1);
     bench.end().await;
 }

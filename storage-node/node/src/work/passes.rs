@@ -122,7 +122,7 @@ fn waits_for(notes: &[ShardCheck], not_begun: &[ShardId]) -> Option<String> {
         return Some(format!(
             "a response from {}, which may hold data that no other disk has: bring each back, or mark it as failed \
              with `halo admin device fail NUMBER`, or put an empty disk in its place and run `halo admin device \
-             replace NUMBER`",
+             replace NUMBER`; if a lost disk is in no ring, remove it from its node's configuration and restart that node",
             named("device", silent.into_iter())
         ));
     }
