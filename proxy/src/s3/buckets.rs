@@ -130,7 +130,7 @@ pub(crate) async fn create(
             .await
             .map_err(from_store)?;
     }
-    let (bucket, created) = edge
+    let (bucket, mut created) = edge
         .store
         .create_bucket_under(&caller.cx, &name, true, policy.unwrap_or_default())
         .await
@@ -141,7 +141,7 @@ pub(crate) async fn create(
         return Err(error_with("BucketAlreadyOwnedByYou", text));
     }
     if has_lock {
-        lock::enable_at_creation(edge, &caller, &bucket, created).await?;
+        created = lock::enable_at_creation(edge, &caller, &bucket, created).await?;
     }
     if created == Created::AlreadyOwned && &*edge.region != DEFAULT_REGION {
         return Err(error("BucketAlreadyOwnedByYou"));

@@ -103,22 +103,27 @@ pub(crate) fn write_headers(lock: ObjectLock, headers: &mut HeaderMap) {
 }
 
 /// Turns object lock on for CreateBucket. An existing bucket gets it only while it is empty, as after an interrupted request.
+/// That completes its creation, so it counts as new: a request that changed the bucket must not return an error.
 pub(crate) async fn enable_at_creation(
     edge: &Edge,
     caller: &Caller,
     bucket: &Bucket,
     created: Created,
-) -> S3Result<()> {
+) -> S3Result<Created> {
     if created == Created::AlreadyOwned {
         let (config, totals) = edge.store.bucket_state(&caller.cx, bucket).await.map_err(from_store)?;
-        if BucketLock::of(&config).is_none() && totals != Totals::default() {
+        if BucketLock::of(&config).is_some() {
+            return Ok(Created::AlreadyOwned);
+        }
+        if totals != Totals::default() {
             return Err(error_with(
                 "BucketAlreadyOwnedByYou",
                 "You already own this bucket, and it has no object lock: turn that on with PutObjectLockConfiguration",
             ));
         }
     }
-    edge.store.enable_lock(&caller.cx, bucket).await.map_err(from_store)
+    edge.store.enable_lock(&caller.cx, bucket).await.map_err(from_store)?;
+    Ok(Created::New)
 }
 
 fn default_retention(rule: dto::ObjectLockRule) -> S3Result<(Mode, Period)> {

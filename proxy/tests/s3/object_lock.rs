@@ -179,6 +179,19 @@ async fn lock_1_a_retried_creation_finishes_the_lock_and_keeps_the_default() {
 }
 
 #[tokio::test]
+async fn outside_us_east_1_a_creation_that_turns_the_lock_on_succeeds() {
+    let mut setup = Setup::default();
+    setup.options.region = "eu-west-1".into();
+    let steps = [
+        (Call::put("/bkt"), "200"),
+        (create(), "200"),
+        (configuration(), "200"),
+        (create(), "409 BucketAlreadyOwnedByYou"),
+    ];
+    expect(&Edge::start_with(setup).await, steps).await;
+}
+
+#[tokio::test]
 async fn a_bucket_without_object_lock_refuses_locks() {
     let steps = [
         (Call::put("/bkt/k"), "200"),
