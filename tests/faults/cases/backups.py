@@ -78,7 +78,7 @@ def bad_files(world):
             (data[:middle], "is truncated"),
             (data[:-1], "is truncated"),
             (data[:middle] + bytes([data[middle] ^ 1]) + data[middle + 1 :], "cannot be used"),
-            (data[:8] + b"\x02\x00" + data[10:], "newer release"),
+            (data[:8] + b"\xff\x00" + data[10:], "newer release"),
             (foreign.read_bytes(), "is of cluster"),
         ):
             (world.folder / "bad").write_bytes(content)

@@ -7,20 +7,28 @@
 //! Head, then for each shard: Shard, Rows ..., ShardEnd; Tail at the end
 //! ```
 //! A file without its `Tail` is incomplete. Every shard's rows carry a BLAKE3 of their own in `ShardEnd`.
+//! Version 2 has the same layout. It marks a file with a shard of apply version 3 or more, which release 0.2 must not restore.
 //!
 //! Knows: bytes. Must not know: where they come from or go.
 
+use std::fs::File;
 use std::io::{self, Read, Write};
+use std::os::unix::fs::FileExt;
 
 use ids::{ClusterId, NodeId, ShardId};
+use metadata::apply::ShardKind;
+use metadata::keys::{Release, oldest_reader};
 use serde::{Deserialize, Serialize};
 
 use super::snapshot::PartRow;
 use super::types::Applied;
+use super::{Space, layout};
 
 const MAGIC: &[u8; 8] = b"HALOMETA";
-/// The version written and read here. Raise it only with a reader for every earlier number.
-pub(crate) const BACKUP_FORMAT: u16 = 1;
+/// The version of a file whose rows need no later one.
+const FIRST_FORMAT: u16 = 1;
+/// The latest version. Raise it only with a reader for every earlier number.
+pub(crate) const BACKUP_FORMAT: u16 = 2;
 /// The longest body: a part of rows, which holds at least one row of any size a shard takes.
 const FRAME_BYTES_MAX: usize = 32 * 1024 * 1024;
 
@@ -69,7 +77,23 @@ pub(crate) enum Frame {
 /// Writes the file's beginning.
 pub(crate) fn write_magic(to: &mut dyn Write) -> io::Result<()> {
     to.write_all(MAGIC)?;
-    to.write_all(&BACKUP_FORMAT.to_le_bytes())
+    to.write_all(&FIRST_FORMAT.to_le_bytes())
+}
+
+/// Raises the file's version if the frame has a row that release 0.2 would misjudge.
+pub(crate) fn raise_version_for(file: &File, frame: &Frame) -> io::Result<()> {
+    let Frame::Rows { rows, .. } = frame else {
+        return Ok(());
+    };
+    let is_newer = |row: &PartRow| {
+        // The kind of shard matters only to release 0.1.
+        let reader = |(family, key)| oldest_reader(ShardKind::Keys, family, key, Some(&row.value));
+        row.space == Space::Rows as u8 && layout::in_rows(&row.key).map(reader) > Some(Release::V0_2)
+    };
+    if rows.iter().any(is_newer) {
+        file.write_all_at(&BACKUP_FORMAT.to_le_bytes(), MAGIC.len() as u64)?;
+    }
+    Ok(())
 }
 
 /// Writes one frame.
@@ -89,7 +113,7 @@ pub(crate) fn read_magic(from: &mut dyn Read) -> io::Result<()> {
     if &head[..8] != MAGIC {
         return Err(damaged("it is not a metadata backup"));
     }
-    if head[8..] != BACKUP_FORMAT.to_le_bytes() {
+    if !(FIRST_FORMAT..=BACKUP_FORMAT).contains(&u16::from_le_bytes([head[8], head[9]])) {
         return Err(damaged(
             "it was written by a newer release of Halo: restore it with that release",
         ));

@@ -12,7 +12,7 @@ use clock::threads;
 
 use crate::private;
 use crate::shard::DiskSpace;
-use crate::shard::backup_file::{Frame, write_frame, write_magic};
+use crate::shard::backup_file::{Frame, raise_version_for, write_frame, write_magic};
 
 const PART: &str = "part";
 /// Bytes between two syncs, so that no single sync stalls the objects on the same disk.
@@ -62,6 +62,7 @@ impl Output {
                 keep_reserve(self.to.get_ref())?;
             }
             write_frame(&mut self.to, &frame)?;
+            raise_version_for(self.to.get_ref(), &frame)?;
             let written = self.to.get_ref().stream_position()?;
             if written - self.synced_bytes >= SYNC_EVERY_BYTES {
                 self.to.get_ref().sync_data()?;
