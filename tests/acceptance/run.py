@@ -27,6 +27,8 @@ SMALL = (
     "xml_responses",
     "audit_log",
     "crowds",
+    "object_lock",
+    "lifecycle",
     "policies",
     "erasure_coding",
     "released_data",
@@ -34,10 +36,11 @@ SMALL = (
     "released_commands",
     "old_cpus",
 )
+SLOW = ("node_loss_all_roles", "clock_jump", "released_vms", "many_keys", "slow_senders", "reverse_proxies", "proxy_signatures")
 
 
 def main() -> int:
-    runner = Runner("acceptance", __doc__, (*SMALL, "node_loss_all_roles", "released_vms", "many_keys", "slow_senders", "reverse_proxies", "proxy_signatures"), SMALL)
+    runner = Runner("acceptance", __doc__, (*SMALL, *SLOW), SMALL)
     options = runner.options()
     with runner.folder(options) as folder:
         return runner.run(options, folder, lambda name, own: module(name)(OwnClusters(options, own)))

@@ -11,13 +11,14 @@ from kit.runner import World
 from reader import Reader, need
 
 FIRST, LAST = "Set up", "Stop the practice cluster"
+LOCKED = ("Backups that a stolen key cannot delete", "Extend the retention", "Recover the repository")
 LARGE_BYTES = 3 << 20
 
 
 def reader_of(world: World, *programs: str) -> Reader:
     need("jq", *programs)
     reader = Reader(world, "backups.md")
-    reader.expect_sections(FIRST, "restic", "rclone", "pgBackRest", LAST)
+    reader.expect_sections(FIRST, "restic", *LOCKED, "rclone", "pgBackRest", LAST)
     return reader
 
 

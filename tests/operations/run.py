@@ -5,6 +5,7 @@
 
   guide                       docs/operations.md
   restic, rclone, pgbackrest  docs/backups.md
+  stolen_key                  docs/backups.md, with object lock
   from_minio                  docs/from-minio.md
 
 How a block is written: `tests/kit/page.py`.
@@ -22,7 +23,7 @@ sys.path.append(str(Path(__file__).resolve().parents[1]))
 from kit import page, runner  # noqa: E402
 
 ROOT = Path(__file__).resolve().parents[2]
-CASES = ("guide", "restic", "rclone", "pgbackrest", "from_minio")
+CASES = ("guide", "restic", "stolen_key", "rclone", "pgbackrest", "from_minio")
 
 
 def stop_all(folder, environment):
