@@ -28,6 +28,7 @@ from cases import (  # noqa: E402
     sizes,
     stores,
     unmounted,
+    upgrades,
     versions,
     zones,
 )
@@ -76,6 +77,9 @@ CASES = {
     "cut_one_way": cuts.one_way,
     "cut_proxy": cuts.from_proxy,
     "mixed_version": versions.mixed,
+    "upgrade_waits": upgrades.waits,
+    "upgrade_with_old_proxy": upgrades.old_proxy,
+    "upgrade_finished": upgrades.finished,
     "downgrade_too_late": versions.too_late,
     "downgrade_of_one_away": versions.missed_it,
     "commands_with_1": sizes.commands(1),
@@ -102,7 +106,7 @@ SMALL = ("kill_leader", "store_majority_lost", "cut_leader")
 
 def main() -> int:
     runner = Runner("faults", __doc__, tuple(CASES), SMALL)
-    previous = "an earlier release's executable, for mixed_version, downgrade_* and backup_of_earlier_release; may be repeated"
+    previous = "an earlier release's executable, for mixed_version, upgrade_*, downgrade_* and backup_of_earlier_release; may be repeated"
     runner.flags.add_argument("--previous", type=resolved, action="append", default=[], help=previous)
     options = runner.options()
     apart.enter_mounts()

@@ -29,7 +29,7 @@ pub const ALONE: (&str, [&str; 2]) = ("openstack", ["judging", "logins"]);
 /// Its full sizes take hours and up to 64 GiB of disk, so `./dev test --full` runs all its cases in their small sizes.
 pub const HOURS_IN_FULL_SIZE: &str = "acceptance";
 /// The cases of `faults` that run an earlier release begin with these words.
-const WITH_PREVIOUS: [&str; 3] = ["mixed_version", "downgrade_", "backup_of_earlier_release"];
+const WITH_PREVIOUS: [&str; 4] = ["mixed_version", "upgrade_", "downgrade_", "backup_of_earlier_release"];
 
 /// Which cases, with which build.
 #[derive(Args, Default)]

@@ -27,7 +27,7 @@ class Release:
 
     @property
     def knows_images(self):
-        """Release 0.1 has no image service, and refuses a store that holds an image. No release since has a format that 0.2 refuses."""
+        """Release 0.1 has no image service, and refuses a store that holds an image."""
         return self.name != "0.1"
 
 
