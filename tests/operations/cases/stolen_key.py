@@ -46,7 +46,7 @@ def run(world: World) -> Figures:
         destroy_over_swift(swift, locked, current)
         destroy_over_s3(s3)
         left = versions(s3, BUCKET)
-        assert all(version in left for version in locked), "a locked version is gone"
+        assert all(version in left for version in locked), "LOCK-1: a locked version is gone"
         assert reader.run('. ./vault.env; restic --cacert "$CA" snapshots').returncode != 0, "the repository is unharmed"
 
         reader.follow(recover)
