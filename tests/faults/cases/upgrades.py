@@ -12,11 +12,14 @@ from kit.cluster import ONCE, SEPARATE, Cluster
 from kit.locks import expire_after, refused, retain_for_a_day, versions
 from kit.runner import Figures, OwnClusters, Skipped
 from kit.waiting import kill
+from load import Load
 
 from cases.backups import backup, restore
 from cases.versions import segments, server
 
 SECONDS_MAX = 120
+#: How long release 0.2 serves. A cluster that is upgraded in its first seconds still counts as new, and does not wait.
+LOAD_SECONDS = 8
 #: One is stored in the metadata, and one on the devices.
 BODIES = {"small": b"plain text " * 10, "large": b"plain text " * 20_000}
 
@@ -124,7 +127,10 @@ def upgraded(world: OwnClusters) -> Iterator[tuple[Cluster, str]]:
         for feature in FEATURES:
             s3.create_bucket(Bucket=feature.bucket)
             s3.put_bucket_versioning(Bucket=feature.bucket, VersioningConfiguration={"Status": "Enabled"})
+        with Load(cluster, world.folder / "load") as load:
+            load.run(LOAD_SECONDS)
         restart(cluster, str(world.halo))
+        load.verify()
         yield cluster, str(old)
 
 
