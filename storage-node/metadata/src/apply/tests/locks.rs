@@ -220,7 +220,7 @@ fn lock_1_no_command_removes_or_changes_a_protected_version() {
             }
             assert_eq!(shard.refused(Command::SealBucket { bucket }), Refusal::BucketNotEmpty);
             let after = read::select(&shard.rows, bucket, KEY, version).unwrap().unwrap();
-            assert_eq!(after.row.object(), Some(&before));
+            assert_eq!(after.row.object(), Some(&before), "LOCK-1");
             shard.done(set_tags(version, pair("tags", "may change")));
             assert_eq!(shard.refused(delete(KEY, version)), PROTECTED);
             invariants::check(&shard.rows);
