@@ -131,19 +131,17 @@ fn a_killed_process_alone_is_started_again_and_down_stops_all() {
     assert_eq!(first["s3"], third["s3"], "a second start finds ports and credentials");
 }
 
-#[test]
-fn a_start_that_is_ended_frees_the_folder_and_says_how_to_go_on() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let data = folder.path().join("cluster");
+/// Sends SIGHUP to `halo up` once it has started a process.
+fn interrupted_start(data: &Path, options: &[&str]) -> Output {
     let starting = Command::new(env!("CARGO_BIN_EXE_halo"))
         // With such syncs it does not serve before the signal comes.
         .args(["up", "--port-base", "0", "--sync-delay-ms", "1000", "--data"])
-        .arg(&data)
+        .arg(data)
+        .args(options)
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
         .spawn()
         .expect("halo runs");
-    let _stop = Running(&data);
     let begun = Instant::now();
     while !data.join("run/processes.json").exists() {
         assert!(begun.elapsed() < FIRST_PROCESS_MAX, "nothing was started");
@@ -152,7 +150,27 @@ fn a_start_that_is_ended_frees_the_folder_and_says_how_to_go_on() {
     let pid = starting.id().to_string();
     let sent = Command::new("kill").args(["-HUP", &pid]).status().expect("kill runs");
     assert!(sent.success());
-    let ended = starting.wait_with_output().expect("it ends");
+    starting.wait_with_output().expect("it ends")
+}
+
+#[test]
+fn an_interrupted_start_in_the_foreground_stops_its_processes() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let data = folder.path().join("cluster");
+    let _stop = Running(&data);
+    let ended = interrupted_start(&data, &[]);
+    assert!(ended.status.success(), "{ended:?}");
+    let down = halo(&["down"], &data);
+    let said = String::from_utf8_lossy(&down.stderr);
+    assert!(said.contains("nothing was running"), "{said}");
+}
+
+#[test]
+fn a_start_that_is_ended_frees_the_folder_and_says_how_to_go_on() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let data = folder.path().join("cluster");
+    let _stop = Running(&data);
+    let ended = interrupted_start(&data, &["--detach"]);
     let said = String::from_utf8_lossy(&ended.stderr);
     assert_eq!(ended.status.code(), Some(1), "{said}");
     let data_said = data.display();

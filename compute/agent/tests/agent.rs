@@ -546,7 +546,7 @@ async fn what_cannot_run_says_why_and_is_tried_again_when_asked() {
         reason.starts_with("the host could not start the VM; a hard reboot tries again"),
         "{reason}"
     );
-    assert_eq!(errors, ["libvirt refuses: no memory is left"]);
+    assert_eq!(errors, ["libvirt returned an error: no memory is left"]);
     site.driver.refuse_starts(false);
     site.service.edit(wish.id, |row| row.generation = 2);
     site.service.until_told(wish.id, &Event::Running).await;

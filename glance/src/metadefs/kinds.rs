@@ -380,12 +380,12 @@ mod tests {
             (
                 &NAMESPACE,
                 json!({ "namespace": "" }),
-                "'namespace': it is not a text of 1",
+                "'namespace': it must be a string of 1",
             ),
             (
                 &NAMESPACE,
                 json!({ "namespace": long }),
-                "'namespace': it is not a text of 1",
+                "'namespace': it must be a string of 1",
             ),
             (
                 &NAMESPACE,
@@ -415,7 +415,7 @@ mod tests {
             (
                 &PROPERTY,
                 property(json!({ "minLength": -1 })),
-                "'minLength': it is not a whole number",
+                "'minLength': it must be a non-negative integer",
             ),
             (
                 &PROPERTY,

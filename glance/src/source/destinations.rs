@@ -218,6 +218,9 @@ mod tests {
             assert_eq!(check(&open, to).is_ok(), may, "{to}");
         }
         let wrong = Destinations::new(&with(&["10.1.0.0/33"]));
-        assert_eq!(wrong, Err("import_networks: '10.1.0.0/33' is no network".to_owned()));
+        assert_eq!(
+            wrong,
+            Err("import_networks: '10.1.0.0/33' is not a valid network".to_owned())
+        );
     }
 }

@@ -156,7 +156,7 @@ image_url = "http://127.0.0.1:9292"
     let written = toml::to_string(&loaded.config).expect("writable");
     assert_eq!(read(&written, &[]).expect("good").config.compute, loaded.config.compute);
     let wrong = format!("{text}{sections}").replace("/16", "/64");
-    assert!(contradiction(&wrong).contains("'10.1.0.0/64' is no network"));
+    assert!(contradiction(&wrong).contains("'10.1.0.0/64' is not a valid network"));
     assert!(contradiction(&text).contains("needs a section [identity]"));
 }
 

@@ -292,7 +292,7 @@ impl SwiftEdge {
 
 /// Told to who asks for an old token where there are none. `swift` shows the first 60 characters.
 const V1_IS_OFF: &str =
-    "v1 authentication is disabled: v1_access_keys is off and v1_users_file is not set in [proxy.swift]";
+    "v1_access_keys is off and v1_users_file is not set in [proxy.swift], so v1 authentication is disabled";
 
 /// Whose part of the room a request takes. A form is read before its signature is judged, so it names an account for
 /// nothing: all forms share one part, and leave room for others however many accounts they name (MEM-1).

@@ -60,7 +60,7 @@ const WORDS: &[&str] = &[
 ];
 /// Other headers, and texts beside them.
 const HEADERS: &str = "bytes cache-control close connection content-disposition content-encoding content-language \
-    content-length content-md5 content-range date etag expires host last-modified response-cache-control \
+    content-length content-md5 content-range date etag expires host last-modified response-cache-control swift-object-expiration \
     response-content-disposition response-content-encoding response-content-language response-expires \
     transfer-encoding true x-amz-algorithm x-amz-append-position x-amz-bucket-object-lock-enabled x-amz-cf-id \
     x-amz-checksum-algorithm x-amz-checksum-crc32 x-amz-checksum-crc32c x-amz-checksum-crc64nvme x-amz-checksum-mode \

@@ -8,6 +8,11 @@ use crate::kit::{Edge, delete, get, post, put};
 async fn locked(default: Option<(Mode, Period)>) -> Edge {
     let edge = Edge::with_container().await;
     let (store, cx) = (&edge.cluster.store, edge.cluster.request());
+    // The kit has moved the clock to today, which is a jump for the shards.
+    store
+        .accept_clock(&edge.cluster.request())
+        .await
+        .expect("the shards are available");
     let bucket = store.bucket(&cx, "c").await.expect("the container exists");
     store.enable_lock(&cx, &bucket).await.expect("the cluster is new");
     let set = store.set_bucket_lock(&cx, &bucket, BucketLock { default }).await;

@@ -128,7 +128,7 @@ mod tests {
 
     fn name(command: &Command) -> String {
         let text = format!("{command:?}");
-        text.split(' ').next().unwrap().to_owned()
+        text.split([' ', '(']).next().unwrap().to_owned()
     }
 
     #[test]

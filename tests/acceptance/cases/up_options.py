@@ -42,7 +42,7 @@ def run(world):
         cloud = own_environment() | {"OS_CLIENT_CONFIG_FILE": str(cluster.data / "clouds.yaml"), "OS_CLOUD": "halo"}
         endpoints = json.loads(clients.run(["openstack", "endpoint", "list", "-f", "json"], cloud, SECONDS_MAX))
         assert {endpoint["URL"].split(":")[1] for endpoint in endpoints} == {"//localhost"}
-        cluster.admin("key", "delete", KEY["access"])
+        cluster.admin("key", "revoke", KEY["access"])
         assert "was revoked" in cluster.run("up", "--detach", *cluster.place).stderr
         kill(cluster.process(1))
         assert process.wait(SECONDS_MAX) == 1

@@ -540,7 +540,7 @@ mod tests {
         let said = |number, zone| described(number, zone).expect_err("refused").to_string();
         assert!(said(9, None).contains("[[storage.devices]]"));
         assert!(said(0, None).contains("in the ring already"));
-        assert!(said(2, Some(7)).contains("leave --zone out"));
+        assert!(said(2, Some(7)).contains("omit --zone"));
         let uninvited = describe(3, &wanted(None), &nodes[..2], &status, &builder()).expect_err("refused");
         assert!(uninvited.to_string().contains("node 3, which has not joined"));
     }

@@ -269,7 +269,7 @@ disks = ["/srv/d1"]
             (
                 "10.0.0.2",
                 "10.0.0.1",
-                "machines a and b have the same address, 10.0.0.1",
+                "computers a and b have the same address, 10.0.0.1",
             ),
             ("10.0.0.2", "10.0.0.2:7000", "without a port"),
             ("10.0.0.2", "10.0.0.256", "must be an IP address"),
