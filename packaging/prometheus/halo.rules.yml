@@ -75,7 +75,7 @@ groups:
           severity: warning
         annotations:
           summary: The newest metadata backup is {{ $value | humanizeDuration }} old
-          description: Run "halo admin status" to see why backups fail. A restore would lose objects that were overwritten since. See docs/disaster-recovery.md#backups
+          description: Run "halo admin status" to see why backups fail. A restore would lose objects that were overwritten or moved to another class since. See docs/disaster-recovery.md#backups
 
       - alert: HaloMetadataBackupMissing
         expr: max by (job) (halo_metadata_backup_nodes) == 0 unless max by (job) (halo_metadata_backup_age_seconds) < 86400

@@ -11,6 +11,9 @@ use crate::reply::{Done, Refusal};
 use crate::rows::{Family, RowsError};
 use crate::{keys, read};
 
+/// The longest queue of a shard. The next pass finds the versions that did not fit.
+const QUEUED_MAX: u64 = 1_000_000;
+
 /// Whether a version enters or leaves the totals.
 #[derive(Clone, Copy)]
 pub(crate) enum Count {
@@ -55,6 +58,9 @@ pub(crate) fn begin_move(shard: &mut Shard<'_>, version: &VersionName, to: Tier)
     };
     if object.body == Body::Inline || matches!(&object.body, Body::Stream(stream) if stream.policy == to.policy) {
         return set_tier(shard, version, object, is_current, to);
+    }
+    if read::moves(&shard.rows)? >= QUEUED_MAX {
+        return Ok(());
     }
     object.extensions = object.extensions.with_moving_to(Some(to));
     rewrite(shard, version.bucket, &version.key, object, is_current);
