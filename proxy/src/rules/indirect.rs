@@ -119,6 +119,7 @@ impl Whole {
             let row = &mut reader.head.object;
             row.etag = slo_etag(row).unwrap_or_else(|| dynamic_etag(segments, count));
             row.size = segments.size;
+            row.checksum = None;
             reader.head.parts = Some(count);
         }
         Ok(Self {

@@ -195,7 +195,7 @@ pub(crate) async fn object(
     let wanted = wanted.transpose()?;
     let onto_itself = source.bucket.info.id == bucket.info.id && source.name.key == input.key;
     let keeps_data = onto_itself && wanted.is_none() && !changes_storage(edge, &caller, &source).await?;
-    if keeps_data && changes == CopyChanges::default() && source.name.version.is_none() {
+    if keeps_data && !caller.names_class && changes == CopyChanges::default() && source.name.version.is_none() {
         return Err(invalid_request(
             "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes.",
         ));

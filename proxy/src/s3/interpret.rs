@@ -141,6 +141,7 @@ impl Interpreter {
         // In CreateBucket the header names a storage policy.
         if in_bucket {
             caller.class = classes::requested(&self.store, &cx, &headers).await?;
+            caller.names_class = headers.contains_key(classes::HEADER);
         }
         if small_body::is_document(&method, target.has_key, &query) {
             let document = small_body::Document {
@@ -312,6 +313,7 @@ fn read(
         bucket_configuration: None,
         encryption: Default::default(),
         class: Default::default(),
+        names_class: false,
         overrides: overrides(query)?,
         trailers: None,
         payload: payload_digest(headers),

@@ -70,7 +70,8 @@ fn read_rule(id: String, given: dto::LifecycleRule, classes: &Classes) -> S3Resu
 }
 
 fn days(given: Option<i32>, name: &str) -> S3Result<u32> {
-    let days = u32::try_from(given.ok_or_else(|| error("MalformedXML"))?).ok();
+    let given = given.ok_or_else(|| super::errors::error_with("MalformedXML", format!("'{name}' is required.")))?;
+    let days = u32::try_from(given).ok();
     days.filter(|days| *days > 0)
         .ok_or_else(|| invalid_argument(format!("'{name}' must be a positive integer.")))
 }
@@ -89,7 +90,8 @@ fn kept_versions(count: i32) -> S3Result<u8> {
 
 fn read_transitions(given: &dto::LifecycleRule, classes: &Classes) -> S3Result<Vec<Action>> {
     let days = |days: Option<i32>| {
-        let days = u32::try_from(days.ok_or_else(|| error("MalformedXML"))?);
+        // mc leaves a zero out.
+        let days = u32::try_from(days.unwrap_or(0));
         days.map_err(|_| invalid_argument("The days of a transition cannot be negative."))
     };
     let class = |name: Option<&dto::TransitionStorageClass>| match name.map(|name| StorageClass::named(name.as_str())) {

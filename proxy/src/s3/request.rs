@@ -99,6 +99,8 @@ pub(crate) struct Caller {
     pub(crate) encryption: super::encryption::Requested,
     /// `x-amz-storage-class`.
     pub(crate) class: store::StorageClass,
+    /// Whether the request has that header.
+    pub(crate) names_class: bool,
     /// The document of a CreateBucket or PutBucketEncryption, which s3s knows only in part.
     pub(crate) bucket_configuration: Option<Element>,
     /// `response-*`, as headers.

@@ -50,6 +50,8 @@ async fn every_write_takes_a_class_and_every_read_shows_it() {
         "the account starts with 10 bytes"
     );
     cold(copy("/bkt/copy", "bkt/copy")).await.ok();
+    // A repeat changes nothing, and is legal because it names a class.
+    cold(copy("/bkt/copy", "bkt/copy")).await.ok();
     send(edge, "/bkt", &Form::good().field(CLASS, "STANDARD_IA").body())
         .await
         .ok();
@@ -140,4 +142,8 @@ async fn transitions_are_validated_and_read_back_unchanged() {
     }
     let read = Call::get("/bkt").query("lifecycle", "").send(&both.s3).await.text();
     assert!(read.contains(&rules), "{read}");
+    let as_mc_sends = rule("r", &step("Transition", String::new(), "GLACIER"));
+    put_rules(&as_mc_sends).send(&both.s3).await.ok();
+    let read = Call::get("/bkt").query("lifecycle", "").send(&both.s3).await.text();
+    assert!(read.contains(&after("0", "GLACIER")), "{read}");
 }
