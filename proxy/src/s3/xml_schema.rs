@@ -206,12 +206,12 @@ const LIFECYCLE_RULE: Content = Group(&[
     ),
     (
         "Transition*",
-        Group(&[("Days", Integer), ("Date", Token), ("StorageClass", Token)]),
+        Group(&[("Days", Long), ("Date", Token), ("StorageClass", Token)]),
     ),
     (
         "NoncurrentVersionTransition*",
         Group(&[
-            ("NoncurrentDays", Integer),
+            ("NoncurrentDays", Long),
             ("NewerNoncurrentVersions", Integer),
             ("StorageClass", Token),
         ]),
