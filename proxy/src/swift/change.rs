@@ -13,7 +13,7 @@ use super::{conditions, covers, read};
 use crate::object_text::NULL;
 use crate::rules::archive::{self, Archived};
 use crate::rules::attributes::{
-    LINK, LINK_ACCOUNT, LINK_BYTES, LINK_ETAG, LINK_SLO_ETAG, SLO, SLO_ETAG, SLO_PARTS, SLO_SIZE, attribute,
+    DLO, LINK, LINK_ACCOUNT, LINK_BYTES, LINK_ETAG, LINK_SLO_ETAG, SLO, SLO_ETAG, SLO_PARTS, SLO_SIZE, attribute,
 };
 use crate::rules::expiry::{self, has_expired};
 use crate::rules::settings::Container;
@@ -40,6 +40,10 @@ pub(crate) async fn post(request: &Arc<SwiftRequest>) -> Answer {
     let said = ObjectHeaders::of(&request.headers, request.now_ms)?;
     let seen = read::open_itself(request).await?;
     let row = &seen.reader.head.object;
+    if said.get(DLO).is_some() {
+        // Otherwise other bytes would be served as if the customer's key had decrypted them.
+        store::check_customer_key(&row.extensions, None).map_err(from_store)?;
+    }
     let container = request.container().await?;
     let (store, object) = (&request.swift.store, request.path.object());
     let noted = expiry::note(store, &request.cx, &container.bucket, object, &said.attributes);

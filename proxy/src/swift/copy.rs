@@ -273,12 +273,19 @@ async fn write_anew(
         return Err(refuse(StatusCode::PAYLOAD_TOO_LARGE));
     }
     let stream = bytes.read(source, range).await?;
+    let (from, to) = (&source.path, &target.path);
+    let onto_itself = from.account == to.account && from.container == to.container && from.object == to.object;
+    let storage = match &bytes {
+        Bytes::Plain(reader) if onto_itself => storage_of(&reader.head.object),
+        _ => store::Storage::default(),
+    };
     let body: Body = stream.map(|piece| piece.map_err(unreadable)).boxed();
     let put = PutObject {
         condition: place.condition.clone(),
         attributes: said.attributes.clone(),
         user: said.user.clone(),
         length: Some(length),
+        storage,
         ..PutObject::plain()
     };
     put::commit(target, place, said, put, body).await

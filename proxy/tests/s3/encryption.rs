@@ -416,3 +416,21 @@ async fn swift_and_its_archives_keep_objects_encrypted() {
     Call::put("/bkt/k").sse(&customer(&[1; 32])).send(edge).await.ok();
     Call::put("/bkt/k").send(edge).await.is("409 InvalidBucketState");
 }
+
+#[tokio::test]
+async fn a_range_that_swift_copies_onto_its_object_stays_encrypted() {
+    let (both, mode) = (with_large().await, managed("AES256"));
+    Call::put("/docs/k").sse(&mode).body("secret").send(&both.s3).await.ok();
+    let call = Call::new("COPY", "/v1/AUTH_main/docs/k").header("destination", "docs/k");
+    both.swift(call.header("range", "bytes=0-2")).await.ok();
+    assert_eq!(Call::get("/docs/k").send(&both.s3).await.shows(&mode).text(), "sec");
+}
+
+#[tokio::test]
+async fn swift_cannot_turn_an_object_with_a_customer_key_into_a_manifest() {
+    let (both, key) = (with_large().await, customer(&[1; 32]));
+    Call::put("/docs/k").sse(&key).body("secret").send(&both.s3).await.ok();
+    let call = Call::new("POST", "/v1/AUTH_main/docs/k").header("x-object-manifest", "segments/seg");
+    assert_eq!(both.swift(call).await.status, 400);
+    assert_eq!(Call::get("/docs/k").sse(&key).send(&both.s3).await.text(), "secret");
+}

@@ -69,3 +69,13 @@ async fn lock_1_content_that_could_change_or_disappear_is_refused() {
         assert_eq!(get("/c/o").send(&edge).await.is(200).text(), "here");
     }
 }
+
+#[tokio::test]
+async fn lock_1_a_refused_deletion_does_not_hide_the_object() {
+    let edge = locked(Some((Mode::Compliance, Period::Days(1)))).await;
+    put("/c/o").body("older").send(&edge).await.is(201);
+    let written = put("/c/o").body("newer").send(&edge).await.is(201);
+    let version = format!("/c/o?version-id={}", written.header("x-object-version-id"));
+    delete(&version).send(&edge).await.is(403);
+    assert_eq!(get("/c/o").send(&edge).await.is(200).text(), "newer");
+}
