@@ -198,7 +198,7 @@ def refusals(cluster: Any, s3: Any) -> list[str]:
         (wrong, {}, "SignatureDoesNotMatch"),
         (s3, {"Bucket": "missing"}, "NoSuchBucket"),
         (s3, {"ACL": "public-read"}, "AccessControlListNotSupported"),
-        (s3, {"ServerSideEncryption": "aws:kms"}, "NotImplemented"),
+        (s3, {"ServerSideEncryption": "aws:kms:dsse"}, "NotImplemented"),
     ):
         try:
             client.put_object(**{"Bucket": BUCKET, "Key": "k", "Body": b"x", **more})

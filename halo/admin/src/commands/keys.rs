@@ -132,7 +132,8 @@ async fn back_up(client: &AdminClient, reach: &Reach, to: &Path) -> anyhow::Resu
     let path = config.key_file();
     let file = KeyFile::read(&path, config.cluster.id.parse()?).with_context(|| path.display().to_string())?;
     check_complete(client, &file, &path).await?;
-    write_new(to, file.reveal().as_bytes()).with_context(|| format!("cannot create {}", to.display()))?;
+    write_new(to, file.reveal().as_bytes())
+        .with_context(|| format!("cannot create {} (name a new file in an existing folder)", to.display()))?;
     let _: DoneLine = client
         .post("/v1/encryption/roots/backed-up", &RootIds { roots: ids(&file) })
         .await?;

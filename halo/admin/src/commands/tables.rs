@@ -39,7 +39,7 @@ pub(super) fn status(status: &Status, moves: Option<u64>) {
             0 => "none due".to_owned(),
             due => format!("{due} due, waiting up to {}", age(lifecycle.waiting_s)),
         };
-        terminal::line(format!("lifecycle: {} buckets with rules, {due}", lifecycle.buckets));
+        terminal::line(format!("lifecycle: buckets with rules: {}, {due}", lifecycle.buckets));
     }
     if let Some(moves @ 1..) = moves {
         terminal::line(format!(
