@@ -8,6 +8,7 @@ from typing import Any
 from answers.differences import between, complaints, read_known
 from answers.exchanges import read
 from answers.replay import Replay
+from kit.cluster import variables
 from released import listed, releases
 
 CHANGELOG = Path(__file__).resolve().parents[3] / "CHANGELOG.md"
@@ -17,7 +18,9 @@ def run(world: Any) -> dict[str, str]:
     figures, wrong = {}, []
     for release in releases():
         recorded = read(listed(release, "answers"))
-        with world.cluster(f"released-answers-{release}", nodes=1) as cluster:
+        # Like an upgraded cluster, it has no root key. A PUT that was refused and now succeeds would shift all later version ids.
+        without_keys = variables({"HALO_ENCRYPTION__KEY_FILE": str(world.folder / "missing")})
+        with without_keys, world.cluster(f"released-answers-{release}", nodes=1) as cluster:
             found = between(recorded, Replay(cluster.info).answers(recorded))
         if lines := complaints(found, read_known(listed(release, "differences")), CHANGELOG.read_text()):
             wrong += [f"answers differ from those of release {release} ({release}-differences.txt):", *lines]
