@@ -281,23 +281,37 @@ impl Store {
     /// # Errors
     /// When a shard is not available.
     pub async fn totals(&self, cx: &RequestContext, buckets: &[BucketInfo]) -> Result<Vec<Totals>, StoreError> {
+        let read = |found| match found {
+            Found::Totals(totals) => Ok(totals),
+            _ => Err(unexpected("Totals")),
+        };
+        self.query_buckets(cx, buckets, |buckets| Query::Totals { buckets }, read)
+            .await
+    }
+
+    /// One value for each bucket, in their order, from one query for each shard and page.
+    pub(crate) async fn query_buckets<T: Clone + Default>(
+        &self,
+        cx: &RequestContext,
+        buckets: &[BucketInfo],
+        query: fn(Vec<BucketId>) -> Query,
+        read: fn(Found) -> Result<Vec<T>, StoreError>,
+    ) -> Result<Vec<T>, StoreError> {
         let mut shards: BTreeMap<ShardId, Vec<usize>> = BTreeMap::new();
         for (at, info) in buckets.iter().enumerate() {
             shards.entry(info.shard).or_default().push(at);
         }
-        let mut totals = vec![Totals::default(); buckets.len()];
+        let mut values = vec![T::default(); buckets.len()];
         for (shard, places) in shards {
             for places in places.chunks(metadata::PAGE_MAX) {
                 let ids = places.iter().map(|at| buckets[*at].id).collect();
-                let Found::Totals(found) = self.query(cx, shard, Query::Totals { buckets: ids }).await? else {
-                    return Err(unexpected("Totals"));
-                };
+                let found = read(self.query(cx, shard, query(ids)).await?)?;
                 for (at, found) in places.iter().zip(found) {
-                    totals[*at] = found;
+                    values[*at] = found;
                 }
             }
         }
-        Ok(totals)
+        Ok(values)
     }
 
     /// Sets the versioning state.

@@ -4,8 +4,6 @@
 //! table "storage-classes", key "all" = 01 | postcard(Classes)      it stays when the last class is removed
 //! ```
 
-use std::collections::BTreeMap;
-
 use ids::ShardId;
 use metadata::class::{ClassSetting, ClassTotals, Classes, StorageClass, Tier};
 use metadata::codec::{decode_row, encode_row};
@@ -99,24 +97,15 @@ impl Store {
                 .map(|(info, all)| with_standard(info, all, ClassTotals::new()))
                 .collect());
         }
-        let mut shards: BTreeMap<ShardId, Vec<usize>> = BTreeMap::new();
-        for (at, info) in buckets.iter().enumerate() {
-            shards.entry(info.shard).or_default().push(at);
-        }
-        let mut totals = vec![ClassTotals::new(); buckets.len()];
-        for (shard, indexes) in shards {
-            for page in indexes.chunks(metadata::PAGE_MAX) {
-                let ids = page.iter().map(|at| buckets[*at].id).collect();
-                let Found::ClassTotals(found) = self.query(cx, shard, Query::ClassTotals { buckets: ids }).await?
-                else {
-                    return Err(unexpected("ClassTotals"));
-                };
-                for (at, (all, others)) in page.iter().zip(found) {
-                    totals[*at] = with_standard(&buckets[*at], all, others);
-                }
-            }
-        }
-        Ok(totals)
+        let read = |found| match found {
+            Found::ClassTotals(totals) => Ok(totals),
+            _ => Err(unexpected("ClassTotals")),
+        };
+        let totals = self.query_buckets(cx, buckets, |buckets| Query::ClassTotals { buckets }, read);
+        let totals = buckets.iter().zip(totals.await?);
+        Ok(totals
+            .map(|(info, (all, others))| with_standard(info, all, others))
+            .collect())
     }
 }
 

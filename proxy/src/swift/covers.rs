@@ -60,8 +60,7 @@ pub(crate) async fn set(
     row: &ObjectRow,
 ) -> Result<VersionSelector, Refused> {
     // The shard refuses to delete a locked version, and a cover would still hide it.
-    let lock = row.extensions.lock();
-    if lock.legal_hold == Some(true) || lock.retention.is_some_and(|its| its.until_ms > request.now_ms) {
+    if row.extensions.lock().protects_at(request.now_ms) {
         return Ok(selector);
     }
     let (store, bucket) = (&request.swift.store, &container.bucket);

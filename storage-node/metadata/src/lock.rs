@@ -60,6 +60,15 @@ impl ObjectLock {
             .filter(|retention| retention.until_ms > attempt.trusted_ms && !is_bypassed(retention.mode))
     }
 
+    /// Whether it protects the version at that time from a caller who bypasses nothing.
+    #[must_use]
+    pub fn protects_at(self, trusted_ms: u64) -> bool {
+        self.protects(Attempt {
+            trusted_ms,
+            bypass_governance: false,
+        })
+    }
+
     /// Whether the version must stay as it is.
     pub(crate) fn protects(self, attempt: Attempt) -> bool {
         self.legal_hold == Some(true) || self.binding_retention(attempt).is_some()

@@ -7,7 +7,6 @@ use axum::Json;
 use axum::extract::{Path, State};
 use http::StatusCode;
 use ids::{BucketId, DeviceId, ShardId};
-use metadata::query::{Found, Query};
 use store::{
     Bucket, BucketInfo, BucketState, CopyState, LocateDepth, Located, RequestContext, RequestId, Seq, VersionSelector,
 };
@@ -122,23 +121,7 @@ pub(super) async fn bucket_page(
     parts: &AdminParts,
     after: Option<BucketId>,
 ) -> Result<(Vec<BucketInfo>, Option<BucketId>), ApiError> {
-    let query = Query::AllBuckets {
-        after,
-        limit: BUCKET_PAGE,
-    };
-    let answer = parts.planes.metadata.query(ShardId::SYSTEM, query, ACTION_MAX).await;
-    let (infos, more) = match answer
-        .map_err(store::StoreError::from)?
-        .map_err(store::StoreError::from)?
-    {
-        Found::Buckets { buckets, more } => (buckets, more),
-        _ => {
-            return Err(ApiError::new(
-                StatusCode::INTERNAL_SERVER_ERROR,
-                "unexpected response type",
-            ));
-        }
-    };
+    let (infos, more) = parts.store.all_buckets(&context(parts, ""), after, BUCKET_PAGE).await?;
     let next = infos.last().filter(|_| more).map(|info| info.id);
     Ok((infos, next))
 }

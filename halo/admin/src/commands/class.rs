@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 use halo_cli::admin_client::AdminClient;
-use halo_cli::sigv4::{Slash, encode, query_text};
+use halo_cli::sigv4::{Slash, encode};
 use halo_cli::terminal;
 
 use super::{Shown, quota};
@@ -44,12 +44,8 @@ pub(super) async fn run(client: &AdminClient, action: ClassAction, shown: &Shown
     let path = |class: &str| format!("/v1/classes/{}", encode(class, Slash::Encoded));
     let done = match action {
         ClassAction::List { bucket, project } => {
-            let given = [("bucket", bucket.as_deref()), ("project", project.as_deref())];
-            let query: Vec<_> = given
-                .into_iter()
-                .filter_map(|(name, value)| Some((name, value?)))
-                .collect();
-            let list: ClassList = client.get(&format!("/v1/classes?{}", query_text(&query))).await?;
+            let query = quota::scope_query(bucket.as_deref(), project.as_deref());
+            let list: ClassList = client.get(&format!("/v1/classes?{query}")).await?;
             return shown.show(&list, || show(&list));
         }
         ClassAction::Set {

@@ -40,13 +40,18 @@ pub(super) struct Scope {
 
 impl Scope {
     fn path(&self) -> String {
-        let given = [("bucket", self.bucket.as_deref()), ("project", self.project.as_deref())];
-        let query: Vec<_> = given
-            .into_iter()
-            .filter_map(|(name, value)| Some((name, value?)))
-            .collect();
-        format!("/v1/quota?{}", query_text(&query))
+        format!(
+            "/v1/quota?{}",
+            scope_query(self.bucket.as_deref(), self.project.as_deref())
+        )
     }
+}
+
+/// The query string that names a bucket, a project, both or neither.
+pub(super) fn scope_query(bucket: Option<&str>, project: Option<&str>) -> String {
+    let given = [("bucket", bucket), ("project", project)].into_iter();
+    let query: Vec<_> = given.filter_map(|(name, value)| Some((name, value?))).collect();
+    query_text(&query)
 }
 
 pub(super) async fn run(client: &AdminClient, action: QuotaAction, shown: &Shown) -> anyhow::Result<()> {

@@ -5,7 +5,6 @@ use ids::{BucketId, Seq};
 use super::rules::midnight_after;
 use super::{Action, Expired, Rules, Target};
 use crate::class::{Classes, Tier};
-use crate::lock::Attempt;
 use crate::model::{ObjectRow, VersionRow};
 use crate::rows::{Family, ReadRows, RowsError};
 use crate::{keys, read};
@@ -25,6 +24,17 @@ pub(crate) struct Evaluation {
 
 /// Whether the version id is `null`, the size, the rule, and the new tier of a version that is not deleted.
 type Verdict<'a> = Option<(bool, u64, &'a str, Option<Tier>)>;
+
+pub(super) fn entry(key: &[u8], target: Target, verdict: Verdict<'_>) -> Option<Expired> {
+    verdict.map(|(null, size, rule, moves_to)| Expired {
+        key: key.to_vec(),
+        target,
+        null,
+        size,
+        rule: rule.to_owned(),
+        moves_to,
+    })
+}
 
 impl Evaluation {
     /// `None` if the rules or a lock keep the target, or if it is no longer what it was.
@@ -47,14 +57,7 @@ impl Evaluation {
                 self.if_reached(expiry).map(|rule| (false, 0, rule, None))
             }
         };
-        Ok(verdict.map(|(null, size, rule, moves_to)| Expired {
-            key: key.to_vec(),
-            target,
-            null,
-            size,
-            rule: rule.to_owned(),
-            moves_to,
-        }))
+        Ok(entry(key, target, verdict))
     }
 
     pub(super) fn of_current(&self, key: &[u8], object: &ObjectRow) -> Verdict<'_> {
@@ -94,11 +97,7 @@ impl Evaluation {
         // Container sync can date a newer version before this one.
         let since_ms = since_ms.max(row.modified_ms());
         let object = row.object();
-        let attempt = Attempt {
-            trusted_ms: self.trusted_ms,
-            bypass_governance: false,
-        };
-        let is_locked = object.is_some_and(|object| object.extensions.lock().protects(attempt));
+        let is_locked = object.is_some_and(|object| object.extensions.lock().protects_at(self.trusted_ms));
         let newer_count = self.count_newer(rows, key, &row, current.is_some())?;
         let is_due = |days, keep: Option<u8>| self.have_passed(since_ms, days) && newer_count >= keep.unwrap_or(0);
         let expiry = self.rules.earliest(key, object.map(Into::into), |action| match action {

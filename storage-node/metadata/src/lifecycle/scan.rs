@@ -2,7 +2,7 @@
 
 use ids::BucketId;
 
-use super::expired::Evaluation;
+use super::expired::{Evaluation, entry};
 use super::{Action, Cursor, ExpiredPage, PAGE_ROWS, Passes, Phase, Rules, Target};
 use crate::class::Classes;
 use crate::model::ObjectRow;
@@ -96,6 +96,7 @@ pub(crate) fn page(
             page(rows, bucket, &next, at_ms, day_ms, classes)
         });
     };
+    let mut expired = Vec::new();
     let (mut candidates, mut count, mut from) = (Vec::new(), 0, end.clone());
     read::walk(rows, family, &start, Some(&end), |name, value| {
         if count == PAGE_ROWS {
@@ -108,9 +109,8 @@ pub(crate) fn page(
             Phase::Current => {
                 let key = keys::key_of_current(name).ok_or_else(misnamed)?;
                 let object: ObjectRow = read::decode(family, name, value)?;
-                if evaluation.of_current(key, &object).is_some() {
-                    candidates.push((key.to_vec(), Target::Current(object.seq)));
-                }
+                let verdict = evaluation.of_current(key, &object);
+                expired.extend(entry(key, Target::Current(object.seq), verdict));
             }
             Phase::Versions => {
                 let (key, seq) = keys::parts_of_version(name).ok_or_else(misnamed)?;
@@ -123,7 +123,6 @@ pub(crate) fn page(
         }
         Ok(Visit::Next)
     })?;
-    let mut expired = Vec::new();
     for (key, target) in candidates {
         let Target::LoneMarker(seq) = target else {
             expired.extend(evaluation.expired(rows, &key, target)?);
