@@ -209,6 +209,9 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &["clock", "store", "identity", "openstack", "compute-protocol", "ledger"],
     ),
     ("datapath", &["compute-protocol"]),
+    ("nbd", &[]),
+    ("volume-disk", &["clock", "store"]),
+    ("volume", &["clock", "store", "identity", "openstack", "http-server", "nbd", "volume-disk"]),
     (
         "compute",
         &[

@@ -1,0 +1,1 @@
+//! Block devices stored as immutable objects and a block map.

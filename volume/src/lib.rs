@@ -1,0 +1,1 @@
+//! Volumes: the OpenStack Block Storage API and the volume server.
