@@ -74,7 +74,7 @@ impl Images {
     }
 }
 
-fn facts(image: &Image) -> BootImage {
+pub(crate) fn facts(image: &Image) -> BootImage {
     let (about, data) = (&image.about, image.content.state.data());
     BootImage {
         active: data.is_some_and(|data| !data.deactivated),

@@ -35,6 +35,7 @@ mod state;
 mod taps;
 mod task;
 mod upload;
+mod volumes;
 mod watch;
 
 pub use api::{ROUTES, router};
@@ -42,3 +43,4 @@ pub use boot::{BootImage, HostTicket};
 pub use service::{ImageSettings, Images, ImagesOptions};
 pub use source::{Connection, Destinations, Internet, Network};
 pub use taps::HashAlgo;
+pub use volumes::{VolumeImage, retain_free_properties};
