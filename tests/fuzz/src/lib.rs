@@ -16,6 +16,7 @@
 mod campaign;
 mod images;
 mod mutator;
+mod nbd;
 mod policies;
 mod targets;
 

@@ -159,6 +159,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "identity",
             "proxy",
             "compute",
+            "volume",
             "kms",
             "halo-cli",
             "halo-config",
@@ -190,6 +191,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "proxy",
             "glance",
             "compute",
+            "volume",
             "kms",
             "halo-cli",
             "halo-config",
@@ -234,6 +236,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "fuzz",
         &[
+            "nbd",
             "metadata",
             "ring-builder",
             "wire",
