@@ -45,6 +45,8 @@ pub struct Targets {
     pub compute: Option<Target>,
     /// Neutron.
     pub network: Option<Target>,
+    /// Cinder.
+    pub volume: Option<Target>,
 }
 
 impl Targets {
@@ -55,6 +57,7 @@ impl Targets {
             ("image", self.image.as_ref()),
             ("compute", self.compute.as_ref()),
             ("network", self.network.as_ref()),
+            ("volume", self.volume.as_ref()),
         ];
         all.into_iter().filter_map(|(name, target)| Some((name, target?)))
     }

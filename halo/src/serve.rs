@@ -5,7 +5,7 @@
 //!                                  -> client of all nodes (the own one without a socket)
 //!                                  -> store -> identity -> [proxy] S3 edge
 //!                                                       -> [identity] Keystone v3
-//!                                                       -> [image] Glance v2, [compute] Nova v2.1, Neutron v2.0
+//!                                                       -> [image] Glance v2, [compute] Nova v2.1, Neutron v2.0, Cinder v3
 //!                                                       -> admin API
 //!                                                       -> [console] over all of them
 //! ```
@@ -220,8 +220,9 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
     let edges = Edges::start(&foundation, &at_rest, &mut handlers).await?;
     let keystone = foundation.serve_identity(&mut handlers).await?;
     let images = foundation.serve_images(&mut handlers).await?;
-    let compute = foundation.compute()?;
-    let machines = foundation.serve_compute(&compute, &mut handlers).await?;
+    let volumes = foundation.volumes()?;
+    let compute = foundation.compute(&volumes)?;
+    let machines = foundation.serve_compute(&compute, &volumes, &mut handlers).await?;
     let readiness: Arc<dyn Readiness> = match &storage {
         Some(node) if !config.has(Role::Proxy) => Arc::new(StorageReadiness::new(node.shards().clone(), waiting)),
         _ => Arc::new(EdgeReadiness::new(planes.clone(), waiting)),
@@ -238,6 +239,7 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
         identity: identity.clone(),
         iam: iam.clone(),
         compute: Some(api::hosts::HostParts::new(compute, &config)),
+        volumes: Some(api::volumes::VolumeParts::new(volumes)),
         operator,
         readiness,
         monitoring,

@@ -210,3 +210,30 @@ groups:
         annotations:
           summary: VM host {{ $labels.host }} is down
           description: Check the computer and its halo-agent, or disable the host. See docs/compute-hosts.md#watching-hosts
+
+      - alert: HaloVolumeDamaged
+        expr: max by (job, volume) (halo_volume_damaged) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Volume {{ $labels.volume }} has lost data
+          description: Bring missing disks back, or replace the volume. See docs/disaster-recovery.md#volumes
+
+      - alert: HaloVolumesWait
+        expr: sum by (job) (rate(halo_volume_waits_total[3m])) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: VMs wait for their volumes, because the cluster is unavailable or full
+          description: Run halo admin status. See docs/volume-operations.md#a-vm-waits-for-a-volume
+
+      - alert: HaloVolumeMaintenanceFails
+        expr: rate(halo_volume_maintenance_errors_total[10m]) > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot free the space of volumes"
+          description: Read the process's log. See docs/volume-operations.md#metrics-and-alerts

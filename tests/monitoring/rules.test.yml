@@ -118,6 +118,23 @@ tests:
           - { labels: '{alertname="HaloHostNetworkFails"}', value: 1 }
           - { labels: '{alertname="HaloHostDown"}', value: 1 }
 
+  # Volumes: lasting trouble fires, and a single failover does not.
+  - interval: 1m
+    input_series:
+      - { series: 'halo_volume_damaged{job="halo", instance="a", volume="v"}', values: "0x20 1x40" }
+      - { series: 'halo_volume_waits_total{job="halo", instance="a"}', values: "0 9x19 9+1x40" }
+      - { series: 'halo_volume_maintenance_errors_total{job="halo", instance="a"}', values: "0 1x19 1+1x40" }
+    promql_expr_test:
+      - eval_time: 7m
+        expr: ALERTS{alertstate="firing", alertname=~"HaloVolume.*"}
+        exp_samples: []
+      - eval_time: 1h
+        expr: count by (alertname) (ALERTS{alertstate="firing", alertname=~"HaloVolume.*"})
+        exp_samples:
+          - { labels: '{alertname="HaloVolumeDamaged"}', value: 1 }
+          - { labels: '{alertname="HaloVolumesWait"}', value: 1 }
+          - { labels: '{alertname="HaloVolumeMaintenanceFails"}', value: 1 }
+
   # A cluster that is well, and others' processes that are not: no alert, not even one that waits.
   - interval: 1m
     input_series:

@@ -31,6 +31,8 @@ async fn sec_1_routes_that_the_pages_do_not_use_are_not_forwarded() {
         "image/v2/..%5chosts",
         "image/hosts/images/1",
         "compute/v2.1/servers",
+        "volume/v3/attachments",
+        "volume/v3/0123/attachments",
     ] {
         for method in ["GET", "POST", "DELETE"] {
             site.admin.send(method, path, "").await.fails(404, "not_found");

@@ -102,9 +102,10 @@ fn process(cluster: &Cluster, options: &IdentityOptions) -> ConsoleParts {
         targets: Targets {
             identity: Target::local(keystone_api(&identity)),
             admin: echo.clone(),
-            image: echo,
+            image: echo.clone(),
             compute: None,
             network: None,
+            volume: echo,
         },
         public_url: Some("http://public.test/".into()),
         ca: Arc::new(|| None),

@@ -1,4 +1,6 @@
-//! `[compute]`: the Compute and Network APIs, and how the agents on VM hosts reach this process.
+//! `[compute]`: the Compute, Network and Block Storage APIs, and how the agents on VM hosts reach this process.
+//!
+//! Networks and volumes have no roles of their own, because release 0.2 does not start with a role that it does not know.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
@@ -15,6 +17,8 @@ use crate::{Config, FilePath, Role, ServiceSection};
 
 /// Longer than any host name with a scheme and a port.
 const AGENT_URL_BYTES_MAX: usize = 300;
+/// Twice the largest NBD request.
+const VOLUME_MEMORY_BYTES_MIN: usize = 64 << 20;
 
 /// The compute service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +32,8 @@ pub struct ComputeSection {
     pub agent_url: Option<String>,
     /// The Network API; not served without it.
     pub network: Option<NetworkSection>,
+    /// The Block Storage API; not served without it. Hosts reach their volumes at the agent URL either way.
+    pub volume: Option<VolumeSection>,
     /// The message broker. Without one, messages go with the agents' long polls.
     pub rabbitmq: Option<BrokerSettings<FilePath>>,
     /// How it works.
@@ -42,6 +48,31 @@ pub struct NetworkSection {
     pub listen: Vec<SocketAddr>,
     /// The URL that clients use; from the request's Host header without.
     pub public_url: Option<String>,
+}
+
+/// The Block Storage API, which also shares that certificate, and the volume server.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VolumeSection {
+    /// The API's addresses.
+    pub listen: Vec<SocketAddr>,
+    /// The URL that clients use; from the request's Host header without.
+    pub public_url: Option<String>,
+    /// Memory for the reads and writes of all volumes in this process, in bytes (MEM-1).
+    pub memory_bytes: Option<usize>,
+}
+
+impl VolumeSection {
+    fn check(&self) -> Result<(), String> {
+        if self.listen.is_empty() {
+            return Err("compute.volume.listen needs at least one address".to_owned());
+        }
+        if self.memory_bytes.is_some_and(|bytes| bytes < VOLUME_MEMORY_BYTES_MIN) {
+            return Err(format!(
+                "compute.volume.memory_bytes must be at least {VOLUME_MEMORY_BYTES_MIN}"
+            ));
+        }
+        Ok(())
+    }
 }
 
 impl ComputeSection {
@@ -65,7 +96,7 @@ impl ComputeSection {
         if self.network.as_ref().is_some_and(|network| network.listen.is_empty()) {
             return Err("compute.network.listen needs at least one address".to_owned());
         }
-        Ok(())
+        self.volume.as_ref().map_or(Ok(()), VolumeSection::check)
     }
 
     /// The last address is taken because the first may be shared with other processes.
@@ -198,6 +229,13 @@ mod tests {
         let passes = |url: &str| section("", &format!("agent_url = '{url}'")).check().is_ok();
         assert!(passes("https://a.example:8774") && passes("http://localhost:1"));
         assert!(!passes("http://192.0.2.1:8774") && !passes("a.example") && !passes("https://"));
+    }
+
+    #[test]
+    fn volumes_need_an_address_and_memory_for_a_request() {
+        let passes = |keys: &str| section("", &format!("[volume]\n{keys}")).check().is_ok();
+        assert!(passes("listen = ['127.0.0.1:1']\nmemory_bytes = 67108864"));
+        assert!(!passes("listen = ['127.0.0.1:1']\nmemory_bytes = 256") && !passes("listen = []"));
     }
 
     #[test]

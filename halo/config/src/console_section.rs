@@ -27,6 +27,8 @@ pub struct ConsoleSection {
     pub compute_urls: Vec<String>,
     #[serde(default)]
     pub network_urls: Vec<String>,
+    #[serde(default)]
+    pub volume_urls: Vec<String>,
     /// The CAs for those URLs, PEM. Unset: the system's.
     pub ca_file: Option<FilePath>,
     /// How long sessions last.
@@ -49,6 +51,7 @@ impl ConsoleSection {
             ("image_urls", &self.image_urls),
             ("compute_urls", &self.compute_urls),
             ("network_urls", &self.network_urls),
+            ("volume_urls", &self.volume_urls),
         ] {
             if !urls.iter().all(|url| is_origin(url)) {
                 return Err(format!(

@@ -75,6 +75,8 @@ fn for_clients(config: &Config) -> Vec<(&'static str, SocketAddr)> {
     );
     let network = config.compute.as_ref().and_then(|compute| compute.network.as_ref());
     add(Role::Compute, "networks", network.map(|network| &network.listen));
+    let volume = config.compute.as_ref().and_then(|compute| compute.volume.as_ref());
+    add(Role::Compute, "volumes", volume.map(|volume| &volume.listen));
     all
 }
 

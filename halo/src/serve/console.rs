@@ -19,6 +19,7 @@ pub(super) struct Handlers {
     pub(super) image: Option<Router>,
     pub(super) compute: Option<Router>,
     pub(super) network: Option<Router>,
+    pub(super) volume: Option<Router>,
 }
 
 impl Foundation<'_> {
@@ -39,6 +40,7 @@ impl Foundation<'_> {
             image: target(handlers.image, &section.image_urls, section)?,
             compute: target(handlers.compute, &section.compute_urls, section)?,
             network: target(handlers.network, &section.network_urls, section)?,
+            volume: target(handlers.volume, &section.volume_urls, section)?,
         };
         let owned = config.clone();
         let ca = move || {

@@ -1,4 +1,4 @@
-//! OpenStack's services over the cluster's own records and objects: identity, images, machines, and what one asks of another.
+//! OpenStack's services over the cluster's own records and objects: identity, images, VMs, volumes, and what one asks of another.
 
 use std::sync::Arc;
 
@@ -14,8 +14,11 @@ use openstack::Kit;
 use store::Store;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
+use volume::Volumes;
+use volume::export::{self, Exports};
 
 use super::console::Handlers;
+use super::parts::process_name;
 use super::{ClockAndDice, Edges};
 
 /// What the services are made of.
@@ -91,26 +94,43 @@ impl Foundation<'_> {
         Ok(edges)
     }
 
+    /// The volume service. Every process has it, to list volumes; those with the compute role serve it.
+    pub(super) fn volumes(&self) -> anyhow::Result<Arc<Volumes>> {
+        Ok(Arc::new(Volumes::new(
+            self.store.clone(),
+            self.images(TaskTracker::new())?,
+            self.identity.clone(),
+            self.clock_and_dice.clock.clone(),
+            self.clock_and_dice.dice.clone(),
+        )))
+    }
+
     /// The compute service. Every process has it, to report on hosts; only those with the role serve it.
-    pub(super) fn compute(&self) -> anyhow::Result<Arc<Compute>> {
+    pub(super) fn compute(&self, volumes: &Arc<Volumes>) -> anyhow::Result<Arc<Compute>> {
         let section = self.config.compute.as_ref();
         let image_url = section.map_or("", |section| section.image_url.trim_end_matches('/'));
         let catalog = Catalog {
             images: self.images(TaskTracker::new())?,
             url: image_url.to_owned(),
         };
-        Ok(Arc::new(Compute::new(
+        let compute = Compute::new(
             self.store.clone(),
             Arc::new(catalog),
             self.identity.clone(),
             self.clock_and_dice.clock.clone(),
             self.clock_and_dice.dice.clone(),
             section.map(|section| section.options.clone()).unwrap_or_default(),
-        )))
+        );
+        Ok(Arc::new(compute.with_volumes(volumes.clone())))
     }
 
-    /// The listeners of the Compute and Network APIs; none without the compute role.
-    pub(super) async fn serve_compute(&self, compute: &Arc<Compute>, handlers: &mut Handlers) -> anyhow::Result<Edges> {
+    /// The listeners of the Compute, Network and Block Storage APIs; none without the compute role.
+    pub(super) async fn serve_compute(
+        &self,
+        compute: &Arc<Compute>,
+        volumes: &Arc<Volumes>,
+        handlers: &mut Handlers,
+    ) -> anyhow::Result<Edges> {
         let Some(section) = self.config.compute.as_ref().filter(|_| self.config.has(Role::Compute)) else {
             return Ok(Edges::none());
         };
@@ -134,9 +154,25 @@ impl Foundation<'_> {
         } else {
             tracing::warn!("the Network API is off; run halo cluster plan again, or set compute.network.listen");
         }
+        if let Some(volume) = &section.volume {
+            let kit = Kit {
+                public_url: volume.public_url.clone(),
+                ..kit.clone()
+            };
+            let router = handlers.volume.insert(volume::router(volumes.clone(), kit));
+            edges.serve(&volume.listen, router.clone()).await?;
+        } else {
+            tracing::warn!("the Block Storage API is off; run halo cluster plan again, or set compute.volume.listen");
+        }
+        edges.keep_on(volumes.clone().work());
+        let name = self.config.agent_url().unwrap_or_else(|| process_name(self.config));
+        let memory = section.volume.as_ref().and_then(|volume| volume.memory_bytes);
+        let exports = Exports::new(volumes.clone(), name, memory.unwrap_or(export::MEMORY_BYTES));
+        edges.keep_on(exports.clone().run());
         let router = handlers.compute.insert(compute::router(compute.clone(), kit));
         let router = router.clone().merge(halo_console::screen_router());
-        edges.serve(&service.listen, router).await?;
+        // Hosts already reach and trust this port, so their volumes need no other.
+        edges.serve(&service.listen, router.merge(exports.router())).await?;
         let working = compute.clone();
         edges.keep_on(async move { working.work().await });
         Ok(edges)

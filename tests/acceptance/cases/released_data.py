@@ -31,8 +31,9 @@ def opened(world: Any, release: str, archive: Path) -> int:
             endpoint = "http://127.0.0.1:" if "services" in kept else cluster.info[service]["endpoint"]
             assert contents.catalog_url(cluster, service).startswith(endpoint), (service, endpoint)
         assert contents.catalog_url(cluster, "network") == cluster.info["network"]["endpoint"]
+        assert contents.catalog_url(cluster, "volumev3").startswith(cluster.info["volume"]["endpoint"] + "/v3/")
         console = Console(cluster.info["console"]["url"], cluster.info["keystone"]["password"])
-        assert {"s3", "image", "compute", "network"} <= set(console.session["services"]), console.session
+        assert {"s3", "image", "compute", "network", "volume"} <= set(console.session["services"]), console.session
         if not kept:
             return contents.check(cluster)
         recorded = documents.read(listed(release, "documents"))

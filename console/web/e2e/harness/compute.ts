@@ -46,6 +46,16 @@ export async function addVm(cluster: Cluster, fields: object, as?: User): Promis
   return id;
 }
 
+/** Returns once the volume or snapshot is available. */
+export async function addVolume(cluster: Cluster, fields: object, kind = "volume"): Promise<string> {
+  type Shown = Record<string, { id: string; status: string }>;
+  const id = (await cluster.api<Shown>("volume", "POST", `/v3/${kind}s`, { [kind]: fields }))[kind]?.id;
+  await expect
+    .poll(async () => (await cluster.api<Shown>("volume", "GET", `/v3/${kind}s/${id}`))[kind]?.status)
+    .toBe("available");
+  return String(id);
+}
+
 type Item = Record<string, unknown> & { id: string };
 
 export async function addResource(cluster: Cluster, kind: string, fields: object, as?: User): Promise<string> {

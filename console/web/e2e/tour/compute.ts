@@ -1,7 +1,7 @@
 import type { Page } from "playwright-core";
 import { expect } from "vitest";
 import { type Cluster, canRunVms, full, type Stop, type Tour } from "../harness";
-import { addImage, addResource, addVm, resources } from "../harness/compute";
+import { addImage, addResource, addVm, addVolume, resources } from "../harness/compute";
 import { settings } from "../harness/settings";
 import { choose, click } from "../harness/steps";
 
@@ -29,6 +29,7 @@ async function fill(cluster: Cluster): Promise<void> {
     Buffer.alloc(3 << 20),
   );
   await addImage(cluster, { name: "firewall-appliance", visibility: "private" }, Buffer.alloc(1 << 20));
+  ids.volume = await addVolume(cluster, { name: "orders", description: "PostgreSQL data", size: 100 });
   if (!canRunVms) return;
   const imageRef = await addImage(cluster, { name: "tiny-linux", visibility: "public" });
   const floating_network_id = (await resources(cluster, "networks?name=public"))[0]?.id;
@@ -46,6 +47,9 @@ async function fill(cluster: Cluster): Promise<void> {
   await addResource(cluster, "floatingip", { floating_network_id, description: "Reserved for mail" });
   if (!thorough) return;
   ids.internal = await addVm(cluster, { ...internal, name: "database", flavorRef: "2" });
+  await addVolume(cluster, { name: "before-upgrade", volume_id: ids.volume }, "snapshot");
+  await addVolume(cluster, { name: "runner-root", size: 20, imageRef: ids.image });
+  await post(`servers/${ids.vm}/os-volume_attachments`, { volumeAttachment: { volumeId: ids.volume } });
   const log = (): Promise<unknown> =>
     cluster.api("compute", "POST", `/v2.1/servers/${ids.internal}/action`, { "os-getConsoleOutput": {} });
   await expect.poll(log, { timeout: 240_000 }).toEqual({ output: expect.stringContaining("READY") });
@@ -58,7 +62,7 @@ function stop(name: string, path = name, open?: string | ((page: Page) => Promis
     path: () => (path.startsWith("/") ? "" : "/projects/:project/") + path.replace(/\{(\w+)\}/, (_, key) => String(ids[key])),
     open: typeof open === "string" ? (page) => click(page, open) : open,
     empty: !open && !path.includes("{"),
-    vms: !/^(images|usage$)/.test(path),
+    vms: !/^(images|volumes|usage$)/.test(path),
   };
 }
 
@@ -73,6 +77,14 @@ const further = [
   ...["Edit", "Snapshot", "Resize", "Rebuild", "Diagnostics"].map((verb) =>
     stop(`vm-${verb.toLowerCase()}`, "vms/{vm}", (page) => choose(page, null, verb)),
   ),
+  stop("volume", "volumes/{volume}"),
+  stop("volume-snapshots", "volumes/snapshots"),
+  stop("create-volume", "volumes", "Create volume"),
+  ...["Edit", "Extend"].map((verb) =>
+    stop(`volume-${verb.toLowerCase()}`, "volumes/{volume}", (page) => choose(page, null, verb)),
+  ),
+  stop("attach-volume", "vms/{vm}", "Attach volume"),
+  stop("create-vm-on-volume", "vms/new?source=image"),
   stop("upload-image", "images", "Upload image"),
   stop("import-image", "images", "Import from URL"),
   stop("edit-image", "images/{image}", (page) => choose(page, null, "Edit")),
@@ -99,6 +111,7 @@ export const tour: Tour = {
     stop("router", "routers/{router}"),
     stop("security-group", "security-groups/{group}"),
     stop("server-groups"),
+    stop("volumes"),
     stop("hosts", "/cluster/hosts"),
     stop("flavors", "/cluster/flavors"),
     ...(thorough ? further : []),

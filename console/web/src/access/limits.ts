@@ -31,9 +31,12 @@ export async function loadLimits(api: Api, project_id: string): Promise<Limits> 
   return { services, registered, own };
 }
 
+const catalogType = (service: Service): string => (service === "volume" ? "volumev3" : service);
+
 function registeredFor({ services, registered }: Limits, service: Service, resource?: string): Limits["registered"] {
   return registered.filter(
-    (row) => row.resource_name === resource && services.some(({ id, type }) => id === row.service_id && type === service),
+    (row) =>
+      row.resource_name === resource && services.some(({ id, type }) => id === row.service_id && type === catalogType(service)),
   );
 }
 
@@ -74,7 +77,7 @@ export async function setQuota(
   const limits = await loadLimits(api, project);
   const registered = registeredFor(limits, service, resource);
   if (registered.length === 0 && limit !== null) {
-    const service_id = limits.services.find(({ type }) => type === service)?.id;
+    const service_id = limits.services.find(({ type }) => type === catalogType(service))?.id;
     if (!service_id) throw new Error(`The catalog has no ${service} service. Add it with "openstack service create".`);
     // A project's limit needs a registered one, which all other projects then get.
     registered.push({ service_id, region_id: null, resource_name: resource, default_limit: fallback });

@@ -2,7 +2,7 @@ import { type UseQueryOptions, type UseQueryResult, useQuery } from "@tanstack/r
 import { createContext, use } from "react";
 import { Api } from "./client";
 
-export type Service = "s3" | "swift" | "identity" | "admin" | "image" | "compute" | "network";
+export type Service = "s3" | "swift" | "identity" | "admin" | "image" | "compute" | "network" | "volume";
 
 export interface Project {
   id: string;

@@ -22,6 +22,7 @@ import {
   useDialog,
   useSubmit,
 } from "../ui";
+import { bootSource, RootDiskFields, useRootDisk } from "../volumes/RootDisk";
 import { AddKeyPair } from "./KeyPairs";
 import { Placement, withPlacement } from "./Placement";
 import { PasswordField } from "./parts";
@@ -90,8 +91,11 @@ function Form({ flavors, keyPairs, quota, zones, images, topology }: Offer & { i
   const [flavorId, setFlavorId] = useState<string>();
   const [networkId, setNetworkId] = useState(networks[0]?.value);
   const [keyName, setKeyName] = useState<string>();
-  const image = byId(bootable, imageId) ?? bootable[0];
-  const fitting = flavors.filter((flavor) => !image || fits(flavor, image));
+  const root = useRootDisk();
+  const needsImage = root.kind === "host" || root.kind === "image";
+  const image = needsImage ? (byId(bootable, imageId) ?? bootable[0]) : undefined;
+  const hasSource = needsImage ? !!image : root.kind !== "missing";
+  const fitting = flavors.filter((flavor) => !image || fits(root.kind === "host" ? flavor : { ...flavor, disk: 0 }, image));
   const flavor = byId(fitting, flavorId) ?? fitting[0];
   const network = (networks.find(({ value }) => value === networkId) ?? networks[0])?.value;
   const key = keyName ?? keyPairs[0]?.name ?? "";
@@ -104,7 +108,7 @@ function Form({ flavors, keyPairs, quota, zones, images, topology }: Offer & { i
     if (filtered && !values.has("groups")) throw new Error("Choose at least one security group.");
     const server = {
       name: values.text("name").trim(),
-      imageRef: image?.id,
+      ...bootSource(root, image, values),
       flavorRef: flavor?.id,
       key_name: values.text("key") || undefined,
       networks: existing ? [{ uuid: existing.id }] : network,
@@ -127,6 +131,7 @@ function Form({ flavors, keyPairs, quota, zones, images, topology }: Offer & { i
         </Notice>
       )}
       <TextField label="Name" name="name" required maxLength={255} defaultValue={freeName(topology.vms)} />
+      <RootDiskFields root={root} image={image} />
       {image ? (
         <SelectField
           label="Image"
@@ -135,9 +140,9 @@ function Form({ flavors, keyPairs, quota, zones, images, topology }: Offer & { i
           onChange={(event) => setImageId(event.target.value)}
         />
       ) : (
-        <NoImage arriving={images.some(({ status }) => status === "importing" || status === "saving")} />
+        needsImage && <NoImage arriving={images.some(({ status }) => status === "importing" || status === "saving")} />
       )}
-      <Sizes flavors={flavors} fitting={fitting} chosen={flavor} onChange={setFlavorId} />
+      <Sizes flavors={flavors} fitting={fitting} chosen={flavor} withDisk={root.kind === "host"} onChange={setFlavorId} />
       <div className="grid grid-cols-[1fr_auto] gap-2">
         <SelectField
           label="Key pair"
@@ -172,7 +177,7 @@ function Form({ flavors, keyPairs, quota, zones, images, topology }: Offer & { i
       {error && <Notice tone="bad">{error}</Notice>}
       <div className="flex justify-end gap-2 border-t pt-6">
         <Button to={`${project.url}/vms`}>Cancel</Button>
-        <Button type="submit" kind="primary" busy={busy} disabled={!hasHost || !image || !flavor || !!overQuota}>
+        <Button type="submit" kind="primary" busy={busy} disabled={!hasHost || !hasSource || !flavor || !!overQuota}>
           Create VM
         </Button>
       </div>
@@ -201,10 +206,12 @@ interface SizesProps {
   flavors: Flavor[];
   fitting: Flavor[];
   chosen?: Flavor;
+  /** A root volume replaces the flavor's disk. */
+  withDisk: boolean;
   onChange: (id: string) => void;
 }
 
-function Sizes({ flavors, fitting, chosen, onChange }: SizesProps): ReactNode {
+function Sizes({ flavors, fitting, chosen, withDisk, onChange }: SizesProps): ReactNode {
   return (
     <FieldGroup label="Size">
       <div className="grid grid-cols-2 gap-2 sm:grid-cols-5">
@@ -225,7 +232,11 @@ function Sizes({ flavors, fitting, chosen, onChange }: SizesProps): ReactNode {
                 <Name>{flavor.name}</Name>
               </span>
             </span>
-            <span className="block whitespace-pre-line text-muted text-xs leading-5">{describe(flavor).join("\n")}</span>
+            <span className="block whitespace-pre-line text-muted text-xs leading-5">
+              {describe(flavor)
+                .toSpliced(2, withDisk ? 0 : 1)
+                .join("\n")}
+            </span>
           </label>
         ))}
       </div>

@@ -25,13 +25,15 @@ import {
   visible,
 } from "../ui";
 import { Missing } from "../ui/Missing";
+import { useHasVolumes } from "../volumes/requests";
+import { VmVolumes } from "../volumes/Volumes";
 import { useVmActions } from "./actions/menu";
 import { LastFailure } from "./History";
 import { Interfaces } from "./Interfaces";
 import { useVm, vmPath } from "./requests";
 import { Ssh } from "./Ssh";
 import { VmState } from "./Vms";
-import { describe, loginUser, taskOf, type Vm } from "./vm";
+import { describe, imageOf, isWaiting, loginUser, taskOf, type Vm } from "./vm";
 
 const MAIN_VERBS = ["Start", "Stop", "Retry", "Unpause", "Resume", "Confirm resize", "Unrescue", "Unlock"];
 
@@ -63,7 +65,12 @@ export function VmPage({ tab: Tab }: { tab: (props: { vm: Vm }) => ReactNode }):
       ]}
     >
       <LoadError query={query} />
-      {vm.fault && (
+      {vm.fault && isWaiting(vm) && (
+        <Notice tone="warn" title={sentence(vm.fault.message)}>
+          The VM continues by itself once the volume is ready.
+        </Notice>
+      )}
+      {vm.fault && !isWaiting(vm) && (
         <Notice tone="bad" title={sentence(vm.fault.message)}>
           {vm.hostId
             ? "Retry once the cause is fixed, or delete the VM."
@@ -84,7 +91,8 @@ export function VmPage({ tab: Tab }: { tab: (props: { vm: Vm }) => ReactNode }):
 }
 
 export function Overview({ vm }: { vm: Vm }): ReactNode {
-  const image = useImage(vm.image.id);
+  const image = useImage(imageOf(vm));
+  const hasVolumes = useHasVolumes();
   const hasNetworks = useSession().services.includes("network") && vm.hostId !== "";
   const host = vm["OS-EXT-SRV-ATTR:host"];
   return (
@@ -92,14 +100,12 @@ export function Overview({ vm }: { vm: Vm }): ReactNode {
       <Facts
         facts={{
           Size: `${vm.flavor.original_name}, ${plural(vm.flavor.vcpus, "vCPU")}`,
-          Image: image.data ? (
-            <Links page="images" items={[image.data]} />
-          ) : image.isPending ? undefined : (
-            <None>Unavailable</None>
-          ),
+          Image:
+            vm.image !== "" &&
+            (image.data ? <Links page="images" items={[image.data]} /> : image.isPending ? undefined : <None>Unavailable</None>),
           Memory: <Bytes value={vm.flavor.ram * MIB} />,
           "Key pair": vm.key_name,
-          Storage: describe(vm.flavor).slice(2).join(", "),
+          Storage: (vm.image ? describe(vm.flavor).slice(2) : ["Root volume", ...describe(vm.flavor).slice(3)]).join(", "),
           Created: <Time value={vm.created} />,
           Host: host !== undefined && host,
           "Availability zone": vm["OS-EXT-AZ:availability_zone"],
@@ -111,6 +117,7 @@ export function Overview({ vm }: { vm: Vm }): ReactNode {
       />
       {hasNetworks && <Ssh vm={vm} user={loginUser(image.data)} />}
       {hasNetworks && <Interfaces vm={vm} />}
+      {hasVolumes && <VmVolumes vm={vm} />}
       {Object.keys(vm.metadata).length > 0 && (
         <Section title="Metadata">
           <Facts facts={vm.metadata} />

@@ -1,4 +1,6 @@
 import { AllHours, ProjectHours } from "../usage/Hours";
+import { VolumePage } from "../volumes/VolumePage";
+import { Snapshots, Volumes } from "../volumes/Volumes";
 import { CreateVm } from "./CreateVm";
 import { Flavors } from "./flavors/Flavors";
 import { History } from "./History";
@@ -24,4 +26,7 @@ export const PAGES = {
   aggregates: <Aggregates />,
   allHours: <AllHours />,
   flavors: <Flavors />,
+  volumes: <Volumes />,
+  snapshots: <Snapshots />,
+  volume: <VolumePage />,
 };

@@ -24,6 +24,11 @@ export interface Flavor extends Size {
   "os-flavor-access:is_public": boolean;
 }
 
+interface AttachedVolume {
+  id: string;
+  delete_on_termination: boolean;
+}
+
 export interface Vm {
   id: string;
   name: string;
@@ -34,7 +39,9 @@ export interface Vm {
   updated: string;
   /** Empty without a host. */
   hostId: string;
-  image: { id: string };
+  /** Empty if the VM boots from a volume. */
+  image: { id: string } | "";
+  "os-extended-volumes:volumes_attached"?: AttachedVolume[];
   flavor: Size & { original_name: string };
   key_name: string | null;
   addresses: Record<string, { addr: string; "OS-EXT-IPS:type": "fixed" | "floating" }[]>;
@@ -44,7 +51,7 @@ export interface Vm {
   tags: string[];
   locked: boolean;
   locked_reason: string | null;
-  fault?: { message: string; details?: string };
+  fault?: { code?: number; message: string; details?: string };
   "OS-EXT-AZ:availability_zone": string;
   "OS-EXT-SRV-ATTR:hostname": string;
   "OS-EXT-STS:power_state": number;
@@ -89,11 +96,16 @@ const STATES: Record<string, [string, Tone]> = {
 
 export const taskOf = (vm: Vm): string => vm["OS-EXT-STS:task_state"] ?? "";
 export const hostOf = (vm: Vm): string => vm["OS-EXT-SRV-ATTR:host"] ?? "";
+export const imageOf = (vm: Vm): string => (vm.image ? vm.image.id : "");
+export const volumesOf = (vm: Vm): AttachedVolume[] => vm["os-extended-volumes:volumes_attached"] ?? [];
+/** The VM waits for a volume, and its fault says why. */
+export const isWaiting = (vm: Vm): boolean => vm.fault?.code === 503 && vm.status !== "ERROR";
 export const isHostDown = (vm: Vm): boolean => vm.host_status === "UNKNOWN" || vm.host_status === "DOWN";
 export const ephemeralOf = (size: Size): number => size.ephemeral ?? size["OS-FLV-EXT-DATA:ephemeral"] ?? 0;
 
 export function stateOf(vm: Vm): [word: string, tone: Tone] {
   if (isHostDown(vm)) return ["Host down", "warn"];
+  if (isWaiting(vm) && vm.status !== "BUILD") return ["Waiting", "warn"];
   return STATES[taskOf(vm)] ?? STATES[vm.status] ?? [vm.status, "neutral"];
 }
 
@@ -115,7 +127,9 @@ export function verbsOf(vm: Vm): Verb[] {
   const verbs: readonly Verb[] = (vm.hostId && !task && VERBS[vm.status as keyof typeof VERBS]) || [];
   if (vm.locked) return ["Unlock", ...verbs.filter((verb) => verb === "Snapshot")];
   if (["rebooting", "pausing", "unpausing", "suspending", "resuming"].includes(task)) return ["Reset"];
-  return verbs.length > 0 ? [...verbs, "Edit", "Lock"] : [];
+  // A rebuild does not replace the data of a root volume.
+  const offered = verbs.filter((verb) => verb !== "Rebuild" || vm.image !== "");
+  return verbs.length > 0 ? [...offered, "Edit", "Lock"] : [];
 }
 
 const [RUNNING, PAUSED] = [1, 3];

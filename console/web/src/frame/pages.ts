@@ -6,6 +6,7 @@ import { area as network } from "../network/area";
 import { area as permissions } from "../permissions/area";
 import { area as storage } from "../storage/area";
 import { area as usage } from "../usage/area";
+import { area as volumes } from "../volumes/area";
 import type { PageRoute } from "./area";
 
 /** Within a sidebar group, entries appear in this order. */
@@ -13,6 +14,7 @@ export const PAGES: PageRoute[] = [
   ...storage,
   ...cluster,
   ...compute,
+  ...volumes,
   ...images,
   ...network,
   ...usage,

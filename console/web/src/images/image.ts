@@ -67,6 +67,7 @@ export function useImages(): UseQueryResult<Image[]> {
 /** Null if it was deleted or is not visible. */
 export function useImage(id: string): UseQueryResult<Image | null> {
   return useData(["image", id], (api) => api.json<Image | null>("GET", imagePath(id), { optional: true }), {
+    enabled: id !== "",
     refetchInterval: ({ state }) => pollMs([state.data]),
   });
 }

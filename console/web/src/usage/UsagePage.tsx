@@ -2,7 +2,8 @@ import type { ReactNode } from "react";
 import { type Api, type Service, useData, useProject, useSession } from "../api";
 import { loadQuota } from "../compute/requests";
 import { imageUsage } from "../images/transfer";
-import { Bar, formatBytes, formatMib, formatNumber, LoadError, Page, Section, Stat, Stats } from "../ui";
+import { Bar, formatBytes, formatMib, formatNumber, GIB, LoadError, Page, Section, Stat, Stats } from "../ui";
+import { volumeUsage } from "../volumes/quota";
 import { LABELS, networkUsage } from "./meters";
 
 /** Each service has its own word for the usage. A limit of -1 is none. */
@@ -24,10 +25,16 @@ async function storageUsage(api: Api): Promise<Record<string, Use>> {
   };
 }
 
-const FORMATS: Record<string, typeof formatBytes> = { bytes: formatBytes, ram: formatMib, image_size_total: formatMib };
+const FORMATS: Record<string, typeof formatBytes> = {
+  bytes: formatBytes,
+  ram: formatMib,
+  image_size_total: formatMib,
+  gigabytes: (gib) => formatBytes(gib * GIB),
+};
 const PARTS: Part[] = [
   { service: "swift", title: "Storage, all versions", rows: [["objects", "bytes"]], load: storageUsage },
   { service: "compute", title: "Compute", rows: [["instances", "cores", "ram", "server_groups"]], load: loadQuota },
+  { service: "volume", title: "Volumes", rows: [["volumes", "snapshots", "gigabytes"]], load: volumeUsage },
   {
     service: "image",
     title: "Images",

@@ -2,7 +2,8 @@
 import { type Api, path, type Service } from "../api";
 import type { QuotaLine } from "../api/admin.generated";
 import { loadQuota } from "../compute/requests";
-import { MIB } from "../ui/format";
+import { GIB, MIB } from "../ui/format";
+import { volumeUsage } from "../volumes/quota";
 
 export const UNLIMITED = -1;
 
@@ -15,6 +16,9 @@ export const LABELS = {
   cores: "vCPUs",
   ram: "Memory",
   server_groups: "Server groups",
+  volumes: "Volumes",
+  snapshots: "Volume snapshots",
+  gigabytes: "Volume storage",
   network: "Networks",
   subnet: "Subnets",
   port: "Ports",
@@ -104,6 +108,17 @@ async function compute(api: Api, project: string): Promise<Usage[]> {
   ];
 }
 
+const VOLUME = [
+  { resource: "volumes", label: LABELS.volumes, noun: "volume" },
+  { resource: "snapshots", label: LABELS.snapshots, noun: "volume snapshot" },
+  { resource: "gigabytes", label: LABELS.gigabytes, unit: GIB },
+] as const;
+
+async function volumes(api: Api, project: string): Promise<Usage[]> {
+  const quota = await volumeUsage(api, project);
+  return VOLUME.map((row) => ({ ...row, used: quota[row.resource].in_use, limit: quota[row.resource].limit }));
+}
+
 const NETWORK = [
   { resource: "network", label: LABELS.network, noun: "network" },
   { resource: "subnet", label: LABELS.subnet },
@@ -133,5 +148,6 @@ export const METERS: Meter[] = [
   { service: "admin", title: "Storage", load: storage },
   { service: "image", title: "Image", load: images },
   { service: "compute", title: "Compute", load: compute },
+  { service: "volume", title: "Volume", load: volumes },
   { service: "network", title: "Network", load: network },
 ];

@@ -47,14 +47,20 @@ pub(super) async fn metrics(State(parts): State<Arc<AdminParts>>) -> impl IntoRe
     });
     let now_ms = parts.clock.now_ms();
     let leads_system = led.iter().any(|(shard, _)| *shard == ShardId::SYSTEM);
-    let (backups, passes) = match parts.operator.cluster().filter(|_| leads_system) {
-        Some(cluster) => tokio::join!(backup_state(cluster, now_ms), async {
+    let has_leaders = !node.as_ref().is_some_and(lacks_leader);
+    let volumes = async {
+        let volumes = parts.volumes.as_ref().filter(|_| has_leaders)?;
+        volumes.for_metrics(SUMMARY_MAX).await
+    };
+    let (volumes, backups, passes) = match parts.operator.cluster().filter(|_| leads_system) {
+        Some(cluster) => tokio::join!(volumes, backup_state(cluster, now_ms), async {
             passes::read(cluster, SUMMARY_MAX).await.ok()
         }),
-        None => (None, None),
+        None => (None, None, None),
     };
     let asked = Asked {
         hosts: hosts.unwrap_or_default(),
+        volumes: volumes.unwrap_or_default(),
         node,
         led,
         backups,

@@ -44,6 +44,7 @@ pub(crate) mod tests;
 mod typescript;
 mod upgrade;
 mod uploads;
+pub mod volumes;
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -149,6 +150,8 @@ pub struct AdminParts {
     pub iam: Arc<iam::Iam>,
     /// VM hosts; nothing in tests of other subjects.
     pub compute: Option<hosts::HostParts>,
+    /// Volumes; likewise.
+    pub volumes: Option<Arc<volumes::VolumeParts>>,
     /// Who judges tokens: identity.
     pub tokens: Arc<dyn TokenSource>,
     /// Nodes.

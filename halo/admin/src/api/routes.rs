@@ -14,7 +14,7 @@ use super::refusal::ApiError;
 use super::{
     AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, access, certificates, classes, copies, disks, encryption, handlers,
     health, hosts, identity_admin, lifecycle, nodes, overview, policies, public_network, quota, recovery, repairs,
-    rings, stopping, upgrade, uploads,
+    rings, stopping, upgrade, uploads, volumes,
 };
 
 /// One endpoint, for the test that walks them.
@@ -119,6 +119,7 @@ routes! {
     delete "/v1/compute/copies/{host}/{server}" ClusterWrite => copies::remove;
     post "/v1/compute/tokens" ClusterWrite => hosts::token;
     post "/v1/compute/public-network" ClusterWrite => public_network::ensure;
+    get "/v1/volumes" ClusterRead => volumes::list;
     get "/v1/repair" ClusterRead => repairs::status; // what lacks copies, from the log (HEAL-1)
     post "/v1/verify" ClusterWrite => repairs::verify; // one page of a count of everything
 }

@@ -188,6 +188,7 @@ pub(super) fn parts() -> AdminParts {
         iam: Arc::new(iam::Iam::for_tests(store.clone())),
         store,
         compute: None,
+        volumes: None,
         tokens: Arc::new(tokens()),
         operator: Arc::new(Silent),
         readiness: Arc::new(Silent),

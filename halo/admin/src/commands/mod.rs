@@ -22,6 +22,7 @@ mod repair;
 mod ring_builders;
 mod tables;
 mod traffic;
+mod volumes;
 
 use std::time::Duration;
 
@@ -129,6 +130,9 @@ enum Action {
     /// Add, list and remove VM hosts. Use the openstack client to manage VMs.
     #[command(subcommand)]
     Compute(hosts::ComputeAction),
+    /// Inspect volumes. Use the openstack client to manage them.
+    #[command(subcommand)]
+    Volume(volumes::VolumeAction),
     /// Search the audit log for changes and deletions. Reads only the log files on this computer.
     Audit(audit_search::AuditArgs),
 }
@@ -346,6 +350,7 @@ pub async fn run(args: AdminArgs) -> anyhow::Result<bool> {
             let done: DoneLine = client.post("/v1/identity/rotate-keys", &serde_json::json!({})).await?;
             shown.show(&done, || terminal::line(&done.done))?;
         }
+        Action::Volume(volumes::VolumeAction::List) => volumes::list(&client, &shown).await?,
         Action::Compute(action) => {
             hosts::run(&client, args.reach.folder(), &action, &shown).await?;
         }

@@ -52,8 +52,8 @@ catalog! {
     Counter "halo_edge_out_bytes_total" () "Response body bytes sent over S3 and Swift";
     Counter "halo_edge_slow_down_total" () "Requests rejected because too many were in flight";
     Counter "halo_oidc_key_fetches_total" (result) "Fetches of an OpenID Connect issuer's signing keys: ok or failed";
-    Counter "halo_service_requests_total" (service method status) "Requests to the identity, image, compute and network services";
-    Histogram "halo_service_request_duration_seconds" (service method) "Identity, image, compute and network latency, to the last byte of the response; can be aggregated across processes";
+    Counter "halo_service_requests_total" (service method status) "Requests to the identity, image, compute, network and volume services";
+    Histogram "halo_service_request_duration_seconds" (service method) "Identity, image, compute, network and volume latency, to the last byte of the response; can be aggregated across processes";
     Gauge "halo_compute_vnc_sessions" () "Open VNC consoles of this process";
     Counter "halo_compute_vnc_connections_total" (result) "Attempts to open a VNC console: opened or refused";
     Counter "halo_console_requests_total" (route status) "Requests to the web console: route is page, api or share";
@@ -159,6 +159,26 @@ catalog! {
     Gauge "halo_encryption_key_file_wrong" () "1 while this proxy's key file is unusable or lacks one of the cluster's root keys";
     Gauge "halo_encryption_key_backup_missing" () "1 while a root key is in use and has no backup";
 
+    Gauge "halo_volume_info" (volume project status host) "Always 1. The leader of the system shard exports the metrics that have the label `volume`";
+    Gauge "halo_volume_size_bytes" (volume) "A volume's size as its guest sees it";
+    Gauge "halo_volume_used_bytes" (volume) "Blocks of a volume that hold data, including those shared with snapshots and clones, but not its image's";
+    Gauge "halo_volume_damaged" (volume) "1 if some of a volume's data is lost";
+    Counter "halo_volume_io_requests_total" (volume operation) "A volume's `read` and `write` requests since its host connected";
+    Counter "halo_volume_io_bytes_total" (volume operation) "Bytes of those requests";
+    Counter "halo_volume_io_microseconds_total" (volume operation) "Summed latency of those requests";
+    Gauge "halo_volume_connections" () "Volumes that hosts have open in this process";
+    Counter "halo_volume_opens_total" (outcome) "Attempts of hosts to open a volume: ok, refused or failed";
+    Counter "halo_volume_requests_total" (operation outcome) "NBD requests (read, write, zero, status) that this process served: ok or error";
+    Counter "halo_volume_bytes_total" (operation) "Bytes of NBD requests";
+    Histogram "halo_volume_request_duration_seconds" (operation) "Latency of NBD requests";
+    Counter "halo_volume_waits_total" () "NBD requests that were retried because the cluster was unavailable or full";
+    Counter "halo_volume_batch_bytes_total" () "Bytes that writes to volumes stored in objects";
+    Counter "halo_volume_repacked_bytes_total" () "Bytes that repacking copied into new objects";
+    Counter "halo_volume_freed_bytes_total" () "Bytes of deleted objects that no volume or snapshot needed any more";
+    Counter "halo_volume_maintenance_errors_total" () "Background passes over volume data that failed and will be retried";
+    Counter "halo_volume_jobs_total" (outcome) "Jobs that create, extend, upload or delete volumes and snapshots: ok, failed or retried";
+    Counter "halo_volume_image_copies_total" (direction outcome) "Copies `from_image` and `to_image`: ok, failed or retried";
+
     Counter "halo_container_sync_syncs_total" () "Container syncs that succeeded";
     Counter "halo_container_sync_failures_total" () "Container syncs that failed and will be retried";
     Counter "halo_container_sync_skips_total" () "Container syncs that were skipped";
@@ -195,7 +215,7 @@ mod tests {
     /// Names, kinds and labels of a release, which its users' dashboards read.
     const RELEASED: &str = "src/monitoring/released-{}.txt";
     /// Where metrics are counted, seen from this crate.
-    const COUNTING: [&str; 24] = [
+    const COUNTING: [&str; 26] = [
         "../../identity/iam-api",
         ".",
         "..",
@@ -215,6 +235,8 @@ mod tests {
         "../../glance",
         "../../compute",
         "../../network",
+        "../../volume",
+        "../../volume/disk",
         "../../storage-node/blobs",
         "../../storage-node/wire",
         "../../storage-node/client",

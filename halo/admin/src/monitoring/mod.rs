@@ -15,8 +15,10 @@ mod host_metrics;
 mod node_metrics;
 mod process;
 mod recorder;
+mod volume_metrics;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clock::threads;
 use halo_cli::admin_documents::HostView;
@@ -32,6 +34,7 @@ use wire::status::NodeStatus;
 pub use self::certificates::CertificateEnds;
 pub(crate) use self::node_metrics::lacks_leader;
 pub(crate) use self::recorder::LATENCY_LIMITS;
+use crate::api::volumes::VolumeView;
 
 /// All that is told.
 #[derive(Clone)]
@@ -52,6 +55,8 @@ pub struct Asked {
     pub backups: Option<BackupState>,
     /// The background checks, likewise.
     pub passes: Option<Passes>,
+    /// The volumes, likewise.
+    pub volumes: Arc<[VolumeView]>,
     /// The VM hosts, if it has the compute role.
     pub hosts: Vec<HostView>,
     /// The time, in milliseconds since the Unix epoch.
@@ -99,6 +104,7 @@ impl Monitoring {
                 node_metrics::record_passes(passes, asked.now_ms);
             }
             asked.hosts.iter().for_each(host_metrics::record);
+            asked.volumes.iter().for_each(volume_metrics::record);
             asked.backups.iter().for_each(node_metrics::record_backups);
         });
         self.counted.render() + &read.handle().render()
@@ -107,8 +113,6 @@ impl Monitoring {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use std::sync::Arc;
-
     use super::*;
 
     /// Counts nothing.
@@ -131,6 +135,18 @@ pub(crate) mod tests {
         for at in kinds {
             assert!(at > 0 && lines[at - 1].starts_with("# HELP "), "{}", lines[at]);
         }
+    }
+
+    #[test]
+    fn a_volume_has_metrics_without_its_name() {
+        let text = silent().render(&Asked {
+            volumes: [crate::api::volumes::sample()].into(),
+            ..Asked::default()
+        });
+        let volume = format!("volume=\"{}\"", uuid::Uuid::nil());
+        assert!(text.contains(&format!("halo_volume_damaged{{{volume}}} 1")), "{text}");
+        assert!(text.contains(&format!("io_requests_total{{{volume},operation=\"write\"}} 4")));
+        assert!(!text.contains("[2J"));
     }
 
     #[test]

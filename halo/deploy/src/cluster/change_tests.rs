@@ -143,6 +143,21 @@ fn a_plan_of_0_2_gets_the_network_port_and_then_its_catalog_entry() {
 }
 
 #[test]
+fn a_plan_without_volumes_gets_their_port_and_then_their_catalog_entry() {
+    let mut old = PlannedFolder::first();
+    old.plan.volume_api = false;
+    let new = old.next(&["a 10.0.0.1 /d1", "b 10.0.0.2 /d1", "c 10.0.0.3 /d1"], NOW_MS);
+    assert!(String::from_utf8_lossy(&new.files["machines/b/node.toml"]).contains("10.0.0.2:8776"));
+    assert_order(
+        &new.commands(&old.plan),
+        &["systemctl restart halo", "halo cluster init"],
+    );
+    let saved = serde_json::to_string(&new.plan.hosts).expect("JSON");
+    assert!(!saved.contains("volume"), "release 0.2 refuses unknown keys");
+    assert!(generated("ports.metrics = 8776")("machines/a/first-admin.json").contains(":8777/v3/"));
+}
+
+#[test]
 fn a_plan_without_the_console_gets_it_by_a_restart() {
     let mut old = PlannedFolder::first();
     old.plan.console = false;

@@ -30,6 +30,7 @@ pub(super) fn complete(section: &mut Table, hosts: &Hosts, machine: &Machine) {
         ("image_urls", Role::Image, ports.image),
         ("compute_urls", Role::Compute, ports.compute),
         ("network_urls", Role::Compute, ports.network),
+        ("volume_urls", Role::Compute, ports.volume()),
     ] {
         let is_local = machine.roles.contains(&role) || (role == Role::Identity && logs_in_locally);
         if !is_local {

@@ -70,6 +70,7 @@ pub fn of_machine(name: &str) -> String {
 /// When what was drawn for this cluster is missing, or the settings are wrong.
 pub fn make(plan: &mut PlannedCluster, inputs: &Inputs) -> anyhow::Result<Files> {
     plan.network_api = true;
+    plan.volume_api = true;
     plan.console = true;
     let mut draft = Draft {
         inputs,
@@ -136,6 +137,7 @@ pub fn endpoints(plan: &PlannedCluster) -> Endpoints {
         image: hosts.url(Role::Image, ports.image),
         compute: hosts.url(Role::Compute, ports.compute),
         network: hosts.url(Role::Compute, ports.network).filter(|_| plan.network_api),
+        volume: hosts.url(Role::Compute, ports.volume()).filter(|_| plan.volume_api),
     }
 }
 

@@ -75,6 +75,7 @@ impl Https {
 /// Where a reverse proxy serves S3. It serves the other APIs on the same ports as the nodes.
 pub const PROXY_S3_PORT: u16 = 443;
 const CONSOLE_PORT: u16 = 9777;
+const VOLUME_PORT: u16 = 8776;
 
 /// The ports of every machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,6 +94,9 @@ pub struct Ports {
     /// Unset: see [`Ports::console`]. Release 0.2 refuses this key too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub console: Option<u16>,
+    /// Likewise; see [`Ports::volume`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volume: Option<u16>,
     pub admin: u16,
     pub metrics: u16,
 }
@@ -161,6 +165,7 @@ impl Default for Ports {
             compute: 8774,
             network: 9696,
             console: None,
+            volume: None,
             admin: 7080,
             metrics: 7081,
         }
@@ -168,7 +173,7 @@ impl Default for Ports {
 }
 
 impl Ports {
-    /// All but the console's, by key.
+    /// Those with a fixed default, by key.
     pub fn of_apis(&self) -> [(&'static str, u16); 10] {
         [
             ("calls", self.calls),
@@ -186,9 +191,17 @@ impl Ports {
 
     /// The console's port. Its default gives way to the others, which a file for release 0.2 may have set to it.
     pub fn console(&self) -> u16 {
+        self.console.unwrap_or_else(|| self.first_free(CONSOLE_PORT))
+    }
+
+    /// The port of the Block Storage API, whose default gives way too.
+    pub fn volume(&self) -> u16 {
+        self.volume.unwrap_or_else(|| self.first_free(VOLUME_PORT))
+    }
+
+    fn first_free(&self, from: u16) -> u16 {
         let is_free = |port: &u16| self.of_apis().iter().all(|(_, other)| other != port);
-        let free = (CONSOLE_PORT..u16::MAX).find(is_free);
-        self.console.or(free).unwrap_or(CONSOLE_PORT)
+        (from..u16::MAX).find(is_free).unwrap_or(from)
     }
 }
 

@@ -40,7 +40,14 @@ fn check_proxy(hosts: &Hosts) -> Result<(), String> {
         return Err("https = \"proxy\" needs public_name, the reverse proxy's hostname".to_owned());
     }
     let ports = &hosts.ports;
-    let apis = [ports.swift, ports.identity, ports.image, ports.compute, ports.network];
+    let apis = [
+        ports.swift,
+        ports.identity,
+        ports.image,
+        ports.compute,
+        ports.network,
+        ports.volume(),
+    ];
     if apis.contains(&PROXY_S3_PORT) || ports.console() == PROXY_S3_PORT {
         return Err(format!(
             "with https = \"proxy\", port {PROXY_S3_PORT} is for S3: give the other APIs other ports"
@@ -167,7 +174,10 @@ fn check_enough(hosts: &Hosts) -> Result<(), String> {
 
 fn check_ports(hosts: &Hosts) -> Result<(), String> {
     let ports = &hosts.ports;
-    let all = ports.of_apis().into_iter().chain([("console", ports.console())]);
+    let all = ports
+        .of_apis()
+        .into_iter()
+        .chain([("console", ports.console()), ("volume", ports.volume())]);
     let mut seen = BTreeMap::new();
     for (name, port) in all {
         if port == 0 {

@@ -42,6 +42,9 @@ pub fn text(plan: &PlannedCluster, machine: &Machine) -> Result<String, String> 
         && let Value::Table(section) = table.entry("console").or_insert(Table::new().into())
     {
         super::console::complete(section, &plan.hosts, machine);
+        if !plan.volume_api {
+            section.remove("volume_urls");
+        }
     }
     let text = toml::to_string(&table).map_err(|error| error.to_string())?;
     let unknown =
@@ -171,12 +174,15 @@ fn planned(plan: &PlannedCluster, machine: &Machine) -> Table {
             Role::Compute => {
                 config["compute"] = linked(*role, ports.compute);
                 config["compute"]["image_url"] = json!(image_url(plan, machine));
-                if plan.network_api {
-                    let mut network = linked(*role, ports.network);
-                    if let Some(section) = network.as_object_mut() {
+                let apis = [
+                    plan.network_api.then_some(("network", ports.network)),
+                    plan.volume_api.then_some(("volume", ports.volume())),
+                ];
+                for (name, port) in apis.into_iter().flatten() {
+                    config["compute"][name] = linked(*role, port);
+                    if let Some(section) = config["compute"][name].as_object_mut() {
                         section.remove("tls");
                     }
-                    config["compute"]["network"] = network;
                 }
             }
         }

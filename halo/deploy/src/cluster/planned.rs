@@ -55,6 +55,9 @@ pub struct PlannedCluster {
     /// Whether the files were written with the Network API, which release 0.2 lacks.
     #[serde(default)]
     pub network_api: bool,
+    /// The same for the Block Storage API.
+    #[serde(default)]
+    pub volume_api: bool,
     /// The same for the web console.
     #[serde(default)]
     pub console: bool,
@@ -97,6 +100,7 @@ impl PlannedCluster {
             next_ca: None,
             old_ca_leaves: false,
             network_api: true,
+            volume_api: true,
             console: true,
             files: BTreeMap::new(),
         };

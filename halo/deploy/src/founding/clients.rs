@@ -128,6 +128,8 @@ pub struct Endpoints {
     pub compute: Option<String>,
     /// The Network API.
     pub network: Option<String>,
+    /// The Block Storage API.
+    pub volume: Option<String>,
 }
 
 impl Endpoints {
@@ -152,6 +154,12 @@ impl Endpoints {
                 self.compute.as_ref().map(|url| format!("{url}/v2.1")),
             ),
             ("network", "neutron", self.network.clone()),
+            // Clients that ask for `block-storage` accept this alias, but older ones know no other type.
+            (
+                "volumev3",
+                "cinder",
+                self.volume.as_ref().map(|url| format!("{url}/v3/$(project_id)s")),
+            ),
         ];
         let entry = |(kind, name, url): (&str, &str, Option<String>)| {
             let (kind, name) = (kind.to_owned(), name.to_owned());

@@ -66,10 +66,13 @@ impl AddressArgs {
                     image,
                     compute,
                     network,
+                    volume,
                     agents,
                     ..
                 } = process;
-                let addresses = [s3, swift, keystone, image, compute, network].into_iter().flatten();
+                let addresses = [s3, swift, keystone, image, compute, network, volume]
+                    .into_iter()
+                    .flatten();
                 addresses.for_each(|address| address.set_ip(ip));
                 if let Some(address) = agents {
                     address.set_ip(for_agents);
@@ -183,6 +186,7 @@ fn update_config(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) 
         ("compute.listen", process.agents),
         ("compute.listen", process.compute),
         ("compute.network.listen", process.network),
+        ("compute.volume.listen", process.volume),
     ];
     for (key, address) in listeners {
         let Some(address) = address else { continue };
@@ -234,7 +238,7 @@ mod tests {
         let addresses = plan.processes.iter().flat_map(PlannedProcess::addresses);
         let public = addresses.filter(|(_, address)| !address.ip().is_loopback());
         let ports: BTreeSet<_> = public.map(|(_, address)| address.port()).collect();
-        assert_eq!(ports, [5000, 8080, 8774, 9000, 9292, 9696].into());
+        assert_eq!(ports, [5000, 8080, 8774, 8776, 9000, 9292, 9696].into());
     }
 
     #[test]

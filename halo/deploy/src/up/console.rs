@@ -176,6 +176,7 @@ fn add_services(section: &mut Item, plan: &ClusterFile, has_moved: bool) {
         ("image_urls", plan.image_endpoints()),
         ("compute_urls", plan.compute_endpoints()),
         ("network_urls", plan.network_endpoints()),
+        ("volume_urls", plan.volume_endpoints()),
     ] {
         if !urls.is_empty() && (has_moved || section.get(key).is_none()) {
             section[key] = value(Array::from_iter(urls));
@@ -268,6 +269,7 @@ mod tests {
             assert_eq!(addresses.len(), cluster.plan.s3_endpoints().len());
             if shape != Shape::Peers {
                 assert_eq!(sections[0].network_urls, cluster.plan.network_endpoints());
+                assert_eq!(sections[0].volume_urls, cluster.plan.volume_endpoints());
                 assert!(sections[0].ca_file.as_ref().unwrap().exists());
             }
         }

@@ -16,7 +16,7 @@ use halo_config::logging::LogSettings;
 use halo_config::{
     AdminSection, CONFIG_VERSION, ClusterSection, ComputeSection, Config, ContainerSyncSection, DeviceSection,
     FaultSection, FilePath, IdentitySection, ImageSection, KEY_SHARDS_DEFAULT, NetworkSection, NodeAddress,
-    ProxySection, ServiceSection, StorageSection, SwiftSection, TlsSection,
+    ProxySection, ServiceSection, StorageSection, SwiftSection, TlsSection, VolumeSection,
 };
 use identity::IdentityOptions;
 use ids::DeviceId;
@@ -311,6 +311,11 @@ pub fn config_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) 
         network: process.network.map(|address| NetworkSection {
             listen: vec![address],
             public_url: None,
+        }),
+        volume: process.volume.map(|address| VolumeSection {
+            listen: vec![address],
+            public_url: None,
+            memory_bytes: None,
         }),
         options: ComputeOptions::default(),
     });

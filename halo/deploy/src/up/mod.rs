@@ -335,7 +335,7 @@ fn find_or_create(folder: &Folder, args: &UpArgs, fixed: &FixedCredentials) -> a
         };
         let plan = services::complete(folder, plan, &mut FreePorts::new(&SystemDice))?;
         let mut plan = plan.context("no free ports were found for the image and compute services")?;
-        services::add_network(folder, &mut plan, &mut FreePorts::new(&SystemDice))?;
+        services::add_apis(folder, &mut plan, &mut FreePorts::new(&SystemDice))?;
         let plan = args.address.save(folder, with_host(folder, plan, args.compute)?)?;
         return Ok(Cluster {
             folder: folder.clone(),

@@ -53,6 +53,7 @@ fn endpoints(plan: &ClusterFile) -> Endpoints {
         image: first(plan.image_endpoints()),
         compute: first(plan.compute_endpoints()),
         network: first(plan.network_endpoints()),
+        volume: first(plan.volume_endpoints()),
     }
 }
 

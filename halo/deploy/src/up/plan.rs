@@ -45,13 +45,15 @@ const SWIFT_BELOW: u16 = 920;
 pub const IDENTITY_KIND: u16 = 101;
 const IDENTITY_BELOW: u16 = 4000;
 
-/// The kinds of the image, compute and network ports: 9292, 8774 and 9696 go with 9000.
+/// The kinds of the image, compute, network and volume ports: 9292, 8774, 9696 and 8776 go with 9000.
 const IMAGE_KIND: u16 = 102;
 const IMAGE_ABOVE: u16 = 292;
 const COMPUTE_KIND: u16 = 103;
 const COMPUTE_BELOW: u16 = 226;
 pub const NETWORK_KIND: u16 = 104;
 const NETWORK_ABOVE: u16 = 696;
+pub const VOLUME_KIND: u16 = 105;
+const VOLUME_BELOW: u16 = 224;
 
 /// What was created in a folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -151,6 +153,9 @@ pub struct PlannedProcess {
     /// Where it serves the Network API, if it does.
     #[serde(default)]
     pub network: Option<SocketAddr>,
+    /// Where it serves the Block Storage API, if it does.
+    #[serde(default)]
+    pub volume: Option<SocketAddr>,
     /// Where agents of hosts find this process alone, if `compute` leads to any: each has to hear of every host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agents: Option<SocketAddr>,
@@ -200,6 +205,7 @@ impl PlannedProcess {
             ("image", self.image),
             ("compute", self.compute),
             ("network", self.network),
+            ("volume", self.volume),
             ("host agents", self.agents),
             ("node RPC", self.calls),
             ("blobs", self.blobs),
@@ -233,7 +239,7 @@ pub trait PortSource {
     fn port(&mut self, kind: u16, index: u16) -> Option<u16>;
 }
 
-/// Ports counted from a base: S3 at the base, Swift 920, identity 4000 and compute 226 below it, images 292 and
+/// Ports counted from a base: S3 at the base, Swift 920, identity 4000, compute 226 and volumes 224 below it, images 292 and
 /// networks 696 above it, the other purposes 100, 200, 300 and 400 above it.
 #[derive(Clone, Copy, Debug)]
 pub struct FromBase(pub u16);
@@ -255,6 +261,9 @@ impl PortSource for FromBase {
         if kind == NETWORK_KIND {
             return self.0.checked_add(NETWORK_ABOVE);
         }
+        if kind == VOLUME_KIND {
+            return self.0.checked_sub(VOLUME_BELOW);
+        }
         debug_assert!(kind < PORT_KINDS && index < PORT_STEP);
         self.0.checked_add(kind * PORT_STEP)?.checked_add(index)
     }
@@ -269,6 +278,7 @@ struct Served {
     image: Option<SocketAddr>,
     compute: Option<SocketAddr>,
     network: Option<SocketAddr>,
+    volume: Option<SocketAddr>,
 }
 
 impl Served {
@@ -288,6 +298,7 @@ impl Served {
             image: Some(loopback(ports.port(IMAGE_KIND, 0)?)),
             compute: Some(loopback(ports.port(COMPUTE_KIND, 0)?)),
             network: Some(loopback(ports.port(NETWORK_KIND, 0)?)),
+            volume: Some(loopback(ports.port(VOLUME_KIND, 0)?)),
             ..Self::default()
         })
     }
@@ -304,6 +315,7 @@ impl Served {
             image: self.image,
             compute: self.compute,
             network: self.network,
+            volume: self.volume,
             agents: None,
             calls: None,
             blobs: None,
@@ -320,12 +332,14 @@ pub fn plan(id: String, wish: &Wish, ports: &mut dyn PortSource) -> Option<Clust
                 image,
                 compute,
                 network,
+                volume,
                 ..
             } = Served::machines(ports)?;
             Served {
                 image,
                 compute,
                 network,
+                volume,
                 ..Served::storage(0, ports)?
             }
         }
@@ -473,6 +487,12 @@ impl ClusterFile {
     #[must_use]
     pub fn network_endpoints(&self) -> Vec<String> {
         self.endpoints(|process| process.network)
+    }
+
+    /// The URLs of the Block Storage API, without the version.
+    #[must_use]
+    pub fn volume_endpoints(&self) -> Vec<String> {
+        self.endpoints(|process| process.volume)
     }
 
     /// The URLs at which the agent of a host asks for work: all of them, for each process has to hear of it.

@@ -1,4 +1,4 @@
-//! Adds the image, compute and network services to a folder of an earlier release.
+//! Adds the image, compute, network and volume services to a folder of an earlier release.
 
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};
@@ -9,7 +9,9 @@ use toml_edit::{Array, DocumentMut, value};
 
 use super::create::{CreateError, make_folder, write_config, write_json};
 use super::folder::Folder;
-use super::plan::{self, ClusterFile, FromBase, NETWORK_KIND, PORT_BASE_DEFAULT, PlannedProcess, PortSource};
+use super::plan::{
+    self, ClusterFile, FromBase, NETWORK_KIND, PORT_BASE_DEFAULT, PlannedProcess, PortSource, VOLUME_KIND,
+};
 use super::ports::check_free;
 use super::processes::Processes;
 use super::settings_file;
@@ -50,20 +52,49 @@ fn usual_ports(cluster: &ClusterFile) -> FromBase {
     FromBase(s3.map_or(PORT_BASE_DEFAULT, |address| address.port()))
 }
 
-/// Gives the compute processes a port for the Network API. That waits until one of them is about to start, because clients
-/// use every endpoint in the catalog.
+/// An API that compute processes serve on a port of its own.
+struct Api {
+    /// Its table in `[compute]`.
+    section: &'static str,
+    port_kind: u16,
+    address: fn(&mut PlannedProcess) -> &mut Option<SocketAddr>,
+}
+
+const APIS: [Api; 2] = [
+    Api {
+        section: "network",
+        port_kind: NETWORK_KIND,
+        address: |process| &mut process.network,
+    },
+    Api {
+        section: "volume",
+        port_kind: VOLUME_KIND,
+        address: |process| &mut process.volume,
+    },
+];
+
+/// Gives the compute processes a port for each API that they lack. That waits until one of them is about to start, because
+/// clients use every endpoint in the catalog.
 ///
 /// # Errors
 /// When no port is free or the folder cannot be written; the next attempt continues.
-pub fn add_network(folder: &Folder, cluster: &mut ClusterFile, others: &mut dyn PortSource) -> anyhow::Result<()> {
-    let lacks = |process: &PlannedProcess| process.compute.is_some() && process.network.is_none();
+pub fn add_apis(folder: &Folder, cluster: &mut ClusterFile, others: &mut dyn PortSource) -> anyhow::Result<()> {
+    APIS.iter().try_for_each(|api| add_api(folder, cluster, api, others))
+}
+
+fn add_api(folder: &Folder, cluster: &mut ClusterFile, api: &Api, others: &mut dyn PortSource) -> anyhow::Result<()> {
+    let lacks = |process: &mut PlannedProcess| process.compute.is_some() && (api.address)(process).is_none();
     let record = Processes::read(folder)?;
-    let starts = |process: &PlannedProcess| lacks(process) && record.running(&process.name).is_none();
-    if !cluster.processes.iter().any(starts) {
+    let starts = |process: &mut PlannedProcess| lacks(process) && record.running(&process.name).is_none();
+    if !cluster.processes.iter_mut().any(starts) {
         return Ok(());
     }
-    let mut chosen = network_address(cluster, others).context("no free port was found for the Network API")?;
-    for process in cluster.processes.iter_mut().filter(|process| lacks(process)) {
+    let mut chosen = free_address(cluster, api.port_kind, others)
+        .with_context(|| format!("no free port was found for the {} API", api.section))?;
+    for process in &mut cluster.processes {
+        if !lacks(process) {
+            continue;
+        }
         let path = folder.process_config(&process.name);
         let mut config: DocumentMut = settings_file::read(&path)?;
         let Some(compute) = config.get_mut("compute").filter(|section| section.is_table_like()) else {
@@ -71,28 +102,28 @@ pub fn add_network(folder: &Folder, cluster: &mut ClusterFile, others: &mut dyn 
         };
         // An interrupted attempt leaves the key, and so does release 0.2 when it rewrites cluster.json.
         let listen = compute
-            .get("network")
-            .and_then(|network| network.get("listen")?.get(0)?.as_str());
+            .get(api.section)
+            .and_then(|section| section.get("listen")?.get(0)?.as_str());
         if let Some(address) = listen.and_then(|text| text.parse().ok()) {
             chosen = address;
         } else {
-            compute["network"] = toml_edit::table();
-            compute["network"]["listen"] = value(Array::from_iter([chosen.to_string()]));
+            compute[api.section] = toml_edit::table();
+            compute[api.section]["listen"] = value(Array::from_iter([chosen.to_string()]));
             write_private(&path, config.to_string().as_bytes())?;
         }
-        process.network = Some(chosen);
+        *(api.address)(process) = Some(chosen);
     }
     Ok(write_json(&folder.cluster_file(), cluster)?)
 }
 
 /// The usual port if it is free. The ports of stopped processes look free, but are not.
-fn network_address(cluster: &ClusterFile, others: &mut dyn PortSource) -> Option<SocketAddr> {
+fn free_address(cluster: &ClusterFile, kind: u16, others: &mut dyn PortSource) -> Option<SocketAddr> {
     let ip = cluster.processes.iter().find_map(|process| process.compute)?.ip();
     let planned = cluster.processes.iter().flat_map(PlannedProcess::addresses);
     let planned: BTreeSet<u16> = planned.map(|(_, address)| address.port()).collect();
-    let usual = usual_ports(cluster).port(NETWORK_KIND, 0);
+    let usual = usual_ports(cluster).port(kind, 0);
     let usual = usual.filter(|port| TcpListener::bind((ip, *port)).is_ok());
-    let others = (0..=planned.len()).filter_map(|_| others.port(NETWORK_KIND, 0));
+    let others = (0..=planned.len()).filter_map(|_| others.port(kind, 0));
     let port = usual.into_iter().chain(others).find(|port| !planned.contains(port))?;
     Some(SocketAddr::new(ip, port))
 }
@@ -104,7 +135,7 @@ mod tests {
     use crate::up::plan::{Shape, Wish};
 
     #[test]
-    fn a_folder_of_0_2_gets_one_free_network_port_also_after_an_interruption() {
+    fn a_folder_of_0_2_gets_one_free_port_per_api_also_after_an_interruption() {
         let dir = tempfile::tempdir().unwrap();
         let folder = Folder::at(dir.path()).unwrap();
         let taken = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -117,18 +148,21 @@ mod tests {
         };
         let base = taken.local_addr().unwrap().port() - 696;
         let mut old = plan::plan("0f".repeat(16), &wish, &mut FromBase(base)).unwrap();
-        old.processes.iter_mut().for_each(|process| process.network = None);
+        for process in &mut old.processes {
+            (process.network, process.volume) = (None, None);
+        }
         create_for_test(&folder, &old);
-        add_network(&folder, &mut old.clone(), &mut FromBase(9000)).unwrap();
+        add_apis(&folder, &mut old.clone(), &mut FromBase(9000)).unwrap();
         write_config(&folder, &old, &old.processes[2]).unwrap();
-        add_network(&folder, &mut old, &mut FromBase(10_000)).unwrap();
+        add_apis(&folder, &mut old, &mut FromBase(10_000)).unwrap();
 
         let new = read(&folder).unwrap().unwrap();
         assert_eq!(new.network_endpoints(), ["http://127.0.0.1:9696"]);
         for process in &new.processes {
             let loaded = halo_config::load::load(&folder.process_config(&process.name), std::iter::empty());
-            let section = loaded.unwrap().config.compute.unwrap().network.unwrap();
-            assert_eq!(section.listen, [process.network.unwrap()]);
+            let section = loaded.unwrap().config.compute.unwrap();
+            assert_eq!(section.network.unwrap().listen, [process.network.unwrap()]);
+            assert_eq!(section.volume.unwrap().listen, [new.processes[0].volume.unwrap()]);
         }
     }
 }

@@ -27,6 +27,9 @@ pub struct Summary {
     /// The Network API.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub network: Option<Endpoint>,
+    /// The Block Storage API.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volume: Option<Endpoint>,
     /// The web console, unless it is turned off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub console: Option<Console>,
@@ -184,6 +187,7 @@ impl Summary {
             image: first_of(plan.image_endpoints()),
             compute: first_of(plan.compute_endpoints()),
             network: first_of(plan.network_endpoints()),
+            volume: first_of(plan.volume_endpoints()),
             console: console.first().map(|url| Console {
                 url: url.clone(),
                 urls: console.to_vec(),

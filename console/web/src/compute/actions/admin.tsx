@@ -83,8 +83,8 @@ export function Evacuate({ host, vms }: { host: string; vms: Vm[] }): ReactNode 
       onSubmit={evacuate}
     >
       <p>
-        Disks are not carried over: each VM is rebuilt from its image on another host, with its ID and addresses. Make sure that{" "}
-        {host} is really off, or the VM runs twice.
+        Each VM moves to another host with its ID, addresses and volumes. Other disks are not carried over, but rebuilt from the
+        image. Make sure that {host} is really off, or the VM runs twice.
       </p>
       <HostField label="New host" />
     </Confirm>

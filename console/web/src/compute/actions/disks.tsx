@@ -6,14 +6,14 @@ import { isBootable, useImages } from "../../images/image";
 import { Confirm, Disclosure, FormDialog, Loaded, SelectField, TextField, type Values } from "../../ui";
 import { PasswordField } from "../parts";
 import { act, listKeyPairs, useFlavors } from "../requests";
-import { canResize, describe, fits, type Size, type Vm } from "../vm";
+import { canResize, describe, fits, imageOf, type Size, type Vm } from "../vm";
 
 export function Snapshot({ vm }: { vm: Vm }): ReactNode {
   const api = useApi();
   return (
     <FormDialog
       title={`Snapshot ${vm.name}`}
-      description="Copies the root disk into a new image. A running VM keeps running, so the copy lacks what it has not written to disk yet."
+      description={`${vm.image ? "Copies the root disk into a new image." : "Snapshots each volume, and creates an image that refers to the snapshots."} A running VM keeps running, so the copy lacks what it has not written to disk yet.`}
       submit="Create snapshot"
       done="The snapshot has started. It appears under Images."
       onSubmit={(values) => act(api, vm, { createImage: { name: values.text("name").trim() } })}
@@ -31,7 +31,8 @@ export function Snapshot({ vm }: { vm: Vm }): ReactNode {
 
 export function Resize({ vm }: { vm: Vm }): ReactNode {
   const [api, flavors] = [useApi(), useFlavors()];
-  const possible = flavors.data?.filter((flavor) => canResize(vm.flavor, flavor)) ?? [];
+  const possible =
+    flavors.data?.filter((flavor) => canResize(vm.flavor, vm.image ? flavor : { ...flavor, disk: vm.flavor.disk })) ?? [];
   return (
     <FormDialog
       title={`Resize ${vm.name}`}
@@ -60,7 +61,7 @@ function ImageField({ vm, size }: { vm: Vm; size: Size }): ReactNode {
   const options = [{ value: "", label: usable.length ? "Choose an image" : "No image fits this VM" }, ...usable.map(optionOf)];
   return (
     <Loaded query={query} height="h-15.5">
-      {() => <SelectField label="Image" name="image" required options={options} defaultValue={byId(usable, vm.image.id)?.id} />}
+      {() => <SelectField label="Image" name="image" required options={options} defaultValue={byId(usable, imageOf(vm))?.id} />}
     </Loaded>
   );
 }
@@ -73,7 +74,7 @@ export function Rebuild({ vm }: { vm: Vm }): ReactNode {
   };
   return (
     <Confirm title={`Rebuild ${vm.name}?`} submit="Rebuild" name={vm.name} onSubmit={rebuild}>
-      <p>All data on the VM's disks is lost. It gets new disks from the image, and keeps its ID and addresses.</p>
+      <p>All data on the VM's disks is lost. It gets new disks from the image, and keeps its ID, addresses and volumes.</p>
       <ImageField vm={vm} size={vm.flavor} />
       <Disclosure label="Key pair and password">
         <SelectField label="Key pair" name="key" options={[{ value: "", label: "Unchanged" }, ...keys.map(({ name }) => name)]} />

@@ -1,9 +1,9 @@
 import type { ReactNode } from "react";
 import { useNavigate } from "react-router";
 import { useApi, useCan, useProject } from "../../api";
-import { Confirm, type MenuItem, run, useDialog } from "../../ui";
+import { Confirm, type MenuItem, plural, run, useDialog } from "../../ui";
 import { act, vmPath } from "../requests";
-import { taskOf, type Verb, type Vm, verbsOf } from "../vm";
+import { taskOf, type Verb, type Vm, verbsOf, volumesOf } from "../vm";
 import { useAdminActions } from "./admin";
 import { Edit, Lock } from "./attributes";
 import { Rebuild, Rescue, Resize, Snapshot } from "./disks";
@@ -71,13 +71,17 @@ export function useVmActions(): (vm: Vm) => MenuItem[] {
 
 function Delete({ vm }: { vm: Vm }): ReactNode {
   const [api, project, navigate] = [useApi(), useProject(), useNavigate()];
+  const deleted = volumesOf(vm).filter((volume) => volume.delete_on_termination).length;
+  const kept = volumesOf(vm).length - deleted;
   const remove = async (): Promise<void> => {
     await api.send("DELETE", vmPath(vm.id));
     if (location.pathname.includes(vm.id)) await navigate(`${project.url}/vms`);
   };
   return (
     <Confirm title={`Delete ${vm.name}?`} submit="Delete" name={vm.name} onSubmit={remove}>
-      The VM and all data on its disks are lost. The project keeps its floating IPs and snapshots.
+      <p>The VM and all data on its local disks are lost. The project keeps its floating IPs and snapshots.</p>
+      {deleted > 0 && <p className="font-medium">This also deletes {plural(deleted, "volume")}.</p>}
+      {kept > 0 && <p>{plural(kept, "volume is", "volumes are")} detached and kept.</p>}
     </Confirm>
   );
 }

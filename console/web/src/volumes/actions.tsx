@@ -1,0 +1,39 @@
+import type { ReactElement } from "react";
+import { useNavigate } from "react-router";
+import { useCan, useProject } from "../api";
+import type { Vm } from "../compute/vm";
+import { type MenuItem, type MenuItems, useDialog } from "../ui";
+import { Attach, canPlug, Detach } from "./attachments";
+import { Clone, CreateSnapshot, Delete, Edit, Extend, SaveAsImage } from "./dialogs";
+import { WRITE } from "./requests";
+import { isAvailable, isDeletable, type Volume } from "./volume";
+
+export function isRootOf(vm: Vm, volume: Volume): boolean {
+  return !vm.image && /^\/dev\/\w+da$/.test(volume.attachments[0]?.device ?? "");
+}
+
+/** `vm` is the one that the volume is attached to. */
+export function useVolumeActions(): (volume: Volume, vm?: Vm) => MenuItems {
+  const [can, show, navigate, project] = [useCan(), useDialog(), useNavigate(), useProject()];
+  const opens = (label: string, dialog: ReactElement): MenuItem => ({ label, onSelect: () => show(dialog) });
+  return (volume, vm) => {
+    if (!can(WRITE) || volume.status === "deleting") return [];
+    const [isFree, isInUse] = [isAvailable(volume), volume.status === "in-use"];
+    const isReady = isFree || isInUse;
+    return [
+      isFree && opens("Attach", <Attach volume={volume} />),
+      isInUse && vm && canPlug(vm) && !isRootOf(vm, volume) && opens("Detach", <Detach volume={volume} vm={vm} />),
+      isFree &&
+        volume.bootable === "true" && {
+          label: "Create VM",
+          onSelect: () => navigate(`${project.url}/vms/new?source=${volume.id}`),
+        },
+      isReady && opens("Snapshot", <CreateSnapshot volume={volume} />),
+      isReady && opens("Clone", <Clone source={volume} />),
+      isReady && opens("Extend", <Extend volume={volume} />),
+      isReady && opens("Save as image", <SaveAsImage volume={volume} />),
+      opens("Edit", <Edit volume={volume} />),
+      isDeletable(volume) && { ...opens("Delete", <Delete volume={volume} />), danger: true },
+    ];
+  };
+}

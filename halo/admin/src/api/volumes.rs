@@ -1,0 +1,118 @@
+//! The volumes of all projects, with what the volume servers report about their connections.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::State;
+use openstack::Refusal;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
+use uuid::Uuid;
+use volume::Volumes;
+use volume::export::Statistics;
+
+use super::handlers::{Answer, Parts};
+use super::refusal::ApiError;
+
+/// Metrics leave out a list that is older than this.
+const AGE_MAX: Duration = Duration::from_secs(300);
+
+/// An item of `GET /v1/volumes`.
+#[derive(Serialize, Deserialize)]
+pub struct VolumeView {
+    pub(crate) id: Uuid,
+    pub(crate) name: String,
+    pub(crate) project: String,
+    pub(crate) status: String,
+    pub(crate) size_bytes: u64,
+    pub(crate) used_bytes: u64,
+    /// The VM that it is attached to.
+    pub(crate) server: Option<Uuid>,
+    pub(crate) host: Option<String>,
+    pub(crate) damaged: bool,
+    pub(crate) connection: Option<Statistics>,
+}
+
+/// The volume service, and the last list that was read for metrics.
+pub struct VolumeParts {
+    service: Arc<Volumes>,
+    reading: Arc<Semaphore>,
+    latest: Mutex<Option<(Instant, Arc<[VolumeView]>)>>,
+}
+
+impl VolumeParts {
+    #[must_use]
+    pub fn new(service: Arc<Volumes>) -> Arc<Self> {
+        Arc::new(Self {
+            service,
+            reading: Arc::new(Semaphore::new(1)),
+            latest: Mutex::default(),
+        })
+    }
+
+    async fn list(&self) -> Result<Vec<VolumeView>, Refusal> {
+        let volumes = self.service.inventory().await?;
+        if volumes.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut connections = self.service.statistics().await?;
+        let views = volumes.into_iter().map(|volume| VolumeView {
+            // The statistics may be older than a detachment or a move.
+            connection: connections
+                .remove(&volume.id)
+                .filter(|connection| volume.host.as_ref() == Some(&connection.host)),
+            id: volume.id,
+            name: volume.name,
+            project: volume.project,
+            status: volume.status.to_owned(),
+            size_bytes: volume.size_bytes,
+            used_bytes: volume.used_bytes,
+            server: volume.server,
+            host: volume.host,
+            damaged: volume.damaged,
+        });
+        Ok(views.collect())
+    }
+
+    /// A list that takes longer than `wait` is finished in the background, and serves the next scrape.
+    pub(super) async fn for_metrics(self: &Arc<Self>, wait: Duration) -> Option<Arc<[VolumeView]>> {
+        if let Ok(permit) = self.reading.clone().try_acquire_owned() {
+            let parts = self.clone();
+            let reading = tokio::spawn(async move {
+                match parts.list().await {
+                    Ok(list) => *parts.latest.lock() = Some((Instant::now(), list.into())),
+                    Err(error) => tracing::warn!(%error, "cannot list the volumes for metrics"),
+                }
+                drop(permit);
+            });
+            let _ = timeout(wait, reading).await;
+        }
+        let (read_at, list) = self.latest.lock().clone()?;
+        (read_at.elapsed() < AGE_MAX).then_some(list)
+    }
+}
+
+pub(super) async fn list(State(parts): Parts) -> Answer<Vec<VolumeView>> {
+    let Some(volumes) = &parts.volumes else {
+        return Ok(Json(Vec::new()));
+    };
+    let refused = |refusal: Refusal| ApiError::new(refusal.status(), refusal.to_string());
+    volumes.list().await.map(Json).map_err(refused)
+}
+
+#[cfg(test)]
+pub(crate) fn sample() -> VolumeView {
+    let document = serde_json::json!({
+        "id": Uuid::nil(), "name": "data\u{1b}[2J", "project": "p", "status": "in-use",
+        "size_bytes": 1 << 30, "used_bytes": 4096, "host": "h1", "damaged": true,
+        "connection": {
+            "server": "https://a:8774", "host": "h1", "waiting": "the cluster is full",
+            "reads": { "count": 0, "bytes": 0, "micros": 0 },
+            "writes": { "count": 4, "bytes": 16384, "micros": 10_000 },
+        },
+    });
+    serde_json::from_value(document).unwrap()
+}

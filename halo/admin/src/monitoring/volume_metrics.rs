@@ -1,0 +1,24 @@
+//! Each volume. Names are left out, because metrics need no login.
+
+use metrics::{counter, gauge};
+
+use crate::api::volumes::VolumeView;
+
+pub(super) fn record(volume: &VolumeView) {
+    let id = || volume.id.to_string();
+    let (project, status) = (volume.project.clone(), volume.status.clone());
+    let host = volume.host.clone().unwrap_or_default();
+    gauge!("halo_volume_info", "volume" => id(), "project" => project, "status" => status, "host" => host).set(1.0);
+    gauge!("halo_volume_size_bytes", "volume" => id()).set(volume.size_bytes as f64);
+    gauge!("halo_volume_used_bytes", "volume" => id()).set(volume.used_bytes as f64);
+    gauge!("halo_volume_damaged", "volume" => id()).set(u8::from(volume.damaged));
+    let Some(connection) = &volume.connection else {
+        return;
+    };
+    for (operation, requests) in [("read", &connection.reads), ("write", &connection.writes)] {
+        let labels = [("volume", id()), ("operation", operation.to_owned())];
+        counter!("halo_volume_io_requests_total", &labels).absolute(requests.count);
+        counter!("halo_volume_io_bytes_total", &labels).absolute(requests.bytes);
+        counter!("halo_volume_io_microseconds_total", &labels).absolute(requests.micros);
+    }
+}
