@@ -1,0 +1,171 @@
+//! An open disk: the requests of a block device.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use store::PolicyId;
+
+use crate::map::Map;
+use crate::page::{PAGE_BLOCKS, Slot};
+use crate::queue::Queue;
+use crate::read::read;
+use crate::{BLOCK_BYTES, DiskError, REQUEST_BYTES_MAX};
+
+/// How much of the map one call of [`Disk::extents`] loads.
+const EXTENT_BLOCKS_MAX: u64 = 64 * PAGE_BLOCKS;
+
+/// An open disk or snapshot. Concurrent writes are batched; the caller bounds the bytes in flight.
+#[derive(Clone)]
+pub struct Disk(Arc<OpenDisk>);
+
+pub(crate) struct OpenDisk {
+    pub(crate) map: Map,
+    pub(crate) base: Option<Map>,
+    pub(crate) policy: PolicyId,
+    pub(crate) queue: Mutex<Queue>,
+}
+
+/// A range that is all data or all hole.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Extent {
+    /// In bytes.
+    pub length: u64,
+    /// False for a hole, which reads as zeros.
+    pub data: bool,
+}
+
+impl Disk {
+    pub(crate) fn new(map: Map, base: Option<Map>, policy: PolicyId) -> Self {
+        let queue = Mutex::default();
+        Self(Arc::new(OpenDisk {
+            map,
+            base,
+            policy,
+            queue,
+        }))
+    }
+
+    /// The size in bytes, as last seen.
+    #[must_use]
+    pub fn size(&self) -> u64 {
+        self.0.map.record().value.size
+    }
+
+    /// The epoch of this opening.
+    #[must_use]
+    pub fn epoch(&self) -> u64 {
+        self.0.map.record().value.epoch
+    }
+
+    /// Rereads the size, and checks that the handle is not fenced.
+    pub async fn refresh(&self) -> Result<(), DiskError> {
+        self.0.map.check_open()?;
+        self.0.map.refresh().await
+    }
+
+    /// Missing data is [`DiskError::Damaged`], never zeros.
+    pub async fn read(&self, offset: u64, length: u64) -> Result<Bytes, DiskError> {
+        let blocks = self.blocks(offset, length, REQUEST_BYTES_MAX)?;
+        let output = Mutex::new(vec![0; length as usize]);
+        let all = (0..(length / BLOCK_BYTES) as usize).collect();
+        let unwritten = read(&self.0.map, blocks.clone(), all, &output).await?;
+        if let Some(base) = &self.0.base {
+            read(base, blocks, unwritten, &output).await?;
+        }
+        Ok(output.into_inner().into())
+    }
+
+    /// Returns when the data is durable (DUR-1). After an error or a cancellation, each block is old or new.
+    pub async fn write(&self, offset: u64, data: Bytes) -> Result<(), DiskError> {
+        self.check_writable()?;
+        let blocks = self.blocks(offset, data.len() as u64, REQUEST_BYTES_MAX)?;
+        self.0.submit(&[blocks], Some(data)).await
+    }
+
+    /// Makes the range read as zeros and frees its space. The time depends on the data in it, not on its length.
+    pub async fn zero(&self, offset: u64, length: u64) -> Result<(), DiskError> {
+        self.check_writable()?;
+        let mut rest = self.blocks(offset, length, u64::MAX)?;
+        while !rest.is_empty() {
+            let mut with_data = Vec::new();
+            for extent in self.extents_of(rest.clone()).await? {
+                let end = rest.start + extent.length / BLOCK_BYTES;
+                if extent.data {
+                    with_data.push(rest.start..end);
+                }
+                rest.start = end;
+            }
+            if with_data.is_empty() {
+                // The holes may come from the cache of a handle that is fenced.
+                self.refresh().await?;
+            } else {
+                self.0.submit(&with_data, None).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Consecutive extents from `offset` on. There is at least one, but they may cover less than `length`.
+    pub async fn extents(&self, offset: u64, length: u64) -> Result<Vec<Extent>, DiskError> {
+        if length == 0 {
+            return Err(DiskError::Invalid("the range is empty"));
+        }
+        self.extents_of(self.blocks(offset, length, u64::MAX)?).await
+    }
+
+    async fn extents_of(&self, mut blocks: Range<u64>) -> Result<Vec<Extent>, DiskError> {
+        let OpenDisk { map, base, .. } = &*self.0;
+        if blocks.end - blocks.start > EXTENT_BLOCKS_MAX {
+            let mut hole_end = blocks.end.min(map.next_written(blocks.start).await?);
+            if let Some(base) = base {
+                hole_end = hole_end.min(base.next_written(blocks.start).await?);
+            }
+            if hole_end > blocks.start {
+                let length = (hole_end - blocks.start) * BLOCK_BYTES;
+                return Ok(vec![Extent { length, data: false }]);
+            }
+            blocks.end = blocks.start + EXTENT_BLOCKS_MAX;
+        }
+        let mut slots = map.slots(blocks.clone()).await?;
+        if let Some(base) = base {
+            let below = base.slots(blocks).await?;
+            for (slot, below) in slots.iter_mut().zip(below) {
+                if *slot == Slot::Unwritten {
+                    *slot = below;
+                }
+            }
+        }
+        let extents = slots.chunk_by(|a, b| a.is_data() == b.is_data()).map(|run| Extent {
+            length: run.len() as u64 * BLOCK_BYTES,
+            data: run[0].is_data(),
+        });
+        Ok(extents.collect())
+    }
+
+    fn check_writable(&self) -> Result<(), DiskError> {
+        if self.0.map.record().value.snapshot {
+            return Err(DiskError::ReadOnly);
+        }
+        Ok(())
+    }
+
+    fn blocks(&self, offset: u64, length: u64, length_max: u64) -> Result<Range<u64>, DiskError> {
+        self.0.map.check_open()?;
+        if !offset.is_multiple_of(BLOCK_BYTES) || !length.is_multiple_of(BLOCK_BYTES) {
+            return Err(DiskError::Invalid("offset and length must be multiples of 4096"));
+        }
+        if length > length_max {
+            return Err(DiskError::Invalid("a read or write must not exceed 32 MiB"));
+        }
+        let end = offset.checked_add(length).filter(|end| *end <= self.size());
+        Ok(offset / BLOCK_BYTES..end.ok_or(DiskError::OutOfRange)? / BLOCK_BYTES)
+    }
+}
+
+impl std::fmt::Debug for Disk {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Disk({}, epoch {})", self.0.map.id, self.epoch())
+    }
+}

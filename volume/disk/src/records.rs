@@ -1,0 +1,116 @@
+//! Values of records, and constructors for their changes. Counters and empty markers aside, a value is:
+//!
+//! ```text
+//! format: u8 = 1 | the structure in postcard
+//! ```
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use store::{PolicyId, Record, RecordChange, RecordCondition};
+
+use crate::{DiskError, DiskId};
+
+const FORMAT: u8 = 1;
+
+/// Rewritten whenever the family's disks or their chains change, so that maintenance can depend on its version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FamilyRecord {
+    pub(crate) policy: PolicyId,
+    /// Supplies unwritten blocks. It is a snapshot in another family, and is deleted with this family.
+    pub(crate) base: Option<DiskId>,
+}
+
+/// The page versions that a disk wrote between two snapshots.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub(crate) struct Layer {
+    pub(crate) disk: u128,
+    /// Writes start at 1. Layer 0 holds pages copied from ancestors.
+    pub(crate) number: u64,
+}
+
+/// A disk or snapshot. Every write is conditional on this record's version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DiskRecord {
+    pub(crate) size: u64,
+    pub(crate) epoch: u64,
+    pub(crate) snapshot: bool,
+    /// Never empty. A page resolves to the newest version at or below the first of these layers that has one. Writes go to
+    /// the first layer.
+    pub(crate) chain: Vec<Layer>,
+    /// Blocks that its source had mapped. Only for statistics: it may miss writes that raced with the snapshot.
+    pub(crate) inherited_blocks: u64,
+}
+
+/// Never changes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ObjectRecord {
+    pub(crate) blocks: u64,
+    /// The pages whose versions may refer to the object, ascending.
+    pub(crate) pages: Vec<u64>,
+}
+
+/// Who last changed the family, and when.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct WorkRecord {
+    pub(crate) process: u64,
+    pub(crate) at_ms: u64,
+}
+
+/// A decoded record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Versioned<T> {
+    pub(crate) version: u64,
+    pub(crate) value: T,
+}
+
+impl<T: DeserializeOwned> Versioned<T> {
+    /// [`DiskError::NotFound`] if there is no record.
+    pub(crate) fn of(record: Option<Record>) -> Result<Self, DiskError> {
+        let Record { version, value } = record.ok_or(DiskError::NotFound)?;
+        let value = decode(&value)?;
+        Ok(Self { version, value })
+    }
+}
+
+impl<T> Versioned<T> {
+    pub(crate) fn unchanged(&self) -> RecordCondition {
+        RecordCondition::Version(self.version)
+    }
+}
+
+pub(crate) fn encode(value: &impl Serialize) -> Bytes {
+    let bytes = postcard::to_extend(value, vec![FORMAT]).expect("records hold only numbers, strings and lists");
+    bytes.into_boxed_slice().into()
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DiskError> {
+    match bytes {
+        [FORMAT, rest @ ..] => postcard::from_bytes(rest).map_err(|_| malformed()),
+        [format, ..] if *format > FORMAT => Err(DiskError::Unavailable(format!(
+            "the disk has format {format}, from a newer release: upgrade this node"
+        ))),
+        _ => Err(malformed()),
+    }
+}
+
+pub(crate) fn malformed() -> DiskError {
+    DiskError::Damaged("a record is malformed".into())
+}
+
+pub(crate) fn put(name: Vec<u8>, expect: RecordCondition, value: Bytes) -> RecordChange {
+    RecordChange::Put { name, expect, value }
+}
+
+/// Writes an empty record, which also gives it a new version.
+pub(crate) fn mark(name: Vec<u8>) -> RecordChange {
+    put(name, RecordCondition::Any, Bytes::new())
+}
+
+pub(crate) fn check(name: Vec<u8>, expect: RecordCondition) -> RecordChange {
+    RecordChange::Check { name, expect }
+}
+
+pub(crate) fn count(name: Vec<u8>, by: i64) -> RecordChange {
+    RecordChange::Count { name, by, most: None }
+}
