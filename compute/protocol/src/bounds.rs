@@ -22,6 +22,8 @@ pub const MACHINES_MAX: usize = 1000;
 pub const QUESTIONS_MAX: usize = 64;
 /// Ports of one machine.
 pub const PORTS_MAX: usize = 16;
+/// Volumes of one VM, including its boot volume.
+pub const VOLUMES_MAX: usize = 16;
 /// Networks in one message.
 pub const NETWORKS_MAX: usize = MACHINES_MAX * 2;
 /// Name servers of one network.

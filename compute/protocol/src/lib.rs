@@ -47,6 +47,7 @@ mod statistics;
 mod tests;
 mod tuning;
 pub mod vnc;
+mod volume;
 
 pub use addresses::{AddressError, Cidr, Mac};
 pub use hardware::{Bus, CDROM_BUS, Choice, Firmware, Hardware, MachineType, NicModel, ScsiModel, VideoModel};
@@ -57,6 +58,7 @@ pub use report::{Event, Report, Step, StepKind, StopCause, Verdict};
 pub use state::{DiskFormat, Image, Key, Machine, Network, Port, State, Wanted};
 pub use statistics::{Diagnostics, DiskCounters, HostStatistics, NicCounters, Traffic};
 pub use tuning::{DiskLimit, Tuning, WatchdogAction};
+pub use volume::{VOLUMES_FEATURE, Volume, VolumeState};
 
 /// The query of a poll that must not be held. Release 0.2 ignores it.
 pub const NO_WAIT: &str = "wait=0";

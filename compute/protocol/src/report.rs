@@ -72,6 +72,38 @@ pub enum Event {
         /// What the VM does now.
         power: Power,
     },
+    /// The VM has the volume, or will have it when it starts.
+    VolumeAttached {
+        /// The attachment.
+        attachment: Uuid,
+    },
+    /// The VM no longer has the volume.
+    VolumeDetached {
+        /// The attachment.
+        attachment: Uuid,
+    },
+    /// The VM did not get the volume.
+    AttachFailed {
+        /// The attachment.
+        attachment: Uuid,
+        /// For the VM's user.
+        #[serde(deserialize_with = "bounds::text::<REASON_BYTES_MAX, _>")]
+        reason: String,
+    },
+    /// The VM still has the volume.
+    DetachFailed {
+        /// The attachment.
+        attachment: Uuid,
+        /// For the VM's user.
+        #[serde(deserialize_with = "bounds::text::<REASON_BYTES_MAX, _>")]
+        reason: String,
+    },
+    /// The VM cannot start or continue until a volume is available.
+    Waiting {
+        /// For the VM's user. None once it no longer waits.
+        #[serde(deserialize_with = "bounds::maybe_text::<REASON_BYTES_MAX, _>")]
+        reason: Option<String>,
+    },
     /// Nothing of it is left here.
     Deleted,
     /// Something newer.

@@ -8,9 +8,9 @@ use uuid::Uuid;
 
 use crate::bounds::{
     self, KEY_BYTES_MAX, KEYS_MAX, MACHINES_MAX, METADATA_MAX, NAME_BYTES_MAX, NAME_SERVERS_MAX, NETWORKS_MAX,
-    PORTS_MAX, QUESTIONS_MAX, URL_BYTES_MAX, USER_DATA_BYTES_MAX,
+    PORTS_MAX, QUESTIONS_MAX, URL_BYTES_MAX, USER_DATA_BYTES_MAX, VOLUMES_MAX,
 };
-use crate::{Cidr, Hardware, Mac, Operation, Question, Reboots, Tuning};
+use crate::{Cidr, Hardware, Mac, Operation, Question, Reboots, Tuning, Volume};
 
 /// What is wanted of a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -122,6 +122,10 @@ pub struct Machine {
     /// Its NICs, in order. The agent plugs and unplugs them when the list changes.
     #[serde(default, deserialize_with = "bounds::list::<PORTS_MAX, _, _>")]
     pub ports: Vec<Port>,
+    /// Its volumes, in the order in which they were attached.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "bounds::list::<VOLUMES_MAX, _, _>")]
+    pub volumes: Vec<Volume>,
 }
 
 /// What a machine should do.

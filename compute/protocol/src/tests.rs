@@ -31,6 +31,10 @@ fn state() -> Value {
             "user_data": "aGk=",
             "metadata": {"a": "b"},
             "ports": [{"id": Uuid::from_u128(0x44), "network": NETWORK, "mac": "fa:16:3e:00:00:01", "address": "10.0.0.5"}],
+            "volumes": [{
+                "id": Uuid::from_u128(0x77), "attachment": Uuid::from_u128(0x88), "ticket": "t", "size_bytes": 4096,
+                "boot": true, "read_only": false, "state": "attached",
+            }],
         }],
         "networks": [{
             "id": NETWORK, "cidr": "10.0.0.0/24", "dhcp": "10.0.0.1", "gateway": null, "mtu": 1450, "name_servers": [],
@@ -73,6 +77,11 @@ fn every_message_keeps_its_written_form() {
         json!({"kind": "paused"}),
         json!({"kind": "suspended"}),
         json!({"kind": "evacuated"}),
+        json!({"kind": "volume_attached", "attachment": MACHINE}),
+        json!({"kind": "volume_detached", "attachment": MACHINE}),
+        json!({"kind": "attach_failed", "attachment": MACHINE, "reason": "no slot"}),
+        json!({"kind": "detach_failed", "attachment": MACHINE, "reason": "in use"}),
+        json!({"kind": "waiting", "reason": null}),
         json!({"kind": "operation_done", "id": MACHINE, "power": "running"}),
         json!({"kind": "operation_failed", "id": MACHINE, "reason": "no space", "power": "stopped"}),
     ] {
