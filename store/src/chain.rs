@@ -125,6 +125,7 @@ fn stopped() -> StoreError {
 /// A body's digests, taken chunk by chunk, each chunk while it is on its way to the devices.
 pub(crate) struct DigestChain {
     md5: BodyMd5,
+    skips_md5: bool,
     /// None when the client asked for none.
     checksums: Option<Chain<BodyChecksums>>,
     size: u64,
@@ -134,16 +135,24 @@ impl DigestChain {
     pub(crate) fn new(threads: HashThreads, asked: &[ChecksumAlgorithm]) -> Self {
         Self {
             md5: BodyMd5::new(&threads.md5),
+            skips_md5: false,
             checksums: (!asked.is_empty()).then(|| Chain::new(threads, BodyChecksums::new(asked))),
             size: 0,
         }
     }
 
+    /// For a body whose entity tag nobody sees. Its MD5 is then that of no bytes.
+    pub(crate) fn skipping_md5(self, skips_md5: bool) -> Self {
+        Self { skips_md5, ..self }
+    }
+
     /// Takes the next chunk; waits only for the chunk before it.
     pub(crate) async fn feed(&mut self, chunk: Pieces, memory: Arc<ChunkMemory>) -> Result<(), StoreError> {
         self.size += chunk.len() as u64;
-        let pieces = chunk.iter().cloned().collect();
-        self.md5.take(pieces, memory.clone()).await.map_err(|_| stopped())?;
+        if !self.skips_md5 {
+            let pieces = chunk.iter().cloned().collect();
+            self.md5.take(pieces, memory.clone()).await.map_err(|_| stopped())?;
+        }
         match &mut self.checksums {
             Some(checksums) => checksums.feed(chunk, memory).await,
             None => Ok(()),

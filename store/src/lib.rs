@@ -66,6 +66,7 @@ pub mod testing;
 mod transition;
 mod unfinished;
 mod verify;
+mod volume_buckets;
 mod wanted_parts;
 mod write;
 
@@ -110,5 +111,6 @@ pub use metadata::query::{ListObjects, ListUploads, ListVersions, Page, VersionF
 pub use metadata::reply::{DeleteDone as DeleteOutcome, RecordRefusal};
 pub use metadata::{
     BUCKET_RECORD_BYTES_MAX, DAY_MS, INLINE_BYTES_MAX, KEY_BYTES_MAX, NAMED_RECORDS_MIN, PAGE_MAX, PARTS_MAX, Quota,
-    RECORD_CHANGES_BYTES_MAX, RECORD_CHANGES_MAX, RECORD_NAME_BYTES_MAX, STREAM_BYTES_MAX, WRITTEN_AHEAD_MS,
+    RECORD_CHANGES_BYTES_MAX, RECORD_CHANGES_MAX, RECORD_NAME_BYTES_MAX, STREAM_BYTES_MAX, VOLUME_PROJECT,
+    WRITTEN_AHEAD_MS,
 };

@@ -267,7 +267,8 @@ impl StreamWriter {
                 policy,
                 ring_version,
             },
-            digests: DigestChain::new(inner.hash_threads.clone(), digests),
+            digests: DigestChain::new(inner.hash_threads.clone(), digests)
+                .skipping_md5(bucket.info.project == metadata::VOLUME_PROJECT),
             next_chunk: 0,
             accounted: 0,
             writing: VecDeque::new(),

@@ -49,6 +49,8 @@ pub use skip_ids::skip_lost_ids;
 pub const APPLY_VERSION: u32 = 3;
 /// The apply version from which a shard may be sent the commands and queries of object lock and lifecycle.
 pub const LOCK_AND_LIFECYCLE_SINCE: u32 = 3;
+/// The project of the buckets that hold the blocks of volumes. No project of a user has a colon in its id.
+pub const VOLUME_PROJECT: &str = ":volume-data";
 /// A day in milliseconds.
 pub const DAY_MS: u64 = 86_400_000;
 /// From this version of outcomes on a shard holds buckets to their [`Quota`].

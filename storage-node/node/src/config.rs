@@ -147,6 +147,8 @@ pub struct WorkOptions {
     pub reclaim_blobs_at_once: usize,
     /// How long reclaim waits for a device that is down before it leaves the device's copies to orphan collection.
     pub reclaim_patience_ms: u64,
+    /// How long the deleted blocks of volumes stay readable, if that is less than the reclaim delay.
+    pub volume_reclaim_delay: Duration,
     /// Blobs younger than this are no orphans yet, in milliseconds by the wall clock. About cost, never safety (DUR-3).
     pub orphan_grace_ms: u64,
     /// The pause between two walks over a device in search of orphans.
@@ -191,6 +193,7 @@ impl Default for WorkOptions {
             settings: WorkSettings::default(),
             reclaim_blobs_at_once: 16_384,
             reclaim_patience_ms: 24 * 3_600_000,
+            volume_reclaim_delay: Duration::from_secs(5),
             orphan_grace_ms: 24 * 3_600_000,
             orphan_interval: Duration::from_secs(3600),
             orphan_pause: Duration::from_millis(200),

@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use client::{ApplyOptions, DataPlane};
 use futures::StreamExt;
-use ids::{DeviceId, PolicyId};
-use metadata::PAGE_MAX;
+use ids::{DeviceId, PolicyId, ShardId};
+use metadata::command::Command;
 use metadata::model::{ShortChunks, Stored, Stream};
+use metadata::reply::Done;
+use metadata::{PAGE_MAX, VOLUME_PROJECT};
 
-use super::test_bench::{Bench, CHUNK, DEADLINE, DEVICES, Fragile, ring_builder};
+use super::test_bench::{Bench, CHUNK, DEADLINE, DEVICES, Fragile, ring_builder, tell};
 use crate::start_tests::until;
 use crate::{WorkOptions, WorkSettings};
 
@@ -70,6 +72,42 @@ async fn space_is_freed_behind_more_entries_than_a_page_that_wait_for_a_device()
         bench.summary().await.reclaim_streams == waiting as u64
     })
     .await;
+    bench.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dur_3_only_the_blobs_of_volumes_are_reclaimed_before_the_delay() {
+    let mut bench = Bench::start_with(WorkOptions {
+        settings: WorkSettings::default(),
+        volume_reclaim_delay: Duration::from_millis(20),
+        ..rare()
+    })
+    .await;
+    let create = Command::CreateBucket {
+        project: VOLUME_PROJECT.into(),
+        name: "disks".into(),
+        global: false,
+        key_shards: 1,
+    };
+    let Done::Bucket { info: volumes, .. } = tell(bench.client(), ShardId::SYSTEM, create).await else {
+        panic!("no bucket")
+    };
+    let mut blobs = Vec::new();
+    for bucket in [bench.bucket.clone(), volumes] {
+        bench.bucket = bucket;
+        let (stream, blob, primaries) = bench.blob();
+        bench.store(&blob, &primaries).await;
+        bench.overwrite(vec![stream]).await;
+        bench.overwrite((0..300).map(|_| bench.stream(false)).collect()).await;
+        blobs.push((primaries[0], blob.key));
+        bench.clock.advance_ms(1000);
+    }
+    until("the volume's are reclaimed", async || {
+        bench.summary().await.reclaim_streams == 300
+    })
+    .await;
+    assert!(bench.holds(blobs[0].0, blobs[0].1).await);
+    assert!(bench.is_gone(blobs[1].0, blobs[1].1).await);
     bench.end().await;
 }
 

@@ -8,17 +8,21 @@
 //! A primary that is down keeps the entry in the queue until `reclaim_patience_ms`; then it is dropped all the same. That
 //! is safe: dropping an entry condemns the stream for good, no commit can name it again, and what is left on the device
 //! is an orphan that its node asks about and removes. Only space is at stake, never a blob that lives.
+//!
+//! A guest can rewrite its volume many times within the reclaim delay. So a second walk runs ahead of the first, and removes only
+//! the blobs of volume buckets, after a few seconds. A slower reader of a volume looks its blocks up again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use blobs::BlobKey;
 use client::erasure::Code;
-use client::{DataPlane, chunk_key};
-use ids::{DeviceId, ShardId, WriteId};
+use client::{DataPlane, MetadataPlane, chunk_key};
+use ids::{BucketId, DeviceId, ShardId, WriteId};
 use metadata::command::{Command, ReclaimKey};
 use metadata::model::RefRow;
 use metadata::query::{Found, Query};
+use metadata::{PAGE_MAX, VOLUME_PROJECT};
 use ring::Ring;
 use tokio::time::Instant;
 
@@ -41,6 +45,7 @@ pub(super) async fn run(context: WorkContext) {
     let mut reclaim = Reclaim {
         context,
         walks: BTreeMap::new(),
+        volume_times: BTreeMap::new(),
         silent: BTreeMap::new(),
     };
     loop {
@@ -52,9 +57,11 @@ pub(super) async fn run(context: WorkContext) {
         }
         let mut progress = false;
         let led = reclaim.context.led_key_shards();
-        reclaim.walks.retain(|shard, _| led.contains(shard));
+        reclaim.walks.retain(|(shard, _), _| led.contains(shard));
+        reclaim.volume_times.retain(|shard, _| led.contains(shard));
+        let volume_buckets = reclaim.volume_buckets();
         for shard in led {
-            match reclaim.turn(shard).await {
+            match reclaim.turns(shard, &volume_buckets).await {
                 Ok(more) => progress |= more,
                 Err(why) => reclaim.context.board.failed(NAME, why),
             }
@@ -70,9 +77,35 @@ pub(super) async fn run(context: WorkContext) {
 
 struct Reclaim {
     context: WorkContext,
-    walks: BTreeMap<ShardId, Walk>,
+    walks: BTreeMap<(ShardId, Scope), Walk>,
+    volume_times: BTreeMap<ShardId, PastTime>,
     /// Devices that have not confirmed a removal, and until when they are not asked.
     silent: BTreeMap<DeviceId, Instant>,
+}
+
+/// The entries that a walk removes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Scope {
+    All,
+    Volumes,
+}
+
+/// What a shard's time was a few seconds ago. Subtracting would not do: the time of an idle shard moves only once a minute.
+#[derive(Default)]
+struct PastTime {
+    past_ms: u64,
+    sample: Option<(Instant, u64)>,
+}
+
+impl PastTime {
+    /// A time that the shard had at least `delay` ago; it has `time_ms` now.
+    fn advance(&mut self, time_ms: u64, now: Instant, delay: Duration) -> u64 {
+        if let Some((_, sampled_ms)) = self.sample.take_if(|(at, _)| now >= *at + delay) {
+            self.past_ms = sampled_ms;
+        }
+        self.sample.get_or_insert((now, time_ms));
+        self.past_ms
+    }
 }
 
 /// How far the walk over a shard's queue has come.
@@ -139,28 +172,57 @@ struct Removal {
 }
 
 impl Reclaim {
-    /// Looks at some entries of one shard; true when there are more, or some are gone.
-    async fn turn(&mut self, shard: ShardId) -> Result<bool, String> {
+    /// The buckets whose entries are due early; none while the copy of the system shard is out of date.
+    fn volume_buckets(&self) -> BTreeSet<BucketId> {
+        let query = Query::ListBuckets {
+            project: VOLUME_PROJECT.to_owned(),
+            after: None,
+            prefix: String::new(),
+            limit: PAGE_MAX,
+        };
+        match self.context.client.query_system_copy(&query) {
+            Some(Ok(Found::Buckets { buckets, .. })) => buckets.iter().map(|bucket| bucket.id).collect(),
+            _ => BTreeSet::new(),
+        }
+    }
+
+    /// Takes a turn of each walk over one shard; true when there are more entries, or some are gone.
+    async fn turns(&mut self, shard: ShardId, volume_buckets: &BTreeSet<BucketId>) -> Result<bool, String> {
         let Found::Summary(summary) = self.context.ask(shard, Query::Summary).await? else {
             return Ok(false);
         };
         if summary.reclaim_streams == 0 {
-            self.walks.remove(&shard);
+            self.walks.retain(|(walked, _), _| *walked != shard);
             return Ok(false);
         }
         let options = self.context.options;
         let delay_ms = options.settings.reclaim_delay_s.saturating_mul(1000);
-        let walk = self.walks.entry(shard).or_default();
+        let until_ms = summary.time_ms.saturating_sub(delay_ms);
+        let mut more = self.turn(shard, until_ms, None).await?;
+        let past = self.volume_times.entry(shard).or_default();
+        let past_ms = past.advance(summary.time_ms, Instant::now(), options.volume_reclaim_delay);
+        if past_ms > until_ms && !volume_buckets.is_empty() {
+            more |= self.turn(shard, past_ms, Some(volume_buckets)).await?;
+        }
+        Ok(more)
+    }
+
+    /// Looks at some entries up to `until_ms`, of all buckets or `only` of these.
+    async fn turn(&mut self, shard: ShardId, until_ms: u64, only: Option<&BTreeSet<BucketId>>) -> Result<bool, String> {
+        let scope = only.map_or(Scope::All, |_| Scope::Volumes);
+        let walk = self.walks.entry((shard, scope)).or_default();
         walk.resume(Instant::now());
-        let before = walk.begun;
+        let (before, after) = (walk.begun, walk.after);
         let query = Query::ReclaimPage {
-            after: walk.after,
-            until_ms: summary.time_ms.saturating_sub(delay_ms),
+            after,
+            until_ms,
             limit: PAGE,
         };
-        let Found::Reclaim(due) = self.context.ask_here(shard, query).await? else {
+        let Found::Reclaim(mut due) = self.context.ask_here(shard, query).await? else {
             return Ok(false);
         };
+        let (is_last_page, page_end) = (due.len() < PAGE, due.last().map(|(key, _)| *key));
+        due.retain(|(_, row)| only.is_none_or(|buckets| buckets.contains(&row.bucket)));
         let Turn {
             looked_at,
             taken,
@@ -173,24 +235,39 @@ impl Reclaim {
             self.context.board.state(NAME, state);
         }
         let silent = self.remove(&removal).await;
-        let patience = delay_ms.saturating_add(options.reclaim_patience_ms);
+        let patience = self.context.options.reclaim_patience_ms;
         let is_confirmed = |key: &ReclaimKey| {
             let must = removal.must_confirm.get(&key.write);
             let waits = before.is_some_and(|before| before.entry == *key && before.waits);
             !waits && must.is_some_and(|all| all.iter().all(|device| !silent.contains(device)))
         };
-        let is_gone = |key: &ReclaimKey| is_confirmed(key) || summary.time_ms.saturating_sub(key.since_ms) > patience;
+        let is_gone = |key: &ReclaimKey| is_confirmed(key) || until_ms.saturating_sub(key.since_ms) > patience;
         let begun = begun.map(|begun| Begun {
             waits: !is_confirmed(&begun.entry),
             ..begun
         });
         let gone: Vec<ReclaimKey> = taken.into_iter().filter(is_gone).collect();
         self.drop_entries(shard, &gone).await?;
-        let end = looked_at == due.len() && due.len() < PAGE;
-        let last = looked_at.checked_sub(1).map(|at| due[at].0);
-        let walk = self.walks.entry(shard).or_default();
+        let end = looked_at == due.len() && is_last_page;
+        let last = if looked_at == due.len() {
+            page_end
+        } else {
+            looked_at.checked_sub(1).map(|at| due[at].0)
+        };
+        let walk = self.walks.entry((shard, scope)).or_default();
         walk.begun = begun;
         walk.looked(last, looked_at - gone.len(), end, Instant::now());
+        if scope == Scope::Volumes {
+            // The entries of other buckets stay for long, and are not read again every second.
+            walk.after = last.or(after);
+            // More entries may get the same millisecond, and sort before the last one.
+            if let Some(after) = &mut walk.after
+                && gone.last() == Some(&*after)
+                && walk.waiting == 0
+            {
+                after.write = WriteId(0);
+            }
+        }
         self.context.board.done(NAME, gone.len() as u64);
         Ok(!end || !gone.is_empty())
     }
@@ -289,6 +366,15 @@ impl Reclaim {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_time_of_an_idle_shard_is_past_after_the_delay() {
+        let (mut past, begun, delay) = (PastTime::default(), Instant::now(), Duration::from_secs(4));
+        assert_eq!(past.advance(10, begun, delay), 0);
+        assert_eq!(past.advance(20, begun + delay / 2, delay), 0);
+        assert_eq!(past.advance(20, begun + delay, delay), 10);
+        assert_eq!(past.advance(20, begun + delay * 2, delay), 20);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_walk_goes_on_behind_what_waits_and_begins_anew_when_that_has_rested() {
