@@ -18,6 +18,8 @@ mod queue;
 mod read;
 mod records;
 #[cfg(test)]
+mod simulation;
+#[cfg(test)]
 mod tests;
 mod writer;
 

@@ -1,0 +1,124 @@
+//! Finds the disks that refer to lost objects. Restored metadata does if blocks were overwritten or repacked after the backup.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use store::{BodyPlace, ListObjects, WriteId};
+
+use super::family::Family;
+use super::versions::{Versions, block_of};
+use super::{SCAN, last_id, scan_all};
+use crate::pool::Pool;
+use crate::records::{FamilyRecord, ObjectRecord, decode, malformed};
+use crate::{DiskError, DiskId, Disks, names};
+
+/// Lost streams in memory at once (MEM-1). Each such set costs one listing of the bucket.
+const LOST_MAX: usize = 1 << 18;
+
+impl Disks {
+    /// The disks and snapshots with a block that the cluster knows to be lost, and all disks on a base that has one. While
+    /// nothing is lost, this takes one query for each bucket.
+    pub async fn damaged(&self) -> Result<BTreeSet<DiskId>, DiskError> {
+        let (pools, mut damaged) = (self.pools().await?, BTreeSet::new());
+        for pool in &pools {
+            let mut after = None;
+            loop {
+                let lost = self
+                    .store
+                    .lost_streams(&self.context(), &pool.bucket, after, LOST_MAX)
+                    .await?;
+                if lost.is_empty() {
+                    break;
+                }
+                add_readers_of_streams(pool, &lost, &mut damaged).await?;
+                after = lost.last().copied();
+            }
+        }
+        if !damaged.is_empty() {
+            for pool in &pools {
+                add_disks_on_damaged_bases(pool, &mut damaged).await?;
+            }
+        }
+        Ok(damaged)
+    }
+}
+
+async fn add_readers_of_streams(
+    pool: &Pool,
+    lost: &BTreeSet<WriteId>,
+    damaged: &mut BTreeSet<DiskId>,
+) -> Result<(), DiskError> {
+    let mut after = None;
+    loop {
+        let list = ListObjects {
+            after: after.take(),
+            limit: SCAN,
+            ..ListObjects::default()
+        };
+        let listed = pool
+            .disks
+            .store
+            .list_objects(&pool.disks.context(), &pool.bucket, list)
+            .await?;
+        let mut families = BTreeMap::<u128, BTreeSet<u64>>::new();
+        for (key, row) in listed.entries {
+            if matches!(row.body, BodyPlace::Stream(stream) if lost.contains(&stream.write)) {
+                let (family, object) = names::object_of_key(&key).ok_or_else(malformed)?;
+                families.entry(family).or_default().insert(object);
+            }
+            after = Some(key);
+        }
+        for (family, objects) in families {
+            add_readers_of_objects(pool, family, &objects, damaged).await?;
+        }
+        if !listed.more {
+            return Ok(());
+        }
+    }
+}
+
+async fn add_readers_of_objects(
+    pool: &Pool,
+    family: u128,
+    objects: &BTreeSet<u64>,
+    damaged: &mut BTreeSet<DiskId>,
+) -> Result<(), DiskError> {
+    let mut disks = match Family::load(pool, family).await {
+        Err(DiskError::NotFound) => return Ok(()),
+        loaded => loaded?.disks,
+    };
+    let wanted: Vec<_> = objects.iter().map(|object| names::object(family, *object)).collect();
+    let mut pages = BTreeSet::new();
+    for record in pool.get_all(&wanted).await?.into_iter().flatten() {
+        pages.extend(decode::<ObjectRecord>(&record.value)?.pages);
+    }
+    for page in pages {
+        disks.retain(|&id, _| !damaged.contains(&DiskId { family, id }));
+        if disks.is_empty() {
+            break;
+        }
+        let versions = Versions::load(pool, family, page).await?;
+        for (&id, disk) in &disks {
+            let Some(layer) = versions.resolve(&disk.value.chain) else {
+                continue;
+            };
+            let mut blocks = versions.layers[&layer].value.slots.iter().copied().filter_map(block_of);
+            if blocks.any(|(object, _)| objects.contains(&object)) {
+                damaged.insert(DiskId { family, id });
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn add_disks_on_damaged_bases(pool: &Pool, damaged: &mut BTreeSet<DiskId>) -> Result<(), DiskError> {
+    for (name, record) in scan_all(pool, &[names::FAMILY]).await? {
+        let (family, base) = (last_id(&name)?, decode::<FamilyRecord>(&record.value)?.base);
+        if base.is_some_and(|base| damaged.contains(&base)) {
+            for (name, _) in scan_all(pool, &names::prefix(names::DISK, family)).await? {
+                let id = last_id(&name)?;
+                damaged.insert(DiskId { family, id });
+            }
+        }
+    }
+    Ok(())
+}

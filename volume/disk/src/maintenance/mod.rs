@@ -1,0 +1,190 @@
+//! Background work: freeing what deleted disks and overwritten blocks leave behind, and keeping chains short.
+//!
+//! A commit that creates work also queues it, so the cost follows the changes and a crash loses nothing:
+//!
+//! ```text
+//! deleted disk --> pages to prune --> changed objects --> deleted, or repacked and then deleted
+//! ```
+//!
+//! No step changes the contents of a disk, and each is conditional on what it has read.
+
+mod damage;
+mod delete;
+mod family;
+mod flatten;
+mod objects;
+mod pass;
+mod prune;
+mod repack;
+mod versions;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use store::{Record, RecordChange, RecordCondition};
+
+use self::pass::{Pass, Progress};
+use crate::pool::Pool;
+use crate::records::{WorkRecord, decode, malformed};
+use crate::{ATTEMPTS_MAX, DiskError, Disks, names};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
+/// Each may hold the objects of one repacking in memory (MEM-1).
+const PASSES_MAX: usize = 3;
+/// A family without writes for this long is packed more tightly.
+const IDLE_MS: u64 = 8_000;
+/// After this long, other processes take over from the one that queued the work or holds the lease.
+const TAKEOVER_MS: u64 = 20_000;
+/// Records read, or markers changed, at once.
+const SCAN: usize = 1024;
+
+impl Disks {
+    /// Runs the background work, and never returns. Every process that opens disks must run it.
+    pub async fn maintain(self) {
+        let (mut running, mut passes) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut waiting = Vec::new();
+        let poll = || async {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            self.queued().await.0
+        };
+        let mut polling = Box::pin(poll());
+        loop {
+            tokio::select! {
+                queued = &mut polling, if waiting.is_empty() => {
+                    waiting.extend(queued.into_iter().filter(|(family, work)| self.is_responsible(*family, work)));
+                    polling = Box::pin(poll());
+                }
+                Some(family) = passes.next() => {
+                    running.remove(&family);
+                }
+            }
+            while passes.len() < PASSES_MAX
+                && let Some((family, work)) = waiting.pop()
+            {
+                if running.insert(family) {
+                    passes.push(self.logged_pass(family, self.age_ms(&work) >= IDLE_MS));
+                }
+            }
+        }
+    }
+
+    /// Does all queued work now, whichever process has begun it.
+    pub async fn settle(&self) -> Result<(), DiskError> {
+        for _ in 0..ATTEMPTS_MAX {
+            let (queued, complete) = self.queued().await;
+            if queued.is_empty() {
+                return complete;
+            }
+            for family in queued.into_keys() {
+                self.pass(family, true).await?;
+            }
+        }
+        Err(DiskError::contended())
+    }
+
+    /// Takes the family's lease and does a bounded amount of its work.
+    pub(crate) async fn pass(&self, family: u128, idle: bool) -> Result<(), DiskError> {
+        let Some(mut pass) = Pass::begin(self.pool(family).await?, family).await? else {
+            return Ok(());
+        };
+        pass.queue_pages_of_deleted().await?;
+        let pruned = pass.prune().await?;
+        let reviewed = pass.review_objects(idle).await?;
+        let flattened = pass.flatten().await?;
+        let done = [pruned, reviewed, flattened] == [Progress::Done; 3];
+        pass.end(done, idle).await
+    }
+
+    async fn logged_pass(&self, family: u128, idle: bool) -> u128 {
+        if let Err(error) = self.pass_unless_leased(family, idle).await {
+            metrics::counter!("halo_volume_maintenance_errors_total").increment(1);
+            let family = format!("{family:032x}");
+            tracing::warn!(family, %error, "could not free space of a volume; retrying");
+        }
+        family
+    }
+
+    async fn pass_unless_leased(&self, family: u128, idle: bool) -> Result<(), DiskError> {
+        if let [Some(lease)] = self.pool(family).await?.get([names::lease(family)]).await? {
+            let lease: WorkRecord = decode(&lease.value)?;
+            if lease.process != self.process && self.age_ms(&lease) < TAKEOVER_MS {
+                return Ok(());
+            }
+        }
+        self.pass(family, idle).await
+    }
+
+    /// The writing process is preferred, because it can hold back its writes instead of conflicting with them.
+    fn is_responsible(&self, family: u128, work: &WorkRecord) -> bool {
+        work.process == self.process || self.is_open(family) || self.age_ms(work) >= TAKEOVER_MS
+    }
+
+    /// A time far ahead comes from a wrong clock, and counts as old.
+    fn age_ms(&self, work: &WorkRecord) -> u64 {
+        self.clock.now_ms().abs_diff(work.at_ms)
+    }
+
+    /// The families with work in the shards that respond, and whether all did.
+    async fn queued(&self) -> (BTreeMap<u128, WorkRecord>, Result<(), DiskError>) {
+        let pools = match self.pools().await {
+            Ok(pools) => pools,
+            Err(error) => return (BTreeMap::new(), Err(error)),
+        };
+        let (mut queued, mut complete) = (BTreeMap::new(), Ok(()));
+        for found in futures::future::join_all(pools.iter().map(queued_in)).await {
+            complete = complete.and(found.map(|found| queued.extend(found)));
+        }
+        (queued, complete)
+    }
+
+    pub(crate) async fn pools(&self) -> Result<Vec<Pool>, DiskError> {
+        let buckets = self.store.all_volume_buckets(&self.context()).await?;
+        let pool = |bucket| Pool {
+            disks: self.clone(),
+            bucket,
+        };
+        Ok(buckets.into_iter().map(pool).collect())
+    }
+}
+
+async fn queued_in(pool: &Pool) -> Result<Vec<(u128, WorkRecord)>, DiskError> {
+    let records = scan_all(pool, &[names::WORK]).await?.into_iter();
+    records
+        .map(|(name, record)| Ok((last_id(&name)?, decode(&record.value)?)))
+        .collect()
+}
+
+/// Only for prefixes with about one record for each disk.
+async fn scan_all(pool: &Pool, prefix: &[u8]) -> Result<Vec<(Vec<u8>, Record)>, DiskError> {
+    let mut all: Vec<(Vec<u8>, Record)> = Vec::new();
+    loop {
+        let after = all.last().map(|(name, _)| name.as_slice());
+        let (records, more) = pool.scan(prefix, after, SCAN).await?;
+        all.extend(records);
+        if !more {
+            return Ok(all);
+        }
+    }
+}
+
+/// The family or disk with which a name ends.
+fn last_id(name: &[u8]) -> Result<u128, DiskError> {
+    Ok(u128::from_be_bytes(*name.last_chunk().ok_or_else(malformed)?))
+}
+
+/// The page or object with which a name ends.
+fn last_number(name: &[u8]) -> Result<u64, DiskError> {
+    Ok(u64::from_be_bytes(*name.last_chunk().ok_or_else(malformed)?))
+}
+
+fn remove(name: Vec<u8>) -> RecordChange {
+    let expect = RecordCondition::Any;
+    RecordChange::Remove { name, expect }
+}
+
+fn remove_version(name: Vec<u8>, version: u64) -> RecordChange {
+    let expect = RecordCondition::Version(version);
+    RecordChange::Remove { name, expect }
+}

@@ -1,0 +1,215 @@
+//! One pass of maintenance over a family.
+//!
+//! A pass writes the family's lease, and all its commits are conditional on that version. It therefore races only with
+//! writers: not with another process's pass, nor with a late commit of an earlier one. Clocks only decide who tries.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use store::RecordCondition::{Any, Version};
+use store::{RECORD_CHANGES_BYTES_MAX, RECORD_CHANGES_MAX, RecordChange};
+
+use super::family::Family;
+use super::versions::{Versions, preload, refresh};
+use super::{SCAN, TAKEOVER_MS, last_number, remove, remove_version};
+use crate::pool::{Commit, Pool};
+use crate::records::{WorkRecord, check, count, encode, mark, put};
+use crate::{ATTEMPTS_MAX, DiskError, names};
+
+/// Writers wait while this many pages are edited.
+const EDIT_PAGES_MAX: usize = 128;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Progress {
+    Done,
+    /// Another pass is needed.
+    More,
+}
+
+pub(super) struct Pass {
+    pub(super) pool: Pool,
+    pub(super) family: Family,
+    lease: Lease,
+    /// The version of the work record before any queue was read.
+    work: u64,
+}
+
+struct Lease {
+    version: u64,
+    record: WorkRecord,
+}
+
+/// One commit that edits pages.
+#[derive(Default)]
+pub(super) struct Edit {
+    /// How many of the pages it completes.
+    pub(super) pages: usize,
+    pub(super) changes: Vec<RecordChange>,
+    /// By object: the blocks that no version refers to afterwards.
+    pub(super) freed: BTreeMap<u64, i64>,
+    pub(super) object: Option<(u64, Bytes)>,
+}
+
+impl Edit {
+    /// An edit that is not full has room for two thirds of an entry.
+    pub(super) fn is_full(&self) -> bool {
+        self.changes.len() + 2 * self.freed.len() > RECORD_CHANGES_MAX / 3
+            || self.changes.iter().map(RecordChange::bytes).sum::<usize>() > RECORD_CHANGES_BYTES_MAX / 3
+    }
+}
+
+fn taken_over() -> DiskError {
+    DiskError::Unavailable("another process has taken over".into())
+}
+
+async fn write_lease(pool: &Pool, family: u128, condition: RecordChange) -> Result<Option<Lease>, DiskError> {
+    let record = WorkRecord {
+        process: pool.disks.process,
+        at_ms: pool.disks.clock.now_ms(),
+    };
+    let changes = vec![condition, put(names::lease(family), Any, encode(&record))];
+    match pool.commit(changes, None).await? {
+        Commit::Applied(version) => Ok(Some(Lease { version, record })),
+        Commit::Conflict => Ok(None),
+    }
+}
+
+impl Pass {
+    /// `None` if the family has no work.
+    pub(super) async fn begin(pool: Pool, id: u128) -> Result<Option<Self>, DiskError> {
+        let [Some(work), Some(family)] = pool.get([names::work(id), names::family(id)]).await? else {
+            return Ok(None);
+        };
+        // The condition keeps a late lease from outliving its family.
+        let Some(lease) = write_lease(&pool, id, check(names::family(id), Version(family.version))).await? else {
+            return Ok(None);
+        };
+        Ok(Some(Self {
+            family: Family::load(&pool, id).await?,
+            pool,
+            lease,
+            work: work.version,
+        }))
+    }
+
+    /// Releases the lease. A family that is `done` leaves the queue once it is idle, and is removed once it has no disks.
+    pub(super) async fn end(self, done: bool, idle: bool) -> Result<(), DiskError> {
+        let (id, empty) = (self.family.id, self.family.disks.is_empty());
+        let release = remove(names::lease(id));
+        if done && (idle || empty) {
+            let mut changes = vec![release.clone(), remove_version(names::work(id), self.work)];
+            if empty {
+                if let Some(base) = self.family.record.value.base {
+                    self.pool.disks.delete(base).await?;
+                }
+                changes.push(remove_version(names::family(id), self.family.record.version));
+            }
+            if self.try_commit(changes, None).await? != Commit::Conflict {
+                return Ok(());
+            }
+        }
+        self.try_commit(vec![release], None).await.map(drop)
+    }
+
+    fn check_lease(&self) -> RecordChange {
+        check(names::lease(self.family.id), Version(self.lease.version))
+    }
+
+    async fn renew(&mut self) -> Result<(), DiskError> {
+        let renewed = write_lease(&self.pool, self.family.id, self.check_lease()).await?;
+        self.lease = renewed.ok_or_else(taken_over)?;
+        Ok(())
+    }
+
+    async fn renew_if_due(&mut self) -> Result<(), DiskError> {
+        if self.pool.disks.age_ms(&self.lease.record) > TAKEOVER_MS / 4 {
+            self.renew().await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn reload(&mut self) -> Result<(), DiskError> {
+        self.family = Family::load(&self.pool, self.family.id).await?;
+        Ok(())
+    }
+
+    /// Changes records, and deletes the object if one is given.
+    pub(super) async fn try_commit(
+        &self,
+        mut changes: Vec<RecordChange>,
+        delete: Option<u64>,
+    ) -> Result<Commit, DiskError> {
+        changes.insert(0, self.check_lease());
+        let key = delete.map(|object| names::object_key(self.family.id, object));
+        self.pool.commit(changes, key).await
+    }
+
+    /// For changes that have no conditions of their own.
+    pub(super) async fn commit(&mut self, changes: Vec<RecordChange>) -> Result<(), DiskError> {
+        self.renew_if_due().await?;
+        if !changes.is_empty() && self.try_commit(changes, None).await? == Commit::Conflict {
+            return Err(taken_over());
+        }
+        Ok(())
+    }
+
+    /// The next pages or objects in one of the family's queues, and whether there are more.
+    pub(super) async fn queue(&self, kind: u8, after: Option<u64>) -> Result<(Vec<u64>, bool), DiskError> {
+        let prefix = names::prefix(kind, self.family.id);
+        let after = after.map(|number| names::marker(kind, self.family.id, number));
+        let (records, more) = self.pool.scan(&prefix, after.as_deref(), SCAN).await?;
+        let numbers: Result<_, _> = records.iter().map(|(name, _)| last_number(name)).collect();
+        Ok((numbers?, more))
+    }
+
+    /// Commits what `plan` makes of the pages, some at a time. Each plan must complete a page or change one.
+    pub(super) async fn edit_pages(
+        &mut self,
+        mut pages: &[u64],
+        plan: impl Fn(&Family, Vec<Versions>) -> Edit,
+    ) -> Result<(), DiskError> {
+        let (mut width, mut conflicts) = (EDIT_PAGES_MAX, 0);
+        while !pages.is_empty() {
+            self.renew_if_due().await?;
+            let mut loaded = preload(&self.pool, &self.family, &pages[..width.min(pages.len())]).await?;
+            let pause = self.pool.disks.pause(self.family.id).await;
+            refresh(&self.pool, &self.family, &mut loaded).await?;
+            let edit = plan(&self.family, loaded);
+            let completed = edit.pages;
+            let outcome = self.commit_edit(edit).await;
+            pause.forget(pages.iter().copied().take(completed + 1));
+            drop(pause);
+            if outcome? != Commit::Conflict {
+                (pages, conflicts) = (&pages[completed..], 0);
+                width = (2 * completed).clamp(1, EDIT_PAGES_MAX);
+                continue;
+            }
+            // A writer in another process is less likely to hit fewer pages.
+            (width, conflicts) = (width.div_ceil(2), conflicts + 1);
+            if conflicts == ATTEMPTS_MAX {
+                return Err(DiskError::contended());
+            }
+            self.renew().await?;
+            self.reload().await?;
+        }
+        Ok(())
+    }
+
+    async fn commit_edit(&self, edit: Edit) -> Result<Commit, DiskError> {
+        let id = self.family.id;
+        let mut changes = vec![self.check_lease(), self.family.check_unchanged()];
+        changes.extend(edit.changes);
+        for (object, blocks) in edit.freed {
+            changes.extend([
+                count(names::live(id, object), -blocks),
+                mark(names::changed(id, object)),
+            ]);
+        }
+        let Some((object, body)) = edit.object else {
+            return self.pool.commit(changes, None).await;
+        };
+        metrics::counter!("halo_volume_repacked_bytes_total").increment(body.len() as u64);
+        let (policy, key) = (self.family.record.value.policy, names::object_key(id, object));
+        self.pool.commit_object(policy, key, body, changes).await
+    }
+}
