@@ -26,6 +26,8 @@ pub(crate) struct Entry {
     pub(crate) moves: Vec<(Uuid, Option<String>)>,
     /// The actions that end with it, for the metrics.
     pub(crate) ended: Vec<Action>,
+    /// It leaves work for the sweep of volume attachments.
+    pub(crate) has_volume_work: bool,
 }
 
 impl Deref for Entry {
@@ -66,6 +68,7 @@ impl Entry {
         self.count_room(server, 1, Some(most));
         self.assign(server);
         self.track_group(None, Some(server));
+        self.track_volumes(None, Some(server));
         self.index_server(None, Some(server));
     }
 
@@ -92,9 +95,10 @@ impl Entry {
         }
         self.change_copies(&before.row, &after.copies);
         self.track_group(Some(&before.row), Some(after));
+        self.track_volumes(Some(&before.row), Some(after));
     }
 
-    /// Moves a server that is evacuated, or that never started on its host. `most` is the new host's capacity.
+    /// Moves a server that is evacuated or migrated, or that never started on its host. `most` is the new host's capacity.
     pub(crate) fn move_server(&mut self, before: &Stored<Server>, after: &Server, most: Amount) {
         self.count_room(after, 0, Some(most));
         self.change_server(before, after);
@@ -175,6 +179,7 @@ impl Entry {
         self.archive_server(server, now_ms);
         self.index_server(Some(server), None);
         self.track_group(Some(server), None);
+        self.track_volumes(Some(server), None);
         self.moves.push((server.id, None));
     }
 
@@ -241,9 +246,9 @@ fn encode_server(server: &Server) -> Bytes {
     }
 }
 
-/// What the metadata service shows of a server, and can change without an operation.
+/// What a guest sees of its server, and can change without an operation.
 fn guest_view(server: &Server) -> impl PartialEq {
-    (&server.name, &server.hostname, &server.metadata)
+    (&server.name, &server.hostname, &server.metadata, &server.volumes)
 }
 
 fn signed(amount: u64, sign: i64) -> i64 {

@@ -13,6 +13,7 @@
 //! Nobody is told to do anything. A user's wish is written down, the host is told what it should have, and it reports what
 //! is. Read [`mod@rows`] for what is kept, then [`mod@wishes`] and [`mod@report`] for how a machine goes through its life.
 //! [`mod@operations`] has the rules of snapshot, rebuild, resize, rescue and evacuation.
+//! [`mod@volumes`] keeps attachments in step with the volume service.
 
 mod api;
 mod authorized_keys;
@@ -36,6 +37,7 @@ mod state;
 #[cfg(test)]
 mod testing;
 mod vnc;
+mod volumes;
 mod wishes;
 
 pub use api::{ROUTES, network_router, router};

@@ -1,4 +1,4 @@
-//! How a snapshot, rebuild, resize, rescue or evacuation changes a server's row, at the request and at the host's result.
+//! How a snapshot, rebuild, resize, rescue or move changes a server's row, at the request and at the host's result.
 
 use compute_protocol::Power;
 use openstack::Refusal;
@@ -6,7 +6,10 @@ use uuid::Uuid;
 
 use crate::flavor::Flavor;
 use crate::report::{fail, mark_running};
-use crate::rows::{Image, Migration, MigrationStatus, Operation, OperationKind, Placement, Resize, Server, Verb, Wish};
+use crate::rows::{
+    Image, MappingState, Migration, MigrationStatus, Move, Operation, OperationKind, Placement, Resize, Server, Verb,
+    Wish,
+};
 use crate::servers::Origin;
 use crate::state::{PowerState, TaskState, VmState};
 use crate::wishes::{conflict, next_generation, require_host, require_idle, require_settled, require_state};
@@ -21,6 +24,7 @@ pub(crate) enum Request {
     Rescue(Image),
     Unrescue,
     Evacuate { host: String, stays_off: bool },
+    Migrate { to: Move, likely_host: String },
 }
 
 impl Request {
@@ -34,6 +38,7 @@ impl Request {
             Self::Rescue(_) => Verb::Rescue,
             Self::Unrescue => Verb::Unrescue,
             Self::Evacuate { .. } => Verb::Evacuate,
+            Self::Migrate { to, .. } => to.verb(),
         }
     }
 }
@@ -44,7 +49,7 @@ pub(crate) fn check(server: &Server, verb: Verb) -> Result<(), Refusal> {
     match verb {
         Verb::CreateImage => require_settled(server, verb, &[Active, Stopped, Paused, Suspended]),
         Verb::Rebuild | Verb::Rescue => require_settled(server, verb, &[Active, Stopped, Error]),
-        Verb::Resize => require_settled(server, verb, &[Active, Stopped]),
+        Verb::Resize | Verb::Migrate => require_settled(server, verb, &[Active, Stopped]),
         // A failure or a state reset must not block the way out.
         Verb::ConfirmResize | Verb::RevertResize if server.resize.is_some() => {
             require_idle(server, verb, &[Resized, Active, Error])
@@ -74,6 +79,7 @@ pub(crate) fn begin(server: &Server, request: &Request, id: Uuid, origin: &Origi
         server: server.id,
         number: server.migration.as_ref().map_or(0, |last| last.number + 1),
         status: MigrationStatus::Migrating,
+        is_cold_migration: matches!(request, Request::Migrate { .. }),
         source: source.to_owned(),
         destination: destination.to_owned(),
         old_flavor: server.flavor.id.to_string(),
@@ -117,6 +123,17 @@ pub(crate) fn begin(server: &Server, request: &Request, id: Uuid, origin: &Origi
             set_migration(&mut after, MigrationStatus::Reverting);
             (OperationKind::RevertResize, TaskState::ResizeReverting, same_power)
         }
+        Request::Migrate { to, .. } if to.revert => {
+            set_migration(&mut after, MigrationStatus::Reverting);
+            (OperationKind::Leave(to.clone()), TaskState::ResizeReverting, same_power)
+        }
+        Request::Migrate { to, likely_host } => {
+            // As in Nova, it is confirmed or reverted like a resize.
+            let (old, new) = (server.flavor.clone(), server.flavor.clone());
+            after.resize = Some(Box::new(Resize { old, new }));
+            after.migration = Some(Box::new(migration(likely_host, &server.flavor)));
+            (OperationKind::Leave(to.clone()), TaskState::ResizeMigrating, same_power)
+        }
         Request::Rescue(image) => {
             after.rescue = Some(Box::new(image.clone()));
             (OperationKind::Rescue, TaskState::Rescuing, Wish::Run)
@@ -124,6 +141,9 @@ pub(crate) fn begin(server: &Server, request: &Request, id: Uuid, origin: &Origi
         Request::Unrescue => (OperationKind::Unrescue, TaskState::Unrescuing, Wish::Run),
         Request::Evacuate { host, stays_off } => {
             move_to(&mut after, host);
+            // The local disks stay behind, and with them any resize or rescue.
+            after.copies.push(source.to_owned());
+            (after.resize, after.rescue) = (None, None);
             after.migration = Some(Box::new(migration(host, &server.flavor)));
             let wish = if *stays_off { Wish::Stop } else { same_power };
             (OperationKind::Evacuate, TaskState::Rebuilding, wish)
@@ -133,7 +153,12 @@ pub(crate) fn begin(server: &Server, request: &Request, id: Uuid, origin: &Origi
         .placement
         .as_ref()
         .is_some_and(|placement| placement.failures > 0);
-    if has_failures || !matches!(kind, OperationKind::Snapshot { .. } | OperationKind::ConfirmResize) {
+    if has_failures
+        || !matches!(
+            kind,
+            OperationKind::Snapshot { .. } | OperationKind::ConfirmResize | OperationKind::Leave(_)
+        )
+    {
         next_generation(&mut after);
     }
     let requested_ms = origin.began_ms;
@@ -167,8 +192,7 @@ fn check_flavor(server: &Server, new: &Flavor) -> Result<(), String> {
     Ok(())
 }
 
-/// The disks stay behind, and with them any resize or rescue.
-fn move_to(server: &mut Server, host: &str) {
+pub(crate) fn move_to(server: &mut Server, host: &str) {
     if let Some(old) = server.placement.take() {
         server.placement = Some(Placement {
             host: host.to_owned(),
@@ -177,9 +201,11 @@ fn move_to(server: &mut Server, host: &str) {
             has_run: false,
             ..old
         });
-        server.copies.push(old.host);
     }
-    (server.resize, server.rescue, server.power) = (None, None, PowerState::Unknown);
+    server
+        .volumes
+        .retain(|mapping| mapping.state != MappingState::Detaching);
+    (server.power, server.waiting) = (PowerState::Unknown, None);
 }
 
 fn set_migration(server: &mut Server, status: MigrationStatus) {
@@ -203,7 +229,7 @@ pub(crate) fn finish(server: &mut Server, result: Result<(), &str>, power: Power
     // Clients that wait for these would take ACTIVE for success, or wait for ever.
     let is_fatal = matches!(
         kind,
-        OperationKind::Rebuild { .. } | OperationKind::Evacuate | OperationKind::Rescue
+        OperationKind::Rebuild { .. } | OperationKind::Evacuate | OperationKind::Arrive { .. } | OperationKind::Rescue
     );
     match result {
         Ok(()) => complete(server, &kind),
@@ -223,12 +249,12 @@ pub(crate) fn finish(server: &mut Server, result: Result<(), &str>, power: Power
 
 fn complete(server: &mut Server, kind: &OperationKind) {
     match (kind, server.resize.take()) {
-        (OperationKind::Resize, Some(resize)) => {
+        (OperationKind::Resize | OperationKind::Arrive { revert: false }, Some(resize)) => {
             server.flavor = resize.new.clone();
             server.resize = Some(resize);
             set_migration(server, MigrationStatus::Finished);
         }
-        (OperationKind::RevertResize, Some(resize)) => {
+        (OperationKind::RevertResize | OperationKind::Arrive { revert: true }, Some(resize)) => {
             server.flavor = resize.old;
             set_migration(server, MigrationStatus::Reverted);
         }
@@ -242,11 +268,16 @@ fn complete(server: &mut Server, kind: &OperationKind) {
 fn roll_back(server: &mut Server, kind: OperationKind) {
     match kind {
         OperationKind::Rebuild { old_image } => server.image = *old_image,
-        OperationKind::Resize | OperationKind::Evacuate => {
+        OperationKind::Resize
+        | OperationKind::Evacuate
+        | OperationKind::Leave(Move { revert: false, .. })
+        | OperationKind::Arrive { .. } => {
             server.resize = None;
             set_migration(server, MigrationStatus::Error);
         }
-        OperationKind::ConfirmResize | OperationKind::RevertResize => set_migration(server, MigrationStatus::Finished),
+        OperationKind::ConfirmResize | OperationKind::RevertResize | OperationKind::Leave(_) => {
+            set_migration(server, MigrationStatus::Finished);
+        }
         OperationKind::Rescue => server.rescue = None,
         OperationKind::Snapshot { .. } | OperationKind::Unrescue => {}
     }

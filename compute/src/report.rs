@@ -7,6 +7,7 @@ use uuid::Uuid;
 use crate::operations::finish;
 use crate::rows::{Fault, Placement, Server, Wish};
 use crate::state::{PowerState, TaskState, VmState};
+use crate::volumes;
 
 /// Tries to run a machine, after which its user is told why it does not.
 pub(crate) const TRIES_MAX: u32 = 3;
@@ -55,6 +56,11 @@ pub(crate) fn reported(server: &Server, host: &str, report: &Report, now_ms: u64
             settle(&mut after, PowerState::Running);
         }
         Event::Paused | Event::Suspended | Event::OperationDone { .. } | Event::OperationFailed { .. } => {}
+        Event::VolumeAttached { .. }
+        | Event::VolumeDetached { .. }
+        | Event::AttachFailed { .. }
+        | Event::DetachFailed { .. }
+        | Event::Waiting { .. } => volumes::host::apply(&mut after, &report.event),
         Event::Evacuated => return Outcome::Refused("the VM belongs to this host"),
         Event::Stopped { cause } => stopped(&mut after, *cause),
         Event::Failed { reason, again } => {
@@ -140,7 +146,10 @@ pub(crate) fn mark_running(server: &mut Server) {
     if let Some(placement) = &mut server.placement {
         (placement.has_run, placement.started, placement.failures) = (true, true, 0);
     }
-    server.launched_ms.get_or_insert(server.updated_ms);
+    if server.launched_ms.is_none() {
+        server.launched_ms = Some(server.updated_ms);
+        volumes::host::mark_attached(server);
+    }
     if server.wish == Wish::Run {
         server.power = PowerState::Running;
     }

@@ -8,7 +8,7 @@ use ledger::{Ledger, LedgerError};
 use network::Networking;
 use serde::{Deserialize, Serialize};
 use store::Store;
-use tokio::sync::broadcast;
+use tokio::sync::{Notify, broadcast};
 use uuid::Uuid;
 
 use crate::entry::{Entry, Uncommitted};
@@ -45,6 +45,9 @@ pub struct Compute {
     /// Where agents reach this process.
     pub(crate) own_url: OnceLock<String>,
     pub(crate) images: Arc<dyn ImageCatalog>,
+    pub(crate) volumes: Option<Arc<volume::Volumes>>,
+    /// Wakes the sweep of volume attachments.
+    pub(crate) volume_work: Notify,
     pub(crate) identity: Arc<Identity>,
     pub(crate) options: ComputeOptions,
     pub(crate) contacts: Contacts,
@@ -73,6 +76,8 @@ impl Compute {
             ledger,
             own_url: OnceLock::new(),
             images,
+            volumes: None,
+            volume_work: Notify::new(),
             identity,
             options,
             contacts: Contacts::new(),
@@ -98,7 +103,11 @@ impl Compute {
 
     async fn write(&self, mut entry: Entry) -> Result<(), ledger::Uncommitted> {
         let ended = std::mem::take(&mut entry.ended);
+        let has_volume_work = entry.has_volume_work;
         self.write_records(entry).await?;
+        if has_volume_work {
+            self.volume_work.notify_one();
+        }
         ended.iter().for_each(crate::servers::measure);
         Ok(())
     }

@@ -27,6 +27,7 @@ pub(crate) enum Kind {
     Limits,
     Action,
     ActionEvent,
+    VolumeAttachment,
 }
 
 /// What an older form needs that the newest has not.
@@ -50,6 +51,7 @@ enum Undo {
 
 use Kind::{
     Action, ActionEvent, BriefFlavor, Flavor, Keypair, Limits, ListedServer, RebuiltServer, Server, UpdatedServer,
+    VolumeAttachment,
 };
 use Undo::{By, Drop};
 
@@ -59,12 +61,16 @@ const SERVERS: &[Kind] = &[Server, ListedServer, UpdatedServer, RebuiltServer];
 const DIFFERENCES: &[(u16, &[Kind], Undo)] = &[
     (96, SERVERS, Drop(&["pinned_availability_zone"])),
     (90, SERVERS, By(hostname_for_operators)),
+    (89, &[VolumeAttachment], By(volume_as_id)),
+    (89, &[VolumeAttachment], Drop(&["attachment_id", "bdm_uuid"])),
     (84, &[ActionEvent], Drop(&["details"])),
+    (79, &[VolumeAttachment], Drop(&["delete_on_termination"])),
     (75, &[Flavor], By(swap_as_text)),
     (75, &[UpdatedServer, RebuiltServer], By(without_extensions)),
     (75, &[UpdatedServer], Drop(&["key_name"])),
     (73, SERVERS, Drop(&["locked_reason"])),
     (71, SERVERS, Drop(&["server_groups"])),
+    (70, &[VolumeAttachment], Drop(&["tag"])),
     (63, SERVERS, Drop(&["trusted_image_certificates"])),
     (62, &[ActionEvent], Drop(&["host", "hostId"])),
     (61, &[Flavor], Drop(&["extra_specs"])),
@@ -94,6 +100,7 @@ const DIFFERENCES: &[(u16, &[Kind], Undo)] = &[
             "OS-EXT-SRV-ATTR:user_data",
         ]),
     ),
+    (3, SERVERS, By(volumes_as_ids)),
     (2, &[Keypair], Drop(&["type"])),
 ];
 
@@ -130,6 +137,18 @@ fn without_extensions(server: &mut Object, _: &Older) {
     if let Some(Value::Object(networks)) = server.get_mut("addresses") {
         let addresses = networks.values_mut().filter_map(Value::as_array_mut).flatten();
         addresses.filter_map(Value::as_object_mut).for_each(strip);
+    }
+}
+
+fn volume_as_id(attachment: &mut Object, _: &Older) {
+    attachment.insert("id".into(), json!(attachment.get("volumeId")));
+}
+
+fn volumes_as_ids(server: &mut Object, _: &Older) {
+    if let Some(Value::Array(volumes)) = server.get_mut("os-extended-volumes:volumes_attached") {
+        for volume in volumes {
+            *volume = json!({ "id": volume["id"] });
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use super::*;
 use crate::api::show;
 use crate::flavor::FLAVORS;
 use crate::rows::{Action as DoneAction, Event, KeyKind, Keypair as KeyRow, Verb};
-use crate::testing::running;
+use crate::testing::{mapping, running};
 
 fn older(operator: bool) -> Older {
     Older {
@@ -55,6 +55,7 @@ fn newest(kind: Kind, operator: bool) -> Object {
         ListedServer => show::listed_server(&running("vm"), &network::State::default(), "http://h", behind),
         Flavor => crate::api::flavors::detailed(&FLAVORS[0].clone().into(), "http://h"),
         BriefFlavor => crate::api::flavors::brief(&FLAVORS[0].clone().into(), "http://h"),
+        VolumeAttachment => show::volume_attachment(uuid::Uuid::nil(), &mapping(uuid::Uuid::nil())),
         Keypair => show::keypair(&keypair),
         Limits => json!({ "maxServerMeta": 128 }).as_object().cloned().unwrap_or_default(),
         Action => {
@@ -122,6 +123,9 @@ fn each_microversion_adds_what_nova_says() {
         (false, Flavor, 55, &["description"]),
         (false, BriefFlavor, 55, &["description"]),
         (false, Flavor, 61, &["extra_specs"]),
+        (false, VolumeAttachment, 70, &["tag"]),
+        (false, VolumeAttachment, 79, &["delete_on_termination"]),
+        (false, VolumeAttachment, 89, &["attachment_id", "bdm_uuid"]),
         (false, Keypair, 2, &["type"]),
         (false, Action, 51, &["events"]),
         (true, Action, 51, &[]),

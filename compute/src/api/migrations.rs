@@ -1,4 +1,4 @@
-//! The list of resizes and evacuations.
+//! The list of resizes, cold migrations and evacuations.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -93,7 +93,9 @@ fn filter(list: &mut Vec<Migration>, name: &str, wanted: &str) -> Result<(), Ref
 }
 
 fn kind(migration: &Migration) -> &'static str {
-    if migration.source == migration.destination {
+    if migration.is_cold_migration {
+        "migration"
+    } else if migration.source == migration.destination {
         "resize"
     } else {
         "evacuation"

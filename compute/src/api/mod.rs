@@ -2,6 +2,7 @@
 
 mod actions;
 mod attributes;
+mod block_devices;
 pub(crate) mod check;
 mod diagnostics;
 mod differences;
@@ -29,6 +30,7 @@ mod snapshot;
 mod sorting;
 mod usage;
 mod version;
+mod volume_attachments;
 
 use std::sync::Arc;
 
@@ -57,22 +59,7 @@ impl Service for Compute {
     }
 
     fn refuse(&self, refusal: &Refusal, _: &Asked) -> Response {
-        let status = refusal.status();
-        let name = match status.as_u16() {
-            400 => "badRequest",
-            401 => "unauthorized",
-            403 => "forbidden",
-            404 => "itemNotFound",
-            405 => "badMethod",
-            409 => "conflictingRequest",
-            413 | 429 => "overLimit",
-            415 => "badMediaType",
-            501 => "notImplemented",
-            503 => "serviceUnavailable",
-            _ => "computeFault",
-        };
-        let fault = json!({ "code": status.as_u16(), "message": refusal.to_string() });
-        openstack::document(status, &json!({ name: fault }))
+        openstack::nova_style::fault(refusal)
     }
 
     fn check(&self, asked: &Asked) -> Result<(), Refusal> {
@@ -198,7 +185,11 @@ openstack::routes! {
     POST "/v2.1/servers/{server_id}/os-interface" ComputeWriteServer => networks::attach,
     DELETE "/v2.1/servers/{server_id}/os-interface/{port_id}" ComputeWriteServer => networks::detach,
     GET "/v2.1/servers/{server_id}/os-security-groups" ComputeReadServer => networks::security_groups,
-    GET "/v2.1/servers/{server_id}/os-volume_attachments" ComputeReadServer => server_parts::volumes,
+    GET "/v2.1/servers/{server_id}/os-volume_attachments" ComputeReadServer => volume_attachments::list,
+    POST "/v2.1/servers/{server_id}/os-volume_attachments" ComputeWriteServer => volume_attachments::create,
+    GET "/v2.1/servers/{server_id}/os-volume_attachments/{volume_id}" ComputeReadServer => volume_attachments::show,
+    PUT "/v2.1/servers/{server_id}/os-volume_attachments/{volume_id}" ComputeWriteServer => volume_attachments::update,
+    DELETE "/v2.1/servers/{server_id}/os-volume_attachments/{volume_id}" ComputeWriteServer => volume_attachments::delete,
     GET "/v2.1/servers/{server_id}/migrations" ComputeReadServer => server_parts::migrations,
     GET "/v2.1/servers/{server_id}/os-server-password" ComputeReadServer => server_parts::password,
     DELETE "/v2.1/servers/{server_id}/os-server-password" ComputeWriteServer => server_parts::clear_password,

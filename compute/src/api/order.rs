@@ -7,9 +7,9 @@ use compute_protocol::bounds::{PORTS_MAX, USER_DATA_BYTES_MAX};
 use network::Nic;
 use openstack::Refusal;
 use serde_json::Value;
-use uuid::Uuid;
 
 use super::attributes::{self, Attributes};
+use super::block_devices::Disks;
 use super::check::{Fields, name, no_more_fields, number, required, truth};
 use super::version::Version;
 use crate::flavor::Flavor;
@@ -59,18 +59,21 @@ const NETWORKS_NEEDED: Version = Version(37);
 /// Fields that ask for what is not built, and what to do instead. Where they are empty they ask for nothing.
 const NOT_YET: [(&str, &str); 3] = [
     ("personality", "file injection is not supported: use user_data"),
-    ("block_device_mapping", "volumes are not supported"),
+    (
+        "block_device_mapping",
+        "the legacy format is not supported: use block_device_mapping_v2",
+    ),
     (
         "trusted_image_certificates",
         "image signature verification is not supported",
     ),
 ];
 
-/// An order, and the image that it is for.
+/// An order, and the disks that have yet to be looked up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Read {
     pub(crate) order: Order,
-    pub(crate) image: Uuid,
+    pub(crate) disks: Disks,
     /// The client wants to hear the reservation and not the server.
     pub(crate) reservation: bool,
 }
@@ -91,7 +94,7 @@ pub(crate) fn read(body: &Value, version: Version, quota: &Quota, flavor: Flavor
         not_yet(server, field, why)?;
     }
     let count = count(server)?;
-    let image = image(server)?;
+    let disks = Disks::read(server, version)?;
     let given = Attributes::read(server, version)?;
     if given.hostname.is_some() && count.1 > 1 {
         return Err(Refusal::BadRequest(
@@ -125,9 +128,9 @@ pub(crate) fn read(body: &Value, version: Version, quota: &Quota, flavor: Flavor
         nics: nics(server, version, count.1)?,
         groups: security_groups(server)?,
         by_admin: false,
+        volumes: Vec::new(),
         count,
     };
-    disks(server, image)?;
     server
         .get("config_drive")
         .map(|drive| truth("config_drive", drive))
@@ -137,7 +140,7 @@ pub(crate) fn read(body: &Value, version: Version, quota: &Quota, flavor: Flavor
         .map(|wanted| truth("return_reservation_id", wanted));
     Ok(Read {
         order,
-        image,
+        disks,
         reservation: reservation.transpose()?.unwrap_or(false),
     })
 }
@@ -191,21 +194,6 @@ pub(super) fn flavor_reference(body: &Value) -> Result<String, Refusal> {
         Some(Value::Number(number)) => Ok(number.to_string()),
         Some(_) => Err(Refusal::invalid("flavorRef", "it is not a valid id")),
         None => Err(required("flavorRef")),
-    }
-}
-
-fn image(server: &Fields) -> Result<Uuid, Refusal> {
-    match server.get("imageRef") {
-        None => Err(Refusal::BadRequest(
-            "Missing imageRef attribute: servers boot from images.".into(),
-        )),
-        Some(Value::String(text)) if text.is_empty() => Err(Refusal::BadRequest(
-            "Missing imageRef attribute: servers boot from images.".into(),
-        )),
-        Some(value) => {
-            let id = value.as_str().and_then(|text| text.parse().ok());
-            id.ok_or_else(|| Refusal::invalid("imageRef", "it is not a valid image id"))
-        }
     }
 }
 
@@ -271,47 +259,6 @@ pub(super) fn parsed<T: std::str::FromStr>(fields: &Fields, field: &str) -> Resu
     given
         .map(|value| parse(value).ok_or_else(|| Refusal::invalid(field, "it is not a valid id or IPv4 address")))
         .transpose()
-}
-
-/// The one disk that there is: the image, copied to the host.
-fn disks(server: &Fields, image: Uuid) -> Result<(), Refusal> {
-    let refused = |why: &str| Err(Refusal::invalid("block_device_mapping_v2", why));
-    let Some(value) = server.get("block_device_mapping_v2") else {
-        return Ok(());
-    };
-    let [Value::Object(disk)] = value.as_array().map(Vec::as_slice).unwrap_or_default() else {
-        return match value {
-            Value::Array(disks) if disks.is_empty() => Ok(()),
-            _ => refused(
-                "only the image can be mapped: volumes are not supported, and the flavor sets swap and ephemeral disks",
-            ),
-        };
-    };
-    let text = |field: &str| disk.get(field).and_then(Value::as_str);
-    let first = disk.get("boot_index").is_none_or(|index| *index == 0 || *index == "0");
-    let from_image = text("source_type") == Some("image") && text("destination_type").is_none_or(|to| to == "local");
-    if !from_image || !first {
-        return refused("a server boots from an image on its host's disk: volumes are not supported");
-    }
-    if text("uuid").and_then(|id| id.parse().ok()) != Some(image) {
-        return refused("its image differs from imageRef");
-    }
-    let plain = [
-        "uuid",
-        "boot_index",
-        "source_type",
-        "destination_type",
-        "delete_on_termination",
-    ];
-    no_more_fields(disk, |field| plain.contains(&field))?;
-    match disk
-        .get("delete_on_termination")
-        .map(|value| truth("delete_on_termination", value))
-        .transpose()?
-    {
-        Some(false) => refused("the disk is always deleted with its server"),
-        Some(true) | None => Ok(()),
-    }
 }
 
 fn security_groups(server: &Fields) -> Result<Vec<String>, Refusal> {

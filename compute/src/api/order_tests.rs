@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::json;
+use uuid::Uuid;
 
 use super::*;
 
@@ -35,7 +36,7 @@ fn ordered(body: &Value, version: u16) -> Result<Read, u16> {
 #[test]
 fn the_clients_order_is_read() {
     let read = ordered(&body(), 96).expect("it is one");
-    assert_eq!((read.image, read.reservation), (IMAGE, false));
+    assert_eq!((read.disks.image, read.reservation), (Some(IMAGE), false));
     assert_eq!(
         (read.order.name.as_str(), read.order.count, read.order.nics),
         ("vm", (1, 1), vec![Nic::Auto])
@@ -84,7 +85,7 @@ fn con_3_every_field_is_honoured_or_refused() {
         ("security_groups", json!([{ "id": "web" }])),
         (
             "block_device_mapping_v2",
-            json!([{ "uuid": IMAGE, "source_type": "volume", "destination_type": "volume" }]),
+            json!([{ "uuid": IMAGE, "source_type": "volume", "destination_type": "local" }]),
         ),
         (
             "block_device_mapping_v2",

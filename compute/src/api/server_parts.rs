@@ -38,10 +38,6 @@ async fn always(call: &Call, document: Value) -> Result<Answer, Refusal> {
     visible(call).await.map(|_| Answer::ok(document))
 }
 
-pub(super) async fn volumes(call: Arc<Call>) -> Result<Answer, Refusal> {
-    always(&call, json!({ "volumeAttachments": [] })).await
-}
-
 pub(super) async fn migrations(call: Arc<Call>) -> Result<Answer, Refusal> {
     always(&call, json!({ "migrations": [] })).await
 }

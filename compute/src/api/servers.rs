@@ -168,10 +168,7 @@ pub(super) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
         call.service.require_upgraded().await?;
     }
     read.order.by_admin = networks::is_admin(&call);
-    let image = call
-        .service
-        .image_for(&call, &project, read.image, &read.order.flavor)
-        .await?;
+    let image = read.disks.resolve(&call, &project, &mut read.order).await?;
     let servers = call.service.create(&read.order, &image, &origin, &quota).await?;
     let Some(first) = servers.first() else {
         return Err(Refusal::Unavailable);

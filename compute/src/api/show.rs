@@ -8,7 +8,7 @@ use sha2::{Digest, Sha224};
 use super::differences::Object;
 use super::networks;
 use crate::flavor::Flavor;
-use crate::rows::{Action, Event, Keypair, Server};
+use crate::rows::{Action, Event, Keypair, Mapping, Server};
 use crate::state::VmState;
 
 /// Statuses with which a progress is shown. Nobody measures one here.
@@ -57,7 +57,12 @@ fn host_id(project: &str, host: Option<&str>) -> String {
 pub(crate) fn server(server: &Server, network: &State, base: &str, behind: Option<Behind>) -> Object {
     let status = server.shown_status();
     let host = server.placement.as_ref().map(|placement| placement.host.as_str());
-    let image = format!("{base}/images/{}", server.image.id);
+    let image = server.image.shown_id().map_or(
+        json!(""),
+        |id| json!({ "id": id, "links": [{ "rel": "bookmark", "href": format!("{base}/images/{id}") }] }),
+    );
+    let volume =
+        |mapping: &Mapping| json!({ "id": mapping.volume, "delete_on_termination": mapping.delete_on_termination });
     let mut shown = object(json!({
         "id": server.id,
         "name": server.name,
@@ -71,13 +76,13 @@ pub(crate) fn server(server: &Server, network: &State, base: &str, behind: Optio
         "accessIPv6": or_empty(server.access_ipv6),
         "addresses": networks::addresses_of(server, network),
         "links": links(base, "servers", server.id),
-        "image": { "id": server.image.id, "links": [{ "rel": "bookmark", "href": image }] },
+        "image": image,
         "flavor": flavor_within(&server.flavor),
         "metadata": server.metadata,
         "key_name": server.key.as_ref().map(|key| &key.name),
         "config_drive": "True",
         "security_groups": networks::group_names(server, network),
-        "os-extended-volumes:volumes_attached": [],
+        "os-extended-volumes:volumes_attached": server.volumes.iter().map(volume).collect::<Value>(),
         "OS-DCF:diskConfig": "MANUAL",
         "OS-EXT-AZ:availability_zone": or_empty(server.shown_zone()),
         "OS-EXT-STS:vm_state": server.shown_state(),
@@ -97,7 +102,8 @@ pub(crate) fn server(server: &Server, network: &State, base: &str, behind: Optio
     if WITH_PROGRESS.contains(&status) {
         shown.insert("progress".into(), json!(0));
     }
-    if let Some(fault) = server.fault.as_ref().filter(|_| server.state == VmState::Error) {
+    let error = server.fault.clone().filter(|_| server.state == VmState::Error);
+    if let Some(fault) = error.or_else(|| server.volume_wait()) {
         let created = moment_seconds(fault.at_ms);
         let mut document = json!({ "code": fault.code, "message": fault.message, "created": created });
         if let Some(details) = fault.details.as_ref().filter(|_| behind.is_some()) {
@@ -134,6 +140,18 @@ fn attributes(server: &Server, host: Option<&str>, behind: Behind) -> Object {
         shown.insert("OS-EXT-SRV-ATTR:user_data".into(), json!(user_data));
     }
     shown
+}
+
+pub(crate) fn volume_attachment(server: uuid::Uuid, mapping: &Mapping) -> Object {
+    object(json!({
+        "volumeId": mapping.volume,
+        "serverId": server,
+        "device": mapping.device,
+        "tag": null,
+        "delete_on_termination": mapping.delete_on_termination,
+        "attachment_id": mapping.attachment,
+        "bdm_uuid": mapping.attachment,
+    }))
 }
 
 /// A flavor as a part of a machine.

@@ -2,9 +2,10 @@
 
 use http::HeaderMap;
 use openstack::Refusal;
+use openstack::nova_style::{VERSION_HEADER, minor_version, requested_version};
 
 /// The header of all OpenStack services: `compute 2.96`.
-pub(crate) const HEADER: &str = "openstack-api-version";
+pub(crate) const HEADER: &str = VERSION_HEADER;
 /// Nova's own, older one: `2.96`.
 pub(crate) const OLD_HEADER: &str = "x-openstack-nova-api-version";
 /// Our name in the first.
@@ -24,32 +25,10 @@ impl Version {
 
     /// What the headers ask for.
     pub(crate) fn of(headers: &HeaderMap) -> Result<Self, Refusal> {
-        match asked(headers) {
+        let old = || Some(headers.get(OLD_HEADER)?.to_str().ok()?.trim());
+        match requested_version(headers, SERVICE).or_else(old) {
             None => Ok(Self::MIN),
-            Some("latest") => Ok(Self::MAX),
-            Some(text) => Self::parse(text),
-        }
-    }
-
-    fn parse(text: &str) -> Result<Self, Refusal> {
-        let number = |text: &str| {
-            let plain = text.bytes().all(|b| b.is_ascii_digit()) && (text == "0" || !text.starts_with('0'));
-            text.parse::<u16>().ok().filter(|_| plain)
-        };
-        let parts = text
-            .split_once('.')
-            .and_then(|(major, minor)| Some((number(major)?, number(minor)?)));
-        match parts {
-            None => Err(Refusal::BadRequest(format!(
-                "API version '{}' is invalid: use the form MAJOR.MINOR, such as 2.1.",
-                text.escape_debug()
-            ))),
-            Some((2, minor)) if (Self::MIN.0..=Self::MAX.0).contains(&minor) => Ok(Self(minor)),
-            Some(_) => Err(Refusal::NotAcceptable(format!(
-                "Version {text} is not supported by the API. Minimum is {} and maximum is {}.",
-                Self::MIN,
-                Self::MAX
-            ))),
+            Some(text) => minor_version(text, 2, Self::MIN.0, Self::MAX.0).map(Self),
         }
     }
 }
@@ -58,25 +37,6 @@ impl std::fmt::Display for Version {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "2.{}", self.0)
     }
-}
-
-/// The version as it is written, the newer header first. That one may name several services.
-fn asked(headers: &HeaderMap) -> Option<&str> {
-    let lines = headers
-        .get_all(HEADER)
-        .into_iter()
-        .filter_map(|line| line.to_str().ok());
-    let mut named = lines.flat_map(|line| line.split(',')).filter_map(|item| {
-        let (service, version) = item.trim().split_once(char::is_whitespace)?;
-        service.eq_ignore_ascii_case(SERVICE).then(|| version.trim())
-    });
-    let old = || {
-        headers
-            .get(OLD_HEADER)
-            .and_then(|line| line.to_str().ok())
-            .map(str::trim)
-    };
-    named.next_back().or_else(old)
 }
 
 #[cfg(test)]

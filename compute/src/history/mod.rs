@@ -73,6 +73,8 @@ impl Entry {
             admin_password: None,
             metadata: BTreeMap::new(),
             tags: Vec::new(),
+            volumes: Vec::new(),
+            waiting: None,
             ..server.clone()
         };
         self.put(deleted(row.id), Any, &row);

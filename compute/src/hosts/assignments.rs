@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use compute_protocol::bounds::{MACHINES_MAX, STATE_BYTES_MAX};
-use compute_protocol::{DiskFormat, Hardware, Image, Machine, Network, Operation, Port, State, Wanted};
+use compute_protocol::{
+    ACTIONS_FEATURE, DiskFormat, Hardware, Image, Machine, Network, Operation, Port, State, Wanted,
+};
 use ledger::LedgerError;
 use uuid::Uuid;
 
@@ -65,7 +67,7 @@ impl Compute {
         if assignment.row.left {
             let wanted = match assignment.row.evacuated {
                 false => Wanted::Deleted,
-                true if self.supports_actions(host).await? => Wanted::Evacuated,
+                true if self.supports(host, ACTIONS_FEATURE).await? => Wanted::Evacuated,
                 // An older agent would ignore that, and leave its copy running.
                 true => Wanted::Stopped,
             };
@@ -78,17 +80,24 @@ impl Compute {
         if Assignment::of(&server) != Some(assignment.row) {
             return Ok(None);
         }
+        let Some(volumes) = self.volumes_for_host(&server, host) else {
+            return Ok(None);
+        };
         let user_data = match server.user_data {
             true => self.ledger.record(&names::data(id)).await?,
             false => None,
         };
         let user_data = user_data.map(|data| String::from_utf8_lossy(&data.value).split_whitespace().collect());
-        let image = self.image_for_host(&server.image, host);
+        let image = match server.image.is_volume() {
+            true => no_image(),
+            false => self.image_for_host(&server.image, host),
+        };
         let is_unrescuing = server.operation_kind() == Some(&OperationKind::Unrescue);
         let rescue = server.rescue.as_ref().filter(|_| !is_unrescuing);
         Ok(Some(Machine {
             rescue: rescue.map(|image| self.image_for_host(image, host)),
             operation: self.operation(&server, host),
+            volumes,
             ..machine(server, assignment.version, image, user_data)
         }))
     }
@@ -104,7 +113,8 @@ impl Compute {
                     upload: self.snapshot_upload(image, host),
                 },
                 OperationKind::Rebuild { .. } => Kind::Rebuild,
-                OperationKind::Evacuate => Kind::Evacuate,
+                OperationKind::Leave(_) => return None,
+                OperationKind::Evacuate | OperationKind::Arrive { .. } => Kind::Evacuate,
                 OperationKind::Resize => Kind::Resize,
                 OperationKind::ConfirmResize => Kind::ConfirmResize,
                 OperationKind::RevertResize => Kind::RevertResize,
@@ -145,6 +155,7 @@ fn machine(server: Server, revision: u64, image: Image, user_data: Option<String
         _ => &server.flavor,
     };
     let (placement, zone) = (server.placement.as_ref(), server.host_zone().to_owned());
+    let wish = server.pending_move().map_or(server.wish, |_| Wish::Stop);
     let keys = server
         .key
         .map(|key| compute_protocol::keys::pack(&key.name, &key.public));
@@ -152,7 +163,7 @@ fn machine(server: Server, revision: u64, image: Image, user_data: Option<String
         id: server.id,
         revision,
         generation: placement.map_or(0, |placement| placement.generation),
-        wanted: match server.wish {
+        wanted: match wish {
             Wish::Run => Wanted::Running,
             Wish::Stop => Wanted::Stopped,
             Wish::Pause => Wanted::Paused,
@@ -184,6 +195,7 @@ fn machine(server: Server, revision: u64, image: Image, user_data: Option<String
         user_data,
         metadata: server.metadata,
         ports: Vec::new(),
+        volumes: Vec::new(),
     }
 }
 
@@ -214,20 +226,25 @@ fn leaving(id: Uuid, assignment: &Stored<Assignment>, wanted: Wanted) -> Machine
         admin_password: None,
         rescue: None,
         operation: None,
-        image: Image {
-            id: Uuid::nil(),
-            size: 0,
-            digest: String::new(),
-            disk_format: DiskFormat::Other,
-            url: String::new(),
-            ticket: String::new(),
-            kernel: None,
-            ramdisk: None,
-            command_line: None,
-        },
+        image: no_image(),
         keys: Vec::new(),
         user_data: None,
         metadata: BTreeMap::new(),
         ports: Vec::new(),
+        volumes: Vec::new(),
+    }
+}
+
+fn no_image() -> Image {
+    Image {
+        id: Uuid::nil(),
+        size: 0,
+        digest: String::new(),
+        disk_format: DiskFormat::Other,
+        url: String::new(),
+        ticket: String::new(),
+        kernel: None,
+        ramdisk: None,
+        command_line: None,
     }
 }

@@ -10,6 +10,7 @@ use crate::rows::{Assignment, Server, Stored, names};
 use crate::servers::ATTEMPTS_MAX;
 use crate::servers::{Destination, Relocation};
 use crate::service::Compute;
+use crate::volumes::host::failed_request;
 
 impl Compute {
     /// What the rows say to a report. The agent repeats a report that was not answered.
@@ -44,6 +45,11 @@ impl Compute {
             };
             let (destination, after) = match outcome {
                 Outcome::Refused(_) if !server.row.is_on(host) => {
+                    // The old VM is off, and its host has none of its data.
+                    if report.event == Event::Evacuated && server.row.has_only_volumes() {
+                        self.drop_copy(host, report.machine).await?;
+                        return self.accepted(host, report.machine).await;
+                    }
                     return self.left(host, report).await;
                 }
                 Outcome::Refused(why) => return Ok(refused(why)),
@@ -86,6 +92,7 @@ impl Compute {
         destination: Option<Destination>,
     ) -> Result<bool, LedgerError> {
         let id = server.row.id;
+        self.release_closed(&server.row, after.as_deref()).await;
         let mut entry = Entry::default();
         let Some(mut after) = after else {
             entry.remove_server(server, self.ledger.now_ms());
@@ -103,6 +110,13 @@ impl Compute {
                 entry.move_server(server, &after, destination.most);
             }
             None => entry.change_server(server, &after),
+        }
+        if let Some((request, reason)) = failed_request(&server.row, &report.event) {
+            self.edit_actions(&mut entry, id, |actions| {
+                actions.fail_request(request, after.updated_ms, reason)
+            })
+            .await?;
+            return self.committed(entry).await;
         }
         let has_failed = matches!(report.event, Event::OperationFailed { .. });
         let ended = (has_failed || after.task.is_none()).then(|| after.fault.is_some());

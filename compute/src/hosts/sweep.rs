@@ -37,6 +37,7 @@ impl Compute {
             tokio::join!(
                 sweeping,
                 self.watch_snapshots(),
+                self.watch_volumes(),
                 self.maintain_history(),
                 self.network.follow()
             );

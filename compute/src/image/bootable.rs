@@ -52,7 +52,7 @@ impl Compute {
         Ok(image)
     }
 
-    pub(super) async fn visible_image(&self, caller: &TokenContext, id: Uuid) -> Result<Option<ImageFacts>, Refusal> {
+    pub(crate) async fn visible_image(&self, caller: &TokenContext, id: Uuid) -> Result<Option<ImageFacts>, Refusal> {
         let facts = self.images.show(id, caller).await;
         facts.map_err(|error| Refusal::Unreachable(error.into()))
     }

@@ -2,6 +2,7 @@
 
 mod bootable;
 mod snapshot;
+mod volume_backed;
 
 use std::collections::BTreeMap;
 
@@ -11,6 +12,7 @@ use openstack::Refusal;
 use uuid::Uuid;
 
 pub use self::snapshot::SnapshotImage;
+pub(crate) use self::volume_backed::{MAPPINGS_PROPERTY, bootable_volume, source_image};
 
 /// The image service. Whoever starts the processes connects it.
 #[async_trait]
@@ -30,6 +32,12 @@ pub trait ImageCatalog: Send + Sync + 'static {
     /// # Errors
     /// When a property is invalid, or the project may have no more images.
     async fn create_snapshot(&self, image: &SnapshotImage) -> Result<(), Refusal>;
+
+    /// Makes such an image active with zero bytes of data.
+    ///
+    /// # Errors
+    /// When it was deleted, or the image service does not respond.
+    async fn activate_empty(&self, image: Uuid) -> Result<(), Refusal>;
 
     /// Deletes the image of a snapshot that has ended, unless it has its data.
     ///

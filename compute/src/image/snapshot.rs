@@ -20,7 +20,7 @@ use uuid::Uuid;
 use super::bootable::reader_of;
 use crate::entry::Entry;
 use crate::hardware;
-use crate::rows::{OperationKind, Server, Stored, stored_rows};
+use crate::rows::{OperationKind, Server, Stored, Verb, stored_rows};
 use crate::servers::Origin;
 use crate::service::Compute;
 
@@ -95,6 +95,18 @@ impl Compute {
             submitted: false,
         };
         self.put_pending(&pending).await?;
+        if server.image.is_volume() {
+            let taken = self.snapshot_volumes(server, id, image, &origin.user).await;
+            self.settle(&pending, RecordCondition::Any).await?;
+            taken?;
+            let origin = Origin {
+                overrides_lock: true,
+                ..origin.clone()
+            };
+            self.update_server(server.id, &origin, Some(Verb::CreateImage), |server| Ok(server.clone()))
+                .await?;
+            return Ok(id);
+        }
         let begun = match self.images.create_snapshot(&image).await {
             Ok(()) => self.begin_snapshot(server.id, id, origin).await.map(|_| id),
             // Nova's status for an exceeded quota.
@@ -168,7 +180,7 @@ fn inherited(server: &Server, mut properties: BTreeMap<String, String>) -> BTree
     let own = [
         ("image_type", Some("snapshot".to_owned())),
         ("instance_uuid", Some(server.id.to_string())),
-        ("base_image_ref", Some(image.id.to_string())),
+        ("base_image_ref", image.shown_id().map(String::from)),
         ("kernel_id", image.kernel_id().map(String::from)),
         ("ramdisk_id", image.ramdisk_id().map(String::from)),
         ("os_command_line", image.command_line.clone()),

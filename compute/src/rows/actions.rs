@@ -64,6 +64,9 @@ pub(crate) enum Verb {
     Rescue,
     Unrescue,
     Evacuate,
+    Migrate,
+    AttachVolume,
+    DetachVolume,
 }
 
 /// A part of an action, and how long it took.
@@ -102,6 +105,9 @@ impl Verb {
             Self::Rescue => "rescue",
             Self::Unrescue => "unrescue",
             Self::Evacuate => "evacuate",
+            Self::Migrate => "migrate",
+            Self::AttachVolume => "attach_volume",
+            Self::DetachVolume => "detach_volume",
         }
     }
 }
@@ -162,6 +168,14 @@ impl Actions {
             if action.events.len() < EVENTS_MAX && !action.events.contains(&event) {
                 action.events.push(event);
             }
+        }
+    }
+
+    /// Notes that a request failed on the host after its action had ended.
+    pub(crate) fn fail_request(&mut self, request: &str, now_ms: u64, reason: &str) {
+        if let Some(action) = self.list.iter_mut().rfind(|action| action.request == request) {
+            (action.failed, action.updated_ms) = (true, now_ms);
+            action.reason = Some(one_line(reason, REASON_BYTES_MAX));
         }
     }
 

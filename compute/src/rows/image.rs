@@ -9,6 +9,7 @@ use crate::flavor::Flavor;
 /// What the machine's disk began as, as the image service told when the machine was made.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Image {
+    /// Nil for a server that boots from a volume, whose image metadata gives the hardware and the minimum of memory.
     pub(crate) id: Uuid,
     pub(crate) bytes: u64,
     /// What it counts for on the machine's host, in GiB. It counted for nothing when the first machines were made, and
@@ -44,14 +45,23 @@ pub(crate) struct BootFile {
 }
 
 impl Image {
+    pub(crate) fn is_volume(&self) -> bool {
+        self.id.is_nil()
+    }
+
+    pub(crate) fn shown_id(&self) -> Option<Uuid> {
+        (!self.is_volume()).then_some(self.id)
+    }
+
     /// Whether release 0.2 cannot boot it.
     pub(crate) fn needs_new_agent(&self) -> bool {
         self.kernel.is_some() || !matches!(self.disk_format, DiskFormat::Raw | DiskFormat::Qcow2)
     }
 
-    /// The size of the root disk. With a flavor whose disk is 0, it is the image's.
+    /// The size of the root disk on the host. With a flavor whose disk is 0, it is the image's.
     pub(crate) fn root_gib(&self, flavor: &Flavor) -> u64 {
         match flavor.disk_gib {
+            _ if self.is_volume() => 0,
             0 => self.virtual_gib,
             gib => gib,
         }

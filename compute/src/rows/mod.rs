@@ -29,12 +29,14 @@
 //!
 //! NEWEST is made of the time of creation and the place in the request, turned round so that the newest sorts first.
 //! `history` and `servers::list` describe the records of deleted servers, usage and sort indexes.
+//! `volumes` describes those of unfinished changes to attachments.
 //! The crate `ledger` encodes the values. The crate `network` has further records in this bucket.
 
 mod actions;
 mod host;
 mod image;
 mod keypair;
+mod mapping;
 pub(crate) mod names;
 mod operation;
 mod scheduling;
@@ -47,7 +49,8 @@ pub(crate) use actions::{Action, Actions, Event, Verb};
 pub(crate) use host::{Assignment, Host};
 pub(crate) use image::{BootFile, Image};
 pub(crate) use keypair::{KeyKind, Keypair};
-pub(crate) use operation::{MIGRATIONS_MAX, Migration, MigrationStatus, Operation, OperationKind, Resize};
+pub(crate) use mapping::{Mapping, MappingState};
+pub(crate) use operation::{MIGRATIONS_MAX, Migration, MigrationStatus, Move, Operation, OperationKind, Resize};
 pub(crate) use scheduling::{Aggregate, DEFAULT_ZONE, GroupPolicy, Scheduling, ServerGroup};
 pub(crate) use server::{Fault, Key, Lock, Placement, Server, Wish};
 

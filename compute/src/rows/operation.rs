@@ -28,11 +28,26 @@ pub(crate) enum OperationKind {
         old_image: Box<Image>,
     },
     Evacuate,
+    /// The first half of a migration: the old host stops the VM.
+    Leave(Move),
+    /// The second half: the new host takes it over.
+    Arrive {
+        revert: bool,
+    },
     Resize,
     ConfirmResize,
     RevertResize,
     Rescue,
     Unrescue,
+}
+
+/// Where a migration should go.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Move {
+    /// None lets the scheduler choose.
+    pub(crate) host: Option<String>,
+    /// It undoes the previous migration.
+    pub(crate) revert: bool,
 }
 
 /// Both flavors stay reserved from the request until the host has confirmed or reverted it.
@@ -42,7 +57,7 @@ pub(crate) struct Resize {
     pub(crate) new: Flavor,
 }
 
-/// A resize or an evacuation, for the migrations list.
+/// A resize, a cold migration or an evacuation, for the migrations list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Migration {
     pub(crate) id: Uuid,
@@ -50,6 +65,8 @@ pub(crate) struct Migration {
     /// How many migrations the server had before.
     pub(crate) number: u32,
     pub(crate) status: MigrationStatus,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_cold_migration: bool,
     pub(crate) source: String,
     /// The same as `source` for a resize.
     pub(crate) destination: String,

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::names::Part;
-use super::{Image, Migration, Operation, OperationKind, Resize, Scheduling};
+use super::{Image, Mapping, Migration, Operation, OperationKind, Resize, Scheduling};
 use crate::flavor::Flavor;
 use crate::schedule::Amount;
 use crate::state::{PowerState, TaskState, VmState};
@@ -47,6 +47,11 @@ pub(crate) struct Server {
 
     pub(crate) flavor: Flavor,
     pub(crate) image: Image,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) volumes: Vec<Mapping>,
+    /// Why its guest waits for a volume, as its host reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) waiting: Option<Fault>,
     #[serde(default)]
     pub(crate) key: Option<Key>,
     #[serde(default)]
@@ -160,6 +165,7 @@ impl Server {
         self.image.needs_new_agent()
             || self.flavor.needs_new_agent()
             || !self.flavor.extra_specs.is_empty()
+            || !self.volumes.is_empty()
             || self.operation.is_some()
             || self.rescue.is_some()
             || self.migration.is_some()

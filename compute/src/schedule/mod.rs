@@ -12,7 +12,7 @@ mod strategy;
 use std::collections::{BTreeMap, BTreeSet};
 
 use clock::Dice;
-use compute_protocol::{ACTIONS_FEATURE, Hardware};
+use compute_protocol::{ACTIONS_FEATURE, Hardware, VOLUMES_FEATURE};
 
 pub(crate) use amount::Amount;
 pub(crate) use filters::NoHost;
@@ -31,6 +31,7 @@ pub(crate) struct Requirements {
     pub(crate) network: BTreeSet<String>,
     /// An agent of release 0.2 would ignore a part of it.
     pub(crate) new_agent: bool,
+    pub(crate) volumes: bool,
 }
 
 impl Requirements {
@@ -39,6 +40,7 @@ impl Requirements {
             hardware: image.hardware,
             network,
             new_agent: has_password || flavor.needs_new_agent() || image.needs_new_agent(),
+            volumes: false,
         }
     }
 
@@ -47,7 +49,8 @@ impl Requirements {
             .network
             .iter()
             .map(String::as_str)
-            .chain(self.new_agent.then_some(ACTIONS_FEATURE));
+            .chain(self.new_agent.then_some(ACTIONS_FEATURE))
+            .chain(self.volumes.then_some(VOLUMES_FEATURE));
         let lacking = needs.filter(|need| !features.iter().any(|feature| feature == need));
         self.hardware
             .missing(features)

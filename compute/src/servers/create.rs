@@ -24,6 +24,7 @@ use crate::rows::{Actions, Event, Image, Key, Keypair, Placement, Scheduling, Se
 use crate::schedule::{Amount, HostView, NoHost, Request, Requirements};
 use crate::service::Compute;
 use crate::state::{PowerState, TaskState, VmState};
+use crate::volumes::{BlockDevice, Reserved};
 
 /// What a user wants, checked as far as it can be without asking anybody.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +43,7 @@ pub(crate) struct Order {
     pub(crate) zone: Option<String>,
     pub(crate) scheduling: Scheduling,
     pub(crate) nics: Vec<Nic>,
+    pub(crate) volumes: Vec<BlockDevice>,
     /// Names or ids of security groups.
     pub(crate) groups: Vec<String>,
     /// The caller may connect to external networks.
@@ -56,6 +58,8 @@ struct Batch<'a> {
     quota: &'a Quota,
     image: &'a Image,
     key: Option<Key>,
+    /// The volumes of each server, if the order has any.
+    reserved: Vec<Reserved>,
     reservation: String,
     origin: &'a Origin,
     count: usize,
@@ -79,14 +83,28 @@ impl Compute {
             reservation: format!("r-{:08x}", self.ledger.dice.u64() & 0xFFFF_FFFF),
             origin,
             count: order.count.1,
+            reserved: Vec::new(),
             now_ms: self.ledger.now_ms(),
         };
+        if !order.volumes.is_empty() {
+            // A dry run finds most refusals before any volume is created.
+            self.plan(&mut batch).await?;
+            batch.reserved = self.reserve_for_order(order, batch.count, origin).await?;
+            batch.count = batch.reserved.len();
+        }
+        let created = self.commit_batch(&mut batch).await;
+        let unused = batch.reserved.get(created.as_ref().map_or(0, Vec::len)..);
+        self.cancel_reservations(unused.unwrap_or_default()).await;
+        created
+    }
+
+    async fn commit_batch(&self, batch: &mut Batch<'_>) -> Result<Vec<Server>, Refusal> {
         for _ in 0..ATTEMPTS_MAX {
-            let (servers, entry) = self.plan(&mut batch).await?;
+            let (servers, entry) = self.plan(batch).await?;
             match self.commit(entry).await {
                 Ok(()) => return Ok(servers),
                 Err(Uncommitted::Obstacle(Obstacle::Quota(resource))) => {
-                    batch.count = self.within_quota(&batch, resource).await?;
+                    batch.count = self.within_quota(batch, resource).await?;
                 }
                 Err(Uncommitted::Obstacle(Obstacle::Room(_) | Obstacle::Overtaken)) => {}
                 Err(Uncommitted::TooLarge) => {
@@ -156,6 +174,7 @@ impl Compute {
             zone: order.zone.as_deref(),
             ..Request::new(&batch.origin.project, &order.flavor, Amount::of(&order.flavor, image))
         };
+        request.required.volumes = !order.volumes.is_empty();
         let (mut hosts, basis) = self
             .prepare_placement(&mut request, &order.scheduling, None, draft)
             .await?;
@@ -168,7 +187,12 @@ impl Compute {
         basis.guard(&mut entry);
         let mut servers = Vec::with_capacity(places.len());
         for (index, place) in places.into_iter().enumerate() {
-            let mut server = batch.server(self.ledger.new_id(), index, &place);
+            let reserved = batch.reserved.get(index);
+            let id = reserved.map_or_else(|| self.ledger.new_id(), |reserved| reserved.server);
+            let mut server = batch.server(id, index, &place);
+            if let Some(reserved) = reserved {
+                reserved.add_to(&mut server, &mut entry);
+            }
             let host = server.placement.as_ref().map(|placement| placement.host.as_str());
             if let Some(host) = host {
                 draft
@@ -265,6 +289,8 @@ impl Batch<'_> {
             rescue: None,
             migration: None,
             copies: Vec::new(),
+            volumes: Vec::new(),
+            waiting: None,
             lock: None,
             access_ipv4: order.access_ipv4,
             access_ipv6: order.access_ipv6,

@@ -11,6 +11,7 @@ use crate::hosts::HostError;
 use crate::operations::{Request, begin, check};
 use crate::rows::{Host, Migration, MigrationStatus, OperationKind, Server, Stored, Verb, names};
 use crate::service::Compute;
+use crate::volumes::retried_later;
 use crate::wishes::require_host;
 
 /// Servers whose copies are listed.
@@ -45,6 +46,9 @@ impl Compute {
                 .committed(self.evacuation(&server, evacuation, origin).await?)
                 .await?
             {
+                if !server.row.volumes.is_empty() {
+                    retried_later(self.sync_volumes(id).await);
+                }
                 return Ok(());
             }
         }
@@ -104,7 +108,7 @@ impl Compute {
         Ok(entry)
     }
 
-    async fn check_destination(&self, server: &Server, host: &str) -> Result<(), Refusal> {
+    pub(crate) async fn check_destination(&self, server: &Server, host: &str) -> Result<(), Refusal> {
         if !crate::is_host_name(host) || self.ledger.record(&names::host(host)).await?.is_none() {
             return Err(Refusal::NotFound(format!("Compute host {host} could not be found.")));
         }
@@ -124,7 +128,7 @@ impl Compute {
     }
 
     /// Whether a host is forced down. If so, the entry only commits while it still is.
-    pub(super) async fn stays_forced_down(&self, entry: &mut Entry, name: &str) -> Result<bool, LedgerError> {
+    pub(crate) async fn stays_forced_down(&self, entry: &mut Entry, name: &str) -> Result<bool, LedgerError> {
         let host = self.ledger.get::<Host>(&names::host(name)).await?;
         let Some(host) = host.filter(|host| host.row.forced_down) else {
             return Ok(false);

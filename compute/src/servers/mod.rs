@@ -7,6 +7,7 @@ mod evacuate;
 pub(crate) mod groups;
 mod interfaces;
 mod list;
+mod migrate;
 mod operate;
 mod placement;
 mod update;

@@ -12,7 +12,7 @@ use crate::entry::Entry;
 use crate::flavor::Flavor;
 use crate::hosts::Inventory;
 use crate::quota::Quota;
-use crate::rows::{Scheduling, Server, ServerGroup, Stored, names};
+use crate::rows::{Move, Scheduling, Server, ServerGroup, Stored, names};
 use crate::schedule::{self, Amount, GroupRule, HostView, NoHost, Request, Requirements};
 use crate::service::Compute;
 
@@ -23,6 +23,7 @@ pub(crate) enum Relocation<'a> {
     Retry,
     /// Its host is forced down. An administrator may name the new one.
     Evacuate(Option<&'a str>),
+    Migrate(&'a Move),
 }
 
 /// The records on which a placement depends. Counters with limits guard the capacity.
@@ -139,12 +140,15 @@ impl Compute {
             .ports_of(server.id)
             .into_iter()
             .flat_map(|port| state.port_needs(port));
-        Ok(Requirements::of(
-            &server.flavor,
-            &server.image,
-            server.admin_password.is_some(),
-            needs.collect(),
-        ))
+        Ok(Requirements {
+            volumes: !server.volumes.is_empty(),
+            ..Requirements::of(
+                &server.flavor,
+                &server.image,
+                server.admin_password.is_some(),
+                needs.collect(),
+            )
+        })
     }
 
     pub(crate) async fn relocate(
@@ -164,8 +168,13 @@ impl Compute {
         let (mut hosts, basis) = self
             .prepare_placement(&mut request, &server.scheduling, Some(server.id), &network)
             .await?;
-        if let Relocation::Evacuate(host) = why {
-            (request.host, request.even_if_disabled, request.required.new_agent) = (host, false, true);
+        let elsewhere = match why {
+            Relocation::Retry => None,
+            Relocation::Evacuate(host) => Some((host, false)),
+            Relocation::Migrate(to) => Some((to.host.as_deref(), to.revert)),
+        };
+        if let Some((host, even_if_disabled)) = elsewhere {
+            (request.host, request.even_if_disabled, request.required.new_agent) = (host, even_if_disabled, true);
             request.former_hosts.extend(own);
         }
         for host in &mut hosts {

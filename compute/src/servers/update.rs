@@ -37,7 +37,7 @@ impl Compute {
     }
 
     /// The same for a change that adds other records to the entry.
-    pub(super) async fn update_server_with(
+    pub(crate) async fn update_server_with(
         &self,
         id: Uuid,
         origin: &Origin,

@@ -32,8 +32,12 @@ impl Compute {
 
     /// 409 unless both the cluster and the agent of the server's host are upgraded.
     pub(crate) async fn require_agent(&self, server: &Server) -> Result<(), Refusal> {
+        self.require_feature(server, ACTIONS_FEATURE).await
+    }
+
+    pub(crate) async fn require_feature(&self, server: &Server, feature: &str) -> Result<(), Refusal> {
         self.require_upgraded().await?;
-        match self.supports_actions(require_host(server)?).await? {
+        match self.supports(require_host(server)?, feature).await? {
             true => Ok(()),
             false => Err(Refusal::Conflict(format!(
                 "The host of instance {} runs an agent that is too old for this action. Ask an operator to upgrade it.",
@@ -42,8 +46,8 @@ impl Compute {
         }
     }
 
-    pub(crate) async fn supports_actions(&self, host: &str) -> Result<bool, LedgerError> {
+    pub(crate) async fn supports(&self, host: &str, feature: &str) -> Result<bool, LedgerError> {
         let host = self.ledger.get::<Host>(&names::host(host)).await?;
-        Ok(host.is_some_and(|host| host.row.features.iter().any(|feature| feature == ACTIONS_FEATURE)))
+        Ok(host.is_some_and(|host| host.row.features.iter().any(|has| has == feature)))
     }
 }

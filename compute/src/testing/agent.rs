@@ -6,7 +6,7 @@ use axum::Router;
 use axum::body::{Body, to_bytes};
 use compute_protocol::{
     ANSWER_PATH, Answer, Event, Machine, POLL_PATH, Poll, Power, REPORT_PATH, Reply, Report, Room, State, Step,
-    StepKind, StopCause, Verdict, VirtType, Wanted,
+    StepKind, StopCause, Verdict, VirtType, VolumeState, Wanted,
 };
 use http::{Request, StatusCode};
 use openstack::Known;
@@ -55,6 +55,7 @@ impl World {
             features: vec![
                 compute_protocol::plan::FEATURE.into(),
                 compute_protocol::ACTIONS_FEATURE.into(),
+                compute_protocol::VOLUMES_FEATURE.into(),
             ],
             statistics: None,
             unknown: Vec::new(),
@@ -163,6 +164,18 @@ impl Agent {
                 )
                 .await
                 .accepted;
+        }
+        for volume in machine
+            .volumes
+            .iter()
+            .filter(|_| machine.keeps_disk && machine.wanted != Wanted::Deleted)
+        {
+            let attachment = volume.attachment;
+            match volume.state {
+                VolumeState::Attaching => self.report(machine, Event::VolumeAttached { attachment }).await,
+                VolumeState::Detaching => self.report(machine, Event::VolumeDetached { attachment }).await,
+                VolumeState::Attached => continue,
+            };
         }
         match machine.wanted {
             Wanted::Paused => self.report(machine, Event::Paused).await.accepted,

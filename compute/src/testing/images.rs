@@ -50,6 +50,21 @@ impl ImageCatalog for MemoryImages {
         Ok(())
     }
 
+    async fn activate_empty(&self, id: Uuid) -> Result<(), Refusal> {
+        let (properties, mut active) = (
+            self.queued.lock().pop().expect("it was created").properties,
+            self.active.lock(),
+        );
+        let facts = ImageFacts {
+            id,
+            bytes: 0,
+            properties,
+            ..active[&IMAGE].clone()
+        };
+        active.insert(id, facts);
+        Ok(())
+    }
+
     async fn settle_snapshot(&self, id: Uuid) -> Result<(), Refusal> {
         self.queued
             .lock()

@@ -21,7 +21,7 @@ use tower::ServiceExt;
 pub(crate) use agent::Agent;
 pub(crate) use consistency::audit;
 pub(crate) use images::{IMAGE, LARGE_IMAGE, MemoryImages, UEFI_IMAGE};
-pub(crate) use rows::{running, server};
+pub(crate) use rows::{mapping, running, server};
 
 use crate::{Compute, ComputeOptions};
 
@@ -54,7 +54,7 @@ impl Reply {
 }
 
 /// Somebody with a role in a project. The tokens of tests are `PROJECT-ROLE`.
-fn member(project: &str, role: &str) -> TokenContext {
+pub(crate) fn member(project: &str, role: &str) -> TokenContext {
     let domain = DomainRef {
         id: "default".into(),
         name: "Default".into(),
@@ -104,8 +104,22 @@ impl World {
             IdentityOptions::default(),
         );
         let (identity, images) = (Arc::new(identity), Arc::new(images::images()));
+        let glance = glance::Images::new(
+            store.clone(),
+            identity.clone(),
+            clock.clone(),
+            dice.clone(),
+            Default::default(),
+        );
+        let volumes = volume::Volumes::new(
+            store.clone(),
+            Arc::new(glance),
+            identity.clone(),
+            clock.clone(),
+            dice.clone(),
+        );
         let compute = Compute::new(store, images.clone(), identity.clone(), clock, dice.clone(), options);
-        let compute = Arc::new(compute);
+        let compute = Arc::new(compute.with_volumes(Arc::new(volumes)));
         let kit = openstack::Kit {
             tokens,
             dice,

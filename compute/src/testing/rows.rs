@@ -4,7 +4,7 @@ use compute_protocol::{DiskFormat, Hardware, Reboots};
 use uuid::Uuid;
 
 use crate::flavor::FLAVORS;
-use crate::rows::{Image, Placement, Server, Wish};
+use crate::rows::{Image, Mapping, MappingState, Placement, Server, Wish};
 use crate::state::{PowerState, TaskState, VmState};
 
 /// A new machine of project `p` on host `h`.
@@ -66,6 +66,8 @@ pub(crate) fn server(name: &str) -> Server {
         rescue: None,
         migration: None,
         copies: Vec::new(),
+        volumes: Vec::new(),
+        waiting: None,
     }
 }
 
@@ -78,4 +80,19 @@ pub(crate) fn running(name: &str) -> Server {
         (placement.started, placement.has_run) = (true, true);
     }
     server
+}
+
+pub(crate) fn mapping(volume: Uuid) -> Mapping {
+    Mapping {
+        volume,
+        attachment: volume,
+        device: "/dev/vdc".into(),
+        boot: false,
+        delete_on_termination: false,
+        size_bytes: 1 << 30,
+        read_only: false,
+        state: MappingState::Attached,
+        request: "req-1".into(),
+        host: None,
+    }
 }

@@ -213,7 +213,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("datapath", &["compute-protocol"]),
     ("nbd", &[]),
     ("volume-disk", &["clock", "store"]),
-    ("volume", &["clock", "store", "identity", "openstack", "http-server", "nbd", "volume-disk"]),
+    ("volume", &["clock", "store", "identity", "openstack", "http-server", "glance", "ledger", "nbd", "volume-disk"]),
     (
         "compute",
         &[
@@ -225,6 +225,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "broker",
             "ledger",
             "network",
+            "volume",
+            "glance",
             "audit",
             "http-server",
         ],

@@ -51,7 +51,7 @@ pub(super) async fn evacuate(call: &Call, server: &Server, value: &Value) -> Res
 /// A server that cannot be rebuilt is better off with its old disk, in case the host returns.
 async fn require_images(call: &Call, server: &Server) -> Result<(), Refusal> {
     let image = &server.image;
-    for id in [Some(image.id), image.kernel_id(), image.ramdisk_id()]
+    for id in [image.shown_id(), image.kernel_id(), image.ramdisk_id()]
         .into_iter()
         .flatten()
     {

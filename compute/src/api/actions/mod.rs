@@ -2,6 +2,7 @@
 
 mod console;
 mod evacuate;
+mod migrate;
 mod rebuild;
 mod rescue;
 mod resize;
@@ -39,7 +40,7 @@ pub(super) async fn dispatch(call: Arc<Call>) -> Result<Answer, Refusal> {
         "rebuild" => rebuild::rebuild(call, server, value).await,
         "resize" => resize::resize(call, server, value).await,
         "confirmResize" => conclude(call, server, Request::ConfirmResize, StatusCode::NO_CONTENT).await,
-        "revertResize" => conclude(call, server, Request::RevertResize, StatusCode::ACCEPTED).await,
+        "revertResize" => migrate::revert(call, server).await,
         "rescue" => rescue::rescue(call, server, value).await,
         "unrescue" => conclude(call, server, Request::Unrescue, StatusCode::ACCEPTED).await,
         "evacuate" => evacuate::evacuate(call, server, value).await,
@@ -50,7 +51,8 @@ pub(super) async fn dispatch(call: Arc<Call>) -> Result<Answer, Refusal> {
         "removeSecurityGroup" => networks::set_group(call, server, value, false).await,
         "os-getConsoleOutput" => console::output(call, server, value).await,
         "os-getVNCConsole" => super::remote_consoles::legacy(call, server, value).await,
-        "migrate" | "os-migrateLive" | "shelve" | "shelveOffload" | "unshelve" | "createBackup" | "changePassword" => {
+        "migrate" => migrate::migrate(call, server, value).await,
+        "os-migrateLive" | "shelve" | "shelveOffload" | "unshelve" | "createBackup" | "changePassword" => {
             Err(Refusal::BadRequest(format!("The action {name} is not supported.")))
         }
         _ => Err(Refusal::BadRequest(format!(
@@ -61,7 +63,7 @@ pub(super) async fn dispatch(call: Arc<Call>) -> Result<Answer, Refusal> {
 }
 
 /// An action's fields. `known` lists each with the first and last microversion that has it.
-fn fields(call: &Call, action: &str, value: &Value, known: &[(&str, u16, u16)]) -> Result<Fields, Refusal> {
+pub(super) fn fields(call: &Call, action: &str, value: &Value, known: &[(&str, u16, u16)]) -> Result<Fields, Refusal> {
     let fields = match value {
         Value::Null => Fields::new(),
         Value::Object(fields) => fields.clone(),

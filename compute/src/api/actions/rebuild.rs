@@ -7,10 +7,11 @@ use crate::api::attributes::{self, Attributes};
 use crate::api::check::{Fields, name, truth};
 use crate::api::differences::Kind;
 use crate::api::servers::{document, origin};
+use crate::api::version::Version;
 use crate::api::{Call, order, version_of};
 use crate::entry::Entry;
 use crate::operations::Request;
-use crate::rows::{Server, Verb};
+use crate::rows::{Image, Server, Verb};
 
 const FIELDS: &[(&str, u16, u16)] = &[
     ("imageRef", 1, 96),
@@ -28,6 +29,8 @@ const FIELDS: &[(&str, u16, u16)] = &[
     ("trusted_image_certificates", 63, 96),
     ("hostname", 90, 96),
 ];
+/// From here on a rebuild asks to overwrite a root volume, which needs Block Storage API 3.68.
+const REIMAGES: Version = Version(93);
 
 /// A field that is left out keeps its value; null removes the key or the user data.
 pub(super) async fn rebuild(call: &Call, server: &Server, value: &Value) -> Result<Answer, Refusal> {
@@ -43,7 +46,10 @@ pub(super) async fn rebuild(call: &Call, server: &Server, value: &Value) -> Resu
     let key = given("key_name").map(|key| name("key_name", key)).transpose()?;
     let key = compute.key(key.as_deref(), &origin).await?;
     compute.check_operation(server, Verb::Rebuild, &origin).await?;
-    let image = compute.image_for(call, &server.project, image, &server.flavor).await?;
+    let image = match server.image.is_volume() {
+        true => same_volume(call, server, image).await?,
+        false => compute.image_for(call, &server.project, image, &server.flavor).await?,
+    };
     compute.check_hardware(server, &image).await?;
     let edit = |server: &mut Server, entry: &mut Entry| {
         attributes.apply(server);
@@ -63,6 +69,17 @@ pub(super) async fn rebuild(call: &Call, server: &Server, value: &Value) -> Resu
     let shown = super::with_password(document(call, &server, Kind::RebuiltServer).await?, password);
     let location = format!("{}/v2.1/servers/{}", call.base, server.id);
     Ok(Answer::accepted(json!({ "server": shown })).with("location", location))
+}
+
+async fn same_volume(call: &Call, server: &Server, image: uuid::Uuid) -> Result<Image, Refusal> {
+    if version_of(call) >= REIMAGES || call.service.root_image(server).await? != Some(image) {
+        return Err(Refusal::BadRequest(
+            "Reimaging a root volume is not supported. Create a new server, or keep the volume's data by rebuilding \
+             with its own image and a microversion below 2.93."
+                .into(),
+        ));
+    }
+    Ok(server.image.clone())
 }
 
 fn refuse_unsupported(fields: &Fields) -> Result<(), Refusal> {

@@ -64,7 +64,8 @@ const PARAMETERS: &str = "CURRENT UNKNOWN UP asc availability_zone base config_d
     T disabled_reason down enabled forced_down nova-compute services state updated_at \
     access_ip_v4 access_ip_v6 dest_compute dest_host dest_node display_description evacuation hidden kernel_id locked_by \
     max_server_per_host members metadata migration_type migrations migrations_links new_instance_type_id none \
-    old_instance_type_id policies policy ramdisk_id resize rules server_groups source_compute source_node user_data";
+    old_instance_type_id policies policy ramdisk_id resize rules server_groups source_compute source_node user_data \
+    migration volume volumeAttachment volumeAttachments volume_id";
 /// Other headers, and texts beside them.
 const HEADERS: &str = "authorization cache-control close connection content-length content-type expect no-store \
     upgrade x-auth-token x-compute-request-id x-openstack-request-id";
@@ -100,6 +101,7 @@ async fn sec_1_every_endpoint_is_guarded() {
         .unwrap();
     transaction.draft.attach(&nics, secret.id, "vm", "h1").unwrap();
     let port = transaction.draft.ports_of(secret.id)[0].base.id;
+    secret.volumes.push(crate::testing::mapping(port));
     let mut entry = Entry {
         network: Some(transaction),
         ..Entry::default()
@@ -147,6 +149,7 @@ async fn sec_1_every_endpoint_is_guarded() {
                     ("{port_id}", &port.to_string()),
                     ("{project_id}", PROJECT),
                     ("{tag}", "t"),
+                    ("{volume_id}", &port.to_string()),
                     ("{network_id}", "n"),
                     ("{request_id}", "req-1"),
                 ],

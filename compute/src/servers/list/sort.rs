@@ -18,7 +18,7 @@ const KEYS: &[(&str, Value)] = &[
     NAME,
     ("host", host),
     ("hostname", |server| text(Some(&server.hostname))),
-    ("image_ref", |server| text(Some(server.image.id))),
+    ("image_ref", |server| text(server.image.shown_id())),
     ("instance_type_id", |server| {
         text(Some(format!("{:>36}", server.flavor.id)))
     }),

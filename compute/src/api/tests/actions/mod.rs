@@ -5,6 +5,8 @@ mod random;
 mod rebuild;
 mod resize;
 mod states;
+mod volume_moves;
+mod volumes;
 
 use std::time::Duration;
 

@@ -1,0 +1,58 @@
+//! A server's volumes: Nova's block device mappings.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{Server, Wish};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Mapping {
+    pub(crate) volume: Uuid,
+    pub(crate) attachment: Uuid,
+    /// The name in the API. The guest chooses its own.
+    pub(crate) device: String,
+    pub(crate) boot: bool,
+    pub(crate) delete_on_termination: bool,
+    pub(crate) size_bytes: u64,
+    pub(crate) read_only: bool,
+    pub(crate) state: MappingState,
+    /// The request that last attached or detached it, for the action log.
+    pub(crate) request: String,
+    /// The host that the volume service lets open it.
+    pub(crate) host: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum MappingState {
+    Attaching,
+    Attached,
+    Detaching,
+}
+
+impl Server {
+    pub(crate) fn mapping(&self, volume: Uuid) -> Option<&Mapping> {
+        self.volumes.iter().find(|mapping| mapping.volume == volume)
+    }
+
+    pub(crate) fn has_attachment(&self, attachment: Uuid) -> bool {
+        self.volumes.iter().any(|mapping| mapping.attachment == attachment)
+    }
+
+    /// Whether its present host can open the volume.
+    pub(crate) fn is_connected(&self, mapping: &Mapping) -> bool {
+        mapping.host.as_ref().is_some_and(|host| self.is_on(host))
+    }
+
+    /// A volume that is being created, or that the previous host can still write. Until there is none, the server's
+    /// host is not told about it.
+    pub(crate) fn awaited_volume(&self) -> Option<&Mapping> {
+        let awaited = self.volumes.iter().find(|mapping| !self.is_connected(mapping));
+        awaited.filter(|_| self.wish != Wish::Delete)
+    }
+
+    /// Whether it loses no data by moving to another host. A swap disk has none while the VM is off.
+    pub(crate) fn has_only_volumes(&self) -> bool {
+        self.image.is_volume() && self.flavor.ephemeral_gib == 0
+    }
+}

@@ -1,0 +1,234 @@
+//! Reserves volumes for new and existing servers, and begins to detach them.
+
+use compute_protocol::VOLUMES_FEATURE;
+use openstack::Refusal;
+use uuid::Uuid;
+use volume::Volume;
+
+use super::release::Release;
+use super::{check_count, for_nova, free_device, retried_later};
+use crate::entry::Entry;
+use crate::rows::{Mapping, MappingState, Placement, Server, Stored, Verb};
+use crate::servers::{ATTEMPTS_MAX, Order, Origin};
+use crate::service::Compute;
+use crate::state::VmState::{Active, Error, Paused, Resized, Stopped};
+use crate::wishes::{require_host, require_idle};
+
+/// A volume that a request gives to a server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct BlockDevice {
+    pub(crate) volume: Volume,
+    /// `volume` is a template: each server gets a new one.
+    pub(crate) is_new: bool,
+    pub(crate) device: String,
+    pub(crate) boot: bool,
+    pub(crate) delete_on_termination: bool,
+}
+
+/// Volumes that are reserved for a server, and not yet in its row.
+pub(crate) struct Reserved {
+    pub(crate) server: Uuid,
+    volumes: Vec<(Mapping, Stored<Release>)>,
+}
+
+impl Reserved {
+    /// The entry fails if the reservations have been cancelled.
+    pub(crate) fn add_to(&self, server: &mut Server, entry: &mut Entry) {
+        for (mapping, release) in &self.volumes {
+            server.volumes.push(mapping.clone());
+            entry.remove(release.row.name(), release.unchanged());
+        }
+    }
+}
+
+/// The device name that one more volume would get.
+fn check_attach(server: &Server, volume: Uuid, device: Option<&str>) -> Result<String, Refusal> {
+    require_idle(server, Verb::AttachVolume, &[Active, Paused, Stopped, Resized])?;
+    if server.mapping(volume).is_some() {
+        return Err(Refusal::BadRequest(format!(
+            "Invalid volume: volume {volume} is already attached to this server."
+        )));
+    }
+    check_count(server.volumes.len() + 1)?;
+    let taken: Vec<_> = server.volumes.iter().map(|mapping| mapping.device.clone()).collect();
+    free_device(device, &taken, &server.flavor)
+}
+
+impl Server {
+    /// The mapping of a volume, or 404.
+    pub(crate) fn require_mapping(&mut self, volume: Uuid) -> Result<&mut Mapping, Refusal> {
+        let found = self.volumes.iter_mut().find(|mapping| mapping.volume == volume);
+        found.ok_or_else(|| Refusal::NotFound(format!("Volume {volume} is not attached to instance {}.", self.id)))
+    }
+}
+
+impl Compute {
+    /// Reserves the volumes of as many servers of an order as the quota allows. Empty for an order without volumes.
+    pub(crate) async fn reserve_for_order(
+        &self,
+        order: &Order,
+        count: usize,
+        origin: &Origin,
+    ) -> Result<Vec<Reserved>, Refusal> {
+        let mut all = Vec::new();
+        while all.len() < count && !order.volumes.is_empty() {
+            match self
+                .reserve(self.ledger.new_id(), None, &order.volumes, &origin.request)
+                .await
+                .map_err(for_nova)
+            {
+                Ok(reserved) => all.push(reserved),
+                Err(Refusal::Forbidden(_)) if all.len() >= order.count.0 => break,
+                Err(refusal) => {
+                    self.cancel_reservations(&all).await;
+                    return Err(refusal);
+                }
+            }
+        }
+        Ok(all)
+    }
+
+    /// Reserves all volumes or none. With a placement, that host can open them at once.
+    pub(crate) async fn reserve(
+        &self,
+        server: Uuid,
+        placement: Option<&Placement>,
+        devices: &[BlockDevice],
+        request: &str,
+    ) -> Result<Reserved, Refusal> {
+        let (volumes, mut reserved) = (
+            self.volumes()?,
+            Reserved {
+                server,
+                volumes: Vec::new(),
+            },
+        );
+        let steps = async {
+            for device in devices {
+                let (mut volume, attachment) = (device.volume.clone(), self.ledger.new_id());
+                if device.is_new {
+                    volume.id = self.ledger.new_id();
+                }
+                let mapping = Mapping {
+                    volume: volume.id,
+                    attachment,
+                    device: device.device.clone(),
+                    boot: device.boot,
+                    delete_on_termination: device.delete_on_termination,
+                    size_bytes: volume.size_bytes(),
+                    read_only: volume.read_only,
+                    state: MappingState::Attaching,
+                    request: request.to_owned(),
+                    host: placement.map(|placement| placement.host.clone()),
+                };
+                let release = self.prepare_release(&mapping, device.is_new).await?;
+                reserved.volumes.push((mapping, release));
+                if device.is_new {
+                    volumes.create_volume(&volume).await?;
+                }
+                volumes
+                    .reserve(volume.id, attachment, server, Some(&device.device))
+                    .await?;
+                if let Some(placement) = placement {
+                    volumes
+                        .connect(volume.id, attachment, &placement.host, placement.generation)
+                        .await?;
+                }
+            }
+            Ok(())
+        };
+        if let Err(refusal) = steps.await {
+            self.cancel_reservations(&[reserved]).await;
+            return Err(refusal);
+        }
+        Ok(reserved)
+    }
+
+    /// Undoes reservations, unless a commit of unknown outcome has given them to their server.
+    pub(crate) async fn cancel_reservations(&self, all: &[Reserved]) {
+        let steps = async {
+            for reserved in all {
+                for (mapping, release) in &reserved.volumes {
+                    self.make_due(release).await?;
+                    let server = self.server(reserved.server).await?;
+                    if !server.is_some_and(|server| server.row.has_attachment(mapping.attachment)) {
+                        self.release(&release.row).await?;
+                    }
+                }
+            }
+            Ok(())
+        };
+        retried_later(steps.await);
+    }
+
+    pub(crate) async fn attach_volume(
+        &self,
+        mut server: Server,
+        volume: Volume,
+        requested: Option<&str>,
+        delete_on_termination: bool,
+        origin: &Origin,
+    ) -> Result<Server, Refusal> {
+        let id = server.id;
+        origin.check_lock(&server)?;
+        self.require_feature(&server, VOLUMES_FEATURE).await?;
+        // Concurrent requests for one server choose the same device name, and all but one start again.
+        for _ in 0..ATTEMPTS_MAX {
+            let name = check_attach(&server, volume.id, requested)?;
+            let device = BlockDevice {
+                volume: volume.clone(),
+                is_new: false,
+                device: name.clone(),
+                boot: false,
+                delete_on_termination,
+            };
+            let reserved = self
+                .reserve(id, server.placement.as_ref(), &[device], &origin.request)
+                .await?;
+            let change = |now: &Server, entry: &mut Entry| {
+                check_attach(now, volume.id, Some(&name))?;
+                let mut after = now.clone();
+                reserved.add_to(&mut after, entry);
+                Ok(after)
+            };
+            let refusal = match self
+                .update_server_with(id, origin, Some(Verb::AttachVolume), change)
+                .await
+            {
+                Ok(after) => return Ok(after),
+                Err(refusal) => refusal,
+            };
+            self.cancel_reservations(&[reserved]).await;
+            let has_name =
+                |mapping: &Mapping| mapping.volume != volume.id && super::same_device(&mapping.device, &name);
+            match self.server(id).await? {
+                Some(now) if now.row.volumes.iter().any(has_name) => server = now.row,
+                _ => return Err(refusal),
+            }
+        }
+        Err(Refusal::Unavailable)
+    }
+
+    /// The volume stays attached until the host has removed it from the VM, unless the host is forced down.
+    pub(crate) async fn detach_volume(&self, server: &Server, volume: Uuid, origin: &Origin) -> Result<(), Refusal> {
+        let host = require_host(server)?;
+        let is_down = self.stays_forced_down(&mut Entry::default(), host).await?;
+        let change = |server: &Server| {
+            let mut after = server.clone();
+            let mapping = after.require_mapping(volume)?;
+            if mapping.boot {
+                return Err(Refusal::BadRequest("Cannot detach a root device volume".into()));
+            }
+            require_idle(server, Verb::DetachVolume, &[Active, Paused, Stopped, Resized, Error])?;
+            (mapping.state, mapping.request) = (MappingState::Detaching, origin.request.clone());
+            if (is_down && server.is_on(host)) || server.awaited_volume().is_some() {
+                after.volumes.retain(|mapping| mapping.volume != volume);
+            }
+            Ok(after)
+        };
+        self.update_server(server.id, origin, Some(Verb::DetachVolume), change)
+            .await?;
+        retried_later(self.sync_volumes(server.id).await);
+        Ok(())
+    }
+}

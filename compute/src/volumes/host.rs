@@ -1,0 +1,95 @@
+//! What a host is told about a VM's volumes, and what its reports change.
+
+use compute_protocol::{Event, Volume, VolumeState};
+
+use crate::rows::MappingState::{Attached, Attaching, Detaching};
+use crate::rows::{Fault, Mapping, Server, Wish};
+use crate::service::Compute;
+
+impl Compute {
+    /// None while the host must not be told about the VM.
+    pub(crate) fn volumes_for_host(&self, server: &Server, host: &str) -> Option<Vec<Volume>> {
+        if server.awaited_volume().is_some() {
+            return None;
+        }
+        let describe = |mapping: &Mapping| {
+            Some(Volume {
+                id: mapping.volume,
+                attachment: mapping.attachment,
+                ticket: self.volumes.as_ref()?.ticket(mapping.volume, mapping.attachment, host),
+                size_bytes: mapping.size_bytes,
+                boot: mapping.boot,
+                read_only: mapping.read_only,
+                state: match mapping.state {
+                    Attaching => VolumeState::Attaching,
+                    Attached => VolumeState::Attached,
+                    Detaching => VolumeState::Detaching,
+                },
+            })
+        };
+        server.volumes.iter().map(describe).collect()
+    }
+}
+
+/// Applies a report about volumes, at the row's `updated_ms`. A late or repeated one changes nothing.
+pub(crate) fn apply(server: &mut Server, event: &Event) {
+    let (attachment, expected, stays) = match event {
+        Event::VolumeAttached { attachment } => (attachment, Attaching, true),
+        Event::AttachFailed { attachment, .. } => (attachment, Attaching, false),
+        Event::VolumeDetached { attachment } => (attachment, Detaching, false),
+        Event::DetachFailed { attachment, .. } if server.wish != Wish::Delete => (attachment, Detaching, true),
+        Event::Waiting { reason } if reason.as_ref() != server.waiting.as_ref().map(|fault| &fault.message) => {
+            server.waiting = reason.clone().map(|reason| wait(reason, server.updated_ms));
+            return;
+        }
+        _ => return,
+    };
+    server.volumes.retain_mut(|mapping| {
+        if (&mapping.attachment, mapping.state) != (attachment, expected) {
+            return true;
+        }
+        mapping.state = Attached;
+        stays || mapping.boot
+    });
+}
+
+/// The request that a report declares failed, and the reason.
+pub(crate) fn failed_request<'a>(server: &'a Server, event: &'a Event) -> Option<(&'a str, &'a str)> {
+    let (Event::AttachFailed { attachment, reason } | Event::DetachFailed { attachment, reason }) = event else {
+        return None;
+    };
+    let mapping = server
+        .volumes
+        .iter()
+        .find(|mapping| mapping.attachment == *attachment)?;
+    Some((&mapping.request, reason))
+}
+
+/// A new VM starts with all its volumes.
+pub(crate) fn mark_attached(server: &mut Server) {
+    for mapping in server.volumes.iter_mut().filter(|mapping| mapping.state == Attaching) {
+        mapping.state = Attached;
+    }
+}
+
+fn wait(message: String, at_ms: u64) -> Fault {
+    Fault {
+        code: 503,
+        message,
+        details: None,
+        at_ms,
+    }
+}
+
+impl Server {
+    /// Why a server that should run waits for a volume.
+    pub(crate) fn volume_wait(&self) -> Option<Fault> {
+        match self.awaited_volume() {
+            Some(mapping) => Some(wait(
+                format!("The server waits for volume {} to be prepared.", mapping.volume),
+                self.updated_ms,
+            )),
+            None => self.waiting.clone().filter(|_| self.wish == Wish::Run),
+        }
+    }
+}

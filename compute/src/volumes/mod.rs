@@ -1,0 +1,83 @@
+//! Volumes of servers. The server's row says what should be attached, and the volume service is made to agree.
+//!
+//! The two services keep their records in different buckets, so no log entry covers both. Instead, the entry that
+//! changes a server also records the work that is left, and any compute process finishes it:
+//!
+//! ```text
+//! volumes/sync/SERVER          -          its volumes, their states or its host have changed
+//! volumes/release/ATTACHMENT   Release    an attachment that no server has
+//!
+//! attach   release record, due later -> volume reserved -> one entry adds the mapping and removes the record
+//! detach   mapping `detaching` -> the host's report -> one entry removes the mapping and adds a release record
+//! move     new host in the row -> old host fenced -> new host told about the VM
+//! ```
+
+mod attach;
+mod devices;
+pub(crate) mod host;
+mod release;
+mod sync;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use openstack::Refusal;
+use volume::Volumes;
+
+pub(crate) use attach::{BlockDevice, Reserved};
+pub(crate) use devices::{ROOT_DEVICE, check_count, device_name, free_device, same_device};
+
+use crate::service::Compute;
+
+/// How often a process looks for the work of other processes, and for extended volumes.
+const SWEEP_EVERY: Duration = Duration::from_secs(1);
+/// Records of each kind that one round reads.
+const SWEPT_MAX: usize = 10_000;
+
+impl Compute {
+    /// Lets servers have volumes.
+    #[must_use]
+    pub fn with_volumes(mut self, volumes: Arc<Volumes>) -> Self {
+        self.volumes = Some(volumes);
+        self
+    }
+
+    pub(crate) fn volumes(&self) -> Result<&Volumes, Refusal> {
+        let missing = || Refusal::BadRequest("This cluster has no volume service.".into());
+        self.volumes.as_deref().ok_or_else(missing)
+    }
+
+    pub(crate) async fn watch_volumes(&self) {
+        while self.volumes.is_some() {
+            let _elapsed = tokio::time::timeout(SWEEP_EVERY, self.volume_work.notified()).await;
+            if let Err(error) = self.sweep_volumes().await {
+                tracing::debug!(%error, "the check for changed volume attachments failed; retrying later");
+            }
+        }
+    }
+
+    pub(crate) async fn sweep_volumes(&self) -> Result<(), Refusal> {
+        if self.volumes()?.is_used().await? {
+            self.sweep_releases().await?;
+            self.sweep_changed().await?;
+            self.sweep_extended().await?;
+        }
+        Ok(())
+    }
+}
+
+/// Logs the failure of a step that a later sweep repeats.
+pub(crate) fn retried_later<T>(result: Result<T, Refusal>) {
+    if let Err(error) = result {
+        tracing::warn!(%error, "cannot update a volume attachment; retrying later");
+    }
+}
+
+/// Nova answers 403 for a full quota, and 400 for an unknown id in a request's body.
+pub(crate) fn for_nova(refusal: Refusal) -> Refusal {
+    match refusal.status().as_u16() {
+        404 => Refusal::BadRequest(refusal.to_string()),
+        413 => Refusal::Forbidden(refusal.to_string()),
+        _ => refusal,
+    }
+}

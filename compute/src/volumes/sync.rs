@@ -1,0 +1,154 @@
+//! Makes the volume service agree with a server's row, and the row with the volumes' sizes.
+
+use bytes::Bytes;
+use compute_protocol::Power;
+use openstack::Refusal;
+use store::RecordCondition;
+use uuid::Uuid;
+use volume::{AttachStatus, State};
+
+use super::{SWEPT_MAX, retried_later};
+use crate::entry::Entry;
+use crate::operations::finish;
+use crate::report::fail;
+use crate::rows::{Mapping, MappingState, Placement, Server, Stored, names};
+use crate::servers::ATTEMPTS_MAX;
+use crate::service::Compute;
+
+const PREFIX: &str = "volumes/sync/";
+
+fn record_name(server: Uuid) -> Vec<u8> {
+    format!("{PREFIX}{server}").into_bytes()
+}
+
+fn is_waiting(server: &Server) -> bool {
+    server.awaited_volume().is_some() && !server.has_failed()
+}
+
+impl Entry {
+    /// Records the work that a new, changed or deleted server leaves for its volumes.
+    pub(crate) fn track_volumes(&mut self, before: Option<&Server>, after: Option<&Server>) {
+        let had = before.map_or(&[][..], |before| &before.volumes);
+        if let Some(before) = before {
+            self.release_removed(before, after);
+        }
+        if let Some(after) = after.filter(|after| after.volumes != had || is_waiting(after) || after.is_ready_to_move())
+        {
+            self.put_bytes(record_name(after.id), RecordCondition::Any, Bytes::new());
+            self.has_volume_work = true;
+        }
+    }
+}
+
+impl Compute {
+    pub(super) async fn sweep_changed(&self) -> Result<(), Refusal> {
+        for (name, _) in self.ledger.all(PREFIX.as_bytes(), SWEPT_MAX).await? {
+            if let Some(server) = names::id_in(&name) {
+                retried_later(self.sync_volumes(server).await);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn sweep_extended(&self) -> Result<(), Refusal> {
+        let volumes = self.volumes()?;
+        for (volume, server) in volumes.resized().await? {
+            if let Some(volume) = volumes.volume(volume).await? {
+                self.sync_volumes(server).await?;
+                volumes.acknowledge_resize(volume.id, volume.size_gib).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// It only ends on a row that is still current, so a slow process corrects what it did for an older one.
+    pub(crate) async fn sync_volumes(&self, id: Uuid) -> Result<(), Refusal> {
+        for _ in 0..ATTEMPTS_MAX {
+            let (server, mut entry) = (self.server(id).await?, Entry::default());
+            if let Some(server) = &server {
+                if let Some(step) = self.next_step(server).await? {
+                    self.committed(step).await?;
+                    continue;
+                }
+                if is_waiting(&server.row) {
+                    return Ok(());
+                }
+                entry.check(names::server(id), server.unchanged());
+            } else {
+                entry.check(names::server(id), RecordCondition::Absent);
+            }
+            entry.remove(record_name(id), RecordCondition::Any);
+            if self.committed(entry).await? {
+                return Ok(());
+            }
+        }
+        Err(Refusal::Unavailable)
+    }
+
+    async fn next_step(&self, server: &Stored<Server>) -> Result<Option<Entry>, Refusal> {
+        if server.row.is_ready_to_move() {
+            return Ok(Some(self.move_stopped(server).await?));
+        }
+        let Some(placement) = &server.row.placement else {
+            return Ok(None);
+        };
+        let (mut after, mut entry, mut failure) = (server.row.clone(), Entry::default(), None);
+        for mapping in &mut after.volumes {
+            let problem = self.sync_mapping(mapping, placement).await?;
+            // Otherwise the host finds out, and reports it.
+            if is_waiting(&server.row) && !server.row.is_connected(mapping) {
+                failure = failure.or(problem.map(|why| format!("Volume {} cannot be attached: {why}", mapping.volume)));
+            }
+        }
+        if after == server.row && failure.is_none() {
+            return Ok(None);
+        }
+        let now_ms = self.ledger.now_ms();
+        after.updated_ms = now_ms;
+        if let Some(reason) = failure {
+            self.edit_actions(&mut entry, after.id, |actions| actions.fail(now_ms, &reason))
+                .await?;
+            finish(&mut after, Err(&reason), Power::Stopped);
+            fail(&mut after, reason, now_ms);
+        }
+        entry.change_server(server, &after);
+        Ok(Some(entry))
+    }
+
+    /// Returns why the volume will never be usable.
+    async fn sync_mapping(&self, mapping: &mut Mapping, placement: &Placement) -> Result<Option<String>, Refusal> {
+        let volumes = self.volumes()?;
+        let Some(volume) = volumes.volume(mapping.volume).await? else {
+            return Ok(Some("it was deleted".into()));
+        };
+        match volume.state {
+            State::Creating => return Ok(None),
+            _ if volume.has_disk() => {}
+            _ => return Ok(Some(volume.error.unwrap_or_else(|| "it was deleted".into()))),
+        }
+        let Some(attachment) = volume
+            .attachment
+            .as_ref()
+            .filter(|attachment| attachment.id == mapping.attachment)
+        else {
+            return Ok(Some("its attachment was removed".into()));
+        };
+        let host = Some(placement.host.clone());
+        // The volume may name the new host although the old one is not fenced yet, so the row decides too.
+        if mapping.host != host || attachment.host != host {
+            volumes
+                .connect(volume.id, attachment.id, &placement.host, placement.generation)
+                .await?;
+        }
+        (mapping.host, mapping.size_bytes, mapping.read_only) = (host, volume.size_bytes(), volume.read_only);
+        let status = match mapping.state {
+            MappingState::Attaching => return Ok(None),
+            MappingState::Attached => AttachStatus::Attached,
+            MappingState::Detaching => AttachStatus::Detaching,
+        };
+        if attachment.status != status {
+            volumes.set_attach_status(volume.id, attachment.id, status).await?;
+        }
+        Ok(None)
+    }
+}
