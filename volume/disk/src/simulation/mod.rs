@@ -25,10 +25,9 @@ use crate::{BLOCK_BYTES, Disk, DiskError, DiskId, Disks};
 const BLOCKS: usize = 24;
 const FIRST_BLOCK: u64 = PAGE_BLOCKS - BLOCKS as u64 / 2;
 const SIZE: u64 = 2 * PAGE_BLOCKS * BLOCK_BYTES;
-const GUESTS: usize = 3;
-const DISKS_MAX: usize = 5;
 const ROUNDS: usize = 3;
-const STEPS: usize = 12;
+/// Of all guests together, in a round.
+const STEPS: usize = 48;
 
 /// For each block, the tags that it may have.
 type Contents = Vec<Vec<u32>>;
@@ -45,6 +44,9 @@ struct Modelled {
 
 struct Simulation {
     world: World,
+    /// Few guests and disks make maintenance race with writers; many make deep families.
+    guests: usize,
+    disks_max: usize,
     processes: RefCell<Vec<(Disks, Arc<Network>)>>,
     /// The disks that no guest is using.
     free: RefCell<Vec<Modelled>>,
@@ -226,7 +228,7 @@ impl Simulation {
                 let answered = self.write(disk.fenced.as_ref()?, &(3..5), &[u32::MAX; 2]).await;
                 assert!(!answered, "a fenced handle wrote");
             }
-            5..=11 => {
+            choice @ 5.. if choice <= 6 + self.disks_max => {
                 let copy = self.copy(disk).await;
                 self.free.borrow_mut().push(copy);
             }
@@ -257,7 +259,7 @@ impl Simulation {
         }
         let count = self.free.borrow().len();
         self.free.borrow_mut().insert(self.below(count + 1), disk);
-        if count >= DISKS_MAX || self.below(12) == 0 {
+        if count >= self.disks_max || self.below(30) == 0 {
             let disk = self.free.borrow_mut().remove(self.below(count + 1));
             self.delete(disk).await;
         }
@@ -289,14 +291,14 @@ impl Simulation {
 
     async fn round(&self) {
         let guest = async |_| {
-            for _ in 0..STEPS {
+            for _ in 0..STEPS / self.guests {
                 self.step().await;
             }
         };
         tokio::select! {
             biased;
-            _ = join_all((0..GUESTS).map(guest)) => {}
-            _ = join_all([self.maintain(20), self.maintain(800)]) => {}
+            _ = join_all((0..self.guests).map(guest)) => {}
+            _ = join_all([self.maintain(20), self.maintain(2000)]) => {}
         }
         self.world.check_counters(false).await;
         tokio::time::sleep(Duration::from_millis(3 * LATE_MS_MAX)).await;
@@ -315,6 +317,8 @@ async fn run(seed: u64) {
     let simulation = Simulation {
         processes: vec![start_process(&world), start_process(&world)].into(),
         world,
+        guests: [1, 1, 2, 3][seed as usize % 4],
+        disks_max: [1, 2, 5][seed as usize % 3],
         free: RefCell::default(),
         deleted: RefCell::default(),
         active: RefCell::default(),
@@ -334,7 +338,7 @@ async fn run(seed: u64) {
 
 #[test]
 fn dur_1_every_answered_write_survives_and_all_space_comes_back() {
-    let seeds = std::env::var("VOLUME_SEEDS").unwrap_or_else(|_| "1..7".into());
+    let seeds = std::env::var("VOLUME_SEEDS").unwrap_or_else(|_| "0..16".into());
     let (first, end) = seeds.split_once("..").expect("VOLUME_SEEDS is FIRST..END");
     for seed in first.parse::<u64>().unwrap()..end.parse().unwrap() {
         eprintln!("seed {seed}");

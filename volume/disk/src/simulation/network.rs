@@ -13,6 +13,8 @@ use metadata::reply::Reply;
 use store::testing::MemoryMetadata;
 use store::{RequestId, ShardId};
 
+use crate::names;
+
 /// No command is applied later than this.
 pub(super) const LATE_MS_MAX: u64 = 400;
 
@@ -45,11 +47,20 @@ fn lost(shard: ShardId) -> PlaneError {
     PlaneError::Unavailable { shard, reason }
 }
 
+/// Whether maintenance changes the map. Such commits are slow here, so that writers often overtake them.
+fn is_page_edit(command: &Command) -> bool {
+    let Command::ChangeRecords { changes, .. } = command else {
+        return false;
+    };
+    let has = |kind| changes.iter().any(|change| change.name()[0] == kind);
+    has(names::LEASE) && has(names::PAGE)
+}
+
 impl Network {
     /// Some messages take as long as a whole pass of maintenance.
     async fn travel(&self, shard: ShardId) -> Result<(), PlaneError> {
         let crashed = self.crashed.load(Ordering::Relaxed);
-        self.random.wait(if self.random.one_in(40) { 300 } else { 3 }).await;
+        self.random.wait(if self.random.one_in(100) { 300 } else { 3 }).await;
         if crashed || self.random.one_in(200) {
             return Err(lost(shard));
         }
@@ -67,6 +78,9 @@ impl MetadataPlane for Network {
         _: Duration,
     ) -> Result<Reply, PlaneError> {
         self.travel(shard).await?;
+        if is_page_edit(&command) {
+            self.random.wait(150).await;
+        }
         if self.random.one_in(40) {
             let (shards, random) = (self.shards.clone(), self.random.clone());
             tokio::spawn(async move {

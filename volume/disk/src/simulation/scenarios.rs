@@ -129,6 +129,17 @@ async fn long_chains_are_cut_without_copying_data_while_their_disks_are_open() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_deletion_that_frees_more_objects_than_an_entry_can_count_takes_several() {
+    let (world, disk) = World::with_disk().await;
+    for block in 0..=store::RECORD_CHANGES_MAX as u64 / 2 {
+        write(&disk, block * 7, &[1]).await;
+    }
+    world.disks.delete(FIRST).await.unwrap();
+    world.settle().await;
+    world.check_empty().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_full_cluster_still_frees_dead_objects() {
     let (world, disk) = World::with_disk().await;
     write(&disk, 0, &[1; 16]).await;
