@@ -328,6 +328,17 @@ actions! {
     /// Manage external, shared and provider networks, and connect the resources of different projects.
     NetworkAdminister = "network:administer": Admin;
 
+    /// Versions of the API.
+    VolumeOpen = "volume:open": Anyone;
+    /// See volume types, zones and the API's extensions.
+    VolumeDiscover = "volume:discover": Authenticated;
+    /// See volumes, snapshots, attachments and quotas.
+    VolumeRead = "volume:get": Admin, System(ROLE_READER), Project(ROLE_READER);
+    /// Create, change, attach, copy and delete volumes and snapshots.
+    VolumeWrite = "volume:write": Admin, Project(ROLE_MEMBER);
+    /// Manage volume types and quotas, force a deletion, and attach a volume without a VM.
+    VolumeAdminister = "volume:administer": Admin;
+
     /// Whether a process lives and serves, and its metrics.
     ClusterOpen = "cluster:open": Anyone;
     /// See the cluster's state.

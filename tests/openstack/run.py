@@ -21,7 +21,7 @@ SMALL = ("clients", "keys", "holes", "bad_input", "images", "image_processes", "
 
 
 def main() -> int:
-    runner = Runner("openstack", __doc__, (*SMALL, "image_files", "image_kills", "image_stop", "judging", "large_image", "logins", "metadefs"), SMALL)
+    runner = Runner("openstack", __doc__, (*SMALL, "image_files", "image_kills", "image_stop", "judging", "large_image", "logins", "metadefs", "volumes"), SMALL)
     options = runner.options()
     # That case installs Debian, so a run with it keeps the machine's network.
     if "image_files" not in options.only:

@@ -1,1 +1,34 @@
 //! Volumes: the OpenStack Block Storage API and the volume server.
+//!
+//! Knows: volumes, snapshots, types, attachments and quotas as records; who may open a volume. Must not know: how blocks are
+//! stored, or anything about a VM but its id and host.
+//!
+//! ```text
+//! api, compute --> lifecycle, snapshots, attachments --> table: one entry with the row, its indexes, counters and job
+//!                                               jobs --> volume-disk, images
+//! host's relay --> export --> nbd --> volume-disk
+//! ```
+//! The methods of [`Volumes`] are safe to repeat, and authorize only if they take a token.
+
+mod api;
+mod attachments;
+pub mod export;
+pub mod images;
+mod jobs;
+mod lifecycle;
+mod names;
+mod quota;
+mod records;
+mod service;
+mod snapshots;
+mod table;
+mod types;
+
+pub use api::{ROUTES, router};
+pub use lifecycle::{Deletion, NewVolume};
+pub use records::{AttachStatus, Attachment, Metadata, Snapshot, Source, State, Volume};
+pub use service::{VolumeSummary, Volumes};
+pub use snapshots::NewSnapshot;
+
+#[cfg(test)]
+mod tests;

@@ -1,4 +1,5 @@
 //! The records of the compute and network services. They share one bucket, so one log entry can change both.
+//! The volume service keeps its records in the same way, in a bucket of its own.
 //!
 //! Knows: the bucket, the encoding of rows, an entry's limits, and which hosts an entry concerns. Must not know: what the rows mean.
 //!
@@ -42,6 +43,8 @@ pub struct Ledger {
     clock: Arc<dyn WallClock>,
     /// The source of random numbers.
     pub dice: Arc<dyn Dice>,
+    /// Project and name of a bucket other than the compute service's.
+    own_bucket: Option<(&'static str, &'static str)>,
     bucket: OnceCell<Bucket>,
     records_read: AtomicUsize,
     on_news: OnceLock<NewsListener>,
@@ -88,9 +91,30 @@ impl Ledger {
             store,
             clock,
             dice,
+            own_bucket: None,
             bucket: OnceCell::new(),
             records_read: AtomicUsize::new(0),
             on_news: OnceLock::new(),
+        }
+    }
+
+    /// Uses another service's bucket. The first commit creates it; until then reads find nothing.
+    #[must_use]
+    pub fn in_bucket(mut self, project: &'static str, name: &'static str) -> Self {
+        self.own_bucket = Some((project, name));
+        self
+    }
+
+    /// Whether the bucket given to [`Self::in_bucket`] has not been created yet.
+    pub async fn is_unused(&self) -> Result<bool, LedgerError> {
+        let Some((project, name)) = self.own_bucket.filter(|_| !self.bucket.initialized()) else {
+            return Ok(false);
+        };
+        match self.store.bucket(&self.context(), name).await {
+            // A name that the project does not have may be a user's global one.
+            Ok(bucket) => Ok(bucket.info.project != project),
+            Err(StoreError::NoSuchBucket) => Ok(true),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -126,16 +150,21 @@ impl Ledger {
 
     fn context(&self) -> RequestContext {
         let request = RequestId::new(self.clock.now_ms(), self.dice.u128());
-        RequestContext::new(request, PROJECT.to_owned(), DEADLINE)
+        let project = self.own_bucket.map_or(PROJECT, |(project, _)| project);
+        RequestContext::new(request, project.to_owned(), DEADLINE)
     }
 
     async fn bucket(&self, cx: &RequestContext) -> Result<&Bucket, StoreError> {
-        let find = || self.store.service_bucket(cx, PROJECT, BUCKET);
+        let (project, name) = self.own_bucket.unwrap_or((PROJECT, BUCKET));
+        let find = || self.store.service_bucket(cx, project, name);
         self.bucket.get_or_try_init(find).await
     }
 
     /// One record as it is.
     pub async fn record(&self, name: &[u8]) -> Result<Option<Record>, LedgerError> {
+        if self.is_unused().await? {
+            return Ok(None);
+        }
         let cx = self.context();
         let bucket = self.bucket(&cx).await?;
         Ok(self.store.bucket_record(&cx, bucket, name).await?)
@@ -149,6 +178,9 @@ impl Ledger {
 
     /// The row of each name.
     pub async fn get_all<T: DeserializeOwned>(&self, names: &[Vec<u8>]) -> Result<Vec<Option<Stored<T>>>, LedgerError> {
+        if self.is_unused().await? {
+            return Ok(names.iter().map(|_| None).collect());
+        }
         let cx = self.context();
         let bucket = self.bucket(&cx).await?;
         let records = self.store.all_named_records(&cx, bucket, names).await?;
@@ -164,6 +196,9 @@ impl Ledger {
 
     /// Records whose names begin with `prefix`, behind `after`.
     pub async fn page(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Result<Page, LedgerError> {
+        if self.is_unused().await? {
+            return Ok(Page::default());
+        }
         let cx = self.context();
         let bucket = self.bucket(&cx).await?;
         let limit = limit.min(PAGE_MAX);

@@ -34,7 +34,7 @@ impl<T> Stored<T> {
 
 /// A record that this release cannot read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a record of the compute service cannot be read: {0}")]
+#[error("a record cannot be read: {0}")]
 pub struct UnreadableRow(String);
 
 /// A row as a record's value.

@@ -14,13 +14,14 @@ use crate::route::Route;
 use crate::service::Service;
 
 /// POSTs and PUTs under these actions change neither rights nor settings. Every other change is recorded by default.
-const ROUTINE: [Action; 6] = [
+const ROUTINE: [Action; 7] = [
     Action::IdentityOpen,
     Action::IdentityEc2Authenticate,
     Action::ImageCreate,
     Action::ImageModify,
     Action::ImageUpload,
     Action::ComputeWriteServer,
+    Action::VolumeWrite,
 ];
 
 /// The record of one request.

@@ -16,6 +16,7 @@ mod auditing;
 mod body;
 mod call;
 pub mod form;
+pub mod nova_style;
 mod paging;
 mod refusal;
 mod rest;

@@ -1,0 +1,149 @@
+//! `POST /volumes/{id}/action`.
+
+use http::StatusCode;
+use openstack::{Answer, Refusal};
+use serde_json::json;
+
+use super::fields::{self, Fields, action_name, check_metadata_size, unsupported_action};
+use super::{Call, Reply, accepted, named, require_admin, since, volumes};
+use crate::jobs::Job;
+use crate::table::not_found;
+use crate::{Deletion, State, Volume};
+
+const UPLOAD: &str = "os-volume_upload_image";
+
+pub(super) async fn dispatch(call: &Call) -> Reply {
+    let volume: Volume = named(call).await?;
+    let (service, action) = (&call.service, action_name(call)?);
+    match action {
+        "os-extend" => {
+            let size_gib = Fields::of(&call.body, action, &["new_size"])?.required("new_size", fields::number)?;
+            service.extend_volume(volume.id, size_gib, since(call, 42)).await?;
+            accepted()
+        }
+        "os-set_bootable" | "os-update_readonly_flag" | "os-set_image_metadata" | "os-unset_image_metadata" => {
+            let volume = service.edit(volume.id, |volume| set(call, action, volume)).await?;
+            match action {
+                "os-update_readonly_flag" => accepted(),
+                "os-set_image_metadata" => Ok(Answer::ok(json!({ "metadata": volume.image_metadata }))),
+                _ => Ok(Answer::empty(StatusCode::OK)),
+            }
+        }
+        "os-show_image_metadata" => Ok(Answer::ok(json!({ "metadata": volume.image_metadata }))),
+        UPLOAD => upload(call, &volume).await,
+        "os-force_delete" => {
+            require_admin(call)?;
+            service
+                .delete_volume(
+                    volume.id,
+                    Deletion {
+                        cascade: false,
+                        force: true,
+                    },
+                )
+                .await?;
+            accepted()
+        }
+        "os-force_detach" => {
+            require_admin(call)?;
+            let given = Fields::of(&call.body, action, &["attachment_id", "connector"])?;
+            if let Some(id) = given
+                .get("attachment_id", fields::id)?
+                .or(volume.attachment.map(|current| current.id))
+            {
+                service.release(volume.id, id).await?;
+            }
+            accepted()
+        }
+        "os-attach"
+        | "os-detach"
+        | "os-reserve"
+        | "os-unreserve"
+        | "os-begin_detaching"
+        | "os-roll_detaching"
+        | "os-initialize_connection"
+        | "os-terminate_connection" => Err(use_compute()),
+        "os-reset_status" => Err(Refusal::BadRequest(
+            "A volume's status cannot be reset. Interrupted operations continue by themselves.".into(),
+        )),
+        "revert" => Err(Refusal::BadRequest(
+            "Reverting is not supported. Create a volume from the snapshot instead.".into(),
+        )),
+        _ => Err(unsupported_action(action)),
+    }
+}
+
+pub(super) fn use_compute() -> Refusal {
+    Refusal::Conflict(
+        "Attach and detach volumes through the Compute API: openstack server add volume, or remove volume.".into(),
+    )
+}
+
+/// The actions that only change a field.
+fn set(call: &Call, action: &str, volume: &mut Volume) -> Result<(), Refusal> {
+    let only = |name| Fields::of(&call.body, action, &[name]);
+    match action {
+        "os-set_bootable" => volume.bootable = only("bootable")?.required("bootable", fields::boolean)?,
+        "os-update_readonly_flag" => {
+            volume.require_available(false, "change its read-only flag")?;
+            volume.read_only = only("readonly")?.required("readonly", fields::boolean)?;
+        }
+        "os-set_image_metadata" => {
+            volume
+                .image_metadata
+                .extend(only("metadata")?.required("metadata", fields::metadata)?);
+            check_metadata_size(&volume.image_metadata)?;
+        }
+        _ => {
+            let key = only("key")?.required("key", fields::text)?;
+            volume
+                .image_metadata
+                .remove(&key)
+                .ok_or_else(|| not_found("Image metadata item", &key))?;
+        }
+    }
+    Ok(())
+}
+
+async fn upload(call: &Call, volume: &Volume) -> Reply {
+    let service = &call.service;
+    let known = [
+        "image_name",
+        "force",
+        "disk_format",
+        "container_format",
+        "visibility",
+        "protected",
+    ];
+    let force = Fields::of(&call.body, UPLOAD, &known)?.get("force", fields::boolean)? == Some(true);
+    let purpose = if force {
+        "be uploaded"
+    } else {
+        "be uploaded without force"
+    };
+    volume.require_available(force, purpose)?;
+    let types = service.types().await?.row;
+    let image = service.ledger.new_id();
+    let mut response = service
+        .images
+        .create_image(image, call.caller()?, &call.body[UPLOAD], &volume.image_metadata)
+        .await?;
+    let begin = |volume: &mut Volume| {
+        volume.require_available(force, purpose)?;
+        volume.state = State::Uploading { image };
+        volume.error = None;
+        Ok(())
+    };
+    let begun = service.edit(volume.id, begin).await;
+    if begun.is_err() && service.images.end_upload(volume.disk, image).await.is_err() {
+        tracing::warn!(%image, "the empty image of a refused volume upload could not be deleted");
+    }
+    let document = volumes::document(call, &begun?, &types);
+    service.jobs.start(Job::Volume(volume.id));
+    for name in ["id", "status", "size", "updated_at"] {
+        response[name] = document[name].clone();
+    }
+    response["display_description"] = json!(volume.description);
+    response["volume_type"] = json!({ "id": volume.volume_type, "name": document["volume_type"] });
+    Ok(Answer::accepted(json!({ UPLOAD: response })))
+}

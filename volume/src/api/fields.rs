@@ -1,0 +1,137 @@
+//! Typed fields of request bodies. Null counts as absent, because clients send it for every option that is not set.
+
+use openstack::Refusal;
+use openstack::form::{Document, inner};
+use serde_json::Value;
+use uuid::Uuid;
+
+use super::Call;
+use crate::Metadata;
+
+const TEXT_CHARS_MAX: usize = 255;
+
+pub(super) struct Fields<'a>(&'a Document);
+
+fn asks_for_nothing(value: &Value) -> bool {
+    value.is_null() || value == false || value == "" || value.as_object().is_some_and(Document::is_empty)
+}
+
+impl<'a> Fields<'a> {
+    /// The object `name` of a body. Fields other than `known` are refused if they ask for anything.
+    pub(super) fn of(body: &'a Value, name: &str, known: &[&str]) -> Result<Self, Refusal> {
+        let fields = inner(body, name)?;
+        let unknown = fields.iter().filter(|(key, _)| !known.contains(&key.as_str()));
+        let siblings = body.as_object().into_iter().flatten().filter(|(key, _)| *key != name);
+        match unknown.chain(siblings).find(|(_, value)| !asks_for_nothing(value)) {
+            Some((key, _)) => Err(Refusal::invalid(key, "it is not supported")),
+            None => Ok(Self(fields)),
+        }
+    }
+
+    /// Whether a field is there, even as null.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
+    pub(super) fn get<T>(
+        &self,
+        name: &str,
+        read: fn(&str, &Value) -> Result<T, Refusal>,
+    ) -> Result<Option<T>, Refusal> {
+        let value = self.0.get(name).filter(|value| !value.is_null());
+        value.map(|value| read(name, value)).transpose()
+    }
+
+    /// As [`Self::get`], where an empty string means absent too.
+    pub(super) fn nonempty<T>(
+        &self,
+        name: &str,
+        read: fn(&str, &Value) -> Result<T, Refusal>,
+    ) -> Result<Option<T>, Refusal> {
+        if self.0.get(name).is_some_and(|value| value == "") {
+            Ok(None)
+        } else {
+            self.get(name, read)
+        }
+    }
+
+    pub(super) fn required<T>(&self, name: &str, read: fn(&str, &Value) -> Result<T, Refusal>) -> Result<T, Refusal> {
+        self.nonempty(name, read)?
+            .ok_or_else(|| Refusal::invalid(name, "it is required"))
+    }
+
+    /// `name` or `description`, which older clients send with the prefix `display_`.
+    pub(super) fn label(&self, name: &str) -> Result<Option<String>, Refusal> {
+        Ok(self.get(name, text)?.or(self.get(&format!("display_{name}"), text)?))
+    }
+}
+
+pub(super) fn text(name: &str, value: &Value) -> Result<String, Refusal> {
+    let text = value.as_str().filter(|text| text.chars().count() <= TEXT_CHARS_MAX);
+    text.map(str::to_owned)
+        .ok_or_else(|| Refusal::invalid(name, "it must be a string of at most 255 characters"))
+}
+
+pub(super) fn id(name: &str, value: &Value) -> Result<Uuid, Refusal> {
+    let id = value.as_str().and_then(|text| text.parse().ok());
+    id.ok_or_else(|| Refusal::invalid(name, "it must be a UUID"))
+}
+
+pub(super) fn number(name: &str, value: &Value) -> Result<u64, Refusal> {
+    let number = value.as_u64().or_else(|| value.as_str()?.parse().ok());
+    number.ok_or_else(|| Refusal::invalid(name, "it must be a positive integer"))
+}
+
+pub(super) fn boolean(name: &str, value: &Value) -> Result<bool, Refusal> {
+    match value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_ascii_lowercase)
+        .as_str()
+    {
+        "true" | "t" | "1" | "yes" | "y" | "on" => Ok(true),
+        "false" | "f" | "0" | "no" | "n" | "off" => Ok(false),
+        _ => Err(Refusal::invalid(name, "it must be true or false")),
+    }
+}
+
+pub(super) fn metadata(name: &str, value: &Value) -> Result<Metadata, Refusal> {
+    let items = value
+        .as_object()
+        .ok_or_else(|| Refusal::invalid(name, "it must be an object"))?;
+    let mut metadata = Metadata::new();
+    for (key, value) in items {
+        if !(1..=TEXT_CHARS_MAX).contains(&key.chars().count()) {
+            return Err(Refusal::invalid(name, "keys must have 1 to 255 characters"));
+        }
+        metadata.insert(key.clone(), text(key, value)?);
+    }
+    check_metadata_size(&metadata)?;
+    Ok(metadata)
+}
+
+pub(super) fn check_metadata_size(metadata: &Metadata) -> Result<(), Refusal> {
+    if ledger::encode(metadata).len() > 32 << 10 {
+        return Err(Refusal::TooLarge("The metadata would exceed 32 KiB.".into()));
+    }
+    Ok(())
+}
+
+/// A boolean of the query string. Without a value it is true.
+pub(super) fn flag(call: &Call, name: &str) -> Result<bool, Refusal> {
+    match call.filter(name) {
+        None => Ok(false),
+        Some("") => Ok(true),
+        Some(value) => boolean(name, &value.into()),
+    }
+}
+
+/// The only key of an action's body.
+pub(super) fn action_name(call: &Call) -> Result<&str, Refusal> {
+    let body = call.body.as_object().filter(|body| body.len() == 1);
+    let name = body.and_then(|body| body.keys().next()).map(String::as_str);
+    name.ok_or_else(|| Refusal::BadRequest("The body must name exactly one action.".into()))
+}
+
+pub(super) fn unsupported_action(name: &str) -> Refusal {
+    Refusal::BadRequest(format!("The action '{}' is not supported.", name.escape_debug()))
+}

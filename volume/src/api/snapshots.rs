@@ -1,0 +1,103 @@
+//! Snapshots: create, show, list, update and delete.
+
+use openstack::Answer;
+use serde_json::{Value, json};
+
+use super::fields::{self, Fields, action_name, unsupported_action};
+use super::labels::{self, LABELS};
+use super::listing::{Listing, marker};
+use super::{Call, Reply, accepted, named, since, timestamp};
+use crate::{NewSnapshot, Snapshot, State, Volume};
+
+pub(super) const LISTING: Listing = Listing {
+    plural: "snapshots",
+    filters: &["id", "name", "description", "status", "size", "volume_id", "metadata"],
+    brief: &[
+        "id",
+        "name",
+        "description",
+        "status",
+        "size",
+        "volume_id",
+        "metadata",
+        "created_at",
+        "updated_at",
+    ],
+};
+
+fn document(call: &Call, snapshot: &Snapshot) -> Value {
+    let progress = if matches!(snapshot.state, State::Creating | State::Error) {
+        "0%"
+    } else {
+        "100%"
+    };
+    let mut document = json!({
+        "id": snapshot.id,
+        "name": snapshot.name,
+        "description": snapshot.description,
+        "status": snapshot.state.status(),
+        "size": snapshot.size_gib,
+        "volume_id": snapshot.volume,
+        "metadata": snapshot.metadata,
+        "created_at": timestamp(snapshot.created_ms),
+        "updated_at": timestamp(snapshot.updated_ms),
+        "os-extended-snapshot-attributes:project_id": snapshot.project,
+        "os-extended-snapshot-attributes:progress": progress,
+    });
+    if since(call, 14) {
+        document["group_snapshot_id"] = Value::Null;
+    }
+    if since(call, 41) {
+        document["user_id"] = json!(snapshot.user);
+    }
+    document
+}
+
+fn body(call: &Call, snapshot: &Snapshot) -> Value {
+    json!({ "snapshot": document(call, snapshot) })
+}
+
+pub(super) async fn create(call: &Call) -> Reply {
+    let (service, caller) = (&call.service, call.caller()?);
+    let given = Fields::of(&call.body, "snapshot", &[&LABELS[..], &["volume_id", "force"]].concat())?;
+    let volume: Volume = service
+        .authorized(caller, call.action, given.required("volume_id", fields::id)?)
+        .await?;
+    let new = NewSnapshot {
+        user: caller.user.id.clone(),
+        name: given.label("name")?,
+        description: given.label("description")?,
+        metadata: given.get("metadata", fields::metadata)?.unwrap_or_default(),
+        force: given.get("force", fields::boolean)?.unwrap_or(false),
+    };
+    let snapshot = service.create_snapshot(service.ledger.new_id(), volume.id, new).await?;
+    Ok(Answer::accepted(body(call, &snapshot)))
+}
+
+pub(super) async fn show(call: &Call) -> Reply {
+    Ok(Answer::ok(body(call, &named(call).await?)))
+}
+
+pub(super) async fn update(call: &Call) -> Reply {
+    Ok(Answer::ok(body(call, &labels::update(call).await?)))
+}
+
+pub(super) async fn list(call: &Call) -> Reply {
+    LISTING
+        .list(call, marker(call)?, |snapshot| Some(document(call, snapshot)))
+        .await
+}
+
+pub(super) async fn delete(call: &Call) -> Reply {
+    let snapshot: Snapshot = named(call).await?;
+    call.deleting(snapshot.name.as_deref().unwrap_or_default());
+    call.service.delete_snapshot(snapshot.id).await?;
+    accepted()
+}
+
+pub(super) async fn act(call: &Call) -> Reply {
+    match action_name(call)? {
+        "os-force_delete" => delete(call).await,
+        other => Err(unsupported_action(other)),
+    }
+}

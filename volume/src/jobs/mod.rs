@@ -1,0 +1,203 @@
+//! Runs the work that a volume's or snapshot's state calls for.
+//!
+//! The process that records a job runs it, and keeps rewriting the job's record. Any process takes over a job whose record has
+//! not changed for [`LEASE`] on its own clock. The lease only saves work: two processes may run the same job.
+
+mod steps;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use ledger::Changes;
+use openstack::Refusal;
+use parking_lot::Mutex;
+use store::RecordCondition;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
+use uuid::Uuid;
+
+use crate::table::Row;
+use crate::{Snapshot, Volume, Volumes, names};
+
+const POLL: Duration = Duration::from_secs(2);
+const RENEWAL: Duration = Duration::from_secs(4);
+const LEASE: Duration = Duration::from_secs(12);
+/// Jobs that one process runs in the background at once.
+const RUNNING_MAX: usize = 64;
+/// Jobs that one process watches. Others wait in their records.
+const WATCHED_MAX: usize = 4096;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Job {
+    Volume(Uuid),
+    Snapshot(Uuid),
+}
+
+impl Job {
+    fn id(self) -> Uuid {
+        let (Self::Volume(id) | Self::Snapshot(id)) = self;
+        id
+    }
+
+    fn record(self) -> Vec<u8> {
+        match self {
+            Self::Volume(id) => names::job(Volume::KIND, id),
+            Self::Snapshot(id) => names::job(Snapshot::KIND, id),
+        }
+    }
+}
+
+/// The jobs that this process is to run.
+#[derive(Default)]
+pub(crate) struct JobQueue {
+    waiting: Mutex<BTreeSet<Job>>,
+    added: Notify,
+}
+
+impl JobQueue {
+    /// Runs a job in the background.
+    pub(crate) fn start(&self, job: Job) {
+        let mut waiting = self.waiting.lock();
+        if waiting.len() < WATCHED_MAX {
+            waiting.insert(job);
+        }
+        self.added.notify_one();
+    }
+
+    /// Returns when a job is added, or after `most`.
+    pub(crate) async fn wait(&self, most: Duration) {
+        timeout(most, self.added.notified()).await.unwrap_or_default();
+    }
+
+    fn take(&self, running: &BTreeSet<Job>) -> Option<Job> {
+        let mut waiting = self.waiting.lock();
+        let job = *waiting
+            .difference(running)
+            .next()
+            .filter(|_| running.len() < RUNNING_MAX)?;
+        waiting.take(&job)
+    }
+}
+
+impl Volumes {
+    /// Runs a short job within its request. If that fails, it goes on in the background.
+    pub(crate) async fn run_now(&self, job: Job) {
+        if !self.attempt(job).await {
+            self.jobs.start(job);
+        }
+    }
+
+    /// Tries every recorded job once, whoever holds its lease.
+    pub async fn settle(&self) -> Result<(), Refusal> {
+        for (job, _) in self.recorded_jobs().await? {
+            self.attempt(job).await;
+        }
+        Ok(())
+    }
+
+    /// Whether the job has ended.
+    async fn attempt(&self, job: Job) -> bool {
+        let outcome = match job {
+            Job::Volume(id) => Box::pin(self.advance_volume(id)).await,
+            Job::Snapshot(id) => Box::pin(self.advance_snapshot(id)).await,
+        };
+        let label = match &outcome {
+            Ok(()) => "ok",
+            Err(steps::JobError::Failed(why)) => {
+                tracing::warn!(?job, why, "a volume job failed");
+                "failed"
+            }
+            Err(steps::JobError::Retry(why)) => {
+                tracing::info!(?job, why, "a volume job will be retried");
+                "retried"
+            }
+        };
+        metrics::counter!("halo_volume_jobs_total", "outcome" => label).increment(1);
+        !matches!(outcome, Err(steps::JobError::Retry(_)))
+    }
+
+    pub(crate) async fn run_jobs(self: Arc<Self>) {
+        let dispatch = async {
+            let (mut running, mut tasks) = (BTreeSet::new(), FuturesUnordered::new());
+            loop {
+                while let Some(job) = self.jobs.take(&running) {
+                    running.insert(job);
+                    let task = AbortOnDropHandle::new(tokio::spawn(self.clone().run_with_lease(job)));
+                    tasks.push(async move { (job, task.await) });
+                }
+                tokio::select! {
+                    Some((job, _)) = tasks.next() => { running.remove(&job); }
+                    () = self.jobs.added.notified() => {}
+                }
+            }
+        };
+        let watch = async {
+            let mut seen = BTreeMap::new();
+            loop {
+                if let Err(error) = self.take_over_expired(&mut seen).await {
+                    tracing::debug!(%error, "cannot read the volume jobs");
+                }
+                sleep(POLL).await;
+            }
+        };
+        tokio::join!(dispatch, watch);
+    }
+
+    /// A job that fails twice is left to whichever process sees its lease expire.
+    async fn run_with_lease(self: Arc<Self>, job: Job) {
+        let run = async {
+            if !self.attempt(job).await {
+                sleep(POLL).await;
+                self.attempt(job).await;
+            }
+        };
+        let renew = async {
+            loop {
+                sleep(RENEWAL).await;
+                if let Ok(Some(record)) = self.ledger.record(&job.record()).await {
+                    self.take_lease(job, record.version).await;
+                }
+            }
+        };
+        tokio::select! {
+            () = run => {}
+            () = renew => {}
+        }
+    }
+
+    async fn take_lease(&self, job: Job, version: u64) -> bool {
+        let mut changes = Changes::default();
+        changes.put(job.record(), RecordCondition::Version(version), &job.id());
+        self.ledger.commit(changes).await.is_ok()
+    }
+
+    /// `seen` holds when this process first saw each version of a job's record.
+    async fn take_over_expired(&self, seen: &mut BTreeMap<(Job, u64), Instant>) -> Result<(), Refusal> {
+        let recorded = self.recorded_jobs().await?;
+        seen.retain(|key, _| recorded.contains(key));
+        for (job, version) in recorded {
+            let expired = seen.entry((job, version)).or_insert_with(Instant::now).elapsed() >= LEASE;
+            if expired && self.take_lease(job, version).await {
+                self.jobs.start(job);
+            }
+        }
+        Ok(())
+    }
+
+    /// Each job with the version of its record.
+    async fn recorded_jobs(&self) -> Result<BTreeSet<(Job, u64)>, Refusal> {
+        let records = self.ledger.all(names::JOBS, WATCHED_MAX).await?;
+        let jobs = records.iter().filter_map(|(name, record)| {
+            let id = ledger::decode(&record.value).ok()?;
+            let job = [Job::Volume(id), Job::Snapshot(id)]
+                .into_iter()
+                .find(|job| job.record() == *name)?;
+            Some((job, record.version))
+        });
+        Ok(jobs.collect())
+    }
+}

@@ -1,0 +1,299 @@
+//! Creates, extends and deletes volumes. Each request records its intent in one entry, and a job does the rest.
+
+use identity::policy::allowed;
+use identity::token::TokenContext;
+use ledger::Changes;
+use openstack::{Action, Refusal, Target};
+use store::{PolicyId, RecordCondition};
+use uuid::Uuid;
+use volume_disk::{DISK_BYTES_MAX, DiskId};
+
+use crate::jobs::Job;
+use crate::records::GIB;
+use crate::table::{ATTEMPTS_MAX, Row, not_found, replace};
+use crate::types::DEFAULT_TYPE;
+use crate::{Metadata, Snapshot, Source, State, Volume, Volumes, names};
+
+/// The zone of volumes that name none. A zone is only a label: every host reaches every volume.
+pub(crate) const DEFAULT_ZONE: &str = "nova";
+const SIZE_GIB_MAX: u64 = DISK_BYTES_MAX / GIB;
+
+/// A request for a volume.
+#[derive(Clone, Debug, Default)]
+pub struct NewVolume {
+    /// Its size; by default that of the snapshot or volume that it is made from.
+    pub size_gib: Option<u64>,
+    /// What it contains.
+    pub source: Source,
+    /// The name or id of its type.
+    pub volume_type: Option<String>,
+    /// Its name.
+    pub name: Option<String>,
+    /// Its description.
+    pub description: Option<String>,
+    /// Its availability zone.
+    pub zone: Option<String>,
+    /// Its properties.
+    pub metadata: Metadata,
+}
+
+/// How a volume is deleted.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Deletion {
+    /// With its snapshots.
+    pub cascade: bool,
+    /// Also while it is being created or extended.
+    pub force: bool,
+}
+
+fn check_size(size_gib: u64) -> Result<(), Refusal> {
+    if (1..=SIZE_GIB_MAX).contains(&size_gib) {
+        return Ok(());
+    }
+    Err(Refusal::invalid(
+        "size",
+        &format!("it must be from 1 to {SIZE_GIB_MAX} GiB"),
+    ))
+}
+
+impl Volumes {
+    /// A row that the caller may do `action` to. One that the caller may not see is not found.
+    pub(crate) async fn authorized<T: Row>(
+        &self,
+        caller: &TokenContext,
+        action: Action,
+        id: Uuid,
+    ) -> Result<T, Refusal> {
+        let row = self.get::<T>(id).await?.row;
+        let may = |action| allowed(action, Some(caller), &Target::project(row.project()));
+        match (may(action), may(Action::VolumeRead)) {
+            (true, _) => Ok(row),
+            (false, true) => Err(Refusal::not_allowed(action)),
+            (false, false) => Err(not_found(T::TITLE, id)),
+        }
+    }
+
+    /// The volume that a new one inherits from; for a snapshot, its volume as it was then.
+    async fn parent(&self, caller: &TokenContext, source: Source) -> Result<Option<Volume>, Refusal> {
+        Ok(match source {
+            Source::Blank | Source::Image(_) => None,
+            Source::Volume(id) => Some(self.authorized(caller, Action::VolumeWrite, id).await?),
+            Source::Snapshot(id) => {
+                let snapshot: Snapshot = self.authorized(caller, Action::VolumeWrite, id).await?;
+                let volume = self.get::<Volume>(snapshot.volume).await?.row;
+                Some(Volume {
+                    size_gib: snapshot.size_gib,
+                    bootable: snapshot.bootable,
+                    image_metadata: snapshot.image_metadata,
+                    ..volume
+                })
+            }
+        })
+    }
+
+    /// Authorizes and checks a request, and returns the volume for [`Self::create_volume`]. Stores nothing.
+    pub async fn prepare_volume(&self, caller: &TokenContext, id: Uuid, new: NewVolume) -> Result<Volume, Refusal> {
+        let project = caller.project().map(|project| project.id.as_str());
+        let project = project
+            .filter(|project| allowed(Action::VolumeWrite, Some(caller), &Target::project(project)))
+            .ok_or_else(|| Refusal::not_allowed(Action::VolumeWrite))?;
+        let parent = self.parent(caller, new.source).await?;
+        let parent = parent.as_ref();
+        let size_gib = new.size_gib.or(parent.map(|parent| parent.size_gib));
+        let size_gib = size_gib.ok_or_else(|| Refusal::invalid("size", "it is required"))?;
+        check_size(size_gib)?;
+        let volume_type = match &new.volume_type {
+            None => parent.map_or(DEFAULT_TYPE, |parent| parent.volume_type),
+            Some(name) => {
+                let types = self.types().await?.row;
+                let mut usable = types
+                    .iter()
+                    .filter(|kind| caller.is_admin() || kind.is_open_to(project));
+                usable
+                    .find(|kind| kind.is_named(name))
+                    .ok_or_else(|| not_found("Volume type", name))?
+                    .id
+            }
+        };
+        let (bootable, image_metadata) = match (new.source, parent) {
+            (Source::Image(image), _) => (true, self.images.check_source(image, caller, size_gib).await?),
+            (_, Some(parent)) => (parent.bootable, parent.image_metadata.clone()),
+            (_, None) => (false, Metadata::new()),
+        };
+        let now_ms = self.ledger.now_ms();
+        let volume = Volume {
+            id,
+            project: project.to_owned(),
+            user: caller.user.id.clone(),
+            name: new.name,
+            description: new.description,
+            metadata: new.metadata,
+            zone: new
+                .zone
+                .unwrap_or_else(|| parent.map_or(DEFAULT_ZONE, |parent| &parent.zone).to_owned()),
+            size_gib,
+            bootable,
+            read_only: false,
+            image_metadata,
+            disk: parent.map_or(DiskId::new(0), |parent| parent.disk),
+            policy: parent.map_or(PolicyId(0), |parent| parent.policy),
+            volume_type,
+            source: new.source,
+            state: State::Creating,
+            error: None,
+            attachment: None,
+            pending_fence: None,
+            created_ms: now_ms,
+            updated_ms: now_ms,
+        };
+        self.creation(&volume).await?;
+        Ok(volume)
+    }
+
+    /// The entry that creates a volume, on the condition that its type and source stay as they were checked.
+    async fn creation(&self, prepared: &Volume) -> Result<Changes, Refusal> {
+        let types = self.types().await?;
+        let kind = types.row.iter().find(|kind| kind.id == prepared.volume_type);
+        let kind = kind.ok_or_else(|| not_found("Volume type", prepared.volume_type))?;
+        let mut volume = Volume {
+            policy: self.policy_id(kind.policy.as_deref())?,
+            // Not the volume's id, which its creator may use again after a deletion.
+            disk: DiskId::new(self.ledger.dice.u128()),
+            ..prepared.clone()
+        };
+        let mut conditions = vec![(names::TYPES.to_vec(), types.unchanged())];
+        let source = match volume.source {
+            Source::Blank | Source::Image(_) => None,
+            Source::Volume(id) => {
+                let source = self.get::<Volume>(id).await?;
+                source.row.require_available(true, "be cloned")?;
+                conditions.push((names::row(Volume::KIND, id), source.unchanged()));
+                Some((source.row.disk, source.row.size_gib))
+            }
+            Source::Snapshot(id) => {
+                let source = self.get::<Snapshot>(id).await?;
+                if source.row.state != State::Ready {
+                    return Err(Refusal::BadRequest(format!(
+                        "Invalid snapshot: Snapshot {id} status must be available, but it is {}.",
+                        source.row.state.status()
+                    )));
+                }
+                conditions.push((names::row(Snapshot::KIND, id), source.unchanged()));
+                Some((source.row.disk, source.row.size_gib))
+            }
+        };
+        if let Some((disk, size_gib)) = source {
+            if disk.family != prepared.disk.family {
+                return Err(Refusal::NotFound("The volume's source was deleted.".into()));
+            }
+            if volume.size_gib < size_gib {
+                return Err(Refusal::invalid(
+                    "size",
+                    &format!("it must be at least the source's {size_gib} GiB"),
+                ));
+            }
+            if volume.policy != prepared.policy {
+                return Err(Refusal::invalid(
+                    "volume_type",
+                    "it must have the storage policy of the source, whose data is shared",
+                ));
+            }
+            volume.disk = disk.child(volume.disk.id);
+        }
+        let mut changes = self.within_quota(None, &volume).await?;
+        for (name, expect) in conditions {
+            changes.check(name, expect);
+        }
+        Ok(changes)
+    }
+
+    /// Creates a prepared volume, unless it exists. It may still be `creating` on return.
+    pub async fn create_volume(&self, volume: &Volume) -> Result<(), Refusal> {
+        for _ in 0..ATTEMPTS_MAX {
+            // Read in this order, a repeated request is not refused for the quota that the first one took.
+            let changes = self.creation(volume).await;
+            match self.volume(volume.id).await? {
+                Some(found) if found.project == volume.project => return Ok(()),
+                Some(_) => return Err(Refusal::Conflict(format!("The volume id {} is taken.", volume.id))),
+                None => {}
+            }
+            if self.commit(changes?).await? {
+                match volume.source {
+                    Source::Image(_) => self.jobs.start(Job::Volume(volume.id)),
+                    _ => self.run_now(Job::Volume(volume.id)).await,
+                }
+                return Ok(());
+            }
+        }
+        Err(Refusal::Unavailable)
+    }
+
+    fn with_state(&self, volume: &Volume, state: State) -> Volume {
+        Volume {
+            state,
+            error: None,
+            updated_ms: self.ledger.now_ms(),
+            ..volume.clone()
+        }
+    }
+
+    /// Makes a volume larger; an attached one only with `in_use`.
+    pub async fn extend_volume(&self, id: Uuid, size_gib: u64, in_use: bool) -> Result<(), Refusal> {
+        check_size(size_gib)?;
+        for _ in 0..ATTEMPTS_MAX {
+            let before = self.get::<Volume>(id).await?;
+            let volume = &before.row;
+            let purpose = if in_use {
+                "be extended"
+            } else {
+                "be extended with an API version below 3.42"
+            };
+            volume.require_available(in_use, purpose)?;
+            if size_gib <= volume.size_gib {
+                return Err(volume.invalid(&format!("has {} GiB, and its new size must be larger", volume.size_gib)));
+            }
+            if self.ledger.count(&names::copies(id)).await? > 0 {
+                return Err(volume.invalid("cannot be extended while a snapshot or clone of it is being created"));
+            }
+            let after = self.with_state(volume, State::Extending { size_gib });
+            let mut changes = self.within_quota(Some(&before), &after).await?;
+            changes.check(names::copies(id), RecordCondition::Absent);
+            if self.commit(changes).await? {
+                self.run_now(Job::Volume(id)).await;
+                return Ok(());
+            }
+        }
+        Err(Refusal::Unavailable)
+    }
+
+    /// Deletes a volume, if it exists. Volumes made from it are not affected.
+    pub async fn delete_volume(&self, id: Uuid, how: Deletion) -> Result<(), Refusal> {
+        for _ in 0..ATTEMPTS_MAX {
+            let Some(before) = self.find::<Volume>(id).await? else {
+                return Ok(());
+            };
+            let volume = &before.row;
+            if volume.attachment.is_some() {
+                return Err(volume.invalid("is attached. Detach it first"));
+            }
+            match volume.state {
+                State::Deleting => return Ok(()),
+                State::Ready | State::Error => {}
+                State::Creating | State::Extending { .. } if how.force => {}
+                _ => return Err(volume.wrong_status("available or error", "be deleted")),
+            }
+            let mut changes = replace(Some(&before), Some(&self.with_state(volume, State::Deleting)));
+            if !how.cascade {
+                if self.ledger.count(&names::snapshot_count(id)).await? > 0 {
+                    return Err(volume.invalid("has snapshots. Delete them first, or delete it with cascade"));
+                }
+                changes.check(names::snapshot_count(id), RecordCondition::Absent);
+            }
+            if self.commit(changes).await? {
+                self.run_now(Job::Volume(id)).await;
+                return Ok(());
+            }
+        }
+        Err(Refusal::Unavailable)
+    }
+}

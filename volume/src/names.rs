@@ -1,0 +1,74 @@
+//! The names of the service's records. Rows have the versioned encoding of [`ledger`]; KIND is `volume` or `snapshot`.
+//!
+//! ```text
+//! KIND/ID                       Volume, Snapshot
+//! types                         all volume types
+//! in/PROJECT/KIND/!CREATED/ID   index -> ID, newest first
+//! snapshot-of/VOLUME/ID         index -> ID
+//! attachment/ID                 index -> volume
+//! resized/ID                    index -> ID    extended, and its VM does not know yet
+//! job/KIND/ID                   index -> ID    has unfinished work; whoever does it keeps rewriting this record
+//! used/PROJECT/RESOURCE         counter for the quota
+//! snapshots/VOLUME              counter
+//! copies/ID                     counter of snapshots and clones that are being made from it
+//! of-type/TYPE                  counter of volumes
+//! export/...                    see `export`
+//! ```
+
+use uuid::Uuid;
+
+pub(crate) const TYPES: &[u8] = b"types";
+pub(crate) const RESIZED: &[u8] = b"resized/";
+pub(crate) const JOBS: &[u8] = b"job/";
+
+pub(crate) fn under(prefix: &[u8], id: Uuid) -> Vec<u8> {
+    [prefix, id.to_string().as_bytes()].concat()
+}
+
+pub(crate) fn rows(kind: &str) -> Vec<u8> {
+    format!("{kind}/").into()
+}
+
+pub(crate) fn row(kind: &str, id: Uuid) -> Vec<u8> {
+    under(&rows(kind), id)
+}
+
+pub(crate) fn job(kind: &str, id: Uuid) -> Vec<u8> {
+    [JOBS, &row(kind, id)].concat()
+}
+
+pub(crate) fn project_index(project: &str, kind: &str) -> Vec<u8> {
+    format!("in/{project}/{kind}/").into()
+}
+
+pub(crate) fn in_project(project: &str, kind: &str, created_ms: u64, id: Uuid) -> Vec<u8> {
+    [
+        project_index(project, kind),
+        format!("{:016x}/{id}", !created_ms).into(),
+    ]
+    .concat()
+}
+
+pub(crate) fn snapshots_of(volume: Uuid) -> Vec<u8> {
+    format!("snapshot-of/{volume}/").into()
+}
+
+pub(crate) fn attachment(id: Uuid) -> Vec<u8> {
+    under(b"attachment/", id)
+}
+
+pub(crate) fn used(project: &str, resource: &str) -> Vec<u8> {
+    format!("used/{project}/{resource}").into()
+}
+
+pub(crate) fn snapshot_count(volume: Uuid) -> Vec<u8> {
+    under(b"snapshots/", volume)
+}
+
+pub(crate) fn copies(source: Uuid) -> Vec<u8> {
+    under(b"copies/", source)
+}
+
+pub(crate) fn of_type(volume_type: Uuid) -> Vec<u8> {
+    under(b"of-type/", volume_type)
+}

@@ -1,0 +1,77 @@
+//! Quotas: identity's limits for the service, and Cinder's defaults where it has none.
+
+use std::collections::BTreeMap;
+
+use ledger::{Changes, Stored};
+use openstack::Refusal;
+
+use crate::table::{Row, replace};
+use crate::{Volumes, names};
+
+/// The service's type in the catalog.
+pub(crate) const SERVICE: &str = "volumev3";
+pub(crate) const VOLUMES: &str = "volumes";
+pub(crate) const SNAPSHOTS: &str = "snapshots";
+pub(crate) const GIGABYTES: &str = "gigabytes";
+const PER_VOLUME: &str = "per_volume_gigabytes";
+
+/// Each resource and its default; -1 is unlimited. The last three cannot be created. Their limits are stored because
+/// configurations written for other clouds set them.
+pub(crate) const DEFAULTS: [(&str, i64); 7] = [
+    (VOLUMES, 10),
+    (SNAPSHOTS, 10),
+    (GIGABYTES, 1000),
+    (PER_VOLUME, -1),
+    ("backups", 0),
+    ("backup_gigabytes", 0),
+    ("groups", 0),
+];
+
+impl Volumes {
+    /// A project's limit for each resource of [`DEFAULTS`].
+    pub(crate) async fn quota(&self, project: &str) -> Result<BTreeMap<&'static str, i64>, Refusal> {
+        let stored = self.identity.limits(SERVICE, project).await?;
+        let limit = |name: &str| Some(stored.get(name)?.map_or(-1, u64::cast_signed));
+        Ok(DEFAULTS
+            .map(|(name, default)| (name, limit(name).unwrap_or(default)))
+            .into())
+    }
+
+    pub(crate) async fn used(&self, project: &str, resource: &str) -> Result<u64, Refusal> {
+        Ok(self.ledger.count(&names::used(project, resource)).await?)
+    }
+
+    /// As [`replace`], for a row that is new or grows. The shard checks the limits again, so concurrent requests cannot exceed them.
+    pub(crate) async fn within_quota<T: Row>(&self, before: Option<&Stored<T>>, after: &T) -> Result<Changes, Refusal> {
+        let quota = self.quota(after.project()).await?;
+        let limit = |resource: &str| u64::try_from(quota[resource]).unwrap_or(u64::MAX);
+        let had = before.map_or([0; 2], |before| before.row.usage().map(|(_, amount)| amount));
+        let mut changes = replace(before, Some(after));
+        for ((resource, amount), had) in after.usage().into_iter().zip(had) {
+            if amount <= had {
+                continue;
+            }
+            if resource == GIGABYTES && amount > limit(PER_VOLUME) {
+                return Err(Refusal::TooLarge(format!(
+                    "VolumeSizeExceedsLimit: {amount} GiB is more than the limit of {} GiB for one volume.",
+                    limit(PER_VOLUME)
+                )));
+            }
+            let (requested, limit) = (amount - had, limit(resource));
+            let used = self.used(after.project(), resource).await?;
+            if used + requested > limit {
+                // Clients search the message for Cinder's name of the error.
+                let error = match resource {
+                    VOLUMES => "VolumeLimitExceeded",
+                    SNAPSHOTS => "SnapshotLimitExceeded",
+                    _ => "VolumeSizeExceedsAvailableQuota",
+                };
+                return Err(Refusal::TooLarge(format!(
+                    "{error}: Quota exceeded for {resource}: requested {requested}, but {used} of {limit} are in use."
+                )));
+            }
+            changes.count(names::used(after.project(), resource), 0, Some(limit));
+        }
+        Ok(changes)
+    }
+}

@@ -1,0 +1,307 @@
+//! Volumes, attachments and snapshots as they are stored, with the indexes and counters that follow from each.
+
+use std::collections::BTreeMap;
+
+use openstack::Refusal;
+use serde::{Deserialize, Serialize};
+use store::PolicyId;
+use uuid::Uuid;
+use volume_disk::DiskId;
+
+use crate::names;
+use crate::quota::{GIGABYTES, SNAPSHOTS, VOLUMES};
+use crate::table::Row;
+
+pub(crate) const GIB: u64 = 1 << 30;
+
+/// Properties that users set.
+pub type Metadata = BTreeMap<String, String>;
+
+/// The state of a volume or snapshot. All but `Ready` and `Error` have a job that ends them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum State {
+    /// Its disk may not exist yet.
+    Creating,
+    /// It can be used.
+    Ready,
+    /// It is growing.
+    Extending {
+        /// The new size.
+        size_gib: u64,
+    },
+    /// It is being copied to an image.
+    Uploading {
+        /// The new image.
+        image: Uuid,
+    },
+    /// Its disk may be gone already.
+    Deleting,
+    /// It could not be created.
+    Error,
+}
+
+impl State {
+    pub(crate) fn status(self) -> &'static str {
+        match self {
+            Self::Creating => "creating",
+            Self::Ready => "available",
+            Self::Extending { .. } => "extending",
+            Self::Uploading { .. } => "uploading",
+            Self::Deleting => "deleting",
+            Self::Error => "error",
+        }
+    }
+
+    pub(crate) fn is_settled(self) -> bool {
+        matches!(self, Self::Ready | Self::Error)
+    }
+}
+
+/// What a new volume contains.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Source {
+    /// Zeros.
+    #[default]
+    Blank,
+    /// An image's data.
+    Image(Uuid),
+    /// A snapshot's data.
+    Snapshot(Uuid),
+    /// Another volume's data.
+    Volume(Uuid),
+}
+
+/// How far an attachment is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum AttachStatus {
+    /// It has no host yet.
+    Reserved,
+    /// Its host may connect.
+    Attaching,
+    /// The VM has the disk.
+    Attached,
+    /// The VM is giving the disk up.
+    Detaching,
+}
+
+/// The right of one host to open a volume.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attachment {
+    /// Its id.
+    pub id: Uuid,
+    /// The VM.
+    pub server: Option<Uuid>,
+    /// The device name that was requested.
+    pub device: Option<String>,
+    /// The host that may open the volume.
+    pub host: Option<String>,
+    /// How far it is.
+    pub status: AttachStatus,
+    /// Made by the compute service, which alone may change it.
+    pub(crate) by_compute: bool,
+    /// Orders changes of the host.
+    pub(crate) generation: u64,
+    /// The volume grew, and the compute service has not acknowledged it.
+    pub(crate) resized: bool,
+    pub(crate) created_ms: u64,
+}
+
+/// A volume.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Volume {
+    /// Its id.
+    pub id: Uuid,
+    /// The project that owns it.
+    pub project: String,
+    /// Its name, which need not be unique.
+    pub name: Option<String>,
+    /// Its size.
+    pub size_gib: u64,
+    /// Whether a VM may boot from it.
+    pub bootable: bool,
+    /// Whether it is attached read-only.
+    pub read_only: bool,
+    /// Properties of the image that its data came from.
+    pub image_metadata: Metadata,
+    /// Where its data is. Chosen by [`create_volume`](crate::Volumes::create_volume).
+    pub disk: DiskId,
+    /// Its type.
+    pub volume_type: Uuid,
+    /// What is being done to it.
+    pub state: State,
+    /// Why its last job failed.
+    pub error: Option<String>,
+    /// Who may open it.
+    pub attachment: Option<Attachment>,
+    pub(crate) user: String,
+    pub(crate) description: Option<String>,
+    pub(crate) metadata: Metadata,
+    pub(crate) zone: String,
+    pub(crate) policy: PolicyId,
+    pub(crate) source: Source,
+    /// A former host may still have it open. The value is random, so that an earlier fence cannot clear a later one.
+    pub(crate) pending_fence: Option<Uuid>,
+    pub(crate) created_ms: u64,
+    pub(crate) updated_ms: u64,
+}
+
+impl Volume {
+    /// Its status in the API.
+    #[must_use]
+    pub fn status(&self) -> &'static str {
+        match (self.state, self.attachment.as_ref().map(|attachment| attachment.status)) {
+            (State::Ready, Some(AttachStatus::Reserved)) => "reserved",
+            (State::Ready, Some(AttachStatus::Attaching)) => "attaching",
+            (State::Ready, Some(AttachStatus::Attached)) => "in-use",
+            (State::Ready, Some(AttachStatus::Detaching)) => "detaching",
+            (state, _) => state.status(),
+        }
+    }
+
+    /// Its size in bytes.
+    #[must_use]
+    pub fn size_bytes(&self) -> u64 {
+        self.size_gib * GIB
+    }
+
+    /// Whether its data can be read and written.
+    #[must_use]
+    pub fn has_disk(&self) -> bool {
+        !matches!(self.state, State::Creating | State::Deleting | State::Error)
+    }
+
+    /// Refuses unless it is `available`, or `in-use` where that is allowed.
+    pub(crate) fn require_available(&self, or_in_use: bool, purpose: &str) -> Result<(), Refusal> {
+        match (self.status(), or_in_use) {
+            ("available", _) | ("in-use", true) => Ok(()),
+            (_, true) => Err(self.wrong_status("available or in-use", purpose)),
+            (_, false) => Err(self.wrong_status("available", purpose)),
+        }
+    }
+
+    pub(crate) fn wrong_status(&self, expected: &str, purpose: &str) -> Refusal {
+        let status = self.status();
+        self.invalid(&format!("status must be {expected} to {purpose}, but it is {status}"))
+    }
+
+    pub(crate) fn invalid(&self, why: &str) -> Refusal {
+        Refusal::BadRequest(format!("Invalid volume: Volume {} {why}.", self.id))
+    }
+}
+
+impl Row for Volume {
+    const KIND: &'static str = "volume";
+    const TITLE: &'static str = "Volume";
+
+    fn id(&self) -> Uuid {
+        self.id
+    }
+
+    fn project(&self) -> &str {
+        &self.project
+    }
+
+    fn created_ms(&self) -> u64 {
+        self.created_ms
+    }
+
+    fn touch(&mut self, now_ms: u64) {
+        self.updated_ms = now_ms;
+    }
+
+    fn has_job(&self) -> bool {
+        !self.state.is_settled() || self.pending_fence.is_some()
+    }
+
+    fn indexes(&self) -> Vec<Vec<u8>> {
+        let Some(attachment) = &self.attachment else {
+            return Vec::new();
+        };
+        let mut indexes = vec![names::attachment(attachment.id)];
+        indexes.extend(attachment.resized.then(|| names::under(names::RESIZED, self.id)));
+        indexes
+    }
+
+    fn counters(&self) -> Vec<Vec<u8>> {
+        let mut counters = vec![names::of_type(self.volume_type)];
+        if let (State::Creating, Source::Snapshot(source) | Source::Volume(source)) = (self.state, self.source) {
+            counters.push(names::copies(source));
+        }
+        counters
+    }
+
+    fn usage(&self) -> [(&'static str, u64); 2] {
+        match self.state {
+            State::Extending { size_gib } => [(VOLUMES, 1), (GIGABYTES, size_gib)],
+            _ => [(VOLUMES, 1), (GIGABYTES, self.size_gib)],
+        }
+    }
+}
+
+/// A volume's data at one moment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Snapshot {
+    /// Its id.
+    pub id: Uuid,
+    /// The project that owns it and its volume.
+    pub project: String,
+    /// Its volume, which exists for as long as it does.
+    pub volume: Uuid,
+    /// The volume's size at that moment.
+    pub size_gib: u64,
+    /// Whether the volume was bootable.
+    pub bootable: bool,
+    /// The volume's image properties.
+    pub image_metadata: Metadata,
+    /// What is being done to it.
+    pub state: State,
+    pub(crate) user: String,
+    pub(crate) name: Option<String>,
+    pub(crate) description: Option<String>,
+    pub(crate) metadata: Metadata,
+    pub(crate) disk: DiskId,
+    pub(crate) created_ms: u64,
+    pub(crate) updated_ms: u64,
+}
+
+impl Row for Snapshot {
+    const KIND: &'static str = "snapshot";
+    const TITLE: &'static str = "Snapshot";
+
+    fn id(&self) -> Uuid {
+        self.id
+    }
+
+    fn project(&self) -> &str {
+        &self.project
+    }
+
+    fn created_ms(&self) -> u64 {
+        self.created_ms
+    }
+
+    fn touch(&mut self, now_ms: u64) {
+        self.updated_ms = now_ms;
+    }
+
+    fn has_job(&self) -> bool {
+        !self.state.is_settled()
+    }
+
+    fn indexes(&self) -> Vec<Vec<u8>> {
+        vec![names::under(&names::snapshots_of(self.volume), self.id)]
+    }
+
+    fn counters(&self) -> Vec<Vec<u8>> {
+        let mut counters = vec![names::snapshot_count(self.volume)];
+        counters.extend((self.state == State::Creating).then(|| names::copies(self.volume)));
+        counters
+    }
+
+    fn usage(&self) -> [(&'static str, u64); 2] {
+        [(SNAPSHOTS, 1), (GIGABYTES, self.size_gib)]
+    }
+}

@@ -1,0 +1,167 @@
+//! Reads and changes volumes and snapshots. Indexes and counters are derived from a row and change in the same entry.
+
+use std::fmt::Display;
+use std::ops::ControlFlow;
+
+use ledger::{Changes, LedgerError, Stored, stored_rows};
+use openstack::Refusal;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use store::RecordCondition;
+use uuid::Uuid;
+
+use crate::{Volumes, names};
+
+/// How often a change is tried while other requests change the same records.
+pub(crate) const ATTEMPTS_MAX: usize = 32;
+/// Rows read at once.
+const PAGE: usize = 128;
+
+/// A volume or a snapshot.
+pub(crate) trait Row: Clone + PartialEq + Serialize + DeserializeOwned + Send + Sync + 'static {
+    const KIND: &'static str;
+    const TITLE: &'static str;
+
+    fn id(&self) -> Uuid;
+    fn project(&self) -> &str;
+    fn created_ms(&self) -> u64;
+    fn touch(&mut self, now_ms: u64);
+    fn has_job(&self) -> bool;
+    /// Records that hold its id, other than the project's index and the job.
+    fn indexes(&self) -> Vec<Vec<u8>>;
+    /// Counters that it adds 1 to.
+    fn counters(&self) -> Vec<Vec<u8>>;
+    /// What it takes of its project's quota.
+    fn usage(&self) -> [(&'static str, u64); 2];
+
+    fn project_entry(&self) -> Vec<u8> {
+        names::in_project(self.project(), Self::KIND, self.created_ms(), self.id())
+    }
+}
+
+pub(crate) fn not_found(title: &str, id: impl Display) -> Refusal {
+    Refusal::NotFound(format!("{title} {id} could not be found."))
+}
+
+fn all_indexes<T: Row>(row: &T) -> Vec<Vec<u8>> {
+    let mut indexes = row.indexes();
+    indexes.push(row.project_entry());
+    indexes.extend(row.has_job().then(|| names::job(T::KIND, row.id())));
+    indexes
+}
+
+/// The changes that create, replace or remove a row, if it is still as it was read.
+pub(crate) fn replace<T: Row>(before: Option<&Stored<T>>, after: Option<&T>) -> Changes {
+    let mut changes = Changes::default();
+    let expect = before.map_or(RecordCondition::Absent, Stored::unchanged);
+    let before = before.map(|stored| &stored.row);
+    let Some(id) = before.or(after).map(Row::id) else {
+        return changes;
+    };
+    match after {
+        Some(row) => changes.put(names::row(T::KIND, id), expect, row),
+        None => changes.remove(names::row(T::KIND, id), expect),
+    }
+    let [old, new] = [before, after].map(|row| row.map(all_indexes).unwrap_or_default());
+    for name in old.iter().filter(|name| !new.contains(name)) {
+        changes.remove(name.clone(), RecordCondition::Any);
+    }
+    for name in new.iter().filter(|name| !old.contains(name)) {
+        changes.put(name.clone(), RecordCondition::Any, &id);
+    }
+    for (row, sign) in before.map(|row| (row, -1)).into_iter().chain(after.map(|row| (row, 1))) {
+        for name in row.counters() {
+            changes.count(name, sign, None);
+        }
+        for (resource, amount) in row.usage() {
+            changes.count(names::used(row.project(), resource), sign * amount.cast_signed(), None);
+        }
+    }
+    changes
+}
+
+impl Volumes {
+    pub(crate) async fn find<T: Row>(&self, id: Uuid) -> Result<Option<Stored<T>>, Refusal> {
+        Ok(self.ledger.get(&names::row(T::KIND, id)).await?)
+    }
+
+    pub(crate) async fn get<T: Row>(&self, id: Uuid) -> Result<Stored<T>, Refusal> {
+        self.find(id).await?.ok_or_else(|| not_found(T::TITLE, id))
+    }
+
+    /// Commits; false if a condition no longer holds.
+    pub(crate) async fn commit(&self, changes: Changes) -> Result<bool, Refusal> {
+        Ok(ledger::won(self.ledger.commit(changes).await)?)
+    }
+
+    /// Edits a row and returns it; `None` if there is none.
+    pub(crate) async fn edit_if_present<T: Row>(
+        &self,
+        id: Uuid,
+        edit: impl Fn(&mut T) -> Result<(), Refusal>,
+    ) -> Result<Option<T>, Refusal> {
+        for _ in 0..ATTEMPTS_MAX {
+            let Some(before) = self.find::<T>(id).await? else {
+                return Ok(None);
+            };
+            let mut row = before.row.clone();
+            edit(&mut row)?;
+            if row == before.row {
+                return Ok(Some(row));
+            }
+            row.touch(self.ledger.now_ms());
+            if self.commit(replace(Some(&before), Some(&row))).await? {
+                return Ok(Some(row));
+            }
+        }
+        Err(Refusal::Unavailable)
+    }
+
+    pub(crate) async fn edit<T: Row>(
+        &self,
+        id: Uuid,
+        edit: impl Fn(&mut T) -> Result<(), Refusal>,
+    ) -> Result<T, Refusal> {
+        let row = self.edit_if_present(id, edit).await?;
+        row.ok_or_else(|| not_found(T::TITLE, id))
+    }
+
+    /// Visits the rows of an index in its order, or all rows by id, with one page in memory.
+    pub(crate) async fn scan<T: Row>(
+        &self,
+        index: Option<&[u8]>,
+        mut after: Option<Vec<u8>>,
+        mut visit: impl FnMut(T) -> ControlFlow<()>,
+    ) -> Result<(), LedgerError> {
+        let all = names::rows(T::KIND);
+        loop {
+            let (mut page, more) = self.ledger.page(index.unwrap_or(&all), after.as_deref(), PAGE).await?;
+            let rows: Vec<Stored<T>> = if index.is_some() {
+                let ids = stored_rows::<Uuid>(&page)?;
+                let names: Vec<_> = ids.iter().map(|id| names::row(T::KIND, id.row)).collect();
+                self.ledger.get_all(&names).await?.into_iter().flatten().collect()
+            } else {
+                stored_rows(&page)?
+            };
+            after = page.pop().map(|(name, _)| name);
+            if rows.into_iter().try_for_each(|stored| visit(stored.row)).is_break() || !more || after.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// The first rows of an index.
+    pub(crate) async fn first_rows<T: Row>(&self, index: &[u8], most: usize) -> Result<Vec<T>, LedgerError> {
+        let mut rows = Vec::new();
+        let collect = |row| {
+            rows.push(row);
+            if rows.len() < most {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        };
+        self.scan(Some(index), None, collect).await?;
+        Ok(rows)
+    }
+}
