@@ -5,6 +5,7 @@
 //! SIGNATURE = hex of HMAC-SHA256(key, "1.EXPIRES.HOST.IMAGE")
 //! key = BLAKE3 key derivation (context "halo image ticket v1") of the cluster's at-rest key
 //! key for uploads = BLAKE3 key derivation (context "halo image upload ticket v1") of that key
+//! key for volumes = the same with "halo volume ticket v1"; the volume service puts an attachment in place of IMAGE
 //! ```
 //! Whoever has the cluster's key makes and checks them, so nothing is written for one. The image is not in the ticket: it
 //! is good only where the signature was made for the image asked for. A host that is given up loses its way to new
@@ -21,6 +22,7 @@ pub const TICKET_HEADER: &str = "x-image-ticket";
 
 const CONTEXT: &str = "halo image ticket v1";
 const UPLOAD_CONTEXT: &str = "halo image upload ticket v1";
+const VOLUME_CONTEXT: &str = "halo volume ticket v1";
 const VERSION: &str = "1";
 
 /// Makes and checks tickets.
@@ -37,6 +39,12 @@ impl ImageTickets {
     #[must_use]
     pub fn for_uploads(&self) -> Self {
         Self(Zeroizing::new(blake3::derive_key(UPLOAD_CONTEXT, &*self.0)))
+    }
+
+    /// Tickets for volumes, which are valid for no image.
+    #[must_use]
+    pub fn for_volumes(&self) -> Self {
+        Self(Zeroizing::new(blake3::derive_key(VOLUME_CONTEXT, &*self.0)))
     }
 
     /// A ticket for `host` to read `image` from now on.

@@ -32,6 +32,9 @@ from cases import (  # noqa: E402
     upgrade_access,
     upgrades,
     versions,
+    volume_clients,
+    volume_restore,
+    volume_writes,
     zones,
 )
 from kit import apart  # noqa: E402
@@ -104,6 +107,10 @@ CASES = {
     "disks_swapped": machines.disks_swapped,
     "machine_replaced": machines.machine_replaced,
     "machine_emptied": machines.machine_emptied,
+    "volume_clients": volume_clients.clients,
+    "volume_restarts": volume_writes.restarts,
+    "volume_restored": volume_restore.restored,
+    "volume_waits": volume_writes.waits,
 }
 SMALL = ("kill_leader", "store_majority_lost", "cut_leader")
 

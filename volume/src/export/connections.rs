@@ -1,0 +1,90 @@
+//! The connections of one server: their limits (MEM-1), and the volumes whose requests have just failed.
+//!
+//! A full cluster still opens volumes. To keep such a guest paused with a reason, the server tells its relay to back off,
+//! and then lets the next connection fail at its first error.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nbd::Memory;
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use super::Refused;
+use super::device::Connection;
+
+const CONNECTIONS_MAX: usize = 2048;
+const BACKOFF: Duration = Duration::from_secs(4);
+/// For this long after a failure, requests are not retried.
+const FAIL_FAST: Duration = Duration::from_secs(20);
+
+pub(super) struct Connections {
+    memory: Memory,
+    host_bytes: usize,
+    /// By volume, with the memory of its host.
+    open: BTreeMap<Uuid, (Arc<Connection>, Memory)>,
+    failed: BTreeMap<Uuid, Instant>,
+}
+
+impl Connections {
+    pub(super) fn new(memory_bytes: usize) -> Self {
+        Self {
+            memory: Memory::new(memory_bytes),
+            // A host that stops reading must leave memory for the others.
+            host_bytes: memory_bytes / 4,
+            open: BTreeMap::new(),
+            failed: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = &Connection> {
+        self.open.values().map(|(connection, _)| &**connection)
+    }
+
+    pub(super) fn check_room(&self, volume: Uuid) -> Result<(), Refused> {
+        let fits = self.open.len() < CONNECTIONS_MAX || self.open.contains_key(&volume);
+        fits.then_some(()).ok_or(Refused::Busy)
+    }
+
+    pub(super) fn check_backoff(&self, volume: Uuid, now: Instant) -> Result<(), Refused> {
+        match self.failed.get(&volume) {
+            Some(failed) if now < *failed + BACKOFF => Err(Refused::Failing),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn retry_from(&self, volume: Uuid, now: Instant) -> Instant {
+        self.failed.get(&volume).map_or(now, |failed| *failed + FAIL_FAST)
+    }
+
+    /// Ends the volume's previous connection, and returns the memory for this one. `None` if there is no room.
+    pub(super) fn insert(&mut self, new: &Arc<Connection>) -> Option<Memory> {
+        self.check_room(new.ticket.volume).ok()?;
+        let memory = match self.open.values().find(|(open, _)| open.ticket.host == new.ticket.host) {
+            Some((_, memory)) => memory.clone(),
+            None => self.memory.share(self.host_bytes),
+        };
+        if let Some((previous, _)) = self.open.insert(new.ticket.volume, (new.clone(), memory.clone())) {
+            previous.replaced.notify_one();
+        }
+        self.update_gauge();
+        Some(memory)
+    }
+
+    pub(super) fn remove(&mut self, ended: &Arc<Connection>, now: Instant) {
+        let volume = ended.ticket.volume;
+        if self.open.get(&volume).is_some_and(|(open, _)| Arc::ptr_eq(open, ended)) {
+            self.open.remove(&volume);
+        }
+        self.failed.retain(|_, failed| now < *failed + FAIL_FAST);
+        if ended.gave_up() && self.failed.len() < CONNECTIONS_MAX {
+            self.failed.insert(volume, now);
+        }
+        self.update_gauge();
+    }
+
+    fn update_gauge(&self) {
+        metrics::gauge!("halo_volume_connections").set(self.open.len() as f64);
+    }
+}

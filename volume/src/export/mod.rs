@@ -1,0 +1,192 @@
+//! The volume server: serves attached volumes to their hosts, as NBD after an HTTP upgrade.
+//!
+//! ```text
+//! GET /export/v1/VOLUME    x-volume-ticket: TICKET    [Upgrade: halo-nbd]
+//!   101    opened, which fences earlier connections; x-volume-size has the size in bytes, and NBD follows
+//!   204    without Upgrade: it could be opened
+//!   507    without Upgrade: requests for it have just failed, so let the guest wait
+//!   403    the ticket is not that of the current attachment
+//!   503    try another server, or later
+//! ```
+//! The body of an error is a sentence for the VM's owner.
+
+mod connections;
+mod device;
+mod statistics;
+#[cfg(test)]
+mod tests;
+mod ticket;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::{Path, State};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use http::StatusCode;
+use http::request::Parts;
+use http_server::Upgrade;
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::{Instant, timeout};
+use uuid::Uuid;
+use volume_disk::DiskError;
+
+use crate::{Volume, Volumes};
+use connections::Connections;
+use device::Connection;
+pub use statistics::{Requests, Statistics};
+use ticket::Ticket;
+
+/// The default limit on the data of requests in progress.
+pub const MEMORY_BYTES: usize = 256 << 20;
+/// Shorter than a relay waits.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// The volume server of one process.
+pub struct Exports {
+    volumes: Arc<Volumes>,
+    url: String,
+    connections: Mutex<Connections>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+enum Refused {
+    #[error("the host's ticket is not valid for this volume")]
+    Ticket,
+    #[error("the volume is no longer attached to this host")]
+    Detached,
+    #[error("the storage cluster is unavailable")]
+    Unavailable,
+    #[error("the storage cluster is full, or too few of its disks are available")]
+    Failing,
+    #[error("the volume is damaged; ask an operator")]
+    Damaged,
+    #[error("the volume was opened or detached at the same moment")]
+    Raced,
+    #[error("the volume server has too many connections")]
+    Busy,
+}
+
+impl Refused {
+    fn status(self) -> StatusCode {
+        match self {
+            Self::Ticket | Self::Detached => StatusCode::FORBIDDEN,
+            Self::Failing => StatusCode::INSUFFICIENT_STORAGE,
+            Self::Unavailable | Self::Damaged | Self::Raced | Self::Busy => StatusCode::SERVICE_UNAVAILABLE,
+        }
+    }
+}
+
+impl From<DiskError> for Refused {
+    fn from(error: DiskError) -> Self {
+        tracing::debug!(%error, "cannot open a volume");
+        match error {
+            DiskError::Fenced => Self::Raced,
+            DiskError::NotFound | DiskError::Damaged(_) => Self::Damaged,
+            _ => Self::Unavailable,
+        }
+    }
+}
+
+impl Exports {
+    /// `url` names this server in statistics.
+    #[must_use]
+    pub fn new(volumes: Arc<Volumes>, url: String, memory_bytes: usize) -> Arc<Self> {
+        let connections = Mutex::new(Connections::new(memory_bytes));
+        Arc::new(Self {
+            volumes,
+            url,
+            connections,
+        })
+    }
+
+    /// The endpoint for hosts.
+    pub fn router(self: &Arc<Self>) -> Router {
+        Router::new()
+            .route("/export/v1/{volume}", get(handle))
+            .with_state(self.clone())
+    }
+
+    async fn respond(self: Arc<Self>, ticket: Ticket, upgrade: Option<Upgrade>) -> Result<Response, Refused> {
+        let Some(upgrade) = upgrade else {
+            return self
+                .check(&ticket)
+                .await
+                .map(|()| StatusCode::NO_CONTENT.into_response());
+        };
+        let connection = self.open(ticket).await?;
+        let mut response: Response = upgrade.response();
+        response.headers_mut().insert("x-volume-size", connection.size.into());
+        tokio::spawn(async move {
+            if let Some(socket) = upgrade.socket().await {
+                self.serve(connection, socket).await;
+            }
+        });
+        Ok(response)
+    }
+
+    async fn attached(&self, ticket: &Ticket) -> Result<Volume, Refused> {
+        let volume = self.volumes.volume(ticket.volume).await;
+        let volume = volume.map_err(|_| Refused::Unavailable)?;
+        volume.filter(|volume| ticket.opens(volume)).ok_or(Refused::Detached)
+    }
+
+    async fn check(&self, ticket: &Ticket) -> Result<(), Refused> {
+        self.volumes.disks.info(self.attached(ticket).await?.disk).await?;
+        let connections = self.connections.lock();
+        connections.check_room(ticket.volume)?;
+        connections.check_backoff(ticket.volume, Instant::now())
+    }
+
+    async fn open(&self, ticket: Ticket) -> Result<Connection, Refused> {
+        self.connections.lock().check_room(ticket.volume)?;
+        let disks = &self.volumes.disks;
+        let epoch = disks.info(self.attached(&ticket).await?.disk).await?.epoch;
+        // Ending an attachment changes its record and then raises the epoch. So if the record is unchanged after the epoch
+        // was read, this open either fails or is fenced in time, however late it arrives.
+        let volume = self.attached(&ticket).await?;
+        let disk = disks.open(volume.disk, epoch).await?;
+        let retry_from = self.connections.lock().retry_from(ticket.volume, Instant::now());
+        Ok(Connection::new(ticket, disk, &volume, retry_from))
+    }
+
+    async fn serve(&self, connection: Connection, socket: impl AsyncRead + AsyncWrite) {
+        let connection = Arc::new(connection);
+        let Some(memory) = self.connections.lock().insert(&connection) else {
+            return;
+        };
+        let (Ticket { volume, host, .. }, epoch) = (&connection.ticket, connection.epoch);
+        tracing::info!(%volume, host, epoch, "a host opened a volume");
+        // Closing the socket makes the relay ask why, so it stays open until the reason is recorded.
+        let mut socket = std::pin::pin!(socket);
+        let reason = tokio::select! {
+            ended = nbd::serve(&mut socket, &*connection, &memory) => ended.err().map(|error| error.to_string()),
+            () = connection.fenced() => Some(DiskError::Fenced.to_string()),
+        };
+        self.connections.lock().remove(&connection, Instant::now());
+        tracing::info!(%volume, host, epoch, reason, "a volume's connection ended");
+    }
+}
+
+async fn handle(State(exports): State<Arc<Exports>>, Path(volume): Path<Uuid>, head: Parts) -> Response {
+    let upgrade = Upgrade::requested(&head, "halo-nbd");
+    let opens = upgrade.is_some();
+    let responding = async {
+        let text = head.headers.get("x-volume-ticket");
+        let ticket = text.and_then(|text| exports.volumes.verify_ticket(volume, text.to_str().ok()?));
+        exports.respond(ticket.ok_or(Refused::Ticket)?, upgrade).await
+    };
+    let result = timeout(OPEN_TIMEOUT, responding).await;
+    let result = result.unwrap_or(Err(Refused::Unavailable));
+    if opens {
+        let outcome = match result {
+            Ok(_) => "ok",
+            Err(Refused::Ticket | Refused::Detached) => "refused",
+            Err(_) => "failed",
+        };
+        metrics::counter!("halo_volume_opens_total", "outcome" => outcome).increment(1);
+    }
+    result.unwrap_or_else(|refused| (refused.status(), refused.to_string()).into_response())
+}

@@ -1,0 +1,158 @@
+//! Tickets, fencing, retries and statistics, over a cluster in memory.
+
+use std::future::ready;
+
+use axum::body::Body;
+use nbd::{Device, DeviceError};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
+use tower::ServiceExt;
+
+use super::device::Operation;
+use super::*;
+use crate::tests::{World, block};
+
+const ATTACHMENT: Uuid = Uuid::from_u128(1);
+
+/// A server, and a volume that is attached to host `a`.
+async fn attached() -> (World, Arc<Exports>, Ticket) {
+    let world = World::new().await;
+    world
+        .run(r#"202 admin POST /volumes {"volume":{"size":1}} -> $v"#)
+        .await;
+    let (volumes, id) = (world.service.clone(), world.id("$v"));
+    volumes.settle().await.unwrap();
+    volumes.reserve(id, ATTACHMENT, Uuid::nil(), None).await.unwrap();
+    volumes.connect(id, ATTACHMENT, "a", 1).await.unwrap();
+    let ticket = volumes.verify_ticket(id, &volumes.ticket(id, ATTACHMENT, "a")).unwrap();
+    (world, Exports::new(volumes, "https://one".into(), MEMORY_BYTES), ticket)
+}
+
+/// The client's socket after the handshake.
+async fn serve(exports: &Arc<Exports>, connection: Connection) -> DuplexStream {
+    let ((mut client, socket), exports) = (duplex(1024), exports.clone());
+    tokio::spawn(async move { exports.serve(connection, socket).await });
+    client.write_all(b"\0\0\0\x03IHAVEOPT\0\0\0\x01\0\0\0\0").await.unwrap();
+    client.read_exact(&mut [0; 28]).await.unwrap();
+    client
+}
+
+async fn is_closed(client: &mut DuplexStream) -> bool {
+    matches!(timeout(Duration::from_secs(6), client.read(&mut [0])).await, Ok(Ok(0)))
+}
+
+#[tokio::test(start_paused = true)]
+async fn sec_1_only_the_ticket_of_the_current_attachment_and_host_is_accepted() {
+    let (world, exports, Ticket { volume, .. }) = attached().await;
+    let status = async |ticket: &str| {
+        let request = http::Request::get(format!("/export/v1/{volume}")).header("x-volume-ticket", ticket);
+        exports
+            .router()
+            .oneshot(request.body(Body::empty()).unwrap())
+            .await
+            .unwrap()
+            .status()
+    };
+    let (volumes, other) = (&world.service, Uuid::from_u128(2));
+    let for_image = volumes
+        .identity
+        .image_tickets()
+        .make("a", &format!("{volume}/{ATTACHMENT}"), u64::MAX);
+    for wrong in [
+        String::new(),
+        format!("{ATTACHMENT}:{for_image}"),
+        volumes.ticket(other, ATTACHMENT, "a"),
+        volumes.ticket(volume, ATTACHMENT, "b"),
+        volumes.ticket(volume, other, "a"),
+        volumes
+            .ticket(volume, other, "a")
+            .replace(&other.to_string(), &ATTACHMENT.to_string()),
+    ] {
+        assert_eq!(status(&wrong).await, 403, "{wrong}");
+    }
+    let ticket = volumes.ticket(volume, ATTACHMENT, "a");
+    assert_eq!(status(&ticket).await, 204);
+    volumes.release(volume, ATTACHMENT).await.unwrap();
+    assert_eq!(status(&ticket).await, 403);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_former_host_cannot_write_wherever_the_move_interrupts_its_open() {
+    for steps in 0..50 {
+        let (world, exports, ticket) = attached().await;
+        let mut opening = std::pin::pin!(futures::future::maybe_done(exports.open(ticket.clone())));
+        for _ in 0..steps {
+            _ = futures::poll!(&mut opening);
+        }
+        let was_open = opening.as_mut().output_mut().is_some();
+        world.service.connect(ticket.volume, ATTACHMENT, "b", 2).await.unwrap();
+        opening.as_mut().await;
+        if let Some(Ok(late)) = opening.take_output() {
+            assert!(
+                matches!(late.write(0, block(1)).await, Err(DeviceError::Disconnect(_))),
+                "{steps}"
+            );
+        }
+        if was_open {
+            assert!(steps > 4, "the store must yield at each request");
+            return;
+        }
+    }
+    panic!("the open never finished");
+}
+
+#[tokio::test(start_paused = true)]
+async fn statistics_follow_the_latest_connection_and_fenced_ones_are_closed() {
+    let (world, one, ticket) = attached().await;
+    let another = Exports::new(world.service.clone(), "https://another".into(), MEMORY_BYTES);
+    assert_eq!(one.publish(0).await.unwrap(), 0);
+    let mut first = serve(&one, one.open(ticket.clone()).await.unwrap()).await;
+    one.check(&ticket).await.unwrap();
+    assert!(!is_closed(&mut first).await);
+    one.publish(0).await.unwrap();
+
+    let connection = another.open(ticket.clone()).await.unwrap();
+    connection.write(0, block(1)).await.unwrap();
+    let mut second = serve(&another, connection).await;
+    another.publish(0).await.unwrap();
+    let found = &world.service.statistics().await.unwrap()[&ticket.volume];
+    assert_eq!((&*found.server, &*found.host), ("https://another", "a"));
+    assert_eq!(
+        (found.reads.count, found.writes.count, found.writes.bytes),
+        (0, 1, 4096)
+    );
+    assert!(is_closed(&mut first).await && !is_closed(&mut second).await);
+
+    world.service.release(ticket.volume, ATTACHMENT).await.unwrap();
+    assert!(is_closed(&mut second).await);
+    assert_eq!(
+        (one.publish(1).await.unwrap(), another.publish(1).await.unwrap()),
+        (0, 0)
+    );
+    assert!(world.service.statistics().await.unwrap().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_damage_is_an_io_error_and_a_long_outage_makes_the_relay_back_off() {
+    let (_world, exports, ticket) = attached().await;
+    let outage = async |connection: &Connection, error: fn(String) -> DiskError, seconds| {
+        let end = Instant::now() + Duration::from_secs(seconds);
+        let attempt = || ready((Instant::now() >= end).then_some(()).ok_or(error("why".into())));
+        connection.run(Operation::Status, attempt).await
+    };
+    let disconnects = |result| matches!(result, Err(DeviceError::Disconnect(_)));
+    let first = Arc::new(exports.open(ticket.clone()).await.unwrap());
+    assert_eq!(outage(&first, DiskError::Unavailable, 9).await, Ok(()));
+    assert_eq!(first.statistics.lock().waiting, None);
+    assert_eq!(outage(&first, DiskError::Damaged, 1).await, Err(DeviceError::Io));
+    assert!(disconnects(outage(&first, DiskError::Uncertain, 1).await));
+    assert!(disconnects(outage(&first, DiskError::Unavailable, 15).await));
+
+    exports.connections.lock().remove(&first, Instant::now());
+    assert_eq!(exports.check(&ticket).await, Err(Refused::Failing));
+    tokio::time::advance(Duration::from_secs(5)).await;
+    assert_eq!(exports.check(&ticket).await, Ok(()));
+    let second = exports.open(ticket).await.unwrap();
+    assert!(disconnects(outage(&second, DiskError::Unavailable, 1).await));
+    tokio::time::advance(Duration::from_secs(20)).await;
+    assert_eq!(outage(&second, DiskError::Unavailable, 1).await, Ok(()));
+}
