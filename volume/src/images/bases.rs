@@ -1,0 +1,268 @@
+//! Base disks: converted images whose data volumes share. There is one per image and storage policy, so that a volume's
+//! shared data is as durable as its own.
+//!
+//! ```text
+//! bucket image-bases:  v1/IMAGE/POLICY -> JSON {image, policy, disk, state, changed_ms}
+//!
+//! (none) -> converting -> ready
+//!               |           | no volume uses it
+//!               +-------> deleting -> (none)
+//!       failed, or lease expired
+//! ```
+//! Every change is conditional on the record's version, and every attempt has a new disk. A wrong clock therefore costs a
+//! conversion, but never yields a partly written base.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use store::{
+    Bucket, PAGE_MAX, PolicyId, Record, RecordChange, RecordCondition, RequestContext, RequestId, StoreError,
+    VOLUME_PROJECT,
+};
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
+use uuid::Uuid;
+use volume_disk::{DiskError, DiskId};
+
+use super::source::Source;
+use super::{CopyError, ImageCopier, count};
+
+const BUCKET: &str = "image-bases";
+const PREFIX: &str = "v1/";
+const DEADLINE: Duration = Duration::from_secs(10);
+const RENEW_EVERY: Duration = Duration::from_secs(5);
+pub(super) const LEASE_MS: u64 = 30_000;
+/// A base that no volume uses counts against no quota, so it is kept only this long after its conversion.
+pub(super) const UNUSED_MS_MAX: u64 = 600_000;
+const SWEEP_EVERY: Duration = Duration::from_secs(30);
+/// How a job waits for another's conversion.
+const POLL_EVERY: Duration = Duration::from_millis(500);
+const POLLS_MAX: usize = 7200;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum State {
+    Converting,
+    Ready,
+    Deleting,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Base {
+    image: Uuid,
+    policy: PolicyId,
+    pub(super) disk: DiskId,
+    state: State,
+    changed_ms: u64,
+    /// None until it is stored.
+    #[serde(skip)]
+    version: Option<u64>,
+}
+
+impl Base {
+    fn parse(record: &Record) -> Result<Self, CopyError> {
+        let unreadable = |error| CopyError::Retry(format!("the record of a base disk is unreadable: {error}"));
+        Ok(Self {
+            version: Some(record.version),
+            ..serde_json::from_slice(&record.value).map_err(unreadable)?
+        })
+    }
+
+    fn unchanged(&self) -> RecordCondition {
+        self.version.map_or(RecordCondition::Absent, RecordCondition::Version)
+    }
+
+    fn is_abandoned(&self, now_ms: u64) -> bool {
+        match self.state {
+            State::Converting => now_ms.abs_diff(self.changed_ms) > LEASE_MS,
+            State::Ready => false,
+            State::Deleting => true,
+        }
+    }
+}
+
+fn record_name(image: Uuid, policy: PolicyId) -> Vec<u8> {
+    format!("{PREFIX}{image}/{}", policy.0).into_bytes()
+}
+
+impl ImageCopier {
+    /// Creates a disk of `size` bytes with an image's content. Safe to repeat and to cancel.
+    ///
+    /// # Errors
+    /// When the image was deleted or cannot be converted, or the cluster does not respond.
+    pub async fn create_disk(&self, image: Uuid, disk: DiskId, size: u64, policy: PolicyId) -> Result<(), CopyError> {
+        match self.disks.info(disk).await {
+            Err(DiskError::NotFound) => {}
+            found => return Ok(found.map(drop)?),
+        }
+        for _ in 0..POLLS_MAX {
+            match self.base(image, policy).await? {
+                Some(base) if base.state == State::Ready => {
+                    return match self.disks.create_on_base(disk, size, policy, base.disk).await {
+                        // After a restore of the metadata, the record can name a disk that is gone or damaged.
+                        Err(error @ (DiskError::NotFound | DiskError::Damaged(_))) => {
+                            self.delete_base(base).await?;
+                            Err(CopyError::Retry(error.to_string()))
+                        }
+                        created => Ok(created?),
+                    };
+                }
+                Some(base) if base.is_abandoned(self.clock.now_ms()) => self.delete_base(base).await?,
+                Some(_) => sleep(POLL_EVERY).await,
+                None => Box::pin(self.create_base(image, policy)).await?,
+            }
+        }
+        Err(CopyError::Retry(format!("image {image} is still being converted")))
+    }
+
+    /// Converts an image, unless another job begins first.
+    async fn create_base(&self, image: Uuid, policy: PolicyId) -> Result<(), CopyError> {
+        let _permit = self.conversions.acquire().await;
+        let deleted = || CopyError::Failed(format!("Image {image} was deleted before it was copied."));
+        let found = self.images.for_volume(image, None).await?.ok_or_else(deleted)?;
+        let source = Source::new(image, &found.facts)?;
+        let Some(base) = self.begin_base(image, policy).await? else {
+            return Ok(());
+        };
+        let converted = self.fill_base(base, source).await;
+        count("from_image", &converted);
+        if converted.is_err() {
+            // The last change may have been applied without a response, so the record decides.
+            match self.base(image, policy).await?.filter(|now| now.disk == base.disk) {
+                Some(now) if now.state == State::Ready => return Ok(()),
+                Some(now) => self.delete_base(now).await?,
+                None => self.disks.delete(base.disk).await?,
+            }
+        }
+        converted
+    }
+
+    pub(super) async fn begin_base(&self, image: Uuid, policy: PolicyId) -> Result<Option<Base>, CopyError> {
+        let base = Base {
+            image,
+            policy,
+            disk: DiskId::new(self.dice.u128()),
+            state: State::Converting,
+            changed_ms: 0,
+            version: None,
+        };
+        self.set_state(base, State::Converting).await
+    }
+
+    pub(super) async fn fill_base(&self, base: Base, source: Source) -> Result<(), CopyError> {
+        self.disks.create(base.disk, source.disk_bytes, base.policy).await?;
+        let epoch = self.disks.info(base.disk).await?.epoch;
+        let disk = self.disks.open(base.disk, epoch).await?;
+        let finished = Notify::new();
+        let convert = async { self.convert(source, &disk).await.map(|()| finished.notify_one()) };
+        tokio::try_join!(convert, self.renew_until_ready(base, &finished)).map(drop)
+    }
+
+    async fn renew_until_ready(&self, mut base: Base, finished: &Notify) -> Result<(), CopyError> {
+        while base.state == State::Converting {
+            let state = match timeout(RENEW_EVERY, finished.notified()).await {
+                Ok(()) => State::Ready,
+                Err(_) => State::Converting,
+            };
+            let expired = || CopyError::Retry("the lease of the conversion expired".into());
+            base = self.set_state(base, state).await?.ok_or_else(expired)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes unused and abandoned base disks. Never returns.
+    pub async fn run(&self) {
+        loop {
+            sleep(SWEEP_EVERY).await;
+            if let Err(error) = self.sweep().await {
+                tracing::debug!(%error, "cannot list the base disks of images; retrying later");
+            }
+        }
+    }
+
+    pub(super) async fn sweep(&self) -> Result<(), CopyError> {
+        let mut after = None::<Vec<u8>>;
+        loop {
+            let (cx, bucket) = (self.request(), self.bucket().await?);
+            let page = self
+                .store
+                .bucket_records(&cx, bucket, PREFIX.as_bytes(), after.as_deref(), PAGE_MAX);
+            let (mut records, more) = page.await?;
+            for (_, record) in &records {
+                if let Err(error) = self.delete_if_unused(record).await {
+                    tracing::debug!(%error, "cannot check the base disk of an image; retrying later");
+                }
+            }
+            after = records.pop().map(|(name, _)| name);
+            if !more || after.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn delete_if_unused(&self, record: &Record) -> Result<(), CopyError> {
+        let (base, now_ms) = (Base::parse(record)?, self.clock.now_ms());
+        let unused = base.state == State::Ready
+            && self.disks.is_alone(base.disk).await?
+            && (now_ms.abs_diff(base.changed_ms) > UNUSED_MS_MAX
+                || self.images.for_volume(base.image, None).await?.is_none());
+        if unused || base.is_abandoned(now_ms) {
+            self.delete_base(base).await?;
+        }
+        Ok(())
+    }
+
+    /// Volumes that share its data keep that data.
+    async fn delete_base(&self, base: Base) -> Result<(), CopyError> {
+        let marked = match base.state {
+            State::Deleting => Some(base),
+            _ => self.set_state(base, State::Deleting).await?,
+        };
+        if let Some(base) = marked {
+            self.disks.delete(base.disk).await?;
+            let (name, expect) = (record_name(base.image, base.policy), base.unchanged());
+            self.change(RecordChange::Remove { name, expect }).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn base(&self, image: Uuid, policy: PolicyId) -> Result<Option<Base>, CopyError> {
+        let (cx, bucket) = (self.request(), self.bucket().await?);
+        let record = self
+            .store
+            .bucket_record(&cx, bucket, &record_name(image, policy))
+            .await?;
+        record.as_ref().map(Base::parse).transpose()
+    }
+
+    /// None if the record has changed since it was read.
+    async fn set_state(&self, mut base: Base, state: State) -> Result<Option<Base>, CopyError> {
+        (base.state, base.changed_ms) = (state, self.clock.now_ms());
+        let put = RecordChange::Put {
+            name: record_name(base.image, base.policy),
+            expect: base.unchanged(),
+            value: serde_json::json!(base).to_string().into(),
+        };
+        base.version = self.change(put).await?;
+        Ok(base.version.map(|_| base))
+    }
+
+    async fn change(&self, change: RecordChange) -> Result<Option<u64>, StoreError> {
+        let (cx, bucket) = (self.request(), self.bucket().await?);
+        match self.store.change_records(&cx, bucket, vec![change], None).await {
+            Ok(changed) => Ok(Some(changed.version)),
+            Err(StoreError::RecordRefused { .. }) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn bucket(&self) -> Result<&Bucket, StoreError> {
+        let find = || async { self.store.service_bucket(&self.request(), VOLUME_PROJECT, BUCKET).await };
+        self.bucket.get_or_try_init(find).await
+    }
+
+    fn request(&self) -> RequestContext {
+        let id = RequestId::new(self.clock.now_ms(), self.dice.u128());
+        RequestContext::new(id, VOLUME_PROJECT.to_owned(), DEADLINE)
+    }
+}

@@ -1,0 +1,119 @@
+//! Copies images to volumes, and volumes to images.
+//!
+//! ```text
+//! image --convert, once per storage policy--> base disk <--shares its data-- volume, volume, ...
+//! volume --snapshot--> raw or qcow2 stream --> image
+//! ```
+//! Neither direction uses temporary files.
+
+mod bases;
+mod convert;
+mod qcow2;
+mod sandbox;
+mod source;
+#[cfg(test)]
+mod tests;
+mod upload;
+
+use std::sync::Arc;
+
+use clock::{Dice, WallClock};
+use glance::Images;
+use openstack::Refusal;
+use store::{Bucket, Class, Store, StoreError};
+use tokio::sync::{OnceCell, Semaphore};
+use volume_disk::{DiskError, Disks};
+
+const GIB: u64 = 1 << 30;
+/// Copies in each direction that one process runs at once.
+const COPIES_MAX: usize = 4;
+/// A copy moves pieces of this size, and has this many in flight.
+const PIECE_BYTES: u64 = 2 << 20;
+const PIECES_MAX: usize = 4;
+
+/// Why a copy did not complete.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CopyError {
+    /// It may succeed later.
+    #[error("{0}")]
+    Retry(String),
+    /// It cannot succeed. The text is for the user.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// Runs one process's copies.
+pub struct ImageCopier {
+    store: Store,
+    disks: Disks,
+    images: Arc<Images>,
+    clock: Arc<dyn WallClock>,
+    dice: Arc<dyn Dice>,
+    bucket: OnceCell<Bucket>,
+    conversions: Semaphore,
+    uploads: Semaphore,
+}
+
+impl ImageCopier {
+    /// [`Self::run`] must run in at least one process.
+    #[must_use]
+    pub fn new(
+        store: Store,
+        disks: Disks,
+        images: Arc<Images>,
+        clock: Arc<dyn WallClock>,
+        dice: Arc<dyn Dice>,
+    ) -> Self {
+        Self {
+            store,
+            disks,
+            images,
+            clock,
+            dice,
+            bucket: OnceCell::new(),
+            conversions: Semaphore::new(COPIES_MAX),
+            uploads: Semaphore::new(COPIES_MAX),
+        }
+    }
+}
+
+fn count(direction: &'static str, result: &Result<(), CopyError>) {
+    let outcome = match result {
+        Ok(()) => "ok",
+        Err(CopyError::Retry(_)) => "retried",
+        Err(CopyError::Failed(_)) => "failed",
+    };
+    metrics::counter!("halo_volume_image_copies_total", "direction" => direction, "outcome" => outcome).increment(1);
+}
+
+impl From<DiskError> for CopyError {
+    fn from(error: DiskError) -> Self {
+        match error {
+            DiskError::Invalid(_) | DiskError::OutOfRange | DiskError::ReadOnly | DiskError::Damaged(_) => {
+                Self::Failed(format!("The data cannot be copied: {error}."))
+            }
+            _ => Self::Retry(error.to_string()),
+        }
+    }
+}
+
+impl From<StoreError> for CopyError {
+    fn from(error: StoreError) -> Self {
+        match error.class() {
+            Class::Lost | Class::Bug => Self::Failed(format!("The data cannot be copied: {error}.")),
+            _ => Self::Retry(error.to_string()),
+        }
+    }
+}
+
+impl From<Refusal> for CopyError {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            // A conflict is the upload of a process that died; its lease expires.
+            Refusal::Unavailable | Refusal::Unreachable(_) | Refusal::Conflict(_) | Refusal::Gone(_) => {
+                Self::Retry(refusal.to_string())
+            }
+            _ => Self::Failed(refusal.to_string()),
+        }
+    }
+}
