@@ -121,6 +121,10 @@ fn shut_down(driver: &dyn Driver, longest: Duration) -> Result<Vec<Uuid>, Driver
             }
             pressed = Some(Instant::now());
         }
+        // No agent resumes a guest that has to reconnect to a volume.
+        for domain in driver.list()?.iter().filter(|domain| domain.io_error) {
+            let _ = driver.resume(domain.id);
+        }
         std::thread::sleep(LOOK_EVERY);
     }
 }

@@ -38,6 +38,8 @@ pub mod own_session;
 pub mod pid_lock;
 mod qemu_img;
 pub mod reconcile;
+pub mod relay;
+pub mod relays;
 #[cfg(test)]
 mod released;
 mod statistics;

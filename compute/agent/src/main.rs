@@ -25,6 +25,7 @@ use halo_agent::images::Images;
 use halo_agent::libvirtd::{Libvirtd, supervise};
 use halo_agent::networks::{Networks, Support};
 use halo_agent::pid_lock::{PidLock, agent_lock, end_holder};
+use halo_agent::relays::Relays;
 use halo_agent::{capacity, ending, folder_mark, join, own_session};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
@@ -103,6 +104,9 @@ enum Do {
     /// What `run` starts around a libvirtd of its own
     #[command(hide = true)]
     OwnLibvirtd { data: PathBuf, runtime: PathBuf },
+    /// What `run` starts for each attached volume
+    #[command(hide = true)]
+    Relay { folder: PathBuf },
 }
 
 fn main() -> ExitCode {
@@ -126,6 +130,10 @@ fn main() -> ExitCode {
         }
         Do::Stop { config, patience } => stop(&config, Duration::from_secs(patience)),
         Do::OwnLibvirtd { data, runtime } => supervise(&data, &runtime).map_err(Into::into),
+        Do::Relay { folder } => {
+            start_logging(EnvFilter::new("info"));
+            halo_agent::relay::run(&folder).with_context(|| format!("the relay in {}", folder.display()))
+        }
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,
@@ -289,6 +297,7 @@ async fn agent(config: &Config, libvirtd: &Libvirtd) -> anyhow::Result<Arc<Agent
         driver: Arc::new(driver),
         folder,
         images,
+        relays: Relays::new(config.runtime(), std::env::current_exe()?, config.authority()?),
         client,
         clock,
         qemu_user,
@@ -320,6 +329,7 @@ fn stop(path: &Path, patience: Duration) -> anyhow::Result<()> {
     let driver = Libvirt::new(libvirtd.clone(), &config.cluster, virt);
     let ended = ending::end_all(&folder, &driver, &networks, patience)?;
     drop(driver);
+    Relays::new(config.runtime(), std::env::current_exe()?, None).remove_all()?;
     libvirtd.end()?;
     if ended != ending::Ended::default() {
         writeln!(io::stderr(), "{ended}")?;
@@ -327,10 +337,7 @@ fn stop(path: &Path, patience: Duration) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Reads the configuration and begins to log, by `filter` where there is one.
-fn open(path: &Path, filter: Option<&str>) -> anyhow::Result<Config> {
-    let config = Config::load(path)?;
-    let filter = EnvFilter::try_new(filter.unwrap_or(&config.log)).context("log")?;
+fn start_logging(filter: EnvFilter) {
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(io::stderr)
@@ -338,6 +345,13 @@ fn open(path: &Path, filter: Option<&str>) -> anyhow::Result<Config> {
         // `sudo` may keep what its programs say, and ends before an agent that has left its terminal.
         .log_internal_errors(false)
         .init();
+}
+
+/// Reads the configuration and begins to log, by `filter` where there is one.
+fn open(path: &Path, filter: Option<&str>) -> anyhow::Result<Config> {
+    let config = Config::load(path)?;
+    let filter = EnvFilter::try_new(filter.unwrap_or(&config.log)).context("log")?;
+    start_logging(filter);
     for path in &config.misplaced {
         tracing::warn!(path = %path.display(), "this file is read from the working directory; move it next to the configuration file");
     }

@@ -25,14 +25,14 @@ pub struct Found {
     pub record: Record,
     /// It has a folder, whatever is in it.
     pub folder: bool,
-    /// It has a root disk.
+    /// It has a root disk, or was prepared to boot from a volume.
     pub disk: bool,
     /// What its domain does; none without a domain.
     pub power: Option<Power>,
     /// Why the domain is off, if libvirt knows.
     pub off: Option<OffCause>,
-    /// The domain is paused because the host's disk had no room for what its guest wrote.
-    pub no_room: bool,
+    /// The domain is paused because the host's disk is full, or a request to a volume failed.
+    pub io_error: bool,
     /// This agent has seen it run since it started itself.
     pub seen_running: bool,
     /// Wishes older than this revision are out of date.
@@ -44,10 +44,10 @@ pub struct Found {
 }
 
 impl Found {
-    /// The power state to report. A guest that waits for disk space continues without another report.
+    /// The power state to report. A guest that waits for a disk continues without another report.
     pub(crate) fn guest_power(&self) -> Power {
         match self.power {
-            Some(Power::Paused) if self.no_room => Power::Running,
+            Some(Power::Paused) if self.io_error => Power::Running,
             power => power.unwrap_or(Power::Stopped),
         }
     }
@@ -95,6 +95,7 @@ impl Record {
             || journal.previous.is_some()
             || layout.ephemeral_gib > 0
             || layout.swap_mib > 0
+            || layout.root_is_volume
             || !layout.images().eq(&layout.root.base)
     }
 
@@ -205,6 +206,11 @@ pub(crate) fn is_stale_removal(wish: &Machine, generation: u64) -> bool {
     wish.wanted == Wanted::Deleted && wish.left && wish.generation < generation
 }
 
+/// Whether the VM has files on its host that cannot be created again.
+pub(crate) fn has_local_data(machine: &Machine) -> bool {
+    machine.boot_volume().is_none() || machine.ephemeral_gib > 0
+}
+
 /// The next step for a machine.
 #[must_use]
 pub fn next(wish: &Machine, found: &Found) -> Next {
@@ -262,8 +268,10 @@ fn run(wish: &Machine, found: &Found) -> Next {
         Some(Power::Running | Power::Paused) if wish.reboots.hard > record.reboots.hard => Next::Reset,
         Some(Power::Running | Power::Paused) if wish.reboots.soft > record.reboots.soft => Next::ShutDown,
         Some(Power::Running) if record.phase != Phase::Running => Next::Tell(Event::Running),
+        // The supervisor of its volumes resumes it.
+        Some(Power::Paused) if found.io_error && !wish.volumes.is_empty() => Next::Rest,
         // It has run, so its cards are in their networks.
-        Some(Power::Paused) if found.no_room => Next::GoOn,
+        Some(Power::Paused) if found.io_error => Next::GoOn,
         Some(Power::Paused) if record.phase == Phase::Starting => Next::FinishStart,
         Some(Power::Paused) if matches!(record.phase, Phase::Pausing | Phase::Paused) => Next::Unpause,
         Some(Power::Running | Power::Paused | Power::Other) => Next::Rest,
@@ -283,7 +291,7 @@ fn run_from_off(wish: &Machine, found: &Found) -> Next {
         return Next::Tell(Event::Stopped { cause });
     }
     let used = wish.keeps_disk || record.ran;
-    if !found.disk && used {
+    if !found.disk && used && has_local_data(wish) {
         return Next::GiveUp(Trouble::DiskIsGone);
     }
     // A process of release 0.2 may have prepared it without knowing its hardware.

@@ -30,6 +30,7 @@ use halo_agent::ending::{Ended, SHUT_DOWN_MAX, end_all};
 use halo_agent::images::{Images, Kept};
 use halo_agent::networks::{Networks, Support, memory};
 use halo_agent::reconcile::{OffCause, Phase};
+use halo_agent::relays::Relays;
 use sha2::{Digest, Sha256};
 use tokio::runtime::Runtime;
 use uuid::Uuid;
@@ -83,6 +84,11 @@ impl Site {
             driver: self.driver.clone(),
             networks: Networks::new(self.networks.clone(), self.support.clone()),
             images,
+            relays: Relays::new(
+                self.place.path().join("run"),
+                env!("CARGO_BIN_EXE_halo-agent").into(),
+                None,
+            ),
             client: ComputeClient::new(transport, HOST, KEY, self.processes.clone()),
             clock,
             agent: Uuid::from_u128(clock::Dice::u128(&clock::SystemDice)),

@@ -29,6 +29,7 @@ use crate::images::Images;
 use crate::machine::{Handle, tend};
 use crate::networks::Networks;
 use crate::networks::legacy::Legacy;
+use crate::relays::Relays;
 
 /// Machines whose disks are made, or which are started, at once: more only wait for each other's processors.
 const TURNS: usize = 4;
@@ -43,6 +44,8 @@ pub struct Host {
     pub networks: Arc<Networks>,
     /// Who brings images.
     pub images: Arc<Images>,
+    /// The processes that connect VMs to their volumes.
+    pub relays: Relays,
     /// Who is asked and told.
     pub client: ComputeClient,
     /// What time it is.
@@ -68,6 +71,7 @@ pub struct Parts {
     pub driver: Arc<dyn Driver>,
     pub networks: Arc<Networks>,
     pub images: Arc<Images>,
+    pub relays: Relays,
     pub client: ComputeClient,
     pub clock: Arc<dyn WallClock>,
     pub agent: Uuid,
@@ -96,6 +100,11 @@ impl Host {
     #[must_use]
     pub fn new(mut parts: Parts) -> Arc<Self> {
         parts.features.push(compute_protocol::ACTIONS_FEATURE.into());
+        if parts.relays.is_usable() {
+            parts.features.push(compute_protocol::VOLUMES_FEATURE.into());
+        } else {
+            tracing::warn!("VMs on this host get no volumes; set `runtime` to a path of at most 49 bytes");
+        }
         if parts.networks.supported().is_ok() {
             parts.features.push(plan::FEATURE.into());
         }
@@ -104,6 +113,7 @@ impl Host {
             driver: parts.driver,
             networks: parts.networks,
             images: parts.images,
+            relays: parts.relays,
             client: parts.client,
             clock: parts.clock,
             agent: parts.agent,

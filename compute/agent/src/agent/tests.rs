@@ -19,6 +19,7 @@ async fn agent(place: &Path) -> Arc<Agent> {
         driver: Arc::<Memory>::default(),
         networks: Networks::new(Arc::new(memory::Memory::new(Arc::default())), Support::default()),
         images,
+        relays: Relays::new(place.into(), "false".into(), None),
         client: ComputeClient::new(transport, "h", "key", Vec::new()),
         clock,
         agent: Uuid::from_u128(1),

@@ -62,6 +62,11 @@ impl Processes {
         self.configured.iter().chain(&self.learned)
     }
 
+    /// Every URL once, in an order that does not depend on which processes respond.
+    pub(crate) fn volume_servers(&self) -> Vec<String> {
+        self.all().cloned().collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
     /// The configured URLs, and one for each further process.
     pub(crate) fn distinct(&self) -> Vec<String> {
         let covered: BTreeSet<_> = self.configured.iter().chain(self.aliases.values().flatten()).collect();

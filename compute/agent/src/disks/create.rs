@@ -44,11 +44,15 @@ pub(crate) struct Builder<'a> {
 impl Builder<'_> {
     /// All disks of a new or rebuilt VM.
     pub(crate) fn fresh(&self, machine: &Machine, root: Source) -> Result<Layout, DiskError> {
-        self.overlay(&self.folder.disk(), &root, machine.root_gib)?;
+        let root_is_volume = machine.boot_volume().is_some();
+        if !root_is_volume {
+            self.overlay(&self.folder.disk(), &root, machine.root_gib)?;
+        }
         self.extra_disks(
             machine,
             Layout {
                 root,
+                root_is_volume,
                 hardware: machine.hardware,
                 ..Layout::default()
             },
@@ -57,6 +61,9 @@ impl Builder<'_> {
 
     /// The disks that differ in a new flavor. The VM must be off.
     pub(crate) fn resized(&self, machine: &Machine, layout: Layout) -> Result<Layout, DiskError> {
+        if layout.root_is_volume {
+            return self.extra_disks(machine, layout);
+        }
         let (disk, mut field) = (self.folder.disk(), [0; 8]);
         File::open(&disk)?.read_exact_at(&mut field, QCOW2_SIZE_OFFSET)?;
         let before = u64::from_be_bytes(field);

@@ -18,6 +18,9 @@ pub struct Layout {
     /// The VM's image.
     #[serde(flatten)]
     pub root: Source,
+    /// The root disk is a volume, and `root` is empty.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub root_is_volume: bool,
     /// The hardware that the disks were created for.
     #[serde(skip_serializing_if = "Hardware::is_default")]
     pub hardware: Hardware,
@@ -82,11 +85,17 @@ impl Layout {
                 ..disk(file)
             })
         };
-        let root = overlay(folder.disk(), &self.root, self.rescue.is_none())?;
+        let root = match self.root_is_volume {
+            true => None,
+            false => Some(overlay(folder.disk(), &self.root, self.rescue.is_none())?),
+        };
         let config = raw(folder.config_drive(), Medium::ConfigDrive, hardware.config_drive_bus);
-        let mut drives = match self.rescue.as_ref().filter(|rescue| rescue.base.is_some()) {
-            Some(rescue) => vec![overlay(folder.rescue_disk(), rescue, true)?, config, root],
-            None => vec![root, config],
+        let mut drives: Vec<_> = match self.rescue.as_ref().filter(|rescue| rescue.base.is_some()) {
+            Some(rescue) => [overlay(folder.rescue_disk(), rescue, true)?, config]
+                .into_iter()
+                .chain(root)
+                .collect(),
+            None => root.into_iter().chain([config]).collect(),
         };
         if self.rescue.is_none() {
             drives.extend((self.ephemeral_gib > 0).then(|| disk(folder.ephemeral_disk())));
@@ -106,6 +115,12 @@ impl Layout {
             });
         }
         Some(drives)
+    }
+
+    /// Where [`Self::drives`] leaves out the root disk.
+    pub(crate) fn root_volume_letter(&self) -> Option<char> {
+        let has_rescue_disk = self.rescue.as_ref().is_some_and(|rescue| rescue.base.is_some());
+        self.root_is_volume.then_some(if has_rescue_disk { 'c' } else { 'a' })
     }
 
     pub(crate) fn kernel(&self, folder: &MachineFolder) -> Option<Kernel> {

@@ -19,9 +19,10 @@ const MARK: &str = "https://halo.invalid/machine/1";
 /// On q35 libvirt would put the video device into slot 1, and move the root ports of NICs and disks away from there.
 const VIDEO_ADDRESS: &str = "<address type='pci' domain='0' bus='0' slot='0x10' function='0'/>";
 const USB_ADDRESS: &str = "<address type='pci' domain='0' bus='0' slot='0x11' function='0'/>";
-const VOLUMES_MAX: usize = 12;
+/// Further volumes use the root ports that NICs leave free.
+const VOLUME_PORTS: usize = 12;
 /// The root disk and the config drive, or their controllers, and the random number generator take three.
-const ROOT_PORTS: usize = 3 + PORTS_MAX + VOLUMES_MAX;
+const ROOT_PORTS: usize = 3 + PORTS_MAX + VOLUME_PORTS;
 
 /// The domain of a machine. `name` is the domain's, unique on the host.
 pub(super) fn render(plan: &Plan, name: &str, virt: VirtType, host: &Capabilities) -> String {
@@ -49,7 +50,7 @@ pub(super) fn render(plan: &Plan, name: &str, virt: VirtType, host: &Capabilitie
          <on_poweroff>destroy</on_poweroff><on_reboot>restart</on_reboot><on_crash>destroy</on_crash>\
          <devices>",
     );
-    drive_xml::render(&mut xml, &plan.drives, &tuning_xml::disk_limits(&plan.tuning));
+    drive_xml::render(&mut xml, plan, &tuning_xml::disk_limits(&plan.tuning));
     pci_ports(&mut xml, plan.hardware);
     controllers(&mut xml, plan.hardware);
     for card in &plan.cards {
@@ -241,6 +242,7 @@ pub(super) mod tests {
             memory_mib: 512,
             tuning: Default::default(),
             drives: drives(Hardware::default()),
+            volumes: Vec::new(),
             kernel: None,
             console: "/d/console.log".into(),
             nvram: "/d/nvram.fd".into(),

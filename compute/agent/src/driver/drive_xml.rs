@@ -5,14 +5,15 @@ use std::fmt::Write;
 use compute_protocol::{Bus, Choice};
 
 use super::domain_xml::{drive_prefix, path};
-use super::{Drive, Medium};
+use super::{Medium, Plan, volume_xml};
 
 /// Keeps libvirt from changing the owner of a file in the image cache.
 const SHARED: &str = "<seclabel model='dac' relabel='no'/>";
 
-pub(super) fn render(xml: &mut String, drives: &[Drive], limits: &str) {
+pub(super) fn render(xml: &mut String, plan: &Plan, limits: &str) {
     let mut boot_order = 0;
-    for (drive, letter) in drives.iter().zip('a'..='z') {
+    let letters = ('a'..='z').filter(|letter| plan.volumes.iter().all(|volume| volume.letter != Some(*letter)));
+    for (drive, letter) in plan.drives.iter().zip(letters) {
         let (file, format) = (path(&drive.file), drive.format.name());
         let (device, discard, label, access) = match drive.medium {
             Medium::Disk => ("disk", " discard='unmap'", "", limits),
@@ -40,5 +41,9 @@ pub(super) fn render(xml: &mut String, drives: &[Drive], limits: &str) {
             let _ = write!(xml, "<boot order='{boot_order}'/>");
         }
         xml.push_str("</disk>");
+    }
+    // libvirt sorts the disks of a bus by name.
+    for volume in &plan.volumes {
+        xml.push_str(&volume_xml::render(volume, xml));
     }
 }

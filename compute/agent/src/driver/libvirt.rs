@@ -15,7 +15,7 @@ use virt::sys;
 
 use super::capabilities::between;
 use super::mirror::{self, Mirror};
-use super::{Capabilities, Card, Domain, Driver, DriverError, Nic, Plan, domain_xml, nic_xml};
+use super::{Capabilities, Card, Domain, Driver, DriverError, Nic, Plan, VolumeDrive, domain_xml, nic_xml, volume_xml};
 use crate::data_folder::there;
 use crate::libvirtd::Libvirtd;
 use crate::reconcile::OffCause;
@@ -247,6 +247,39 @@ impl Driver for Libvirt {
             xml.map_or(Ok(()), |xml| domain.detach_device(&xml))
         })
     }
+
+    fn volumes(&self, id: Uuid) -> Result<Vec<Uuid>, DriverError> {
+        let xml = self.with(id, |domain| domain.xml_desc(0))?;
+        Ok(volume_xml::parse(&xml).map(|disk| disk.attachment).collect())
+    }
+
+    fn plug_volume(&self, id: Uuid, drive: &VolumeDrive) -> Result<(), DriverError> {
+        self.with(id, |domain| {
+            domain.attach_device(&volume_xml::render(drive, &domain.xml_desc(0)?))
+        })
+    }
+
+    fn unplug_volume(&self, id: Uuid, attachment: Uuid) -> Result<(), DriverError> {
+        self.with(id, |domain| {
+            volume_xml::find(&domain.xml_desc(0)?, attachment).map_or(Ok(()), |disk| domain.detach_device(&disk.xml()))
+        })
+    }
+
+    fn grow_volume(&self, id: Uuid, attachment: Uuid, bytes: u64) -> Result<(), DriverError> {
+        self.with(id, |domain| {
+            let xml = domain.xml_desc(0)?;
+            let Some(disk) = volume_xml::find(&xml, attachment) else {
+                return Ok(());
+            };
+            let resized = domain.block_resize(disk.target, bytes, sys::VIR_DOMAIN_BLOCK_RESIZE_BYTES);
+            // QEMU reconnects only for a request, an idle guest sends none, and libvirt has no call that does.
+            if let (Err(_), Some(node)) = (&resized, disk.node()) {
+                let read = format!("qemu-io {node} \"read -q 0 4096\"");
+                domain.qemu_monitor_command(&read, sys::VIR_DOMAIN_QEMU_MONITOR_COMMAND_HMP)?;
+            }
+            resized
+        })
+    }
 }
 
 fn lookup(connection: &Connect, id: Uuid) -> Result<Option<Handle>, Error> {
@@ -275,8 +308,7 @@ fn seen(id: Uuid, (state, reason): State) -> Result<Domain, DriverError> {
         Enum::Known(DomainStateReason::Crashed(_)) => Some(OffCause::Broken),
         _ => None,
     };
-    // Other errors of a disk are the guest's to handle: QEMU pauses it for want of room alone.
-    let no_room = matches!(
+    let io_error = matches!(
         reason,
         Enum::Known(DomainStateReason::Paused(Enum::Known(DomainPausedReason::IOError)))
     );
@@ -284,7 +316,7 @@ fn seen(id: Uuid, (state, reason): State) -> Result<Domain, DriverError> {
         id,
         power,
         off,
-        no_room,
+        io_error,
     })
 }
 
@@ -310,12 +342,12 @@ mod tests {
     #[test]
     fn a_guest_without_room_is_told_from_one_that_somebody_holds() {
         let paused = |reason| DomainStateReason::Paused(Enum::Known(reason));
-        let no_room = |reason| {
+        let io_error = |reason| {
             let state = (Enum::Known(DomainState::Paused), Enum::Known(paused(reason)));
-            seen(Uuid::nil(), state).expect("it was told").no_room
+            seen(Uuid::nil(), state).expect("it was told").io_error
         };
-        assert!(no_room(DomainPausedReason::IOError));
-        assert!(!no_room(DomainPausedReason::User));
+        assert!(io_error(DomainPausedReason::IOError));
+        assert!(!io_error(DomainPausedReason::User));
     }
 
     /// libvirt's own test driver lives in the process: it reads the XML as the real one does.

@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use compute_protocol::{Diagnostics, NicModel, Power};
 use uuid::Uuid;
 
-use super::{Card, Domain, Driver, DriverError, Mirror, Nic, Plan};
+use super::{Card, Domain, Driver, DriverError, Mirror, Nic, Plan, VolumeDrive};
 use crate::reconcile::OffCause;
 
 /// Machines that exist in memory. A guest shuts down at once when it is asked, unless it is told to be deaf.
@@ -30,11 +30,13 @@ struct Machine {
     plan: Plan,
     power: Power,
     off: Option<OffCause>,
-    no_room: bool,
+    io_error: bool,
     deaf: bool,
     saved: bool,
     boots: u32,
     nics: Vec<Nic>,
+    /// The size that each attachment was grown to.
+    volumes: BTreeMap<Uuid, Option<u64>>,
     starts: u32,
     resets: u32,
 }
@@ -93,10 +95,10 @@ impl Memory {
         }
     }
 
-    /// The guest is paused: by somebody, or because the host's disk has no room for what it writes.
-    pub fn pause(&self, id: Uuid, no_room: bool) {
+    /// The guest is paused: by somebody, or by QEMU after an I/O error.
+    pub fn pause(&self, id: Uuid, io_error: bool) {
         if let Some(machine) = self.inside().machines.get_mut(&id) {
-            (machine.power, machine.no_room) = (Power::Paused, no_room);
+            (machine.power, machine.io_error) = (Power::Paused, io_error);
         }
     }
 
@@ -115,6 +117,11 @@ impl Memory {
     /// How often a machine was reset.
     pub fn resets(&self, id: Uuid) -> u32 {
         self.inside().machines.get(&id).map_or(0, |machine| machine.resets)
+    }
+
+    /// The size that a volume was last grown to.
+    pub fn grown(&self, id: Uuid, attachment: Uuid) -> Option<u64> {
+        *self.inside().machines.get(&id)?.volumes.get(&attachment)?
     }
 
     /// What a machine was defined as.
@@ -158,11 +165,12 @@ impl Driver for Memory {
             plan: plan.clone(),
             power: Power::Stopped,
             off: None,
-            no_room: false,
+            io_error: false,
             deaf: false,
             saved: false,
             boots: 0,
             nics: Vec::new(),
+            volumes: BTreeMap::new(),
             starts: 0,
             resets: 0,
         };
@@ -182,6 +190,12 @@ impl Driver for Memory {
             machine.starts += 1;
             if !std::mem::take(&mut machine.saved) {
                 machine.boots += 1;
+                machine.volumes = machine
+                    .plan
+                    .volumes
+                    .iter()
+                    .map(|drive| (drive.attachment, None))
+                    .collect();
                 machine.nics = machine.plan.cards.iter().map(nic).collect();
             }
             Ok(())
@@ -190,7 +204,7 @@ impl Driver for Memory {
 
     fn resume(&self, id: Uuid) -> Result<(), DriverError> {
         self.with(id, |machine| {
-            (machine.power, machine.no_room) = (Power::Running, false);
+            (machine.power, machine.io_error) = (Power::Running, false);
         })
     }
 
@@ -272,7 +286,7 @@ impl Driver for Memory {
             id: *id,
             power: machine.power,
             off: machine.off,
-            no_room: machine.no_room,
+            io_error: machine.io_error,
         };
         Ok(inside.machines.iter().map(seen).collect())
     }
@@ -312,6 +326,27 @@ impl Driver for Memory {
         self.with(id, |machine| {
             machine.nics.retain(|found| machine.deaf || found.tap != nic.tap)
         })
+    }
+
+    fn volumes(&self, id: Uuid) -> Result<Vec<Uuid>, DriverError> {
+        self.with(id, |machine| machine.volumes.keys().copied().collect())
+    }
+
+    fn plug_volume(&self, id: Uuid, drive: &VolumeDrive) -> Result<(), DriverError> {
+        if self.answering()?.refuses_plugs {
+            return Err(DriverError::Refused("No more available PCI slots".into()));
+        }
+        self.with(id, |machine| _ = machine.volumes.insert(drive.attachment, None))
+    }
+
+    fn unplug_volume(&self, id: Uuid, attachment: Uuid) -> Result<(), DriverError> {
+        self.with(id, |machine| {
+            machine.volumes.retain(|found, _| machine.deaf || *found != attachment)
+        })
+    }
+
+    fn grow_volume(&self, id: Uuid, attachment: Uuid, bytes: u64) -> Result<(), DriverError> {
+        self.with(id, |machine| _ = machine.volumes.insert(attachment, Some(bytes)))
     }
 }
 

@@ -11,6 +11,7 @@ pub mod memory;
 mod mirror;
 mod nic_xml;
 mod tuning_xml;
+mod volume_xml;
 
 use std::path::{Path, PathBuf};
 
@@ -80,6 +81,14 @@ pub trait Driver: Send + Sync + 'static {
     fn set_link(&self, id: Uuid, nic: &Nic, up: bool) -> Result<(), DriverError>;
     /// Asks the guest to release a NIC, and waits a few seconds. The guest may do so later, or never.
     fn unplug(&self, id: Uuid, nic: &Nic) -> Result<(), DriverError>;
+    /// The attachments whose volumes a running or paused VM has.
+    fn volumes(&self, id: Uuid) -> Result<Vec<Uuid>, DriverError>;
+    /// Adds a volume to a running or paused VM.
+    fn plug_volume(&self, id: Uuid, drive: &VolumeDrive) -> Result<(), DriverError>;
+    /// Like [`Self::unplug`].
+    fn unplug_volume(&self, id: Uuid, attachment: Uuid) -> Result<(), DriverError>;
+    /// Tells the guest a volume's size. Fails until QEMU has reconnected to the larger volume, which repeated calls cause.
+    fn grow_volume(&self, id: Uuid, attachment: Uuid, bytes: u64) -> Result<(), DriverError>;
 }
 
 /// A NIC that a domain has.
@@ -102,8 +111,8 @@ pub struct Domain {
     pub power: Power,
     /// Why it is off, if that is known.
     pub off: Option<OffCause>,
-    /// It is paused because its guest wrote something for which the host's disk had no room.
-    pub no_room: bool,
+    /// QEMU paused it because the host's disk is full, or a request to a volume failed.
+    pub io_error: bool,
 }
 
 /// What a machine is made of.
@@ -121,6 +130,8 @@ pub struct Plan {
     pub tuning: Tuning,
     /// Its drives, which are named `a`, `b` and so on in this order.
     pub drives: Vec<Drive>,
+    /// Its volumes. The drives skip their letters.
+    pub volumes: Vec<VolumeDrive>,
     /// What boots in place of a boot loader.
     pub kernel: Option<Kernel>,
     /// Where its serial port is written down.
@@ -147,6 +158,25 @@ pub struct Drive {
     /// How it is attached.
     pub bus: Bus,
     /// The firmware tries it, after the bootable drives before it.
+    pub boots: bool,
+}
+
+/// A disk behind a relay.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VolumeDrive {
+    /// Its serial number.
+    pub volume: Uuid,
+    /// Identifies it in the domain.
+    pub attachment: Uuid,
+    /// The relay's NBD socket.
+    pub socket: PathBuf,
+    /// The guest cannot write to it.
+    pub read_only: bool,
+    /// How it is attached.
+    pub bus: Bus,
+    /// A root disk's place among the drives. Other volumes come after them.
+    pub letter: Option<char>,
+    /// The firmware boots it.
     pub boots: bool,
 }
 
@@ -213,4 +243,16 @@ pub enum DriverError {
     /// It was understood and refused. Trying the same again will not help.
     #[error("libvirt returned an error: {0}")]
     Refused(String),
+}
+
+/// libvirt has no error codes for these.
+impl DriverError {
+    pub(crate) fn is_out_of_slots(&self) -> bool {
+        matches!(self, Self::Refused(text) if text.contains("No more available PCI slots"))
+    }
+
+    /// Whether a start failed because a relay or a volume server went away.
+    pub(crate) fn is_volume_unavailable(&self) -> bool {
+        matches!(self, Self::Refused(text) if text.contains(r#""driver":"nbd""#) && !text.contains("Permission denied"))
+    }
 }

@@ -20,6 +20,7 @@ mod report;
 mod snapshot;
 mod start;
 mod stop;
+mod volumes;
 
 use std::io;
 use std::sync::Arc;
@@ -78,6 +79,8 @@ pub(crate) struct Worker {
     /// How often in a row its networks were not ready for a start.
     network_failures: u32,
     nic_attempts: Vec<nics::Attempt>,
+    volumes: volumes::Progress,
+    supervisor: Arc<volumes::Supervisor>,
     /// The last wish whose metadata is on disk.
     published: Option<Arc<Machine>>,
     /// A generation that failed, until that is reported.
@@ -92,8 +95,6 @@ type Span = (u64, u64);
 enum Done {
     /// Look again.
     Changed,
-    /// Nothing to do until something changes.
-    Resting,
     /// The machine is gone and that is known, or the agent ends.
     Gone,
 }
@@ -130,6 +131,8 @@ pub(crate) fn tend(host: Arc<Host>, wish: Arc<Machine>) -> Handle {
         reboots: Default::default(),
     });
     let news = Arc::new(Notify::new());
+    let supervisor = volumes::Supervisor::new(Arc::clone(&host), wish.clone());
+    let supervising = Arc::clone(&supervisor).run(wish.clone(), observed.subscribe(), Arc::clone(&news));
     let worker = Worker {
         folder: host.folder.machine(id),
         host,
@@ -147,11 +150,18 @@ pub(crate) fn tend(host: Arc<Host>, wish: Arc<Machine>) -> Handle {
         fetches: 0,
         network_failures: 0,
         nic_attempts: Vec::new(),
+        volumes: volumes::Progress::default(),
+        supervisor,
         published: None,
         failure: None,
         steps: Vec::new(),
     };
-    tokio::spawn(worker.run());
+    tokio::spawn(async {
+        tokio::select! {
+            () = worker.run() => {}
+            never = supervising => match never {},
+        }
+    });
     Handle {
         wish: wish_sender,
         observed: observed_receiver,
@@ -166,6 +176,7 @@ impl Worker {
             let wish = Arc::clone(&self.wish.borrow_and_update());
             if wish.revision < self.revision {
                 (self.revision_min, self.reported_for) = (0, None);
+                self.volumes = volumes::Progress::default();
             }
             self.revision = wish.revision;
             let wait = match self.step(&wish).await {
@@ -173,12 +184,11 @@ impl Worker {
                     pause = AGAIN_AFTER;
                     continue;
                 }
-                Ok(Done::Resting) => None,
                 Ok(Done::Gone) => return,
                 Err(Trouble::Later(why)) => {
                     tracing::warn!(machine = %self.id, why, "a VM operation failed; retrying");
                     pause = (pause * 2).min(AGAIN_AFTER_MAX);
-                    Some(pause)
+                    pause
                 }
                 Err(Trouble::Failed(failure)) => {
                     tracing::warn!(machine = %self.id, cause = failure.cause, "the VM cannot run on this host");
@@ -186,7 +196,7 @@ impl Worker {
                     continue;
                 }
             };
-            if !self.changes(wait).await {
+            if !self.changes(Some(wait)).await {
                 return;
             }
         }
@@ -204,6 +214,15 @@ impl Worker {
         match longest {
             None => either.await,
             Some(longest) => timeout(longest, either).await.unwrap_or(true),
+        }
+    }
+
+    /// A step that consists of waiting for [`Self::changes`].
+    async fn rest(&mut self, longest: Option<Duration>) -> Done {
+        if self.changes(longest).await {
+            Done::Changed
+        } else {
+            Done::Gone
         }
     }
 
@@ -230,12 +249,12 @@ impl Worker {
             let machines = blocking(move || host.folder.machine_ids()).await;
             machines.map_err(|error| Trouble::Later(format!("is the data folder mounted? {error}")))?;
         }
+        // Nobody would stop its relays afterwards.
+        if step == Next::Tell(Event::Deleted) {
+            self.supervisor.sync().await?;
+        }
         let done = match step {
-            Next::Wait => Ok(if self.changes(Some(CHECK_EVERY)).await {
-                Done::Changed
-            } else {
-                Done::Gone
-            }),
+            Next::Wait => Ok(self.rest(Some(CHECK_EVERY)).await),
             Next::Operation(step) => self.operate(wish, &found, step).await,
             Next::Pause => self.pause().await,
             Next::Unpause => self.command(|driver, id| driver.resume(id)).await,
@@ -245,7 +264,10 @@ impl Worker {
                 self.command(|driver, id| driver.destroy(id).and_then(|()| driver.undefine(id)))
                     .await
             }
-            Next::Rest => self.update_nics(wish, found.power).await,
+            Next::Rest => {
+                let due = self.update_volumes(wish, &found).await?;
+                self.update_nics(wish, found.power, due).await
+            }
             Next::Prepare => self.prepare(wish).await,
             Next::Start => self.start(wish, found.saved).await,
             Next::FinishStart => self.finish_start(wish).await,
@@ -303,9 +325,10 @@ impl Worker {
                 return Err(Trouble::Later(format!("cannot read the VM's record: {error}")));
             }
         }
+        let disk = disk || (exists && self.record().layout.root_is_volume);
         let domain = self.domain().await?;
         self.seen_running |= domain.is_some_and(|domain| domain.power == Power::Running);
-        if !domain.is_some_and(|domain| domain.power == Power::Running)
+        if !domain.is_some_and(|domain| domain.power == Power::Running || domain.io_error)
             && let Some((_, began_ms)) = self.asked.take()
         {
             self.note(StepKind::Stop, (began_ms, self.host.clock.now_ms()), None);
@@ -320,7 +343,7 @@ impl Worker {
             disk,
             power: domain.map(|domain| domain.power),
             off: domain.and_then(|domain| domain.off),
-            no_room: domain.is_some_and(|domain| domain.no_room),
+            io_error: domain.is_some_and(|domain| domain.io_error),
             seen_running: self.seen_running,
             revision_min: self.revision_min,
         };

@@ -96,10 +96,15 @@ fn needed(ports: &[Port], stages: &[Stage], live: Option<&[Nic]>, defined: &[Nic
 }
 
 impl Worker {
-    /// Makes one change, or waits until one may be needed.
-    pub(super) async fn update_nics(&mut self, wish: &Machine, power: Option<Power>) -> Result<Done, Trouble> {
+    /// Makes one change, or waits until one may be needed, at most for `longest`.
+    pub(super) async fn update_nics(
+        &mut self,
+        wish: &Machine,
+        power: Option<Power>,
+        longest: Option<Duration>,
+    ) -> Result<Done, Trouble> {
         let Some(on) = power.filter(|_| wish.wanted != Wanted::Other).map(is_on) else {
-            return Ok(Done::Resting);
+            return Ok(self.rest(longest).await);
         };
         let (id, view) = (self.id, self.host.networks.view());
         let (live, defined) = self
@@ -114,7 +119,12 @@ impl Worker {
                 .any(|attempt| attempt.change == *change && attempt.due > now)
         };
         let Some(change) = changes.into_iter().find(|change| !waits(change)) else {
-            let pause = self.nic_attempts.iter().map(|attempt| attempt.due - now).min();
+            let pause = self
+                .nic_attempts
+                .iter()
+                .map(|attempt| attempt.due - now)
+                .chain(longest)
+                .min();
             return Ok(self.wait(wish, view, pause.or(on.then_some(RETRY_AFTER_MAX))).await);
         };
         let earlier = self.nic_attempts.iter().position(|attempt| attempt.change == change);

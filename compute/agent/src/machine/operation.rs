@@ -34,7 +34,7 @@ impl Worker {
             OperationStep::Fail(reason) => return Err(failed(reason, false)),
             OperationStep::Run(Stage::Prepare) => return self.prepare_operation(machine, found).await,
             OperationStep::Run(Stage::Install { layout }) => {
-                let rebuilds = kind == Some(&OperationKind::Rebuild);
+                let rebuilds = kind == Some(&OperationKind::Rebuild) && !layout.root_is_volume;
                 let installed = self.change_files(move |folder| {
                     if rebuilds {
                         // Its boot entries name the old disk's partitions.
@@ -123,7 +123,7 @@ impl Worker {
         if !found.disk && !matches!(kind, Some(OperationKind::Rebuild | OperationKind::Evacuate)) {
             return Err(failed(reconcile::Trouble::DiskIsGone.reason(), false));
         }
-        if found.disk && kind == Some(&OperationKind::Evacuate) {
+        if found.disk && kind == Some(&OperationKind::Evacuate) && reconcile::has_local_data(machine) {
             return Err(failed(HAS_DISKS.into(), false));
         }
         self.remove_leftovers(&found.record).await?;
@@ -135,7 +135,7 @@ impl Worker {
             }
             (Some(OperationKind::ConfirmResize), _) => return Ok(self.skip_to_clean_up().await),
             (Some(OperationKind::Rebuild | OperationKind::Evacuate), _) => {
-                let Some((source, held)) = self.fetch(&machine.image).await? else {
+                let Some((source, held)) = self.fetch_root(machine).await? else {
                     return Ok(self.interrupted());
                 };
                 (self.build(move |disks| disks.fresh(&target, source)).await?, held)

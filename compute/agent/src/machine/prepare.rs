@@ -28,7 +28,7 @@ impl Worker {
         if view.stages(wish).contains(&Stage::Unplanned) {
             return Ok(self.wait_for_plan(wish, view).await);
         }
-        let Some((source, held)) = self.fetch(&wish.image).await? else {
+        let Some((source, held)) = self.fetch_root(wish).await? else {
             return Ok(self.interrupted());
         };
         let hardware = wish.hardware.or(self.record().layout.hardware);
@@ -53,6 +53,14 @@ impl Worker {
         // From here on the record holds the images.
         blocking(move || drop(held)).await;
         remembered.map(|()| Done::Changed)
+    }
+
+    /// Fetches the image of the root disk, unless that is a volume.
+    pub(super) async fn fetch_root(&mut self, machine: &Machine) -> Result<Option<(Source, Vec<Base>)>, Trouble> {
+        match machine.boot_volume() {
+            Some(_) => Ok(Some(Default::default())),
+            None => self.fetch(&machine.image).await,
+        }
     }
 
     /// Fetches an image with its kernel and ramdisk. None if the desired state changes first; the download continues.

@@ -56,7 +56,15 @@ impl Worker {
                     .await
             }
             Event::OperationDone { .. } | Event::OperationFailed { .. } => self.reported_for = Some(wish.revision),
-            Event::Failed { .. } | Event::Evacuated | Event::Deleted | Event::Other => {}
+            Event::Failed { .. }
+            | Event::Evacuated
+            | Event::Deleted
+            | Event::VolumeAttached { .. }
+            | Event::VolumeDetached { .. }
+            | Event::AttachFailed { .. }
+            | Event::DetachFailed { .. }
+            | Event::Waiting { .. }
+            | Event::Other => {}
         }
         Ok(Done::Changed)
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use compute_protocol::{Event, Machine, Power, StepKind, plan};
 
-use super::{Done, Trouble, Worker, failed, host_failed, nics, timed};
+use super::{Done, Trouble, Worker, failed, host_failed, nics, timed, volumes};
 use crate::blocking;
 use crate::disks::Layout;
 use crate::driver::{DEVICES_VERSION, DriverError, Plan};
@@ -22,9 +22,13 @@ impl Worker {
         if view.stages(wish).iter().any(|stage| *stage < Stage::Applied) {
             return Ok(self.wait_for_plan(wish, view).await);
         }
+        if !self.volumes_ready(wish).await? {
+            return Ok(self.rest(Some(volumes::RETRY_MIN)).await);
+        }
         let plan = self.definition(wish, &view.plan)?;
         self.prepare_ports(wish).await?;
         if !saved {
+            self.volumes.booted(wish);
             self.prepare_boot(wish, view.plan).await?;
         }
         let driver = Arc::clone(&self.host.driver);
@@ -90,13 +94,18 @@ impl Worker {
 
     /// Starts the domain, held. An agent that was killed may have asked libvirt for the same a moment ago: then that
     /// start is taken for this one.
-    async fn start_domain(&self) -> Result<(), Trouble> {
+    async fn start_domain(&mut self) -> Result<(), Trouble> {
         let id = self.id;
         let Err(error) = self.drive(move |driver| driver.start_paused(id)).await else {
             return Ok(());
         };
         match self.domain().await?.map(|domain| domain.power) {
             Some(Power::Running | Power::Paused) => Ok(()),
+            _ if error.is_volume_unavailable() => {
+                self.remember_at_least_here(|record| record.starts = record.starts.saturating_sub(1))
+                    .await;
+                Err(Trouble::Later(error.to_string()))
+            }
             _ => Err(refused(error)),
         }
     }
@@ -147,6 +156,11 @@ impl Worker {
 
     pub(super) fn definition(&mut self, machine: &Machine, plan: &plan::Plan) -> Result<Plan, Trouble> {
         let layout = self.layout(machine);
+        if layout.root_is_volume && machine.boot_volume().is_none() {
+            return Err(Trouble::Later(
+                "the compute service does not name the VM's boot volume".into(),
+            ));
+        }
         let drives = layout.drives(&self.folder, &self.host.folder.images());
         let drives = drives.ok_or_else(|| failed("the base image of the VM's disk is unknown".into(), false))?;
         let cards = machine.ports.iter().map(|port| nics::card(port, plan));
@@ -157,6 +171,7 @@ impl Worker {
             memory_mib: machine.memory_mib,
             tuning: machine.tuning,
             drives,
+            volumes: self.volume_drives(machine, &layout),
             kernel: layout.kernel(&self.folder),
             console: self.folder.console(),
             nvram: if layout.rescue.is_some() {

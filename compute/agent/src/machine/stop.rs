@@ -7,7 +7,7 @@ use compute_protocol::{Machine, Power, StepKind};
 use tokio::time::Instant;
 
 use super::prepare::config_digest;
-use super::{Done, Trouble, Worker, nics, timed};
+use super::{Done, Trouble, Worker, nics, timed, volumes};
 use crate::blocking;
 use crate::driver::DEVICES_VERSION;
 use crate::reconcile::{Found, Phase};
@@ -28,6 +28,10 @@ impl Worker {
         let (asked, _) = *self.asked.get_or_insert(now);
         let left = SHUT_DOWN_MAX.saturating_sub(asked.elapsed());
         let id = self.id;
+        if found.io_error && !left.is_zero() && !self.wish.borrow().volumes.is_empty() {
+            // It may only need to reconnect.
+            return Ok(self.rest(Some(left)).await);
+        }
         // One that is held cannot shut down by itself.
         if left.is_zero() || found.power != Some(Power::Running) {
             self.drive(move |driver| driver.destroy(id)).await?;
@@ -38,19 +42,19 @@ impl Worker {
         if self.domain().await?.map(|domain| domain.power) != found.power {
             return Ok(Done::Changed);
         }
-        let goes_on = self.changes(Some(left.min(PRESS_EVERY))).await;
-        Ok(if goes_on { Done::Changed } else { Done::Gone })
+        Ok(self.rest(Some(left.min(PRESS_EVERY))).await)
     }
 
     /// Presses the reset button. As after a start, it is reported when the machine runs.
     pub(super) async fn reset(&mut self, wish: &Arc<Machine>) -> Result<Done, Trouble> {
         let (id, reboots, clock) = (self.id, wish.reboots, Arc::clone(&self.host.clock));
         let live = self.drive(move |driver| driver.nics(id)).await?;
+        let plugged = self.drive(move |driver| driver.volumes(id)).await?;
         let config_drive = config_digest(wish, &self.host.networks.view().plan);
         let outdated = self.record().devices < DEVICES_VERSION
             || self.record().config_drive != config_drive
             || self.layout(wish) != self.record().layout;
-        if outdated || !nics::all_up(&wish.ports, &live) {
+        if outdated || !nics::all_up(&wish.ports, &live) || !volumes::all_plugged(wish, &plugged) {
             // Only a new QEMU process has the new devices. The reboot stays owed, so the next step starts the domain.
             let (ended, span) = timed(&*clock, self.drive(move |driver| driver.destroy(id))).await;
             ended?;

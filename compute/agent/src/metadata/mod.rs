@@ -36,6 +36,7 @@ pub(crate) fn publish(folder: &MachineFolder, mut machine: Machine) -> io::Resul
         admin_password: None,
         rescue: None,
         operation: None,
+        volumes: Vec::new(),
         ..machine
     };
     match load::<Machine>(&folder.metadata()) {

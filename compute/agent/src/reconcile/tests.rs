@@ -131,7 +131,7 @@ fn a_guest_that_is_held_goes_on_by_a_reboot_or_when_there_is_room() {
     let held = ran(Some(Power::Paused));
     assert_eq!(next(&wish, &held), Next::Rest);
     let waiting = |phase| Found {
-        no_room: true,
+        io_error: true,
         ..in_phase(phase, Some(Power::Paused))
     };
     assert_eq!(next(&wish, &waiting(Phase::Running)), Next::GoOn);

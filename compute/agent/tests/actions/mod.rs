@@ -4,6 +4,7 @@ mod disks;
 mod interruptions;
 mod power;
 mod recovery;
+mod volumes;
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;

@@ -69,6 +69,7 @@ pub(crate) struct Rows {
     pub(crate) refuses_starts: Option<String>,
     /// Nothing is answered.
     pub(crate) away: bool,
+    pub(crate) volumes_away: bool,
     /// The next machine whose deletion is reported is wanted again, and its host hears that before the report's answer.
     pub(crate) wants_again: bool,
     /// Reports of deletions get 503.
@@ -211,6 +212,12 @@ impl ComputeService {
         let path = request.uri().path().to_owned();
         if let Some(image) = path.strip_prefix("/v2/images/") {
             return self.send_image(image.trim_end_matches("/file"), &request);
+        }
+        if path.starts_with("/export/") {
+            return status(match self.rows().volumes_away {
+                true => StatusCode::SERVICE_UNAVAILABLE,
+                false => StatusCode::NO_CONTENT,
+            });
         }
         if path.starts_with("/hosts/images/") {
             return self.receive_image(request).await;

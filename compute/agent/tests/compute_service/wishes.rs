@@ -3,8 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
-use compute_protocol::{Cidr, DiskFormat, Hardware, Image, Mac, Machine, Network, Port, Reboots, Wanted, plan};
+use compute_protocol::{
+    Cidr, DiskFormat, Hardware, Image, Mac, Machine, Network, Port, Reboots, Volume, VolumeState, Wanted, plan,
+};
 use uuid::Uuid;
+
+/// A data volume of 1 GiB.
+pub(crate) fn volume(number: u8, state: VolumeState) -> Volume {
+    Volume {
+        id: Uuid::from_u128(0x7000 + u128::from(number)),
+        attachment: Uuid::from_u128(0x8000 + u128::from(number)),
+        ticket: "volume-ticket".into(),
+        size_bytes: 1 << 30,
+        boot: false,
+        read_only: false,
+        state,
+    }
+}
 
 /// Machine `number`: wanted running, for the first time, with one card in network 7.
 pub(crate) fn machine(number: u8) -> Machine {
@@ -32,6 +47,7 @@ pub(crate) fn machine(number: u8) -> Machine {
         admin_password: None,
         rescue: None,
         operation: None,
+        volumes: Vec::new(),
         tuning: Default::default(),
         image: Image {
             id: Uuid::from_u128(0x2000),

@@ -1,0 +1,217 @@
+//! Makes a domain's disks follow the VM's volumes.
+//!
+//! ```text
+//! attach    relay reaches a volume server -> plug -> report
+//! detach    ask the guest to release the disk, until it does -> report -> the relay stops
+//! extend    the relay disconnects -> QEMU reconnects -> tell the guest
+//! ```
+//! libvirt knows what is plugged, so a new agent continues after any step. No failure here stops the VM.
+
+mod change;
+mod supervisor;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use compute_protocol::{Bus, Machine, Power, Volume, VolumeState, Wanted};
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use super::{Trouble, Worker};
+use crate::disks::Layout;
+use crate::driver::{DEVICES_VERSION, DriverError, VolumeDrive};
+use crate::reconcile::Found;
+use change::{Change, Facts, needed};
+pub(super) use supervisor::Supervisor;
+
+pub(super) const RETRY_MIN: Duration = Duration::from_millis(100);
+const RETRY_MAX: Duration = Duration::from_secs(30);
+/// An extend takes a few attempts.
+const QUIET_FOR: Duration = Duration::from_secs(5);
+const OLD_DOMAIN: &str = "the server has no free PCI slot; a hard reboot gives it some";
+const FULL_DOMAIN: &str = "the server has no free PCI slot; detach another volume or a port first";
+
+/// What this agent remembers about a VM's attachments, by their ids.
+#[derive(Default)]
+pub(super) struct Progress {
+    attempts: BTreeMap<Uuid, Attempt>,
+    /// The sizes that the guest was told.
+    sizes: BTreeMap<Uuid, u64>,
+    /// Desired states before this revision do not show the last report yet.
+    reported: BTreeMap<Uuid, u64>,
+}
+
+#[derive(Clone, Copy)]
+struct Attempt {
+    state: VolumeState,
+    since: Instant,
+    due: Instant,
+    refusal: Option<&'static str>,
+}
+
+impl Progress {
+    /// A guest that boots reads the sizes itself.
+    pub(super) fn booted(&mut self, machine: &Machine) {
+        self.sizes = kept(machine)
+            .map(|volume| (volume.attachment, volume.size_bytes))
+            .collect();
+    }
+}
+
+/// The volumes that a domain starts with.
+fn kept(machine: &Machine) -> impl Iterator<Item = &Volume> {
+    machine
+        .volumes
+        .iter()
+        .filter(|volume| volume.state != VolumeState::Detaching)
+}
+
+pub(super) fn all_plugged(machine: &Machine, plugged: &[Uuid]) -> bool {
+    kept(machine).count() == plugged.len() && kept(machine).all(|volume| plugged.contains(&volume.attachment))
+}
+
+impl Worker {
+    /// Makes the changes that are due. Returns when to call it again, unless nothing is left to do.
+    pub(super) async fn update_volumes(
+        &mut self,
+        machine: &Machine,
+        found: &Found,
+    ) -> Result<Option<Duration>, Trouble> {
+        let is_listed = |id: &Uuid| machine.volumes.iter().any(|volume| volume.attachment == *id);
+        self.volumes.attempts.retain(|id, _| is_listed(id));
+        self.volumes.sizes.retain(|id, _| is_listed(id));
+        self.volumes.reported.retain(|_, revision| *revision > machine.revision);
+        if machine.wanted == Wanted::Other || found.power == Some(Power::Other) {
+            return Ok(None);
+        }
+        let (id, health) = (self.id, self.supervisor.sync().await?);
+        let plugged = match found.is_active() && !(machine.volumes.is_empty() && health.relays.is_empty()) {
+            true => self.drive(move |driver| driver.volumes(id)).await?,
+            false => Vec::new(),
+        };
+        for volume in &machine.volumes {
+            let (attachment, now) = (volume.attachment, Instant::now());
+            let earlier = self.volumes.attempts.remove(&attachment);
+            let first = Attempt {
+                state: volume.state,
+                since: now,
+                due: now,
+                refusal: None,
+            };
+            let mut attempt = earlier.filter(|attempt| attempt.state == volume.state).unwrap_or(first);
+            let facts = Facts {
+                power: found.guest_power(),
+                suspended: found.saved,
+                plugged: plugged.contains(&attachment),
+                problem: supervisor::problem(health.relays.get(&attachment)),
+                refusal: attempt.refusal,
+                size_bytes: self.volumes.sizes.get(&attachment).copied(),
+                tried_for: now - attempt.since,
+            };
+            let Some(change) = needed(volume, facts).filter(|_| !self.volumes.reported.contains_key(&attachment))
+            else {
+                continue;
+            };
+            if attempt.due <= now {
+                if let Err(error) = self.change_volume(machine, volume, change, &mut attempt).await
+                    && (facts.tried_for >= QUIET_FOR || attempt.refusal.is_some())
+                {
+                    tracing::warn!(machine = %id, volume = %volume.id, %error, "cannot attach, detach or extend a volume");
+                }
+                attempt.due = Instant::now() + (facts.tried_for / 4).clamp(RETRY_MIN, RETRY_MAX);
+            }
+            if !self.volumes.reported.contains_key(&attachment) {
+                self.volumes.attempts.insert(attachment, attempt);
+            }
+        }
+        for attachment in plugged.into_iter().filter(|attachment| !is_listed(attachment)) {
+            // An older compute process lists no volumes, so a disk that still works stays.
+            if health
+                .relays
+                .get(&attachment)
+                .is_some_and(|relay| relay.problem.is_some())
+                && !found.io_error
+            {
+                let result = self.drive(move |driver| driver.unplug_volume(id, attachment)).await;
+                tracing::warn!(machine = %id, %attachment, ?result, "asked the guest to release a volume that is no longer attached");
+            }
+        }
+        let due = self.volumes.attempts.values().map(|attempt| attempt.due).min();
+        Ok(due.map(|due| due.saturating_duration_since(Instant::now())))
+    }
+
+    async fn change_volume(
+        &mut self,
+        machine: &Machine,
+        volume: &Volume,
+        change: Change,
+        attempt: &mut Attempt,
+    ) -> Result<(), Trouble> {
+        let (id, attachment, bytes) = (self.id, volume.attachment, volume.size_bytes);
+        match change {
+            Change::WaitForRelay => {}
+            Change::Plug => {
+                let drive = self.volume_drive(volume);
+                let plugged = self.drive(move |driver| driver.plug_volume(id, &drive)).await;
+                if plugged.as_ref().is_err_and(DriverError::is_out_of_slots) {
+                    let is_old = self.record().devices < DEVICES_VERSION;
+                    attempt.refusal = Some(if is_old { OLD_DOMAIN } else { FULL_DOMAIN });
+                }
+                plugged?;
+                self.volumes.sizes.insert(attachment, bytes);
+            }
+            Change::Unplug => self.drive(move |driver| driver.unplug_volume(id, attachment)).await?,
+            Change::Grow => {
+                self.drive(move |driver| driver.grow_volume(id, attachment, bytes))
+                    .await?;
+                self.volumes.sizes.insert(attachment, bytes);
+            }
+            Change::Report(event) => {
+                let verdict = self.report(machine, event).await?;
+                if !verdict.accepted {
+                    return Err(Trouble::Later(verdict.why.unwrap_or_default()));
+                }
+                self.volumes
+                    .reported
+                    .insert(attachment, verdict.revision.max(machine.revision.saturating_add(1)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether QEMU can open all volumes that the VM starts with.
+    pub(super) async fn volumes_ready(&self, machine: &Machine) -> Result<bool, Trouble> {
+        Ok(self
+            .supervisor
+            .sync()
+            .await?
+            .unavailable(machine, VolumeState::Detaching)
+            .is_none())
+    }
+
+    pub(super) fn volume_drives(&self, machine: &Machine, layout: &Layout) -> Vec<VolumeDrive> {
+        let drive = |volume: &Volume| match layout.root_volume_letter().filter(|_| volume.boot) {
+            None => self.volume_drive(volume),
+            letter => VolumeDrive {
+                letter,
+                bus: layout.hardware.disk_bus,
+                boots: layout.rescue.is_none(),
+                ..self.volume_drive(volume)
+            },
+        };
+        kept(machine).map(drive).collect()
+    }
+
+    /// On virtio, whatever the image asks for: IDE and SATA have no hot plug.
+    fn volume_drive(&self, volume: &Volume) -> VolumeDrive {
+        VolumeDrive {
+            volume: volume.id,
+            attachment: volume.attachment,
+            socket: self.host.relays.socket(self.id, volume.attachment),
+            read_only: volume.read_only,
+            bus: Bus::Virtio,
+            letter: None,
+            boots: false,
+        }
+    }
+}
