@@ -41,6 +41,12 @@ fn document(call: &Call, version: Version, server: Uuid, mapping: &Mapping) -> V
     as_of(version, Kind::VolumeAttachment, shown, &older(call))
 }
 
+async fn unlocked(call: &Call) -> Result<Server, Refusal> {
+    let server = visible(call).await?.row;
+    origin(call, &server.project)?.check_lock(&server)?;
+    Ok(server)
+}
+
 fn volume_in_path(call: &Call) -> Result<Uuid, Refusal> {
     let text = call.parameter("volume_id");
     text.parse().map_err(|_| Refusal::no_such("volume", text))
@@ -107,7 +113,7 @@ pub(super) async fn show(call: Arc<Call>) -> Result<Answer, Refusal> {
 }
 
 pub(super) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
-    let server = visible(&call).await?.row;
+    let server = unlocked(&call).await?;
     let (fields, id, delete) = read(&call, CREATE)?;
     let device = text(&fields, "device")?
         .map(|name| device_name("device", name))
@@ -130,7 +136,7 @@ pub(super) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
 }
 
 pub(super) async fn update(call: Arc<Call>) -> Result<Answer, Refusal> {
-    let server = visible(&call).await?.row;
+    let server = unlocked(&call).await?;
     let ((fields, _, delete), volume) = (read(&call, UPDATE)?, volume_in_path(&call)?);
     let change = |server: &Server| {
         let mut after = server.clone();
@@ -153,7 +159,7 @@ pub(super) async fn update(call: Arc<Call>) -> Result<Answer, Refusal> {
 }
 
 pub(super) async fn delete(call: Arc<Call>) -> Result<Answer, Refusal> {
-    let server = visible(&call).await?.row;
+    let server = unlocked(&call).await?;
     call.service
         .detach_volume(&server, volume_in_path(&call)?, &origin(&call, &server.project)?)
         .await?;

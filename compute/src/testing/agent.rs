@@ -54,8 +54,8 @@ impl World {
             },
             features: vec![
                 compute_protocol::plan::FEATURE.into(),
-                compute_protocol::ACTIONS_FEATURE.into(),
                 compute_protocol::VOLUMES_FEATURE.into(),
+                compute_protocol::ACTIONS_FEATURE.into(),
             ],
             statistics: None,
             unknown: Vec::new(),

@@ -104,11 +104,12 @@ impl World {
             IdentityOptions::default(),
         );
         let (identity, images) = (Arc::new(identity), Arc::new(images::images()));
+        let other_dice = Arc::new(SeededDice::new(3));
         let glance = glance::Images::new(
             store.clone(),
             identity.clone(),
             clock.clone(),
-            dice.clone(),
+            other_dice.clone(),
             Default::default(),
         );
         let volumes = volume::Volumes::new(
@@ -116,7 +117,7 @@ impl World {
             Arc::new(glance),
             identity.clone(),
             clock.clone(),
-            dice.clone(),
+            other_dice.clone(),
         );
         let compute = Compute::new(store, images.clone(), identity.clone(), clock, dice.clone(), options);
         let compute = Arc::new(compute.with_volumes(Arc::new(volumes)));

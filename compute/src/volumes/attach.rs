@@ -170,7 +170,6 @@ impl Compute {
         origin: &Origin,
     ) -> Result<Server, Refusal> {
         let id = server.id;
-        origin.check_lock(&server)?;
         self.require_feature(&server, VOLUMES_FEATURE).await?;
         // Concurrent requests for one server choose the same device name, and all but one start again.
         for _ in 0..ATTEMPTS_MAX {

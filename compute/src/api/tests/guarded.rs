@@ -67,7 +67,7 @@ const PARAMETERS: &str = "CURRENT UNKNOWN UP asc availability_zone base config_d
     old_instance_type_id policies policy ramdisk_id resize rules server_groups source_compute source_node user_data \
     migration volume volumeAttachment volumeAttachments volume_id";
 /// Other headers, and texts beside them.
-const HEADERS: &str = "authorization cache-control close connection content-length content-type expect no-store \
+const HEADERS: &str = "authorization cache-control close compute connection content-length content-type expect no-store \
     upgrade x-auth-token x-compute-request-id x-openstack-request-id";
 
 fn words(server: &str) -> Vec<Word> {

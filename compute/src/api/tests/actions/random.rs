@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clock::{Dice, SeededDice};
-use compute_protocol::{OperationKind, Reboots, StopCause, Wanted};
+use compute_protocol::{OperationKind, Reboots, StopCause, VolumeState, Wanted};
 
 use super::*;
 use crate::testing::audit;
@@ -81,9 +81,25 @@ struct Run {
     sent: Vec<(usize, Machine, Event)>,
     accepted: Vec<(Uuid, &'static str)>,
     rebuilds: BTreeSet<Uuid>,
+    with_volumes: bool,
 }
 
 impl Run {
+    async fn new(seed: u64) -> Self {
+        let mut run = Self {
+            cloud: Cloud::new(Quota::default(), 6).await,
+            dice: SeededDice::new(seed),
+            vms: BTreeMap::new(),
+            sent: Vec::new(),
+            accepted: Vec::new(),
+            rebuilds: BTreeSet::new(),
+            with_volumes: false,
+        };
+        run.cloud.add_host("b", 6).await;
+        run.cloud.add_host("c", 6).await;
+        run
+    }
+
     fn below(&self, bound: usize) -> usize {
         usize::try_from(self.dice.u64() % bound.max(1) as u64).unwrap()
     }
@@ -92,6 +108,10 @@ impl Run {
     async fn act(&mut self, server: &Server) {
         let actions: Vec<_> = ACTIONS.split(' ').collect();
         let [one, other] = [0, 3].map(|rare| actions[self.below(actions.len() - rare)]);
+        self.request(server, one, other).await;
+    }
+
+    async fn request(&mut self, server: &Server, one: &'static str, other: &'static str) {
         let host = &server.placement.as_ref().unwrap().host;
         self.cloud.force_down(host, one == "evacuate").await;
         let act = async |action| (action, self.cloud.act(ADMIN, server.id, body(action)).await);
@@ -106,7 +126,10 @@ impl Run {
     /// Acts on the last poll, which may be out of date.
     async fn work(&mut self, host: usize, is_faulty: bool) {
         for machine in self.cloud.hosts[host].machines.clone().into_values() {
-            self.check_disk(&machine);
+            if !self.with_volumes {
+                self.check_disk(&machine);
+            }
+            self.report_volumes(host, &machine, is_faulty).await;
             let (fails, deliveries) = if is_faulty {
                 (self.below(10) == 0, self.below(3))
             } else {
@@ -135,6 +158,20 @@ impl Run {
                 }
             }
             self.sent.push((host, machine, event));
+        }
+    }
+
+    async fn report_volumes(&self, host: usize, machine: &Machine, is_faulty: bool) {
+        for volume in &machine.volumes {
+            let (attachment, reason) = (volume.attachment, "it broke".to_owned());
+            let event = match (volume.state, is_faulty && self.below(4) == 0) {
+                (VolumeState::Attached, _) => continue,
+                (VolumeState::Attaching, false) => Event::VolumeAttached { attachment },
+                (VolumeState::Attaching, true) => Event::AttachFailed { attachment, reason },
+                (VolumeState::Detaching, false) => Event::VolumeDetached { attachment },
+                (VolumeState::Detaching, true) => Event::DetachFailed { attachment, reason },
+            };
+            self.cloud.hosts[host].report(machine, event).await;
         }
     }
 
@@ -171,6 +208,9 @@ impl Run {
         for host in [0, 1, 2].repeat(3) {
             self.cloud.poll(host).await;
             self.work(host, false).await;
+            if self.with_volumes {
+                self.cloud.sweep().await;
+            }
         }
         audit(&self.cloud.world).await
     }
@@ -182,16 +222,7 @@ async fn records_stay_consistent_and_every_task_ends() {
     let mut covered = BTreeSet::new();
     for seed in 0..SEEDS {
         println!("seed {seed}");
-        let mut run = Run {
-            cloud: Cloud::new(Quota::default(), 6).await,
-            dice: SeededDice::new(seed),
-            vms: BTreeMap::new(),
-            sent: Vec::new(),
-            accepted: Vec::new(),
-            rebuilds: BTreeSet::new(),
-        };
-        run.cloud.add_host("b", 6).await;
-        run.cloud.add_host("c", 6).await;
+        let mut run = Run::new(seed).await;
         for _ in 0..STEPS {
             let (servers, host) = (audit(&run.cloud.world).await, run.below(3));
             match run.below(12) {
@@ -216,4 +247,55 @@ async fn records_stay_consistent_and_every_task_ends() {
         covered.extend(run.accepted.iter().map(|(_, action)| *action));
     }
     assert_eq!(covered, ACTIONS.split(' ').collect());
+}
+
+#[tokio::test(start_paused = true)]
+async fn volumes_follow_their_server_through_any_sequence() {
+    let actions: Vec<_> = "migrate migrate revert confirm evacuate stop hard resize error"
+        .split(' ')
+        .collect();
+    for seed in 0..3 {
+        let mut run = Run {
+            with_volumes: true,
+            ..Run::new(seed).await
+        };
+        let (root, data) = (run.cloud.new_volume("p").await, run.cloud.new_volume("p").await);
+        let reply = run.cloud.boot(json!(""), json!([volumes::root(root)]), (1, 1)).await;
+        let id = reply.server().parse().unwrap();
+        for _ in 0..STEPS {
+            let (host, pick) = (run.below(3), || actions[run.below(actions.len())]);
+            let (server, one, other) = (run.cloud.row(id).await, pick(), pick());
+            match run.below(12) {
+                0..2 => run.request(&server, one, other).await,
+                2 if server.mapping(data).is_some() => assert!(run.cloud.detach(id, data).await < 500),
+                2 => assert!(
+                    !run.cloud
+                        .attach(id, json!({ "volumeId": data }))
+                        .await
+                        .status
+                        .is_server_error()
+                ),
+                3..6 => run.cloud.poll(host).await,
+                6..9 => run.work(host, true).await,
+                9..11 => run.cloud.sweep().await,
+                _ => {
+                    let server = run.calm_down().await.remove(0);
+                    assert_eq!(server.task, None, "seed {seed}: {server:?} after {:?}", run.accepted);
+                    for volume in [root, data] {
+                        let volume = run.cloud.cinder().volume(volume).await.unwrap().unwrap();
+                        let status = server.mapping(volume.id).map_or("available", |_| "in-use");
+                        assert_eq!(volume.status(), status, "seed {seed}");
+                        assert!(
+                            volume.attachment.is_none_or(|at| server.is_on(&at.host.unwrap())),
+                            "seed {seed}"
+                        );
+                    }
+                }
+            }
+        }
+        assert!(run.accepted.contains(&(id, "migrate")), "seed {seed}");
+        run.cloud.run(id, "forceDelete").await;
+        assert_eq!(run.calm_down().await, []);
+        assert_eq!(run.cloud.statuses().await, ["available"]);
+    }
 }

@@ -54,7 +54,7 @@ impl Cloud {
             .map_or("gone", Volume::status)
     }
 
-    async fn statuses(&self) -> Vec<&'static str> {
+    pub(super) async fn statuses(&self) -> Vec<&'static str> {
         self.cinder()
             .inventory()
             .await
@@ -79,7 +79,7 @@ impl Cloud {
             .as_u16()
     }
 
-    async fn boot(&self, image: Value, mappings: Value, count: (usize, usize)) -> Reply {
+    pub(super) async fn boot(&self, image: Value, mappings: Value, count: (usize, usize)) -> Reply {
         let mut body = order("vm", count);
         body["server"]["imageRef"] = image;
         body["server"]["block_device_mapping_v2"] = mappings;
@@ -108,7 +108,7 @@ fn path(id: Uuid, volume: Uuid) -> String {
     format!("/servers/{id}/os-volume_attachments/{volume}")
 }
 
-fn root(volume: Uuid) -> Value {
+pub(super) fn root(volume: Uuid) -> Value {
     json!({ "source_type": "volume", "uuid": volume, "boot_index": 0, "delete_on_termination": true })
 }
 
