@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """OpenStack's own clients against a cluster started by `halo up`.
 
-  run.py --halo PATH                    the cases that every change is tested with
-  run.py --halo PATH --full             every case
-  run.py --halo PATH --only logins      one of them
+run.py --halo PATH                    the cases that every change is tested with
+run.py --halo PATH --full             every case
+run.py --halo PATH --only logins      one of them
 """
 
 import contextlib
@@ -21,7 +21,9 @@ SMALL = ("clients", "keys", "holes", "bad_input", "images", "image_processes", "
 
 
 def main() -> int:
-    runner = Runner("openstack", __doc__, (*SMALL, "image_files", "image_kills", "image_stop", "judging", "large_image", "logins", "metadefs", "volumes"), SMALL)
+    runner = Runner(
+        "openstack", __doc__, (*SMALL, "image_files", "image_kills", "image_stop", "judging", "large_image", "logins", "metadefs", "volumes"), SMALL
+    )
     options = runner.options()
     # That case installs Debian, so a run with it keeps the machine's network.
     if "image_files" not in options.only:

@@ -12,18 +12,19 @@ from kit.volumes import Volumes
 def run(cluster):
     info, api = cluster.info["keystone"], Volumes(cluster)
     openstack = shell(by_clouds(info))
-    with_openstack(openstack, api)
+    with_openstack(openstack, api, info["project"])
+    through_an_image(openstack, api)
     with_cinder(info)
     quotas(openstack, api, info["project"])
     return {}
 
 
-def with_openstack(openstack, api):
+def with_openstack(openstack, api, project):
     def volume(words, **how):
         return openstack("volume", *words.split(), **how)
 
-    volume("type create --private --project admin --property storage_policy=Policy-0 fast")
-    assert len(volume("type show fast")["access_project_ids"]) == 1
+    volume(f"type create --private --project {project} --property storage_policy=Policy-0 fast")
+    assert volume("type show fast")["access_project_ids"] == [project]
     assert {row["Name"] for row in volume("type list")} == {"__DEFAULT__", "fast"}
     volume("create --size 1 --type fast --property a=1 --property b=2 first")
     volume("set --name data --size 2 --bootable --read-only --property c=3 --image-property os=x first", plain=True)
@@ -41,7 +42,7 @@ def with_openstack(openstack, api):
     assert [row["Status"] for row in volume("attachment list")] == ["attached"]
     assert "Detach it first" in volume("delete data", plain=True, fails=True)
     volume("snapshot create --force --volume data attached")
-    volume("set --size 4 data", plain=True)
+    volume("set --size 4 data --os-volume-api-version 3.42", plain=True)
     volume(f"attachment delete {attachment['id']}", plain=True)
     assert volume("summary")["Total Size"] == 9
     assert volume("message list --os-volume-api-version 3.59") == []
@@ -49,6 +50,16 @@ def with_openstack(openstack, api):
     assert "has snapshots" in volume("delete data", plain=True, fails=True)
     volume("delete --purge data restored clone", plain=True)
     volume("type delete fast", plain=True)
+
+
+def through_an_image(openstack, api):
+    source = api.create(2)
+    image = openstack("image", "create", "--volume", source, "--disk-format", "qcow2", "uploaded")["image_id"]
+    api.wait(f"/volumes/{source}", "available")
+    assert "at least 2 GiB" in openstack("volume", "create", "--image", image, "--size", "1", "small", fails=True)
+    api.delete(api.create(2, imageRef=image))
+    api.delete(source)
+    openstack("image", "delete", image, plain=True)
 
 
 def with_cinder(info):
@@ -80,5 +91,7 @@ def quotas(openstack, api, project):
     assert {"Name": "total_gigabytes_used", "Value": 3} in openstack("limits", "show", "--absolute")
     assert openstack("availability", "zone", "list", "--volume") == [{"Zone Name": "nova", "Zone Status": "available"}]
     openstack("quota", "delete", "--volume", project, plain=True)
+    openstack("quota", "set", "--default", "--volumes", "11", plain=True)
+    assert api.call("GET", "/limits")["limits"]["absolute"]["maxTotalVolumes"] == 11
     for volume in api.call("GET", "/volumes")["volumes"]:
         api.delete(volume["id"])
