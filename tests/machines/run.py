@@ -22,7 +22,7 @@ import ssh  # noqa: E402
 from computing import ComputingCluster  # noqa: E402
 from kit import apart, enclosure, real_images, runner, tiny_image  # noqa: E402
 
-SMALL = ("traces", "ordinary_user", "no_libvirt", "main_job", "session", "kills", "bad_input", "boot_messages", "server_actions")
+SMALL = ("traces", "ordinary_user", "no_libvirt", "main_job", "session", "kills", "bad_input", "boot_messages", "server_actions", "volumes")
 CASES = ("traces", "ordinary_user", "no_libvirt", "main_job", "beside_a_backup", "three_at_once", "kills", "bad_input")
 CASES += ("boot_messages", "hardware", "grub")
 CASES += ("image_changes", "image_import", "image_download")
@@ -34,6 +34,8 @@ CASES += ("guest_disks", "vnc", "action_commands", "snapshots", "mirror_kills", 
 CASES += ("everyday_changes", "list_speed", "scheduling", "host_figures", "many_hosts")
 CASES += ("flavors", "queue_setup", "queue_kills", "queue_losses")
 CASES += ("ansible_twice", "read_only")
+CASES += ("volumes", "volume_two_hosts", "volume_evacuation", "volume_actions", "volume_images", "volume_postgres", "opentofu_volumes")
+CASES += ("volume_hot_plug", "upgrade_volumes")
 # It must leave nothing of what the cases had made.
 LAST = "halo down"
 DEBIAN_IMAGE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "halo/debian-12.qcow2")
