@@ -265,19 +265,22 @@ impl Driver for Libvirt {
         })
     }
 
-    fn grow_volume(&self, id: Uuid, attachment: Uuid, bytes: u64) -> Result<(), DriverError> {
+    /// QEMU reconnects only for a request. An idle guest sends none, and libvirt has no call that does.
+    fn reconnect_volume(&self, id: Uuid, attachment: Uuid) -> Result<(), DriverError> {
         self.with(id, |domain| {
-            let xml = domain.xml_desc(0)?;
-            let Some(disk) = volume_xml::find(&xml, attachment) else {
-                return Ok(());
-            };
-            let resized = domain.block_resize(disk.target, bytes, sys::VIR_DOMAIN_BLOCK_RESIZE_BYTES);
-            // QEMU reconnects only for a request, an idle guest sends none, and libvirt has no call that does.
-            if let (Err(_), Some(node)) = (&resized, disk.node()) {
+            if let Some(node) = volume_xml::find(&domain.xml_desc(0)?, attachment).and_then(|disk| disk.node()) {
                 let read = format!("qemu-io {node} \"read -q 0 4096\"");
                 domain.qemu_monitor_command(&read, sys::VIR_DOMAIN_QEMU_MONITOR_COMMAND_HMP)?;
             }
-            resized
+            Ok(())
+        })
+    }
+
+    fn grow_volume(&self, id: Uuid, attachment: Uuid, bytes: u64) -> Result<(), DriverError> {
+        self.with(id, |domain| {
+            volume_xml::find(&domain.xml_desc(0)?, attachment).map_or(Ok(()), |disk| {
+                domain.block_resize(disk.target, bytes, sys::VIR_DOMAIN_BLOCK_RESIZE_BYTES)
+            })
         })
     }
 }

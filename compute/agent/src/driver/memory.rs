@@ -345,6 +345,10 @@ impl Driver for Memory {
         })
     }
 
+    fn reconnect_volume(&self, id: Uuid, _: Uuid) -> Result<(), DriverError> {
+        self.with(id, |_| ())
+    }
+
     fn grow_volume(&self, id: Uuid, attachment: Uuid, bytes: u64) -> Result<(), DriverError> {
         self.with(id, |machine| _ = machine.volumes.insert(attachment, Some(bytes)))
     }

@@ -87,7 +87,9 @@ pub trait Driver: Send + Sync + 'static {
     fn plug_volume(&self, id: Uuid, drive: &VolumeDrive) -> Result<(), DriverError>;
     /// Like [`Self::unplug`].
     fn unplug_volume(&self, id: Uuid, attachment: Uuid) -> Result<(), DriverError>;
-    /// Tells the guest a volume's size. Fails until QEMU has reconnected to the larger volume, which repeated calls cause.
+    /// Makes QEMU notice a lost connection to a volume, and begin to reconnect.
+    fn reconnect_volume(&self, id: Uuid, attachment: Uuid) -> Result<(), DriverError>;
+    /// Tells the guest a volume's size. Fails until QEMU has reconnected to the larger volume.
     fn grow_volume(&self, id: Uuid, attachment: Uuid, bytes: u64) -> Result<(), DriverError>;
 }
 

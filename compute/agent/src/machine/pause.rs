@@ -17,7 +17,12 @@ impl Worker {
 
     pub(super) async fn suspend(&mut self, machine: &Machine) -> Result<Done, Trouble> {
         self.pause().await?;
-        let (id, disk, bytes) = (self.id, self.folder.disk(), machine.memory_mib.saturating_mul(1 << 20));
+        let connected = self.reconnect_volumes().await?;
+        let (id, disk, bytes) = (
+            self.id,
+            self.folder.config_drive(),
+            machine.memory_mib.saturating_mul(1 << 20),
+        );
         let saving = self.drive(move |driver| {
             // libvirt restores the links as they were saved, on new taps that have no filter yet.
             for nic in driver.nics(id)? {
@@ -34,7 +39,10 @@ impl Worker {
         if refused && self.domain().await?.is_some_and(|domain| domain.power == Power::Paused) {
             let event = Event::OperationFailed {
                 id: Uuid::nil(),
-                reason: "the host could not save the VM's memory; its disk may be full".into(),
+                reason: match connected {
+                    true => "the host could not save the VM's memory; its disk may be full".into(),
+                    false => "the VM cannot be suspended while one of its volumes is unavailable".into(),
+                },
                 power: Power::Paused,
             };
             self.revision_min = self.report(machine, event).await?.revision;

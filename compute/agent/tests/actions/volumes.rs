@@ -70,6 +70,7 @@ async fn a_volume_is_attached_extended_by_another_agent_and_detached() {
     site.reported("no free PCI slot").await;
     assert_eq!(site.relay(), None);
     assert_eq!(site.driver.starts(ID), 1);
+    site.reach(Event::Deleted, |row| row.wanted = Wanted::Deleted).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

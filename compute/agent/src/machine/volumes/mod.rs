@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use compute_protocol::{Bus, Machine, Power, Volume, VolumeState, Wanted};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use super::{Trouble, Worker};
@@ -28,6 +28,8 @@ pub(super) const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(30);
 /// An extend takes a few attempts.
 const QUIET_FOR: Duration = Duration::from_secs(5);
+/// QEMU waits up to 16 s between attempts.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 const OLD_DOMAIN: &str = "the server has no free PCI slot; a hard reboot gives it some";
 const FULL_DOMAIN: &str = "the server has no free PCI slot; detach another volume or a port first";
 
@@ -162,8 +164,11 @@ impl Worker {
             }
             Change::Unplug => self.drive(move |driver| driver.unplug_volume(id, attachment)).await?,
             Change::Grow => {
-                self.drive(move |driver| driver.grow_volume(id, attachment, bytes))
-                    .await?;
+                self.drive(move |driver| {
+                    let grow = || driver.grow_volume(id, attachment, bytes);
+                    grow().or_else(|_| driver.reconnect_volume(id, attachment).and_then(|()| grow()))
+                })
+                .await?;
                 self.volumes.sizes.insert(attachment, bytes);
             }
             Change::Report(event) => {
@@ -177,6 +182,24 @@ impl Worker {
             }
         }
         Ok(())
+    }
+
+    /// QEMU flushes every disk when it saves a VM, which fails without a connection. Returns whether all have one.
+    pub(super) async fn reconnect_volumes(&self) -> Result<bool, Trouble> {
+        let (id, begun) = (self.id, Instant::now());
+        while begun.elapsed() < RECONNECT_TIMEOUT {
+            let mut relays = self.supervisor.sync().await?.relays;
+            relays.retain(|_, relay| !relay.connected);
+            if relays.is_empty() {
+                return Ok(true);
+            }
+            for (attachment, _) in relays.into_iter().filter(|(_, relay)| relay.reachable) {
+                self.drive(move |driver| driver.reconnect_volume(id, attachment))
+                    .await?;
+            }
+            sleep(RETRY_MIN).await;
+        }
+        Ok(false)
     }
 
     /// Whether QEMU can open all volumes that the VM starts with.
