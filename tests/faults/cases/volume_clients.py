@@ -88,7 +88,8 @@ def invalid_requests(relay):
 
 def never_reads(cluster, relay):
     def peak_mib():
-        return (peak_kib(cluster.process(role="compute")) + peak_kib(relay.process.pid)) // 1024
+        servers = [process["pid"] for process in cluster.info["processes"] if "compute" in process["role"]]
+        return sum(map(peak_kib, [*servers, relay.process.pid])) // 1024
 
     before, client = peak_mib(), Client(relay.socket)
     for _ in range(200):

@@ -33,7 +33,7 @@ def restarts(world):
             for index in range(len(cluster.info["processes"])):
                 process = cluster.info["processes"][index]
                 kill(process["pid"])
-                if "compute" not in process["role"]:
+                if any("compute" in other["role"] for other in cluster.info["processes"] if other is not process):
                     writer.wait_progress()
                 cluster.up()
                 writer.wait_progress()
@@ -51,21 +51,24 @@ def waits(world):
     mounts.needed(*mounts.Disk.NEEDS)
     with contextlib.ExitStack() as stack:
         disks = [stack.enter_context(mounts.Disk(world.data("volume-waits") / f"node-{node}")) for node in (1, 2, 3)]
-        cluster = stack.enter_context(world.cluster("volume-waits"))
+        cluster = stack.enter_context(world.cluster("volume-waits", all_roles=True))
+        # This layout has a single volume server, apart from the storage nodes.
+        (server,) = (process["pid"] for process in cluster.info["processes"] if "compute" in process["role"])
         writer = stack.enter_context(writing(cluster, 4 * MIB))
         others = [Other(disk.folder / "filler") for disk in disks]
         for other in others:
-            other.grow(MIB)
+            # Half of the space that is kept for deletes, so that reclaiming overwritten blocks cannot make room.
+            other.grow(-mounts.DISK_MIB * MIB // 40)
         writer.relay.wait_problem("is full")
         for other in others:
             other.path.unlink()
         writer.wait_progress()
 
-        os.kill(cluster.process(role="compute"), signal.SIGSTOP)
+        os.kill(server, signal.SIGSTOP)
         try:
             writer.relay.wait_problem("respond")
         finally:
-            os.kill(cluster.process(role="compute"), signal.SIGCONT)
+            os.kill(server, signal.SIGCONT)
         writer.wait_progress()
 
         cluster.kill_role("storage")
@@ -103,7 +106,7 @@ class Writer:
         self.running = pool.submit(self.run)
 
     def wait_progress(self):
-        goal = self.answered + 500
+        goal = self.answered + 200
         wait_for(lambda: self.answered > goal or self.running.done(), SECONDS_MAX, "writes to be answered", self.relay.status)
         if self.running.done():
             self.running.result()

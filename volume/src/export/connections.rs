@@ -1,6 +1,6 @@
 //! The connections of one server: their limits (MEM-1), and the volumes whose requests have just failed.
 //!
-//! A full cluster still opens volumes. To keep such a guest paused with a reason, the server tells its relay to back off,
+//! A full cluster still accepts tickets. To keep the guest paused with a reason, the server tells its relay to back off,
 //! and then lets the next connection fail at its first error.
 
 use std::collections::BTreeMap;
@@ -77,11 +77,17 @@ impl Connections {
         if self.open.get(&volume).is_some_and(|(open, _)| Arc::ptr_eq(open, ended)) {
             self.open.remove(&volume);
         }
-        self.failed.retain(|_, failed| now < *failed + FAIL_FAST);
-        if ended.gave_up() && self.failed.len() < CONNECTIONS_MAX {
-            self.failed.insert(volume, now);
+        if ended.gave_up() {
+            self.note_failure(volume, now);
         }
         self.update_gauge();
+    }
+
+    pub(super) fn note_failure(&mut self, volume: Uuid, now: Instant) {
+        self.failed.retain(|_, failed| now < *failed + FAIL_FAST);
+        if self.failed.len() < CONNECTIONS_MAX {
+            self.failed.insert(volume, now);
+        }
     }
 
     fn update_gauge(&self) {

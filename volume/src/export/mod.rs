@@ -85,6 +85,7 @@ impl From<DiskError> for Refused {
         match error {
             DiskError::Fenced => Self::Raced,
             DiskError::NotFound | DiskError::Damaged(_) => Self::Damaged,
+            _ if error.is_full() => Self::Failing,
             _ => Self::Unavailable,
         }
     }
@@ -147,7 +148,11 @@ impl Exports {
         // Ending an attachment changes its record and then raises the epoch. So if the record is unchanged after the epoch
         // was read, this open either fails or is fenced in time, however late it arrives.
         let volume = self.attached(&ticket).await?;
-        let disk = disks.open(volume.disk, epoch).await?;
+        let disk = disks.open(volume.disk, epoch).await.inspect_err(|error| {
+            if error.is_full() {
+                self.connections.lock().note_failure(ticket.volume, Instant::now());
+            }
+        })?;
         let retry_from = self.connections.lock().retry_from(ticket.volume, Instant::now());
         Ok(Connection::new(ticket, disk, &volume, retry_from))
     }
