@@ -236,7 +236,7 @@ impl Disks {
     }
 
     /// The image of a volume-backed server has no data, and names snapshots. The request's own mappings override them.
-    async fn inherit(&mut self, call: &Call, id: Uuid) -> Result<(), Refusal> {
+    async fn inherit(&mut self, call: &Call, project: &str, id: Uuid) -> Result<(), Refusal> {
         let image = call.service.visible_image(call.caller()?, id).await?;
         let image = image.filter(|image| image.active && image.bytes == 0);
         let Some(property) = image.as_ref().and_then(|image| image.properties.get(MAPPINGS_PROPERTY)) else {
@@ -244,13 +244,7 @@ impl Disks {
         };
         let mut inherited = Self::default();
         let read = inherited.add_all(&serde_json::from_str(property).unwrap_or_default(), Version::MAX);
-        // The image's owner must not choose among the caller's volumes.
-        if read.is_err()
-            || inherited
-                .volumes
-                .iter()
-                .any(|volume| matches!(volume.source, Source::Volume(_)))
-        {
+        if read.is_err() {
             return Err(Refusal::BadRequest(format!(
                 "Image {id} has an invalid property {MAPPINGS_PROPERTY}."
             )));
@@ -267,6 +261,23 @@ impl Disks {
                 .is_some_and(|device| named.any(|name| same_device(name, device)));
             !(is_named || (volume.boot && self.volumes.iter().any(|own| own.boot)))
         });
+        // The image's owner must neither use an administrator's rights, nor boot its own code beside the caller's data.
+        for volume in &inherited.volumes {
+            let is_allowed = match volume.source {
+                Source::Blank => true,
+                Source::Image(_) | Source::Volume(_) => false,
+                Source::Snapshot(snapshot) => {
+                    let found = call.service.volumes()?.snapshot(snapshot).await?;
+                    found.is_some_and(|found| found.project == project)
+                }
+            };
+            if !is_allowed {
+                return Err(Refusal::BadRequest(format!(
+                    "Image {id} cannot boot: its property {MAPPINGS_PROPERTY} may only name existing volume snapshots of \
+                     this project. To share a volume's data, upload the volume as an image."
+                )));
+            }
+        }
         self.volumes.extend(inherited.volumes);
         self.image = None;
         check_count(self.volumes.len())
@@ -275,7 +286,7 @@ impl Disks {
     /// Checks every source, puts the volumes into the order, and returns what the servers boot. Nothing is stored.
     pub(super) async fn resolve(mut self, call: &Call, project: &str, order: &mut Order) -> Result<Image, Refusal> {
         if let Some(image) = self.image {
-            self.inherit(call, image).await?;
+            self.inherit(call, project, image).await?;
         }
         if !self.volumes.is_empty() {
             call.service.require_upgraded().await?;

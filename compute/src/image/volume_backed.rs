@@ -9,6 +9,7 @@ use uuid::Uuid;
 use volume::{NewSnapshot, State, Volume};
 
 use super::SnapshotImage;
+use super::bootable::reader_of;
 use crate::flavor::Flavor;
 use crate::hardware;
 use crate::rows::{Image, Server};
@@ -73,6 +74,16 @@ impl Compute {
                 .as_ref()
                 .and_then(source_image)),
             None => Ok(server.image.shown_id()),
+        }
+    }
+
+    /// A volume's owner can edit its `image_id`, so the server's project must see that image, whoever the caller is.
+    pub(crate) async fn default_rescue_image(&self, server: &Server) -> Result<Option<Uuid>, Refusal> {
+        match self.root_image(server).await? {
+            Some(id) if server.image.is_volume() => {
+                Ok(self.visible_image(&reader_of(&server.project), id).await?.map(|_| id))
+            }
+            image => Ok(image),
         }
     }
 

@@ -27,11 +27,11 @@ pub(super) async fn rescue(call: &Call, server: &Server, value: &Value) -> Resul
     let no_image = || {
         Refusal::invalid(
             "rescue_image_ref",
-            "it is required, because the root volume has no image",
+            "it is required, because the root volume has no image that its project can see",
         )
     };
     let image = match fields.get("rescue_image_ref") {
-        None => call.service.root_image(server).await?.ok_or_else(no_image)?,
+        None => call.service.default_rescue_image(server).await?.ok_or_else(no_image)?,
         given => super::image_id("rescue_image_ref", given)?,
     };
     let (compute, origin) = (&call.service, origin(call, &server.project)?);

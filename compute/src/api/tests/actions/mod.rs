@@ -6,6 +6,7 @@ mod rebuild;
 mod resize;
 mod states;
 mod volume_moves;
+mod volume_rights;
 mod volumes;
 
 use std::time::Duration;
