@@ -8,6 +8,8 @@
 
 mod bases;
 mod convert;
+#[cfg(test)]
+mod job_tests;
 mod qcow2;
 mod sandbox;
 mod source;

@@ -1,5 +1,7 @@
 //! What a job does in each state: it changes the disk, then the record. Every step may be repeated, or run late.
 
+use std::time::Duration;
+
 use ledger::{LedgerError, Stored};
 use openstack::Refusal;
 use uuid::Uuid;
@@ -12,6 +14,7 @@ use crate::{Snapshot, Source, State, Volume, Volumes, names};
 
 /// Snapshots that one attempt deletes with their volume.
 const CASCADE_MAX: usize = 256;
+const DELETION_POLL: Duration = Duration::from_secs(4);
 
 pub(super) enum JobError {
     Retry(String),
@@ -113,11 +116,32 @@ impl Volumes {
         let (disk, size) = (volume.disk, volume.size_bytes());
         let source = match volume.source {
             Source::Blank => return Ok(self.disks.create(disk, size, volume.policy).await?),
-            Source::Image(image) => return Ok(self.images.create_disk(image, disk, size, volume.policy).await?),
+            Source::Image(image) => return self.copy_image(image, volume).await,
             Source::Snapshot(id) => self.get::<Snapshot>(id).await?.row.disk,
             Source::Volume(id) => self.get::<Volume>(id).await?.row.disk,
         };
         Ok(self.disks.clone_disk(source, disk, size).await?)
+    }
+
+    /// Stops when the volume is deleted, because only the volume's quota limits a project's copies.
+    async fn copy_image(&self, image: Uuid, volume: &Volume) -> Result<(), JobError> {
+        let is_wanted = |now: Volume| now.disk == volume.disk && now.state != State::Deleting;
+        let deleted = async {
+            loop {
+                tokio::time::sleep(DELETION_POLL).await;
+                if self
+                    .volume(volume.id)
+                    .await
+                    .is_ok_and(|now| !now.is_some_and(is_wanted))
+                {
+                    break;
+                }
+            }
+        };
+        tokio::select! {
+            copied = self.images.create_disk(image, volume.disk, volume.size_bytes(), volume.policy) => Ok(copied?),
+            () = deleted => Ok(()),
+        }
     }
 
     pub(super) async fn advance_snapshot(&self, id: Uuid) -> Result<(), JobError> {
