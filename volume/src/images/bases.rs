@@ -98,14 +98,14 @@ impl ImageCopier {
         for _ in 0..POLLS_MAX {
             match self.base(image, policy).await? {
                 Some(base) if base.state == State::Ready => {
-                    return match self.disks.create_on_base(disk, size, policy, base.disk).await {
-                        // After a restore of the metadata, the record can name a disk that is gone or damaged.
-                        Err(error @ (DiskError::NotFound | DiskError::Damaged(_))) => {
-                            self.delete_base(base).await?;
-                            Err(CopyError::Retry(error.to_string()))
+                    // After a restore of the metadata, the record can name a disk that is damaged or gone.
+                    if !self.disks.damaged().await?.contains(&base.disk) {
+                        match self.disks.create_on_base(disk, size, policy, base.disk).await {
+                            Err(DiskError::NotFound) => {}
+                            created => return Ok(created?),
                         }
-                        created => Ok(created?),
-                    };
+                    }
+                    self.delete_base(base).await?;
                 }
                 Some(base) if base.is_abandoned(self.clock.now_ms()) => self.delete_base(base).await?,
                 Some(_) => sleep(POLL_EVERY).await,

@@ -186,6 +186,12 @@ async fn volumes_share_one_base() {
     assert!(test.base(image).await.is_some());
     test.assert_starts_with(second, &data).await;
     assert_eq!(test.copier.disks.info(second).await.unwrap().family_bytes, 0);
+
+    let base = test.base(image).await.unwrap();
+    test.copier.disks.delete(base).await.unwrap();
+    for volume in [second, test.volume(image).await.unwrap()] {
+        test.assert_starts_with(volume, &data).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]
