@@ -14,7 +14,7 @@ async fn the_session_document_follows_the_users_roles() {
     let session = site.admin.get("/api/session").await.json();
     assert_eq!(
         session["services"],
-        json!(["s3", "swift", "identity", "admin", "image"])
+        json!(["s3", "swift", "identity", "admin", "image", "volume"])
     );
     assert_eq!(session["s3"]["endpoint"], "http://s3.test");
     assert_eq!(session["admin"]["scope"], "p-default");

@@ -215,6 +215,11 @@ impl ImageCatalog for Catalog {
             .await
     }
 
+    async fn activate_empty(&self, image: Uuid) -> Result<(), openstack::Refusal> {
+        let no_data = Box::pin(futures::stream::empty());
+        self.images.write_data(image, 0, no_data).await
+    }
+
     async fn settle_snapshot(&self, image: Uuid) -> Result<(), openstack::Refusal> {
         self.images.settle_snapshot(&image.to_string()).await
     }
