@@ -149,10 +149,13 @@ impl Compute {
         let steps = async {
             for reserved in all {
                 for (mapping, release) in &reserved.volumes {
-                    self.make_due(release).await?;
+                    if self.make_due(release).await? {
+                        self.release(&release.row).await?;
+                        continue;
+                    }
                     let server = self.server(reserved.server).await?;
                     if !server.is_some_and(|server| server.row.has_attachment(mapping.attachment)) {
-                        self.release(&release.row).await?;
+                        self.release_if_reserved(&release.row).await?;
                     }
                 }
             }

@@ -21,6 +21,7 @@ mod sync;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::{StreamExt, stream};
 use openstack::Refusal;
 use volume::Volumes;
 
@@ -33,6 +34,7 @@ use crate::service::Compute;
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 /// Records of each kind that one round reads.
 const SWEPT_MAX: usize = 10_000;
+const STEPS_IN_FLIGHT: usize = 32;
 
 impl Compute {
     /// Lets servers have volumes.
@@ -57,12 +59,23 @@ impl Compute {
     }
 
     pub(crate) async fn sweep_volumes(&self) -> Result<(), Refusal> {
-        if self.volumes()?.is_used().await? {
-            self.sweep_releases().await?;
-            self.sweep_changed().await?;
-            self.sweep_extended().await?;
+        if !self.volumes()?.is_used().await? {
+            return Ok(());
         }
-        Ok(())
+        let (released, changed, extended) =
+            tokio::join!(self.sweep_releases(), self.sweep_changed(), self.sweep_extended());
+        released.and(changed).and(extended)
+    }
+}
+
+/// Runs steps concurrently, because one for a volume whose shard is down takes a whole deadline to fail.
+async fn sweep_each<T, F>(items: Vec<T>, step: impl Fn(T) -> F)
+where
+    F: Future<Output = Result<(), Refusal>>,
+{
+    let mut steps = stream::iter(items).map(step).buffer_unordered(STEPS_IN_FLIGHT);
+    while let Some(result) = steps.next().await {
+        retried_later(result);
     }
 }
 

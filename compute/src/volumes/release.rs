@@ -7,7 +7,7 @@ use store::RecordCondition;
 use uuid::Uuid;
 use volume::{Deletion, State};
 
-use super::{SWEPT_MAX, retried_later};
+use super::{SWEPT_MAX, retried_later, sweep_each};
 use crate::entry::Entry;
 use crate::rows::{Mapping, MappingState, Server, Stored, stored_rows};
 use crate::service::Compute;
@@ -89,15 +89,18 @@ impl Compute {
 
     pub(super) async fn sweep_releases(&self) -> Result<(), Refusal> {
         let records = self.ledger.all(PREFIX.as_bytes(), SWEPT_MAX).await?;
-        for release in stored_rows::<Release>(&records).map_err(LedgerError::from)? {
+        let releases = stored_rows::<Release>(&records).map_err(LedgerError::from)?;
+        sweep_each(releases, |release| async move {
             let is_due = match release.row.not_before_ms {
                 Some(ms) => ms < self.ledger.now_ms() && self.make_due(&release).await?,
                 None => true,
             };
             if is_due {
-                retried_later(self.release(&release.row).await);
+                self.release(&release.row).await?;
             }
-        }
+            Ok(())
+        })
+        .await;
         Ok(())
     }
 
@@ -114,14 +117,36 @@ impl Compute {
         self.committed(entry).await
     }
 
+    /// For a request that has lost its record. Either a sweep took it, perhaps before the reservation was made, or the server
+    /// got the volume and has since given it up. Then it may hold data, and the server's own record decides about it.
+    pub(super) async fn release_if_reserved(&self, release: &Release) -> Result<(), Refusal> {
+        let volume = self.volumes()?.volume(release.volume).await?;
+        let attachment = volume.and_then(|volume| volume.attachment);
+        if let Some(attachment) = attachment.filter(|attachment| attachment.id == release.attachment) {
+            let delete = release.delete && attachment.host.is_none();
+            self.release_volume(&Release { delete, ..*release }).await?;
+        }
+        Ok(())
+    }
+
     pub(super) async fn release(&self, release: &Release) -> Result<(), Refusal> {
+        if self.release_volume(release).await? {
+            let mut entry = Entry::default();
+            entry.remove(release.name(), RecordCondition::Any);
+            self.committed(entry).await?;
+        }
+        Ok(())
+    }
+
+    /// False if the volume cannot be deleted yet.
+    async fn release_volume(&self, release: &Release) -> Result<bool, Refusal> {
         let volumes = self.volumes()?;
         volumes.release(release.volume, release.attachment).await?;
         if release.delete
             && let Some(volume) = volumes.volume(release.volume).await?
         {
             if matches!(volume.state, State::Extending { .. } | State::Uploading { .. }) {
-                return Ok(());
+                return Ok(false);
             }
             match volumes
                 .delete_volume(
@@ -140,9 +165,6 @@ impl Compute {
                 deleted => deleted?,
             }
         }
-        let mut entry = Entry::default();
-        entry.remove(release.name(), RecordCondition::Any);
-        self.committed(entry).await?;
-        Ok(())
+        Ok(true)
     }
 }

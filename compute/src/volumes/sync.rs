@@ -7,7 +7,7 @@ use store::RecordCondition;
 use uuid::Uuid;
 use volume::{AttachStatus, State};
 
-use super::{SWEPT_MAX, retried_later};
+use super::{SWEPT_MAX, sweep_each};
 use crate::entry::Entry;
 use crate::operations::finish;
 use crate::report::fail;
@@ -42,22 +42,22 @@ impl Entry {
 
 impl Compute {
     pub(super) async fn sweep_changed(&self) -> Result<(), Refusal> {
-        for (name, _) in self.ledger.all(PREFIX.as_bytes(), SWEPT_MAX).await? {
-            if let Some(server) = names::id_in(&name) {
-                retried_later(self.sync_volumes(server).await);
-            }
-        }
+        let records = self.ledger.all(PREFIX.as_bytes(), SWEPT_MAX).await?;
+        let servers = records.iter().filter_map(|(name, _)| names::id_in(name)).collect();
+        sweep_each(servers, |server| self.sync_volumes(server)).await;
         Ok(())
     }
 
     pub(super) async fn sweep_extended(&self) -> Result<(), Refusal> {
         let volumes = self.volumes()?;
-        for (volume, server) in volumes.resized().await? {
+        sweep_each(volumes.resized().await?, |(volume, server)| async move {
             if let Some(volume) = volumes.volume(volume).await? {
                 self.sync_volumes(server).await?;
                 volumes.acknowledge_resize(volume.id, volume.size_gib).await?;
             }
-        }
+            Ok(())
+        })
+        .await;
         Ok(())
     }
 

@@ -290,6 +290,61 @@ async fn the_volumes_of_a_stalled_request_are_released_and_it_cannot_commit() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_late_cancellation_keeps_a_new_volume_that_its_server_has_used() {
+    let (mut cloud, id) = Cloud::with_server().await;
+    let template = cloud.new_volume("p").await;
+    let new = NewVolume {
+        source: volume::Source::Volume(template),
+        ..NewVolume::default()
+    };
+    let device = crate::volumes::BlockDevice {
+        volume: cloud
+            .cinder()
+            .prepare_volume(&member("p", "member"), id, new)
+            .await
+            .unwrap(),
+        is_new: true,
+        device: "/dev/vdc".into(),
+        boot: false,
+        delete_on_termination: false,
+    };
+    let compute = &cloud.world.compute;
+    let reserved = compute.reserve(id, None, &[device], "req").await.unwrap();
+    let before = compute.server(id).await.unwrap().unwrap();
+    let (mut after, mut entry) = (before.row.clone(), crate::entry::Entry::default());
+    reserved.add_to(&mut after, &mut entry);
+    entry.change_server(&before, &after);
+    // The request misses this response, and stalls.
+    assert!(compute.committed(entry).await.unwrap());
+    cloud.converge().await;
+    let volume = after.volumes[0].volume;
+    assert_eq!(cloud.detach(id, volume).await, 202);
+    cloud.converge().await;
+    cloud.world.compute.cancel_reservations(&[reserved]).await;
+    assert_eq!(cloud.status(volume).await, "available");
+}
+
+#[tokio::test(start_paused = true)]
+async fn servers_do_not_wait_in_line_for_their_volumes() {
+    let mut took = Vec::new();
+    for count in [1, 6] {
+        let cloud = Cloud::new(Quota::default(), 16).await;
+        let reply = cloud.boot(json!(IMAGE), json!([blank(1)]), (count, count)).await;
+        assert_eq!(reply.status, 202);
+        cloud
+            .world
+            .cluster
+            .metadata
+            .set_delay(std::time::Duration::from_millis(100));
+        let begun = tokio::time::Instant::now();
+        cloud.sweep().await;
+        took.push(begun.elapsed());
+        assert_eq!(cloud.statuses().await, vec!["attaching"; count]);
+    }
+    assert!(took[1] < took[0] * 2, "{took:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_refused_server_leaves_no_volume_and_a_range_is_cut_to_the_quota() {
     let mut cloud = Cloud::new(Quota::default(), 16).await;
     let (volume, foreign) = (cloud.new_volume("p").await, cloud.new_volume("q").await);
