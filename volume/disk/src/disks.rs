@@ -11,7 +11,7 @@ use store::{PolicyId, Record, RecordChange, RequestContext, RequestId, Store};
 use crate::cache::{Cache, Pause};
 use crate::map::Map;
 use crate::pool::{Commit, Pool};
-use crate::records::{DiskRecord, FamilyRecord, Layer, Versioned, WorkRecord, check, encode, put};
+use crate::records::{DiskRecord, FamilyRecord, Layer, Versioned, WorkRecord, check, decode, encode, put};
 use crate::{ATTEMPTS_MAX, BLOCK_BYTES, DISK_BYTES_MAX, Disk, DiskError, DiskId, names};
 
 /// Longer than an election, so that a failed node does not end connections.
@@ -83,7 +83,8 @@ impl Disks {
     }
 
     /// Creates a disk that starts with the current contents of `base` and shares its data, although it has its own shard
-    /// and policy. `base` may be deleted afterwards. After an error, repeat the call or delete `id`.
+    /// and policy. `base` may be deleted afterwards. After an error, repeat the call or delete `id`. If `base` was deleted
+    /// meanwhile, the next call may name another with the same contents.
     pub async fn create_on_base(&self, id: DiskId, size: u64, policy: PolicyId, base: DiskId) -> Result<(), DiskError> {
         let disk = first_disk(id, size)?;
         let (pool, name) = (self.pool(id.family).await?, names::family(id.family));
@@ -94,28 +95,39 @@ impl Disks {
             base: Some(snapshot),
         });
         for _ in 0..ATTEMPTS_MAX {
-            match pool.get([name.clone(), names::disk(id)]).await? {
-                [_, Some(_)] => return Ok(()),
+            let [found, None] = pool.get([name.clone(), names::disk(id)]).await? else {
+                return Ok(());
+            };
+            let unchanged = found.as_ref().map_or(Absent, |found| Version(found.version));
+            let changes = match found {
+                Some(found) if found.value == family => {
+                    self.snapshot(base, snapshot).await?;
+                    vec![put(name.clone(), unchanged, found.value), disk.clone()]
+                }
+                Some(found) if self.has_base(&found).await? => {
+                    vec![put(name.clone(), unchanged, found.value), disk.clone()]
+                }
                 // The family is recorded first, so that a deletion finds the snapshot after a crash.
-                [None, None] => {
+                _ => {
                     let source = state(&base_pool, base).await?;
                     if source.family.base.is_some() {
                         return Err(DiskError::Invalid("a base cannot have a base itself"));
                     }
                     check_size(size, source.disk.value.size)?;
-                    let _ = commit(&pool, vec![put(name.clone(), Absent, family.clone())]).await?;
+                    vec![put(name.clone(), unchanged, family.clone())]
                 }
-                [Some(found), None] if found.value != family => {
-                    return Err(DiskError::Invalid("the disk id is in use with another base"));
-                }
-                [Some(found), None] => {
-                    self.snapshot(base, snapshot).await?;
-                    let changes = vec![put(name.clone(), Version(found.version), family.clone()), disk.clone()];
-                    let _ = commit(&pool, changes).await?;
-                }
-            }
+            };
+            let _ = commit(&pool, changes).await?;
         }
         Err(DiskError::contended())
+    }
+
+    /// Whether an interrupted [`Self::create_on_base`] has made the snapshot that this family record names.
+    async fn has_base(&self, family: &Record) -> Result<bool, DiskError> {
+        let base = decode::<FamilyRecord>(&family.value)?.base;
+        let base = base.ok_or(DiskError::Invalid("the disk id is in use without a base"))?;
+        let [found] = self.pool(base.family).await?.get([names::disk(base)]).await?;
+        Ok(found.is_some())
     }
 
     /// Makes `id` a read-only copy of `source` with every write answered so far. `id` is from [`DiskId::child`].

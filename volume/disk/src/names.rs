@@ -136,7 +136,13 @@ pub(crate) fn lease(family: u128) -> Vec<u8> {
 /// The reverse of [`object_key`].
 pub(crate) fn object_of_key(key: &[u8]) -> Option<(u128, u64)> {
     let (family, object) = str::from_utf8(key).ok()?.split_once('/')?;
-    u128::from_str_radix(family, 16).ok().zip(u64::from_str_radix(object, 16).ok())
+    u128::from_str_radix(family, 16)
+        .ok()
+        .zip(u64::from_str_radix(object, 16).ok())
+}
+
+pub(crate) fn object_prefix(family: u128) -> Vec<u8> {
+    format!("{family:032x}/").into_bytes()
 }
 
 pub(crate) fn object_key(family: u128, object: u64) -> Vec<u8> {

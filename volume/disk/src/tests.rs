@@ -242,6 +242,34 @@ async fn disks_in_other_shards_share_a_base() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_interrupted_creation_ends_although_its_base_was_replaced() {
+    for commits in [1, 2] {
+        let (f, id, replacement) = (Fixture::new().await, DiskId::new(17), DiskId::new(2));
+        write(&f.disk, 0, &[7]).await.unwrap();
+        f.cluster.metadata.set_outage(Outage::AnswersLost);
+        for _ in 0..commits {
+            f.disks.create_on_base(id, SIZE, PolicyId(0), ID).await.unwrap_err();
+        }
+        f.cluster.metadata.set_outage(Outage::None);
+        assert_eq!(f.disks.is_alone(ID).await, Ok(commits == 1));
+        f.disks.delete(ID).await.unwrap();
+        f.disks.settle().await.unwrap();
+        f.disks.create(replacement, SIZE, PolicyId(0)).await.unwrap();
+        write(&f.open(replacement).await, 0, &[7]).await.unwrap();
+        f.disks
+            .create_on_base(id, SIZE, PolicyId(0), replacement)
+            .await
+            .unwrap();
+        assert_eq!(read(&f.open(id).await, 0, 1).await, [7]);
+        f.disks.delete(id).await.unwrap();
+        f.disks.settle().await.unwrap();
+        for base in [ID, replacement] {
+            assert_eq!(f.disks.is_alone(base).await, Ok(true));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn bad_requests_change_nothing() {
     let f = Fixture::new().await;
     let requests = async {

@@ -20,18 +20,7 @@ impl Disks {
     pub async fn damaged(&self) -> Result<BTreeSet<DiskId>, DiskError> {
         let (pools, mut damaged) = (self.pools().await?, BTreeSet::new());
         for pool in &pools {
-            let mut after = None;
-            loop {
-                let lost = self
-                    .store
-                    .lost_streams(&self.context(), &pool.bucket, after, LOST_MAX)
-                    .await?;
-                if lost.is_empty() {
-                    break;
-                }
-                add_readers_of_streams(pool, &lost, &mut damaged).await?;
-                after = lost.last().copied();
-            }
+            add_damaged(pool, &[], &mut damaged).await?;
         }
         if !damaged.is_empty() {
             for pool in &pools {
@@ -40,16 +29,39 @@ impl Disks {
         }
         Ok(damaged)
     }
+
+    /// The same for one disk, without its base. It asks only the disk's shard, and lists at most its family's objects.
+    pub async fn is_damaged(&self, id: DiskId) -> Result<bool, DiskError> {
+        let (pool, mut damaged) = (self.pool(id.family).await?, BTreeSet::new());
+        add_damaged(&pool, &names::object_prefix(id.family), &mut damaged).await?;
+        Ok(damaged.contains(&id))
+    }
+}
+
+/// Adds the readers of lost objects whose keys begin with `prefix`.
+async fn add_damaged(pool: &Pool, prefix: &[u8], damaged: &mut BTreeSet<DiskId>) -> Result<(), DiskError> {
+    let mut after = None;
+    loop {
+        let (store, cx) = (&pool.disks.store, pool.disks.context());
+        let lost = store.lost_streams(&cx, &pool.bucket, after, LOST_MAX).await?;
+        if lost.is_empty() {
+            return Ok(());
+        }
+        add_readers_of_streams(pool, prefix, &lost, damaged).await?;
+        after = lost.last().copied();
+    }
 }
 
 async fn add_readers_of_streams(
     pool: &Pool,
+    prefix: &[u8],
     lost: &BTreeSet<WriteId>,
     damaged: &mut BTreeSet<DiskId>,
 ) -> Result<(), DiskError> {
     let mut after = None;
     loop {
         let list = ListObjects {
+            prefix: prefix.to_vec(),
             after: after.take(),
             limit: SCAN,
             ..ListObjects::default()

@@ -198,6 +198,9 @@ async fn the_readers_of_a_lost_object_are_damaged_until_they_overwrite_it() {
     assert!(matches!(read(&disk, 12, 1).await, Err(DiskError::Damaged(_))));
     let listed = async || {
         let damaged = disks.damaged().await.unwrap();
+        for id in [FIRST, before, after] {
+            assert_eq!(disks.is_damaged(id).await, Ok(damaged.contains(&id)));
+        }
         [FIRST, before, after, on_base].map(|id| damaged.contains(&id))
     };
     assert_eq!(listed().await, [true, false, true, true]);
