@@ -99,7 +99,7 @@ impl ImageCopier {
             match self.base(image, policy).await? {
                 Some(base) if base.state == State::Ready => {
                     // After a restore of the metadata, the record can name a disk that is damaged or gone.
-                    if !self.disks.damaged().await?.contains(&base.disk) {
+                    if !self.disks.is_damaged(base.disk).await? {
                         match self.disks.create_on_base(disk, size, policy, base.disk).await {
                             Err(DiskError::NotFound) => {}
                             created => return Ok(created?),
