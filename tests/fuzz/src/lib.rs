@@ -16,9 +16,9 @@
 mod campaign;
 mod images;
 mod mutator;
-mod nbd;
 mod policies;
 mod targets;
+mod volumes;
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Block devices stored as immutable objects and a block map.
 //!
-//! Knows: how writes become objects, the map's records, epochs, snapshots and clones, and how dead blocks are freed. Must
-//! not know: NBD, HTTP, projects, attachments. The design is in `docs/design/volumes.md`.
+//! Knows: how writes become objects, the map's records, epochs, snapshots and clones, and how dead blocks are freed.
+//! Must not know: NBD, HTTP, projects, attachments. The design is in `docs/design/volumes.md`.
 
 mod batch;
 mod cache;
