@@ -9,6 +9,7 @@ use super::Call;
 use crate::Metadata;
 
 const TEXT_CHARS_MAX: usize = 255;
+const METADATA_KIB_MAX: usize = 32;
 
 pub(super) struct Fields<'a>(&'a Document);
 
@@ -110,13 +111,15 @@ pub(super) fn metadata(name: &str, value: &Value) -> Result<Metadata, Refusal> {
 }
 
 pub(super) fn check_metadata_size(metadata: &Metadata) -> Result<(), Refusal> {
-    if ledger::encode(metadata).len() > 32 << 10 {
-        return Err(Refusal::TooLarge("The metadata would exceed 32 KiB.".into()));
+    if ledger::encode(metadata).len() > METADATA_KIB_MAX << 10 {
+        return Err(Refusal::TooLarge(format!(
+            "The metadata would exceed {METADATA_KIB_MAX} KiB."
+        )));
     }
     Ok(())
 }
 
-/// A boolean of the query string. Without a value it is true.
+/// A boolean of the query string. Without a value it is true. Unlike `Call::flag`, it reads `no` as false and refuses unknown words.
 pub(super) fn flag(call: &Call, name: &str) -> Result<bool, Refusal> {
     match call.filter(name) {
         None => Ok(false),

@@ -26,7 +26,8 @@ use store::{Bucket, Class, Store, StoreError};
 use tokio::sync::{OnceCell, Semaphore};
 use volume_disk::{DiskError, Disks};
 
-const GIB: u64 = 1 << 30;
+use crate::records::GIB;
+
 /// Copies in each direction that one process runs at once.
 const COPIES_MAX: usize = 4;
 /// A copy moves pieces of this size, and has this many in flight.
