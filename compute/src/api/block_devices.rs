@@ -8,6 +8,7 @@ use volume::{NewVolume, Source};
 
 use super::Call;
 use super::check::{Fields, no_more_fields, number, truth};
+use super::local_disks::LocalDisk;
 use super::order::not_yet;
 use super::version::Version;
 use super::volume_attachments::available;
@@ -36,6 +37,15 @@ const FIELDS: [(&str, u16); 16] = [
     ("tag", 42),
     ("volume_type", 67),
 ];
+const LEGACY_FIELD: &str = "block_device_mapping";
+const LEGACY_FIELDS: [&str; 6] = [
+    "delete_on_termination",
+    "device_name",
+    "no_device",
+    "snapshot_id",
+    "volume_id",
+    "volume_size",
+];
 /// Volumes of all servers of one request.
 const VOLUMES_MAX: usize = 200;
 
@@ -45,6 +55,7 @@ pub(crate) struct Disks {
     /// `imageRef`.
     pub(crate) image: Option<Uuid>,
     volumes: Vec<Requested>,
+    local: Vec<LocalDisk>,
     /// Devices to leave out of the image's mappings.
     omitted: Vec<String>,
 }
@@ -61,12 +72,12 @@ struct Requested {
     delete_on_termination: bool,
 }
 
-fn invalid(why: &str) -> Refusal {
+pub(super) fn invalid(why: &str) -> Refusal {
     Refusal::invalid(FIELD, why)
 }
 
 /// Clients send null or an empty string for what they leave out.
-fn given<'a>(fields: &'a Fields, field: &str) -> Option<&'a Value> {
+pub(super) fn given<'a>(fields: &'a Fields, field: &str) -> Option<&'a Value> {
     fields.get(field).filter(|value| !value.is_null() && *value != "")
 }
 
@@ -76,7 +87,7 @@ pub(super) fn text<'a>(fields: &'a Fields, field: &str) -> Result<Option<&'a str
         .transpose()
 }
 
-fn flag(fields: &Fields, field: &str) -> Result<Option<bool>, Refusal> {
+pub(super) fn flag(fields: &Fields, field: &str) -> Result<Option<bool>, Refusal> {
     given(fields, field).map(|value| truth(field, value)).transpose()
 }
 
@@ -99,30 +110,53 @@ fn source(mapping: &Fields) -> Result<Source, Refusal> {
     }
 }
 
-fn boot_index(mapping: &Fields) -> Result<Option<i64>, Refusal> {
+pub(super) fn boot_index(mapping: &Fields) -> Result<Option<i64>, Refusal> {
     let index = given(mapping, "boot_index").map(|value| value.as_i64().or_else(|| value.as_str()?.parse().ok()));
     index
         .map(|index| index.ok_or_else(|| Refusal::invalid("boot_index", "it must be an integer")))
         .transpose()
 }
 
+pub(super) fn size(mapping: &Fields) -> Result<Option<u64>, Refusal> {
+    given(mapping, "volume_size")
+        .map(|size| number("volume_size", size, 1))
+        .transpose()
+}
+
+/// Legacy mappings in today's format. The device's name says which one boots.
+fn from_legacy(list: &Value) -> Result<Value, Refusal> {
+    let refused = || {
+        Refusal::invalid(
+            LEGACY_FIELD,
+            "it must list objects with either volume_id or snapshot_id",
+        )
+    };
+    let convert = |mapping: &Value| {
+        let mut mapping = mapping.as_object().ok_or_else(refused)?.clone();
+        no_more_fields(&mapping, |field| LEGACY_FIELDS.contains(&field))?;
+        let source = match (given(&mapping, "volume_id"), given(&mapping, "snapshot_id")) {
+            (Some(_), None) => Some("volume"),
+            (None, Some(_)) => Some("snapshot"),
+            (None, None) if flag(&mapping, "no_device")? == Some(true) => None,
+            _ => return Err(refused()),
+        };
+        mapping.insert("source_type".into(), source.into());
+        Ok(Value::Object(mapping))
+    };
+    list.as_array().ok_or_else(refused)?.iter().map(convert).collect()
+}
+
 impl Requested {
     fn read(mapping: &Fields, source: Source, device: Option<String>) -> Result<Self, Refusal> {
-        not_yet(mapping, "tag", "device tags are not supported")?;
         not_yet(
             mapping,
             "guest_format",
             "volumes are not formatted: create the file system in the guest",
         )?;
-        if text(mapping, "device_type")?.is_some_and(|kind| kind != "disk") {
-            return Err(Refusal::invalid("device_type", "a volume can only be a disk"));
-        }
         let is_root = device.as_ref().is_some_and(|name| same_device(name, ROOT_DEVICE));
         let requested = Self {
             source,
-            size_gib: given(mapping, "volume_size")
-                .map(|size| number("volume_size", size, 1))
-                .transpose()?,
+            size_gib: size(mapping)?,
             volume_type: text(mapping, "volume_type")?.map(str::to_owned),
             device,
             bus: text(mapping, "disk_bus")?.map(str::to_owned),
@@ -168,7 +202,10 @@ impl Disks {
             image,
             ..Self::default()
         };
-        if let Some(list) = server.get(FIELD) {
+        if let Some(list) = given(server, LEGACY_FIELD).filter(|list| !list.as_array().is_some_and(Vec::is_empty)) {
+            not_yet(server, FIELD, "it cannot be combined with block_device_mapping")?;
+            disks.add_all(&from_legacy(list)?, version)?;
+        } else if let Some(list) = server.get(FIELD) {
             disks.add_all(list, version)?;
         }
         if image.is_none() && !disks.volumes.iter().any(|volume| volume.boot) {
@@ -195,14 +232,27 @@ impl Disks {
                     .push(device.ok_or_else(|| invalid("no_device needs a device_name"))?);
                 continue;
             }
+            not_yet(mapping, "tag", "device tags are not supported")?;
+            if text(mapping, "device_type")?.is_some_and(|kind| kind != "disk") {
+                return Err(Refusal::invalid("device_type", "it must be disk"));
+            }
             match (source(mapping)?, text(mapping, "destination_type")?) {
-                (Source::Image(image), None | Some("local")) => self.check_local_root(mapping, image)?,
+                (Source::Image(image), None | Some("local")) if self.image != Some(image) => {
+                    return Err(invalid("a local disk can only come from the image of imageRef"));
+                }
+                (source @ Source::Image(_), None | Some("local")) | (source @ Source::Blank, Some("local")) => {
+                    let disk = LocalDisk::read(mapping, source != Source::Blank)?;
+                    if self.local.iter().any(|other| other.role == disk.role) {
+                        return Err(invalid("a server has at most one local root, ephemeral and swap disk"));
+                    }
+                    self.local.push(disk);
+                }
                 (source, Some("volume")) | (source @ (Source::Volume(_) | Source::Snapshot(_)), None) => {
                     self.volumes.push(Requested::read(mapping, source, device)?);
                 }
                 _ => {
                     return Err(invalid(
-                        "destination_type must be volume; the flavor sets swap and ephemeral disks",
+                        "destination_type must be volume, or local for a disk of the flavor",
                     ));
                 }
             }
@@ -211,27 +261,6 @@ impl Disks {
         match self.volumes.iter().filter(|volume| volume.boot).count() {
             0 | 1 => Ok(()),
             _ => Err(invalid("only one entry can have boot_index 0; give the others -1")),
-        }
-    }
-
-    /// Clients repeat `imageRef` as a mapping.
-    fn check_local_root(&self, mapping: &Fields, image: Uuid) -> Result<(), Refusal> {
-        let plain = [
-            "uuid",
-            "boot_index",
-            "source_type",
-            "destination_type",
-            "delete_on_termination",
-        ];
-        no_more_fields(mapping, |field| plain.contains(&field))?;
-        if self.image != Some(image) || boot_index(mapping)?.is_some_and(|index| index != 0) {
-            return Err(invalid(
-                "a local disk from an image needs boot_index 0 and the image of imageRef",
-            ));
-        }
-        match flag(mapping, "delete_on_termination")? {
-            Some(false) => Err(invalid("a local disk is always deleted with its server")),
-            _ => Ok(()),
         }
     }
 
@@ -279,6 +308,7 @@ impl Disks {
             }
         }
         self.volumes.extend(inherited.volumes);
+        self.local.extend(inherited.local);
         self.image = None;
         check_count(self.volumes.len())
     }
@@ -325,6 +355,9 @@ impl Disks {
             }
             _ => return Err(invalid("a server boots either imageRef or a volume with boot_index 0")),
         };
+        for disk in &self.local {
+            disk.check(&order.flavor, image.hardware.disk_bus.name())?;
+        }
         let bus = |volume: &Requested| {
             if volume.boot {
                 image.hardware.disk_bus.name()

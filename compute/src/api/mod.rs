@@ -16,6 +16,7 @@ mod hosts;
 mod instance_actions;
 mod keypairs;
 mod limits;
+mod local_disks;
 mod migrations;
 mod networks;
 mod order;

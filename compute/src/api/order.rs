@@ -57,12 +57,8 @@ const FIELDS: &[(&str, u16, u16)] = &[
 const NETWORKS_NEEDED: Version = Version(37);
 
 /// Fields that ask for what is not built, and what to do instead. Where they are empty they ask for nothing.
-const NOT_YET: [(&str, &str); 3] = [
+const NOT_YET: [(&str, &str); 2] = [
     ("personality", "file injection is not supported: use user_data"),
-    (
-        "block_device_mapping",
-        "the legacy format is not supported: use block_device_mapping_v2",
-    ),
     (
         "trusted_image_certificates",
         "image signature verification is not supported",

@@ -5,6 +5,7 @@ mod random;
 mod rebuild;
 mod resize;
 mod states;
+mod volume_clients;
 mod volume_moves;
 mod volume_rights;
 mod volumes;
