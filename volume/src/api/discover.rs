@@ -67,9 +67,17 @@ pub(super) async fn resource_filters(call: &Call) -> Reply {
     Ok(Answer::ok(json!({ "resource_filters": wanted.collect::<Vec<_>>() })))
 }
 
-/// `openstack project cleanup` lists backups before it deletes volumes.
-pub(super) async fn no_backups(_: &Call) -> Reply {
-    Ok(Answer::ok(json!({ "backups": [] })))
+/// Lists what cannot be created, for tools that take stock of a project, such as `openstack project cleanup`.
+pub(super) async fn empty_list(call: &Call) -> Reply {
+    let path = call.path.split('?').next().unwrap_or_default();
+    let name = path
+        .trim_end_matches('/')
+        .trim_end_matches("/detail")
+        .rsplit('/')
+        .next()
+        .unwrap_or_default();
+    let key = if name.contains("transfer") { "transfers" } else { name };
+    Ok(Answer::ok(json!({ key: [] })))
 }
 
 pub(super) async fn refuse_backup(_: &Call) -> Reply {

@@ -77,7 +77,8 @@ impl Service for Volumes {
     }
 
     fn refuse(&self, refusal: &Refusal, asked: &Asked) -> Response {
-        let is_unrouted = matches!(refusal, Refusal::NotFound(why) if why.starts_with("Could not find resource"));
+        let is_unrouted = matches!(refusal, Refusal::MethodNotAllowed)
+            || matches!(refusal, Refusal::NotFound(why) if why.starts_with("Could not find resource"));
         let is_named = |names: &[&str]| asked.path.split(['/', '?']).any(|segment| names.contains(&segment));
         match UNSUPPORTED.iter().find(|(_, names)| is_unrouted && is_named(names)) {
             Some((what, _)) => fault(&Refusal::NotImplemented(format!("{what} are not supported."))),
@@ -141,8 +142,16 @@ pub const ROUTES: &[Route<Volumes>] = routes! {
     GET "/extensions" VolumeDiscover 0 => discover::extensions,
     GET "/os-availability-zone" VolumeDiscover 0 => discover::zones,
     GET "/resource_filters" VolumeDiscover 33 => discover::resource_filters,
-    GET "/backups" VolumeDiscover 0 => discover::no_backups,
-    GET "/backups/detail" VolumeDiscover 0 => discover::no_backups,
+    GET "/backups" VolumeDiscover 0 => discover::empty_list,
+    GET "/backups/detail" VolumeDiscover 0 => discover::empty_list,
+    GET "/os-volume-transfer" VolumeDiscover 0 => discover::empty_list,
+    GET "/os-volume-transfer/detail" VolumeDiscover 0 => discover::empty_list,
+    GET "/volume-transfers" VolumeDiscover 55 => discover::empty_list,
+    GET "/volume-transfers/detail" VolumeDiscover 55 => discover::empty_list,
+    GET "/groups" VolumeDiscover 13 => discover::empty_list,
+    GET "/groups/detail" VolumeDiscover 13 => discover::empty_list,
+    GET "/group_snapshots" VolumeDiscover 14 => discover::empty_list,
+    GET "/group_snapshots/detail" VolumeDiscover 14 => discover::empty_list,
     POST "/backups" VolumeDiscover 0 => discover::refuse_backup,
 
     GET "/volumes" VolumeRead 0 => volumes::list,
@@ -196,6 +205,7 @@ pub const ROUTES: &[Route<Volumes>] = routes! {
     GET "/types/{id}/extra_specs/{key}" VolumeDiscover 0 => types::show_spec,
     PUT "/types/{id}/extra_specs/{key}" VolumeAdminister 0 => types::set_spec,
     DELETE "/types/{id}/extra_specs/{key}" VolumeAdminister 0 => types::remove_spec,
+    GET "/types/{id}/encryption" VolumeDiscover 0 => types::show_encryption,
     GET "/types/{id}/os-volume-type-access" VolumeAdminister 0 => types::show_access,
     POST "/types/{id}/action" VolumeAdminister 0 => types::change_access,
 
@@ -214,7 +224,9 @@ pub fn router(volumes: Arc<Volumes>, kit: Kit) -> axum::Router {
 }
 
 fn minor(headers: &HeaderMap) -> Result<u16, Refusal> {
-    requested_version(headers, "volume").map_or(Ok(0), |text| minor_version(text, 3, 0, MINOR_MAX))
+    // gophercloud names the service by its type in the catalog, which Cinder accepts.
+    let requested = requested_version(headers, "volume").or_else(|| requested_version(headers, "volumev3"));
+    requested.map_or(Ok(0), |text| minor_version(text, 3, 0, MINOR_MAX))
 }
 
 /// Whether the request's version is at least 3.`first`.
@@ -275,4 +287,18 @@ fn accepted() -> Reply {
 /// Cinder's timestamps have no zone, and gophercloud refuses one.
 fn timestamp(ms: u64) -> String {
     openstack::form::moment(ms).trim_end_matches('Z').to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_microversion_may_name_the_catalog_type() {
+        for (value, expected) in [("volume 3.42", 42), ("volumev3 3.42", 42), ("compute 2.42", 0)] {
+            let mut headers = HeaderMap::new();
+            headers.insert("openstack-api-version", HeaderValue::from_static(value));
+            assert_eq!(minor(&headers).unwrap(), expected, "{value}");
+        }
+    }
 }

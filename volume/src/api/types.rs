@@ -209,6 +209,11 @@ pub(super) async fn remove_spec(call: &Call) -> Reply {
     accepted()
 }
 
+/// Cinder's response for a type without encryption.
+pub(super) async fn show_encryption(call: &Call) -> Reply {
+    named(call).await.map(|_| Answer::ok(json!({})))
+}
+
 pub(super) async fn show_access(call: &Call) -> Reply {
     let kind = named(call).await?;
     if !kind.private {

@@ -27,6 +27,10 @@ async fn reads_and_refused_requests_store_nothing() {
         400 owner POST /volumes {"volume": {"size": 1, "metadata": {"": "a"}}}
         400 owner POST /volumes {"volume": {"size": 1, "imageRef": "00000000-0000-0000-0000-000000000009"}}
         404 owner POST /volumes {"volume": {"size": 1, "volume_type": "gold"}}
+        200 owner GET /types/default/encryption -> {}
+        200 owner GET /backups/detail?limit=1 -> {"backups":[]}
+        200 owner GET /$project/os-volume-transfer -> {"transfers":[]}
+        200 owner GET /groups/detail -> {"groups":[]}
         501 owner POST /backups {}
         501 owner POST /$project/os-volume-transfer {}
         501 admin POST /qos-specs {}

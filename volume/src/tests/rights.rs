@@ -15,7 +15,7 @@ const WORDS: &[&str] = &[
     "?attach_status=attached + ?instance_id=x + ?extra_specs=%7B%7D",
     // These only look like parameters and headers in the source.
     "?asc + ?desc + ?created_at + ?updated_at + ?display_ + ?instance + ?volume_image_metadata + etag: x + volume: x + host: x",
-    "?true + ?t + ?yes + ?y + ?on + ?false + ?f + ?no + ?n + ?off",
+    "?true + ?t + ?yes + ?y + ?on + ?false + ?f + ?no + ?n + ?off + volumev3: x",
     "?sort=id + ?offset=0 + ?limit=1",
     "?force=1 + ?cascade=1 + ?usage=1 + ?skip_validation=0 + ?resource=volume + if-match: *",
 ];
