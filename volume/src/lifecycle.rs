@@ -243,12 +243,7 @@ impl Volumes {
         for _ in 0..ATTEMPTS_MAX {
             let before = self.get::<Volume>(id).await?;
             let volume = &before.row;
-            let purpose = if in_use {
-                "be extended"
-            } else {
-                "be extended with an API version below 3.42"
-            };
-            volume.require_available(in_use, purpose)?;
+            volume.require_available_or("API version 3.42", in_use, "be extended")?;
             if size_gib <= volume.size_gib {
                 return Err(volume.invalid(&format!("has {} GiB, and its new size must be larger", volume.size_gib)));
             }

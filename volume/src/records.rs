@@ -182,9 +182,27 @@ impl Volume {
         }
     }
 
+    /// For what an `in-use` volume allows only if the request has `option`.
+    pub(crate) fn require_available_or(&self, option: &str, given: bool, purpose: &str) -> Result<(), Refusal> {
+        if !given && self.status() == "in-use" {
+            return Err(self.invalid(&format!(
+                "status must be available to {purpose} without {option}, but it is in-use. Use {option}, or detach it first"
+            )));
+        }
+        self.require_available(given, purpose)
+    }
+
     pub(crate) fn wrong_status(&self, expected: &str, purpose: &str) -> Refusal {
         let status = self.status();
-        self.invalid(&format!("status must be {expected} to {purpose}, but it is {status}"))
+        let remedy = match status {
+            "in-use" => "Detach it first",
+            "error" => "Delete it and create another",
+            "deleting" => "Use another volume",
+            _ => "Try again when its status has changed",
+        };
+        self.invalid(&format!(
+            "status must be {expected} to {purpose}, but it is {status}. {remedy}"
+        ))
     }
 
     pub(crate) fn invalid(&self, why: &str) -> Refusal {

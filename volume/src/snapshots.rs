@@ -51,12 +51,7 @@ impl Volumes {
                 Some(_) => return Err(Refusal::Conflict(format!("The snapshot id {id} is taken."))),
                 None => {}
             }
-            let purpose = if new.force {
-                "take a snapshot"
-            } else {
-                "take a snapshot without force"
-            };
-            source.row.require_available(new.force, purpose)?;
+            source.row.require_available_or("force", new.force, "take a snapshot")?;
             let mut changes = changes?;
             changes.check(names::row(Volume::KIND, volume), source.unchanged());
             if self.commit(changes).await? {

@@ -71,7 +71,11 @@ impl Volumes {
     pub(crate) fn policy_id(&self, name: Option<&str>) -> Result<PolicyId, Refusal> {
         let Some(name) = name else { return Ok(PolicyId(0)) };
         let policy = self.store.policies().id_of(name);
-        policy.ok_or_else(|| Refusal::BadRequest(format!("The cluster has no storage policy '{name}'.")))
+        policy.ok_or_else(|| {
+            Refusal::BadRequest(format!(
+                "The cluster has no storage policy '{name}'. See `halo admin policy list`."
+            ))
+        })
     }
 
     /// Edits the types. One that has volumes can neither be deleted nor get another policy.

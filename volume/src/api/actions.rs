@@ -116,12 +116,8 @@ async fn upload(call: &Call, volume: &Volume) -> Reply {
         "protected",
     ];
     let force = Fields::of(&call.body, UPLOAD, &known)?.get("force", fields::boolean)? == Some(true);
-    let purpose = if force {
-        "be uploaded"
-    } else {
-        "be uploaded without force"
-    };
-    volume.require_available(force, purpose)?;
+    let check = |volume: &Volume| volume.require_available_or("force", force, "be uploaded");
+    check(volume)?;
     let types = service.types().await?.row;
     let image = service.ledger.new_id();
     let mut response = service
@@ -129,7 +125,7 @@ async fn upload(call: &Call, volume: &Volume) -> Reply {
         .create_image(image, call.caller()?, &call.body[UPLOAD], &volume.image_metadata)
         .await?;
     let begin = |volume: &mut Volume| {
-        volume.require_available(force, purpose)?;
+        check(volume)?;
         volume.state = State::Uploading { image };
         volume.error = None;
         Ok(())

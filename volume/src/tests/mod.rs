@@ -3,6 +3,7 @@
 mod api;
 mod lists;
 mod races;
+mod remedies;
 mod rights;
 
 use std::collections::BTreeMap;
