@@ -37,8 +37,8 @@ impl Audit {
             "POST" | "PUT" if ROUTINE.contains(&route.action) => Importance::Routine,
             _ => Importance::Important,
         };
-        // Whether a new image is important shows only in its document.
-        let at_most = if route.action == Action::ImageCreate {
+        // Whether these are important shows only in their document.
+        let at_most = if matches!(route.action, Action::ImageCreate | Action::VolumeWrite) {
             Importance::Important
         } else {
             importance
@@ -54,7 +54,7 @@ impl Audit {
 
     /// Adds what a request asks for.
     pub(crate) fn describe<S: Service>(&mut self, route: &Route<S>, call: &Call<S>) {
-        if route.action == Action::ImageCreate && !self.change.is_recorded() && sets_access(&call.body) {
+        if !self.change.is_recorded() && is_important(route.action, &call.body) {
             let path = call.path.split('?').next().unwrap_or_default();
             self.change = self.trail.change(|| names(route, path));
         }
@@ -66,6 +66,16 @@ impl Audit {
 fn names<S: Service>(route: &Route<S>, path: &str) -> (String, String) {
     let path = percent_decode_str(path).decode_utf8_lossy();
     (format!("{} {}", route.method, route.path), path.into_owned())
+}
+
+/// Whether a request to a routine endpoint deletes something, or changes who can access it.
+fn is_important(action: Action, body: &Value) -> bool {
+    const VOLUME_ACTIONS: [&str; 3] = ["os-force_delete", "os-force_detach", "os-volume_upload_image"];
+    match action {
+        Action::ImageCreate => sets_access(body),
+        Action::VolumeWrite => VOLUME_ACTIONS.iter().any(|name| body.get(name).is_some()),
+        _ => false,
+    }
 }
 
 /// Whether a new image gets an owner, or another visibility than the default.
@@ -107,4 +117,15 @@ pub(crate) fn end(mut change: Change, result: &Result<Answer, Refusal>) {
         Err(refusal) => refusal.status(),
     };
     change.end(status, None);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn volume_actions_that_delete_or_share_are_important() {
+        let check = |name: &str| is_important(Action::VolumeWrite, &serde_json::json!({ name: null }));
+        assert!(check("os-force_delete") && check("os-volume_upload_image") && !check("os-extend"));
+    }
 }
