@@ -13,7 +13,7 @@ struct Filter {
     reason: fn(&Request<'_>, &[&HostView]) -> String,
 }
 
-const FILTERS: [Filter; 12] = [
+const FILTERS: [Filter; 13] = [
     Filter {
         name: "host",
         passes: |request, host| request.host.is_none_or(|name| name == host.name),
@@ -37,6 +37,14 @@ const FILTERS: [Filter; 12] = [
         name: "enabled",
         passes: |request, host| request.even_if_disabled || !host.row.disabled,
         reason: |_, _| "An operator has disabled every suitable host.".into(),
+    },
+    Filter {
+        name: "current_host",
+        passes: |request, host| request.current_host != Some(host.name.as_str()),
+        reason: |request, _| match request.host {
+            Some(_) => "The server is already on the requested host.".into(),
+            None => "The server needs another host that is up and enabled, in its zone if it has one.".into(),
+        },
     },
     Filter {
         name: "former_host",

@@ -71,6 +71,8 @@ pub(crate) struct Request<'a> {
     /// Only this host.
     pub(crate) host: Option<&'a str>,
     pub(crate) even_if_disabled: bool,
+    /// The host that the server must leave.
+    pub(crate) current_host: Option<&'a str>,
     /// Hosts that have an earlier copy of the server.
     pub(crate) former_hosts: Vec<&'a str>,
     /// A host that failed to start this server; it is the last resort.
@@ -121,6 +123,7 @@ impl<'a> Request<'a> {
             zone: None,
             host: None,
             even_if_disabled: false,
+            current_host: None,
             former_hosts: Vec::new(),
             failed_host: None,
             same_host: None,

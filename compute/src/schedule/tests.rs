@@ -119,6 +119,7 @@ fn the_details_name_the_filter_that_left_no_host() {
     rejects("zone", &|request, _| request.zone = Some("east"));
     rejects("up", &|_, host| host.alive = false);
     rejects("enabled", &|_, host| Arc::make_mut(&mut host.row).disabled = true);
+    rejects("current_host", &|request, _| request.current_host = Some("rack7"));
     rejects("former_host", &|request, _| request.former_hosts.push("rack7"));
     rejects("project", &|_, host| tag(host, "filter_tenant_id2", "q, pp"));
     rejects("features", &|request, _| request.required.new_agent = true);

@@ -175,7 +175,7 @@ impl Compute {
         };
         if let Some((host, even_if_disabled)) = elsewhere {
             (request.host, request.even_if_disabled, request.required.new_agent) = (host, even_if_disabled, true);
-            request.former_hosts.extend(own);
+            request.current_host = own;
         }
         for host in &mut hosts {
             if server.is_on(&host.name) {

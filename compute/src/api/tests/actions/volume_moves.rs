@@ -30,7 +30,9 @@ impl Cloud {
 #[tokio::test(start_paused = true)]
 async fn a_migration_waits_for_the_shutdown_and_can_be_reverted() {
     let (mut cloud, id, volume) = Cloud::with_root_volume().await;
-    cloud.assert_refused(id, body("migrate"), 400, "No valid host").await;
+    cloud
+        .assert_refused(id, body("migrate"), 400, "needs another host")
+        .await;
     cloud.add_host("b", 16).await;
     assert_eq!(cloud.act(USER, id, body("migrate")).await.status, 403);
     cloud.run(id, "migrate").await;
