@@ -7,6 +7,7 @@ import rack
 from cases.evacuation import two_hosts
 from computing import BOOT_SECONDS_MAX
 from guest_volumes import BLOCK_BYTES, FIRST_BLOCK, Cloud, Writer, assert_blocks, assert_no_io_errors, cloud_on, relay_of, relays
+from kit.apart import command
 from kit.waiting import kill, wait_for
 
 DISK = "/dev/vda"
@@ -45,6 +46,7 @@ class Job:
 
     def evacuate(self) -> None:
         self.old_socket = json.loads(relays()[relay_of(self.volume)].read_text())["socket"]
+        old_boot = self.guest.boot_id()
         with self.old.cut_off():
             # The agent would stop the old VM on its return, and the cluster must not depend on that.
             (agent,) = [pid for pid, words in host.commands().items() if words[1:2] == ["run"] and self.old.runs(pid)]
@@ -52,9 +54,11 @@ class Job:
             self.openstack(f"compute service set --down {self.old.name} nova-compute")
             self.openstack("server evacuate first")
             self.settle("SHUTOFF", self.new)
+            # Otherwise both VMs respond at the floating IP.
+            command("ip", "link", "set", f"{self.old.name}-eth1", "nomaster")
             self.openstack("server start first")
             self.settle("ACTIVE", self.new)
-            self.guest.wait()
+            assert self.guest.wait().boot_id() != old_boot
             self.answered = len(self.writer.answered)
             assert_blocks(self.guest, DISK, range(self.answered))
             # The old VM's unanswered write is to one of these blocks.
@@ -79,6 +83,7 @@ class Job:
 
         self.old.control("run", "--detach")
         wait_for(lambda: not any(map(self.old.runs, host.emulators(self.server))), BOOT_SECONDS_MAX, "the old VM to stop")
+        command("ip", "link", "set", f"{self.old.name}-eth1", "master", "provider")
         words = f"compute service set --up {self.old.name} nova-compute".split()
         wait_for(lambda: not self.openstack.attempt(words)[0], BOOT_SECONDS_MAX, "the host to be up", lambda: self.openstack.attempt(words))
 
