@@ -90,7 +90,14 @@ impl ImageCopier {
     ///
     /// # Errors
     /// When the image was deleted or cannot be converted, or the cluster does not respond.
-    pub async fn create_disk(&self, image: Uuid, disk: DiskId, size: u64, policy: PolicyId) -> Result<(), CopyError> {
+    pub async fn create_disk(
+        &self,
+        project: &str,
+        image: Uuid,
+        disk: DiskId,
+        size: u64,
+        policy: PolicyId,
+    ) -> Result<(), CopyError> {
         match self.disks.info(disk).await {
             Err(DiskError::NotFound) => {}
             found => return Ok(found.map(drop)?),
@@ -109,15 +116,15 @@ impl ImageCopier {
                 }
                 Some(base) if base.is_abandoned(self.clock.now_ms()) => self.delete_base(base).await?,
                 Some(_) => sleep(POLL_EVERY).await,
-                None => Box::pin(self.create_base(image, policy)).await?,
+                None => Box::pin(self.create_base(project, image, policy)).await?,
             }
         }
         Err(CopyError::Retry(format!("image {image} is still being converted")))
     }
 
     /// Converts an image, unless another job begins first.
-    async fn create_base(&self, image: Uuid, policy: PolicyId) -> Result<(), CopyError> {
-        let _permit = self.conversions.acquire().await;
+    async fn create_base(&self, project: &str, image: Uuid, policy: PolicyId) -> Result<(), CopyError> {
+        let _permit = self.conversions.acquire(project).await;
         let deleted = || CopyError::Failed(format!("Image {image} was deleted before it was copied."));
         let found = self.images.for_volume(image, None).await?.ok_or_else(deleted)?;
         let source = Source::new(image, &found.facts)?;

@@ -9,7 +9,6 @@ use store::testing::body;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use super::COPIES_MAX;
 use crate::tests::World;
 
 #[tokio::test(start_paused = true)]
@@ -23,7 +22,7 @@ async fn a_copy_stops_when_its_volume_is_deleted() {
         .await
         .unwrap();
     copier.images.write_data(image, 512, body(&[1; 512])).await.unwrap();
-    let _busy = copier.conversions.acquire_many(COPIES_MAX as u32).await.unwrap();
+    let _busy = tokio::join!(copier.conversions.acquire(PROJECT), copier.conversions.acquire(PROJECT));
 
     let volume = json!({ "volume": { "size": 1, "imageRef": image } });
     world.run(&format!("202 owner POST /volumes {volume} -> $v")).await;

@@ -12,6 +12,7 @@ mod convert;
 mod job_tests;
 mod qcow2;
 mod sandbox;
+mod slots;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -23,13 +24,12 @@ use clock::{Dice, WallClock};
 use glance::Images;
 use openstack::Refusal;
 use store::{Bucket, Class, Store, StoreError};
-use tokio::sync::{OnceCell, Semaphore};
+use tokio::sync::OnceCell;
 use volume_disk::{DiskError, Disks};
 
 use crate::records::GIB;
+use slots::Slots;
 
-/// Copies in each direction that one process runs at once.
-const COPIES_MAX: usize = 4;
 /// A copy moves pieces of this size, and has this many in flight.
 const PIECE_BYTES: u64 = 2 << 20;
 const PIECES_MAX: usize = 4;
@@ -53,8 +53,8 @@ pub struct ImageCopier {
     clock: Arc<dyn WallClock>,
     dice: Arc<dyn Dice>,
     bucket: OnceCell<Bucket>,
-    conversions: Semaphore,
-    uploads: Semaphore,
+    conversions: Slots,
+    uploads: Slots,
 }
 
 impl ImageCopier {
@@ -74,8 +74,8 @@ impl ImageCopier {
             clock,
             dice,
             bucket: OnceCell::new(),
-            conversions: Semaphore::new(COPIES_MAX),
-            uploads: Semaphore::new(COPIES_MAX),
+            conversions: Slots::new(),
+            uploads: Slots::new(),
         }
     }
 }

@@ -83,7 +83,10 @@ impl Fixture {
 
     async fn volume(&self, image: Uuid) -> Result<DiskId, CopyError> {
         let id = DiskId::new(self.copier.dice.u128());
-        self.copier.create_disk(image, id, 2 * GIB, POLICY).await.map(|()| id)
+        self.copier
+            .create_disk("shop", image, id, 2 * GIB, POLICY)
+            .await
+            .map(|()| id)
     }
 
     async fn open(&self, id: DiskId) -> Disk {
@@ -111,8 +114,8 @@ impl Fixture {
         copier
             .create_image(image, &member("shop"), &request, &BTreeMap::new())
             .await?;
-        let uploaded = copier.upload(disk, image).await;
-        assert_eq!(copier.upload(disk, image).await.is_ok(), uploaded.is_ok());
+        let uploaded = copier.upload("shop", disk, image).await;
+        assert_eq!(copier.upload("shop", disk, image).await.is_ok(), uploaded.is_ok());
         assert_eq!(copier.images.for_volume(image, None).await?.is_some(), uploaded.is_ok());
         assert!(self.is_gone(disk.child(image.as_u128())).await);
         uploaded?;
@@ -179,7 +182,10 @@ async fn volumes_share_one_base() {
     let image = test.image("raw", &data).await;
     let (first, second) = tokio::try_join!(test.volume(image), test.volume(image)).unwrap();
     test.open(first).await.write(0, random(4096).into()).await.unwrap();
-    test.copier.create_disk(image, first, 2 * GIB, POLICY).await.unwrap();
+    test.copier
+        .create_disk("shop", image, first, 2 * GIB, POLICY)
+        .await
+        .unwrap();
     assert!(test.open(first).await.read(0, 4096).await.unwrap() == random(4096));
     test.cluster.clock.advance_ms(UNUSED_MS_MAX + 1);
     test.copier.sweep().await.unwrap();

@@ -60,8 +60,8 @@ impl ImageCopier {
     ///
     /// # Errors
     /// After [`CopyError::Failed`], the image is deleted.
-    pub async fn upload(&self, disk: DiskId, image: Uuid) -> Result<(), CopyError> {
-        let uploaded = Box::pin(self.fill_image(disk, image)).await;
+    pub async fn upload(&self, project: &str, disk: DiskId, image: Uuid) -> Result<(), CopyError> {
+        let uploaded = Box::pin(self.fill_image(project, disk, image)).await;
         count("to_image", &uploaded);
         if !matches!(uploaded, Err(CopyError::Retry(_))) {
             self.end_upload(disk, image).await?;
@@ -79,7 +79,7 @@ impl ImageCopier {
         Ok(self.disks.delete(disk.child(image.as_u128())).await?)
     }
 
-    async fn fill_image(&self, disk: DiskId, image: Uuid) -> Result<(), CopyError> {
+    async fn fill_image(&self, project: &str, disk: DiskId, image: Uuid) -> Result<(), CopyError> {
         let deleted = || CopyError::Failed(format!("Image {image} was deleted during its upload."));
         let found = self.images.for_volume(image, None).await?.ok_or_else(deleted)?;
         if found.checksum.is_some() {
@@ -90,7 +90,7 @@ impl ImageCopier {
             DiskError::NotFound => CopyError::Failed("The volume's data no longer exists.".into()),
             error => error.into(),
         })?;
-        let _permit = self.uploads.acquire().await;
+        let _permit = self.uploads.acquire(project).await;
         let disk = self.disks.open_snapshot(snapshot).await?;
         let (size, pieces) = match found.facts.disk_format.as_str() {
             "raw" => raw_file(disk.size()),

@@ -98,7 +98,11 @@ impl Volumes {
             }
             State::Creating => self.create_disk(volume).await,
             State::Extending { size_gib } => self.disks.extend(volume.disk, size_gib * GIB).await.map_err(Into::into),
-            State::Uploading { image } => self.images.upload(volume.disk, image).await.map_err(Into::into),
+            State::Uploading { image } => self
+                .images
+                .upload(&volume.project, volume.disk, image)
+                .await
+                .map_err(Into::into),
         };
         let record = |current: &mut Volume| {
             if (current.disk, current.state) == (volume.disk, volume.state) {
@@ -138,8 +142,11 @@ impl Volumes {
                 }
             }
         };
+        let copy = self
+            .images
+            .create_disk(&volume.project, image, volume.disk, volume.size_bytes(), volume.policy);
         tokio::select! {
-            copied = self.images.create_disk(image, volume.disk, volume.size_bytes(), volume.policy) => Ok(copied?),
+            copied = copy => Ok(copied?),
             () = deleted => Ok(()),
         }
     }
