@@ -84,6 +84,11 @@ pub(super) async fn document(call: &Call, server: &Server, kind: Kind) -> Result
         }),
     };
     let mut shown = show::server(server, &call.service.network.current().await?, &call.base, behind);
+    if let Some(fault) = shown.get_mut("fault")
+        && let Some(damage) = call.service.volume_damage(server).await
+    {
+        fault["message"] = json!(damage);
+    }
     shown.insert("server_groups".into(), json!(call.service.groups_of(server).await?));
     if kind == Kind::RebuiltServer {
         shown.insert("user_data".into(), json!(user_data(call, server).await?));

@@ -126,6 +126,9 @@ pub(super) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
         .service
         .attach_volume(server, volume, device.as_deref(), delete.unwrap_or(false), &origin)
         .await?;
+    if let Some(why) = call.service.attach_failure(server.id, id, &origin.request).await {
+        return Err(Refusal::Conflict(format!("Volume {id} cannot be attached: {why}.")));
+    }
     let shown = document(
         &call,
         version_of(&call).min(LAST_WITH_ID),

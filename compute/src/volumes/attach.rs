@@ -1,18 +1,25 @@
 //! Reserves volumes for new and existing servers, and begins to detach them.
 
+use std::time::Duration;
+
 use compute_protocol::VOLUMES_FEATURE;
 use openstack::Refusal;
+use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 use volume::Volume;
 
 use super::release::Release;
 use super::{check_count, for_nova, free_device, retried_later};
 use crate::entry::Entry;
-use crate::rows::{Mapping, MappingState, Placement, Server, Stored, Verb};
+use crate::rows::{Actions, Mapping, MappingState, Placement, Server, Stored, Verb, names};
 use crate::servers::{ATTEMPTS_MAX, Order, Origin};
 use crate::service::Compute;
 use crate::state::VmState::{Active, Error, Paused, Resized, Stopped};
 use crate::wishes::{require_host, require_idle};
+
+/// How a request to attach waits for the host's report.
+const REPORT_WAIT: Duration = Duration::from_secs(3);
+const REPORT_POLL: Duration = Duration::from_millis(100);
 
 /// A volume that a request gives to a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -209,6 +216,26 @@ impl Compute {
             }
         }
         Err(Refusal::Unavailable)
+    }
+
+    /// Why the host failed to attach a volume, if it reports that soon. Clients do not read the action log by themselves.
+    pub(crate) async fn attach_failure(&self, server: Uuid, volume: Uuid, request: &str) -> Option<String> {
+        let failure = async {
+            while let Some(mapping) = self.server(server).await.ok()??.row.mapping(volume) {
+                if mapping.state != MappingState::Attaching {
+                    return None;
+                }
+                sleep(REPORT_POLL).await;
+            }
+            let actions: Stored<Actions> = self.ledger.get(&names::actions(server)).await.ok()??;
+            actions
+                .row
+                .list
+                .into_iter()
+                .find(|action| action.request == request)?
+                .reason
+        };
+        timeout(REPORT_WAIT, failure).await.ok()?
     }
 
     /// The volume stays attached until the host has removed it from the VM, unless the host is forced down.

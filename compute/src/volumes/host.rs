@@ -1,12 +1,33 @@
 //! What a host is told about a VM's volumes, and what its reports change.
 
+use std::time::Duration;
+
 use compute_protocol::{Event, Volume, VolumeState};
+use tokio::time::timeout;
 
 use crate::rows::MappingState::{Attached, Attaching, Detaching};
 use crate::rows::{Fault, Mapping, Server, Wish};
 use crate::service::Compute;
 
+/// The outage that a VM waits for must not block showing it.
+const STATISTICS_TIMEOUT: Duration = Duration::from_secs(1);
+
 impl Compute {
+    /// A better reason for a wait than the host's, which sees that requests fail, but not why.
+    pub(crate) async fn volume_damage(&self, server: &Server) -> Option<String> {
+        server.waiting.as_ref().filter(|_| !server.has_failed())?;
+        let connections = timeout(STATISTICS_TIMEOUT, self.volumes.as_ref()?.statistics())
+            .await
+            .ok()?
+            .ok()?;
+        let mut volumes = server.volumes.iter().map(|mapping| mapping.volume);
+        let id = volumes.find(|id| connections.get(id).is_some_and(|connection| connection.damaged))?;
+        Some(format!(
+            "volume {id} is damaged: the guest needs data that is lost. Ask an operator to bring missing disks back, or \
+             stop the server and replace the volume from an image or a backup"
+        ))
+    }
+
     /// None while the host must not be told about the VM.
     pub(crate) fn volumes_for_host(&self, server: &Server, host: &str) -> Option<Vec<Volume>> {
         if server.awaited_volume().is_some() {

@@ -41,7 +41,9 @@ def run(world) -> None:
 
         # Only release 0.2 defines no spare root ports.
         if host.domain_xml(server).count("model='pcie-root-port'") < 12:
-            assert attach(second)[0] == 200
+            # A slow host reports after the response.
+            status, refusal = attach(second)
+            assert status == 200 or (status == 409 and "hard reboot" in str(refusal)), refusal
             cloud.wait(second, "available")
             assert "hard reboot" in str(cluster.last_action(server))
             cluster.act(server, "reboot", {"type": "HARD"})

@@ -24,6 +24,8 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Only a write notices a fence by itself.
 const FENCE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// A paused guest repeats its request more often than this.
+const DAMAGE_REPORTED_FOR: Duration = Duration::from_secs(15);
 const REASON_BYTES_MAX: usize = 200;
 
 const _: () = assert!(nbd::BLOCK_BYTES as u64 == volume_disk::BLOCK_BYTES);
@@ -46,7 +48,7 @@ pub(super) struct Connection {
     read_only: bool,
     retry_from: Instant,
     gave_up: AtomicBool,
-    damage_logged: AtomicBool,
+    last_damage: Mutex<Option<Instant>>,
 }
 
 impl Connection {
@@ -61,13 +63,20 @@ impl Connection {
             read_only: volume.read_only,
             retry_from,
             gave_up: AtomicBool::new(false),
-            damage_logged: AtomicBool::new(false),
+            last_damage: Mutex::default(),
         }
     }
 
     /// Whether a request ran out of retries or space.
     pub(super) fn gave_up(&self) -> bool {
         self.gave_up.load(Ordering::Relaxed)
+    }
+
+    /// Whether a recent request needed data that is lost.
+    pub(super) fn found_damage(&self) -> bool {
+        self.last_damage
+            .lock()
+            .is_some_and(|at| at.elapsed() < DAMAGE_REPORTED_FOR)
     }
 
     /// Returns once the volume is opened again, detached or deleted.
@@ -97,7 +106,7 @@ impl Connection {
             if !matches!(error, DiskError::Damaged(_)) {
                 return DeviceError::Disconnect(error.to_string());
             }
-            if !self.damage_logged.swap(true, Ordering::Relaxed) {
+            if self.last_damage.lock().replace(Instant::now()).is_none() {
                 tracing::error!(volume = %self.ticket.volume, %error, "a volume's request failed");
             }
             DeviceError::Io

@@ -61,7 +61,7 @@ enum Refused {
     Unavailable,
     #[error("the storage cluster is full, or too few of its disks are available")]
     Failing,
-    #[error("the volume is damaged; ask an operator")]
+    #[error("the volume is damaged; ask an operator, or replace it from an image or a backup")]
     Damaged,
     #[error("the volume was opened or detached at the same moment")]
     Raced,

@@ -38,6 +38,9 @@ pub struct Statistics {
     pub writes: Requests,
     /// Why requests are being retried.
     pub waiting: Option<String>,
+    /// Whether a recent request needed data that is lost.
+    #[serde(default)]
+    pub damaged: bool,
 }
 
 /// Totals of one kind of request.
@@ -109,6 +112,7 @@ impl Exports {
             let statistics = Statistics {
                 server: self.url.clone(),
                 host: connection.ticket.host.clone(),
+                damaged: connection.found_damage(),
                 ..connection.statistics.lock().clone()
             };
             (connection.ticket.volume, connection.epoch, statistics)

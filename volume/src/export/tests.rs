@@ -156,3 +156,20 @@ async fn only_damage_is_an_io_error_and_a_long_outage_makes_the_relay_back_off()
     tokio::time::advance(Duration::from_secs(20)).await;
     assert_eq!(outage(&second, DiskError::Unavailable, 1).await, Ok(()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn damage_is_published_while_requests_fail_for_it() {
+    let (world, exports, ticket) = attached().await;
+    let connection = exports.open(ticket.clone()).await.unwrap();
+    let lost = || ready(Err::<(), _>(DiskError::Damaged("lost".into())));
+    connection.run(Operation::Status, lost).await.unwrap_err();
+    let _client = serve(&exports, connection).await;
+    for damaged in [true, false] {
+        exports.publish(0).await.unwrap();
+        assert_eq!(
+            world.service.statistics().await.unwrap()[&ticket.volume].damaged,
+            damaged
+        );
+        tokio::time::advance(Duration::from_secs(16)).await;
+    }
+}

@@ -484,3 +484,49 @@ async fn other_actions_keep_the_root_volume_and_its_image_boots_a_clone() {
         "no snapshot kept the clone's volume"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_attach_that_the_host_refuses_at_once_returns_the_reason() {
+    let (mut cloud, id) = Cloud::with_server().await;
+    let (volume, machine) = (cloud.new_volume("p").await, cloud.desired(0, id).await);
+    let host = async {
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        let server = cloud.world.compute.server(id).await.unwrap().unwrap().row;
+        let (attachment, reason) = (server.volumes[0].attachment, "no slot".into());
+        cloud.hosts[0]
+            .report(&machine, Event::AttachFailed { attachment, reason })
+            .await;
+    };
+    let (reply, ()) = tokio::join!(cloud.attach(id, json!({ "volumeId": volume })), host);
+    assert!(
+        reply.status == 409 && reply.body.to_string().contains("no slot"),
+        "{reply:?}"
+    );
+    cloud.converge().await;
+    assert_eq!(cloud.status(volume).await, "available");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_that_waits_for_lost_data_names_the_damaged_volume() {
+    let (mut cloud, id, volume) = Cloud::with_root_volume().await;
+    let (machine, reason) = (cloud.desired(0, id).await, Some("requests fail".into()));
+    cloud.hosts[0].report(&machine, Event::Waiting { reason }).await;
+    let (cluster, dice) = (&cloud.world.cluster, std::sync::Arc::new(clock::SeededDice::new(99)));
+    let records = ledger::Ledger::new(cluster.store.clone(), std::sync::Arc::new(cluster.clock.clone()), dice)
+        .in_bucket(":volume", "volumes");
+    for (damaged, expected) in [
+        (false, "requests fail".into()),
+        (true, format!("volume {volume} is damaged")),
+    ] {
+        let statistics = volume::export::Statistics {
+            damaged,
+            ..Default::default()
+        };
+        let report = json!({ "written_ms": records.now_ms(), "volumes": [[volume, 1, statistics]] });
+        let mut changes = ledger::Changes::default();
+        changes.put(b"export/0/a".to_vec(), store::RecordCondition::Any, &report);
+        records.commit(changes).await.unwrap();
+        let fault = cloud.show(id).await["fault"].to_string();
+        assert!(fault.contains(&expected), "{fault}");
+    }
+}
