@@ -45,13 +45,13 @@ pub struct VolumeSummary {
     pub status: &'static str,
     /// Its size.
     pub size_bytes: u64,
-    /// The data it holds, without that of its image.
-    pub used_bytes: u64,
+    /// The data it holds, without that of its image. None while its shard is unavailable.
+    pub used_bytes: Option<u64>,
     /// The VM that it is attached to.
     pub server: Option<Uuid>,
     /// The host that may open it.
     pub host: Option<String>,
-    /// Whether some of its data is lost.
+    /// Whether some of its data is known to be lost.
     pub damaged: bool,
 }
 
@@ -115,12 +115,13 @@ impl Volumes {
         let damaged = self.disks.damaged().await.map_err(disk_unavailable)?;
         let mut found = Vec::new();
         let summarize = |volume: Volume| {
-            let disk = volume.has_disk().then_some(volume.disk);
+            let reachable = damaged.was_checked(&volume.disk);
+            let disk = (reachable && volume.has_disk()).then_some(volume.disk);
             let summary = VolumeSummary {
                 id: volume.id,
                 status: volume.status(),
                 size_bytes: volume.size_bytes(),
-                used_bytes: 0,
+                used_bytes: reachable.then_some(0),
                 damaged: damaged.contains(&volume.disk),
                 name: volume.name.unwrap_or_default(),
                 project: volume.project,
@@ -134,7 +135,7 @@ impl Volumes {
         let measured = stream::iter(found).map(|(mut summary, disk)| async move {
             let Some(disk) = disk else { return Ok(summary) };
             match self.disks.info(disk).await {
-                Ok(info) => summary.used_bytes = info.used_bytes,
+                Ok(info) => summary.used_bytes = Some(info.used_bytes),
                 Err(DiskError::NotFound | DiskError::Damaged(_)) => {
                     // It may have been deleted since the scan.
                     summary.damaged = self.volume(summary.id).await?.is_some_and(|volume| volume.has_disk());

@@ -248,7 +248,7 @@ impl Disks {
     }
 
     pub(crate) async fn pool(&self, family: u128) -> Result<Pool, DiskError> {
-        let name = format!("disks-{}", family % POOLS);
+        let name = pool_name(family);
         let bucket = self
             .store
             .service_bucket(&self.context(), store::VOLUME_PROJECT, &name)
@@ -272,6 +272,10 @@ impl Disks {
     pub(crate) async fn pause(&self, family: u128) -> Pause {
         self.cache.pause(family).await
     }
+}
+
+pub(crate) fn pool_name(family: u128) -> String {
+    format!("disks-{}", family % POOLS)
 }
 
 fn check_size(size: u64, source_size: u64) -> Result<(), DiskError> {

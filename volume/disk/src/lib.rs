@@ -27,6 +27,7 @@ pub use crate::disk::{Disk, Extent};
 pub use crate::disks::{DiskInfo, Disks};
 pub use crate::error::DiskError;
 pub use crate::id::DiskId;
+pub use crate::maintenance::damage::Damage;
 
 /// The unit of offsets, lengths and sizes. A write of one block is atomic.
 pub const BLOCK_BYTES: u64 = 4096;

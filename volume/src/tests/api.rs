@@ -92,7 +92,7 @@ async fn children_keep_their_data_when_parents_are_deleted() {
     world.service.disks.settle().await.unwrap();
     for (name, byte) in [("$old", 1), ("$new", 2)] {
         assert_eq!(world.open(name).await.read(0, 4096).await.unwrap(), block(byte));
-        assert_eq!(world.service.inventory().await.unwrap()[0].used_bytes, 4096);
+        assert_eq!(world.service.inventory().await.unwrap()[0].used_bytes, Some(4096));
         world.run(&format!("202 owner DELETE /volumes/{name}")).await;
     }
     world.assert_no_records().await;

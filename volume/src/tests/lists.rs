@@ -86,3 +86,23 @@ async fn a_page_does_not_read_the_whole_project() {
     assert!(world.service.ledger.records_read() - before < 2 * 150);
     assert_eq!(names(&world, "owner", "limit=140").await.len(), 150);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_inventory_lists_the_volumes_of_a_silent_shard_without_their_usage() {
+    let world = World::new().await;
+    for _ in 0..8 {
+        world.run(r#"202 owner POST /volumes {"volume":{"size":1}}"#).await;
+    }
+    // A creation ends with a change of the volume's record.
+    let (of_records, _) = world.cluster.metadata.commands().pop().unwrap();
+    let other = [1, 2]
+        .map(store::ShardId)
+        .into_iter()
+        .find(|shard| *shard != of_records);
+    world.cluster.metadata.silence(other.unwrap());
+    let volumes = world.service.inventory().await.unwrap();
+    assert_eq!(volumes.iter().filter(|volume| !volume.damaged).count(), 8);
+    for used in [None, Some(0)] {
+        assert!(volumes.iter().any(|volume| volume.used_bytes == used), "{volumes:?}");
+    }
+}

@@ -8,8 +8,8 @@ use axum::extract::State;
 use openstack::Refusal;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout};
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 use volume::Volumes;
 use volume::export::Statistics;
@@ -19,6 +19,8 @@ use super::refusal::ApiError;
 
 /// Metrics leave out a list that is older than this.
 const AGE_MAX: Duration = Duration::from_secs(300);
+/// Between two lists for metrics. A scrape needs no token, and a list reads every volume.
+const LIST_PAUSE: Duration = Duration::from_secs(60);
 
 /// An item of `GET /v1/volumes`.
 #[derive(Serialize, Deserialize)]
@@ -28,7 +30,8 @@ pub struct VolumeView {
     pub(crate) project: String,
     pub(crate) status: String,
     pub(crate) size_bytes: u64,
-    pub(crate) used_bytes: u64,
+    /// None while its shard is unavailable, which also hides damage.
+    pub(crate) used_bytes: Option<u64>,
     /// The VM that it is attached to.
     pub(crate) server: Option<Uuid>,
     pub(crate) host: Option<String>,
@@ -39,6 +42,10 @@ pub struct VolumeView {
 /// The volume service, and the last list that was read for metrics.
 pub struct VolumeParts {
     service: Arc<Volumes>,
+    cache: Arc<Cache>,
+}
+
+struct Cache {
     reading: Arc<Semaphore>,
     latest: Mutex<Option<(Instant, Arc<[VolumeView]>)>>,
 }
@@ -48,8 +55,7 @@ impl VolumeParts {
     pub fn new(service: Arc<Volumes>) -> Arc<Self> {
         Arc::new(Self {
             service,
-            reading: Arc::new(Semaphore::new(1)),
-            latest: Mutex::default(),
+            cache: Cache::new(),
         })
     }
 
@@ -60,6 +66,7 @@ impl VolumeParts {
         }
         let mut connections = self.service.statistics().await?;
         let views = volumes.into_iter().map(|volume| VolumeView {
+            damaged: volume.damaged || connections.get(&volume.id).is_some_and(|connection| connection.damaged),
             // The statistics may be older than a detachment or a move.
             connection: connections
                 .remove(&volume.id)
@@ -72,20 +79,39 @@ impl VolumeParts {
             used_bytes: volume.used_bytes,
             server: volume.server,
             host: volume.host,
-            damaged: volume.damaged,
         });
         Ok(views.collect())
     }
 
-    /// A list that takes longer than `wait` is finished in the background, and serves the next scrape.
     pub(super) async fn for_metrics(self: &Arc<Self>, wait: Duration) -> Option<Arc<[VolumeView]>> {
+        let parts = self.clone();
+        self.cache.get(wait, async move { parts.list().await }).await
+    }
+}
+
+impl Cache {
+    fn new() -> Arc<Self> {
+        Arc::new(Self {
+            reading: Arc::new(Semaphore::new(1)),
+            latest: Mutex::default(),
+        })
+    }
+
+    /// A list that takes longer than `wait` is finished in the background, and serves the next scrape.
+    async fn get(
+        self: &Arc<Self>,
+        wait: Duration,
+        list: impl Future<Output = Result<Vec<VolumeView>, Refusal>> + Send + 'static,
+    ) -> Option<Arc<[VolumeView]>> {
         if let Ok(permit) = self.reading.clone().try_acquire_owned() {
-            let parts = self.clone();
-            let reading = tokio::spawn(async move {
-                match parts.list().await {
-                    Ok(list) => *parts.latest.lock() = Some((Instant::now(), list.into())),
+            let (cache, (done, reading)) = (self.clone(), oneshot::channel::<()>());
+            tokio::spawn(async move {
+                match list.await {
+                    Ok(list) => *cache.latest.lock() = Some((Instant::now(), list.into())),
                     Err(error) => tracing::warn!(%error, "cannot list the volumes for metrics"),
                 }
+                drop(done);
+                sleep(LIST_PAUSE).await;
                 drop(permit);
             });
             let _ = timeout(wait, reading).await;
@@ -115,4 +141,19 @@ pub(crate) fn sample() -> VolumeView {
         },
     });
     serde_json::from_value(document).unwrap()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn scrapes_list_the_volumes_once_a_minute() {
+        let cache = Cache::new();
+        for (seconds_later, volumes, exported) in [(0, 1, 1), (59, 2, 1), (2, 3, 3)] {
+            sleep(Duration::from_secs(seconds_later)).await;
+            let list = async move { Ok((0..volumes).map(|_| sample()).collect()) };
+            assert_eq!(cache.get(AGE_MAX, list).await.unwrap().len(), exported);
+        }
+    }
 }

@@ -43,6 +43,9 @@ fn render(volumes: &[VolumeView]) -> String {
     if volumes.iter().any(|volume| volume.damaged) {
         lines.push("damaged volumes have lost blocks; see docs/disaster-recovery.md#volumes".to_owned());
     }
+    if volumes.iter().any(|volume| volume.used_bytes.is_none()) {
+        lines.push("a shard is unavailable, so some usage and damage is unknown; run: halo admin status".to_owned());
+    }
     lines.join("\n")
 }
 
@@ -54,7 +57,7 @@ fn row(volume: &VolumeView) -> [String; 8] {
         volume.name.replace(char::is_control, "\u{fffd}"),
         format!("{}{}", volume.status, if volume.damaged { ", damaged" } else { "" }),
         terminal::bytes(volume.size_bytes),
-        terminal::bytes(volume.used_bytes),
+        volume.used_bytes.map_or_else(|| "unknown".to_owned(), terminal::bytes),
         volume.host.as_deref().unwrap_or("-").to_owned(),
         requests(connection.map(|connection| &connection.reads)),
         requests(connection.map(|connection| &connection.writes)),

@@ -10,8 +10,10 @@ pub(super) fn record(volume: &VolumeView) {
     let host = volume.host.clone().unwrap_or_default();
     gauge!("halo_volume_info", "volume" => id(), "project" => project, "status" => status, "host" => host).set(1.0);
     gauge!("halo_volume_size_bytes", "volume" => id()).set(volume.size_bytes as f64);
-    gauge!("halo_volume_used_bytes", "volume" => id()).set(volume.used_bytes as f64);
-    gauge!("halo_volume_damaged", "volume" => id()).set(u8::from(volume.damaged));
+    if let Some(used_bytes) = volume.used_bytes {
+        gauge!("halo_volume_used_bytes", "volume" => id()).set(used_bytes as f64);
+        gauge!("halo_volume_damaged", "volume" => id()).set(u8::from(volume.damaged));
+    }
     let Some(connection) = &volume.connection else {
         return;
     };

@@ -1,33 +1,71 @@
 //! Finds the disks that refer to lost objects. Restored metadata does if blocks were overwritten or repacked after the backup.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
+use futures::future::join_all;
 use store::{BodyPlace, ListObjects, WriteId};
+use tokio::time::timeout;
 
 use super::family::Family;
 use super::versions::{Versions, block_of};
 use super::{SCAN, last_id, scan_all};
+use crate::disks::pool_name;
 use crate::pool::Pool;
 use crate::records::{FamilyRecord, ObjectRecord, decode, malformed};
 use crate::{DiskError, DiskId, Disks, names};
 
 /// Lost streams in memory at once (MEM-1). Each such set costs one listing of the bucket.
 const LOST_MAX: usize = 1 << 18;
+/// A shard that takes longer is left out.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The result of [`Disks::damaged`].
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Damage {
+    disks: BTreeSet<DiskId>,
+    unchecked_pools: BTreeSet<String>,
+}
+
+impl Damage {
+    /// Whether the disk is known to be damaged.
+    #[must_use]
+    pub fn contains(&self, id: &DiskId) -> bool {
+        self.disks.contains(id)
+    }
+
+    /// Whether the disk's shard responded.
+    #[must_use]
+    pub fn was_checked(&self, id: &DiskId) -> bool {
+        !self.unchecked_pools.contains(&pool_name(id.family))
+    }
+}
 
 impl Disks {
     /// The disks and snapshots with a block that the cluster knows to be lost, and all disks on a base that has one. While
     /// nothing is lost, this takes one query for each bucket.
-    pub async fn damaged(&self) -> Result<BTreeSet<DiskId>, DiskError> {
-        let (pools, mut damaged) = (self.pools().await?, BTreeSet::new());
-        for pool in &pools {
-            add_damaged(pool, &[], &mut damaged).await?;
+    pub async fn damaged(&self) -> Result<Damage, DiskError> {
+        let (pools, cx, mut damage) = (self.pools().await?, self.context(), Damage::default());
+        let probes = pools
+            .iter()
+            .map(|pool| timeout(PROBE_TIMEOUT, self.store.lost_streams(&cx, &pool.bucket, None, 1)));
+        let mut checked = Vec::new();
+        for (pool, probe) in pools.iter().zip(join_all(probes).await) {
+            let Ok(Ok(lost)) = probe else {
+                damage.unchecked_pools.insert(pool.bucket.info.name.clone());
+                continue;
+            };
+            if !lost.is_empty() {
+                add_damaged(pool, &[], &mut damage.disks).await?;
+            }
+            checked.push(pool);
         }
-        if !damaged.is_empty() {
-            for pool in &pools {
-                add_disks_on_damaged_bases(pool, &mut damaged).await?;
+        if !damage.disks.is_empty() {
+            for pool in checked {
+                add_disks_on_damaged_bases(pool, &mut damage.disks).await?;
             }
         }
-        Ok(damaged)
+        Ok(damage)
     }
 
     /// The same for one disk, without its base. It asks only the disk's shard, and lists at most its family's objects.

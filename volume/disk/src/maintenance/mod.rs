@@ -8,7 +8,7 @@
 //!
 //! No step changes the contents of a disk, and each is conditional on what it has read.
 
-mod damage;
+pub(crate) mod damage;
 mod delete;
 mod family;
 mod flatten;

@@ -1,6 +1,5 @@
 //! Maintenance in situations that random steps rarely reach, and what it costs.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -184,7 +183,7 @@ async fn the_readers_of_a_lost_object_are_damaged_until_they_overwrite_it() {
         .create_on_base(on_base, SIZE, PolicyId::default(), after)
         .await
         .unwrap();
-    assert_eq!(disks.damaged().await.unwrap(), BTreeSet::new());
+    assert_eq!(disks.damaged().await.unwrap(), crate::Damage::default());
 
     let blob = data.blobs(data.devices()[0]).await[0];
     data.lose(data.devices()[0], blob).await;
