@@ -47,7 +47,7 @@ const LEGACY_FIELDS: [&str; 6] = [
     "volume_size",
 ];
 /// Volumes of all servers of one request.
-const VOLUMES_MAX: usize = 200;
+const REQUEST_VOLUMES_MAX: usize = 200;
 
 /// The disks that a request asks for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -321,9 +321,9 @@ impl Disks {
         if !self.volumes.is_empty() {
             call.service.require_upgraded().await?;
         }
-        if self.volumes.len() * order.count.1 > VOLUMES_MAX {
+        if self.volumes.len() * order.count.1 > REQUEST_VOLUMES_MAX {
             return Err(invalid(&format!(
-                "one request can create at most {VOLUMES_MAX} volumes"
+                "one request can create at most {REQUEST_VOLUMES_MAX} volumes"
             )));
         }
         self.volumes.sort_by_key(|volume| !volume.boot);
