@@ -213,7 +213,20 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("datapath", &["compute-protocol"]),
     ("nbd", &[]),
     ("volume-disk", &["clock", "store"]),
-    ("volume", &["clock", "store", "identity", "openstack", "http-server", "glance", "ledger", "nbd", "volume-disk"]),
+    (
+        "volume",
+        &[
+            "clock",
+            "store",
+            "identity",
+            "openstack",
+            "http-server",
+            "glance",
+            "ledger",
+            "nbd",
+            "volume-disk",
+        ],
+    ),
     (
         "compute",
         &[
