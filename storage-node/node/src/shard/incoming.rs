@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::Snapshot;
 use openraft::error::RaftError;
-use openraft::raft::AppendEntriesResponse;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::{LogIdOptionExt, Snapshot};
 use tokio::time::Instant;
 
 use super::envelope::{AppendMessage, RaftFault, SnapshotAnswer, SnapshotMessage, VoteAnswer, VoteMessage};
@@ -14,7 +14,7 @@ use super::group::ShardGroup;
 use super::opening;
 use super::room::{DiskSpace, is_spent};
 use super::snapshot::{Part, ReceiveFault, Receiving};
-use super::types::{Applied, Vote};
+use super::types::{Applied, ShardTypes, Vote};
 
 /// Committed entries that may wait to be applied, in bytes of the log; roughly, because entries come in groups. openraft
 /// keeps them in memory in a queue without a bound, and a node that catches up receives faster than it applies.
@@ -37,20 +37,21 @@ pub(crate) struct Transfer {
 
 impl ShardGroup {
     /// Takes entries, or a heartbeat.
-    pub(crate) async fn on_append(&self, message: AppendMessage) -> Result<AppendEntriesResponse<u64>, RaftFault> {
+    pub(crate) async fn on_append(&self, mut message: AppendMessage) -> Result<AppendEntriesResponse<u64>, RaftFault> {
         let came = Instant::now();
         self.check_runs().map_err(|e| RaftFault::Stopped(e.to_string()))?;
         if self.differs_from(&message.request.vote, message.digest) {
             return Err(RaftFault::Stopped("its rows differ from the sender's".into()));
         }
-        let committed_next = message.request.leader_commit.map_or(0, |committed| committed.index + 1);
         let proven = proven_committed(&message.request.vote, message.request.leader_commit.as_ref());
         let confirmed = message
             .request
             .prev_log_id
             .filter(|_| message.request.entries.is_empty());
-        if !message.request.entries.is_empty() {
-            self.room_for_entries(committed_next).await?;
+        let is_behind = !message.request.entries.is_empty() && !self.has_room_for(&message.request).await?;
+        if is_behind {
+            // The rest still goes to Raft: after a restart, only its commit index lets the replica apply what it has.
+            message.request.entries.clear();
         }
         let response = self
             .raft
@@ -65,17 +66,21 @@ impl ShardGroup {
             let applied_next = self.state.next_index();
             self.freshness.lock().heard(came, committed_next, applied_next);
         }
+        if is_behind && response.is_success() {
+            return Err(RaftFault::Behind);
+        }
         Ok(response)
     }
 
-    /// Waits until little enough of what is committed, all entries below `committed_next`, is still to be applied.
-    async fn room_for_entries(&self, committed_next: u64) -> Result<(), RaftFault> {
+    /// Waits briefly until few enough of the committed entries before the request's are still to be applied.
+    async fn has_room_for(&self, request: &AppendEntriesRequest<ShardTypes>) -> Result<bool, RaftFault> {
+        let committed_next = request.leader_commit.next_index().min(request.prev_log_id.next_index());
         let mut applied = self.state.applied_next();
         let near = |next: &u64| self.log.bytes_between(*next, committed_next) <= UNAPPLIED_BYTES_MAX;
         match tokio::time::timeout(UNAPPLIED_WAIT_MAX, applied.wait_for(near)).await {
-            Ok(Ok(_)) => Ok(()),
+            Ok(Ok(_)) => Ok(true),
             Ok(Err(_)) => Err(RaftFault::Stopped("the replica no longer applies entries".into())),
-            Err(_) => Err(RaftFault::Behind),
+            Err(_) => Ok(false),
         }
     }
 

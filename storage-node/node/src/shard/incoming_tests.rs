@@ -1,9 +1,11 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use clock::{SeededDice, SystemClock};
-use ids::{ClusterId, NodeId, ShardId};
-use openraft::CommittedLeaderId;
-use openraft::raft::{AppendEntriesRequest, VoteRequest};
+use ids::{ClusterId, NodeId, RequestId, ShardId};
+use metadata::codec::encode_batch;
+use metadata::command::{Batch, Command, Envelope, RecordCondition};
+use openraft::raft::VoteRequest;
+use openraft::{CommittedLeaderId, EntryPayload};
 use wire::status::DISK_FULL;
 use wire::{CallKind, Caller, Channel, WireError};
 
@@ -13,7 +15,7 @@ use super::super::options::ShardOptions;
 use super::super::room::DiskSpace;
 use super::super::shards::Shards;
 use super::super::snapshot::PartRow;
-use super::super::types::LogId;
+use super::super::types::{Entry, LogId, Packed};
 use super::*;
 use crate::shard::Space;
 
@@ -193,4 +195,47 @@ async fn dur_5_a_replica_that_lacks_what_it_has_confirmed_gives_no_vote() {
     assert_eq!(answer, AppendEntriesResponse::Conflict);
     let refused = receiver.asked_for_its_vote().await;
     assert!(matches!(refused, Err(RaftFault::Stopped(_))), "{refused:?}");
+}
+
+/// A restarted replica has its log but no commit index, and a new leader sends that only along with entries.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_refuses_entries_still_applies_those_it_has() {
+    const VALUE_BYTES: u64 = 512 * 1024;
+    let receiver = Receiver::start().await;
+    let id = |index| LogId::new(CommittedLeaderId::new(1, 2), index);
+    let append = async |index: u64, committed: Option<u64>| {
+        let request = RequestId::new(1_000, index.into());
+        let command = Command::PutRecord {
+            table: "t".into(),
+            key: "k".into(),
+            value: vec![1; VALUE_BYTES as usize].into(),
+            expect: RecordCondition::Any,
+        };
+        let batch = Batch {
+            stamp_ms: 1_000,
+            commands: vec![Envelope { request, command }],
+        };
+        let payload = EntryPayload::Normal(Packed(encode_batch(&batch).into()));
+        let request = AppendEntriesRequest {
+            vote: vote(),
+            prev_log_id: index.checked_sub(1).map(id),
+            entries: vec![Entry {
+                log_id: id(index),
+                payload,
+            }],
+            leader_commit: committed.map(id),
+        };
+        receiver.group.on_append(AppendMessage { digest: None, request }).await
+    };
+    let last = UNAPPLIED_BYTES_MAX / VALUE_BYTES + 12;
+    for index in 0..=last {
+        assert!(append(index, None).await.unwrap().is_success());
+    }
+    // The leader searches for the end of the replica's log.
+    assert!(append(1, Some(last)).await.unwrap().is_success());
+    assert!(matches!(append(last + 1, Some(last)).await, Err(RaftFault::Behind)));
+    let mut applied = receiver.group.state.applied_next();
+    let caught_up = tokio::time::timeout(Duration::from_secs(30), applied.wait_for(|next| *next > last));
+    assert!(caught_up.await.is_ok(), "it never learns what is committed");
+    assert!(append(last + 1, Some(last)).await.unwrap().is_success());
 }

@@ -129,8 +129,7 @@ impl ShardNetwork {
     pub(crate) async fn send_rows(&self, target: NodeId, vote: Vote) -> Result<(), SnapshotError> {
         let _hold = self.contacts.hold(self.state.next_index());
         let _turn = self.node.sending.acquire().await;
-        let network = self.clone();
-        Link { network, target }.send_parts(vote).await.map(|_| ())
+        Link::new(self, target).send_parts(vote).await.map(|_| ())
     }
 }
 
@@ -138,10 +137,7 @@ impl RaftNetworkFactory<ShardTypes> for ShardNetwork {
     type Network = Link;
 
     async fn new_client(&mut self, target: u64, _node: &EmptyNode) -> Link {
-        Link {
-            network: self.clone(),
-            target: NodeId(target),
-        }
+        Link::new(self, NodeId(target))
     }
 }
 
@@ -149,9 +145,20 @@ impl RaftNetworkFactory<ShardTypes> for ShardNetwork {
 pub(crate) struct Link {
     network: ShardNetwork,
     target: NodeId,
+    /// An append has one heartbeat interval, and openraft repeats it unchanged. Over a slow link, or to a busy node, a large
+    /// one would time out for ever. So a timeout halves the number of entries, and any other outcome doubles it.
+    entries_max: usize,
 }
 
 impl Link {
+    fn new(network: &ShardNetwork, target: NodeId) -> Self {
+        Self {
+            network: network.clone(),
+            target,
+            entries_max: usize::MAX,
+        }
+    }
+
     fn shard(&self) -> ShardId {
         self.network.state.shard
     }
@@ -180,10 +187,7 @@ impl Link {
     /// A peer that lacks what it has confirmed gives no vote once a heartbeat names that (see `departure`). openraft begins
     /// anew with lower entries.
     fn name_confirmed(&self, vote: Vote, confirmed: LogId, deadline: Duration) {
-        let link = Self {
-            network: self.network.clone(),
-            target: self.target,
-        };
+        let link = Self::new(&self.network, self.target);
         let request = AppendEntriesRequest {
             vote,
             prev_log_id: Some(confirmed),
@@ -254,9 +258,15 @@ impl Link {
 impl RaftNetwork<ShardTypes> for Link {
     async fn append_entries(
         &mut self,
-        request: AppendEntriesRequest<ShardTypes>,
+        mut request: AppendEntriesRequest<ShardTypes>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, CallError> {
+        let (limit, offered) = (self.entries_max, request.entries.len());
+        request.entries.truncate(limit);
+        if offered > 0 {
+            // In advance, because openraft drops this future at the timeout.
+            self.entries_max = request.entries.len().div_ceil(2);
+        }
         let (vote, sent, before) = (request.vote, Instant::now(), request.prev_log_id);
         let last = request.entries.last().map(|entry| entry.log_id).or(before);
         let message = AppendMessage {
@@ -264,6 +274,9 @@ impl RaftNetwork<ShardTypes> for Link {
             request,
         };
         let answered = self.call(CallKind::RaftAppend, &message, option.hard_ttl()).await;
+        if offered > 0 && !matches!(answered, Err(PeerFault::Wire(WireError::NoAnswer { .. }))) {
+            self.entries_max = limit.saturating_mul(2);
+        }
         let response = answered.map_err(call_error)?;
         let contacts = &self.network.contacts;
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
@@ -280,6 +293,9 @@ impl RaftNetwork<ShardTypes> for Link {
                 self.name_confirmed(vote, before, option.hard_ttl());
             }
             _ => {}
+        }
+        if offered > limit && response.is_success() {
+            return Ok(AppendEntriesResponse::PartialSuccess(last));
         }
         Ok(response)
     }

@@ -257,3 +257,19 @@ async fn sec_1_a_leader_whose_disk_hangs_does_not_call_its_rows_fresh() {
 fn purged(cluster: &Cluster, node: NodeId) -> Option<u64> {
     cluster.node(node).status().shards[0].purged_index
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_catches_up_although_large_appends_time_out() {
+    let mut cluster = Cluster::start(3, |_| {}).await;
+    let leader = cluster.leader(SYSTEM).await;
+    let away = cluster.running().into_iter().find(|node| *node != leader).unwrap();
+    cluster.stop(away).await;
+    for number in 0..16 {
+        cluster.put(&format!("key-{number}"), &"v".repeat(1000)).await;
+    }
+    *cluster.net.bytes_max.lock() = Some(6000);
+    cluster.stop(leader).await;
+    cluster.open(away).await;
+    cluster.put("needs", "both replicas").await;
+    assert_eq!(cluster.get("key-15").await, Some("v".repeat(1000)));
+}

@@ -29,6 +29,8 @@ pub(crate) struct Net {
     cut: Mutex<BTreeSet<(NodeId, NodeId)>>,
     /// Nodes that do not know the kinds of calls that came after the first release.
     aged: Mutex<BTreeSet<NodeId>>,
+    /// Larger messages time out, as on a slow link.
+    pub(crate) bytes_max: Mutex<Option<usize>>,
     /// Messages delivered, by kind.
     pub(crate) delivered: Mutex<BTreeMap<CallKind, u64>>,
     /// The last message of each kind, and to whom it went.
@@ -85,6 +87,11 @@ impl Caller for NetCaller {
         };
         if kind == CallKind::RaftUpkeep && self.net.aged.lock().contains(&node) {
             return Err(WireError::UnknownCall { node });
+        }
+        if self.net.bytes_max.lock().is_some_and(|max| body.len() > max) {
+            tokio::time::sleep(deadline).await;
+            let reason = "slow".into();
+            return Err(WireError::NoAnswer { node, reason });
         }
         *self.net.delivered.lock().entry(kind).or_default() += 1;
         self.net.last.lock().insert(kind, (node, body.clone()));
