@@ -32,6 +32,7 @@ const WORDS: &[&str] = &[
     "?visibility=shared + ?member_status=all + ?owner={owner}",
     "accept: text/html",
     "content-type: application/openstack-images-v2.1-json-patch",
+    "openstack-api-version: image latest",
     "proxy-authorization: Basic YTpi",
     "range: bytes=0-1",
     "range: bytes=0-1 + if-range: \"another\"",

@@ -27,6 +27,7 @@ const WORDS: &[&str] = &[
     "?changes-before=2100-01-01T00:00:00Z",
     "?changes-since=2000-01-01T00:00:00Z",
     "?deleted=true + ?project_id={owner}",
+    "?fault=1 + ?message=1",
     "?detailed=1 + ?start=1970-01-01T00:00:00 + ?end=2100-01-01T00:00:00",
     "?host=h1",
     "?hypervisor_hostname_pattern=h + ?with_servers=true",

@@ -605,11 +605,12 @@ mod tests {
         assert_eq!(file.image_endpoints(), ["http://127.0.0.1:9292"]);
         assert_eq!(file.compute_endpoints(), ["http://127.0.0.1:8774"]);
         assert_eq!(file.network_endpoints(), ["http://127.0.0.1:9696"]);
+        assert_eq!(file.volume_endpoints(), ["http://127.0.0.1:8776"]);
         assert_eq!(file.agent_endpoints().len(), 3, "each process hears of every host");
         let mut own: Vec<_> = file.processes.iter().flat_map(PlannedProcess::addresses).collect();
         own.sort_by_key(|(_, address)| *address);
         own.dedup_by_key(|(_, address)| *address);
-        assert_eq!(own.len(), 6 + 3 * 4, "all else is each process's own");
+        assert_eq!(own.len(), 7 + 3 * 4, "all else is each process's own");
     }
 
     #[test]

@@ -33,6 +33,7 @@ const WORDS: &[&str] = &[
     "?type=ec2",
     "?user.id={user_id}",
     "?user_id={user_id}",
+    "openstack-api-version: identity latest",
     "openstack-identity-access-rules: 1.0",
     "x-auth-token: forged",
     "x-subject-token: {subject}",
