@@ -23,7 +23,6 @@ def run(world) -> None:
     cluster.admin("upgrade", "finish")
     group = {"security_group": {"name": "first"}}
     wait_for(lambda: cluster.networks.post("/v2.0/security-groups", group)[0] == 201, BOOT_SECONDS_MAX, "the upgrade to take effect")
-    cluster.up()
 
     def attach(volume: str) -> tuple[int, dict]:
         return cluster.nova("POST", f"/servers/{server}/os-volume_attachments", {"volumeAttachment": {"volumeId": volume}})
