@@ -217,7 +217,7 @@ async fn a_replica_that_refuses_entries_still_applies_those_it_has() {
         };
         let payload = EntryPayload::Normal(Packed(encode_batch(&batch).into()));
         let request = AppendEntriesRequest {
-            vote: vote(),
+            vote: committed.map_or(vote(), |_| Vote::new_committed(2, 3)),
             prev_log_id: index.checked_sub(1).map(id),
             entries: vec![Entry {
                 log_id: id(index),
