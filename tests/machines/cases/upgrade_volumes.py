@@ -3,6 +3,7 @@
 import host
 from computing import BOOT_SECONDS_MAX, READY, ComputingCluster
 from guest_volumes import cloud_on, device
+from kit.volumes import Volumes
 from kit.waiting import wait_for
 from ssh import Guest
 
@@ -27,12 +28,13 @@ def run(world) -> None:
     def attach(volume: str) -> tuple[int, dict]:
         return cluster.nova("POST", f"/servers/{server}/os-volume_attachments", {"volumeAttachment": {"volumeId": volume}})
 
+    first, second = (Volumes(cluster).create(1) for _ in range(2))
+    status, refusal = attach(first)
+    assert status == 409 and "agent" in str(refusal), refusal
+    replace(cluster, host.agent(), world.halo)
+    wait_for(lambda: attach(first)[0] == 200, BOOT_SECONDS_MAX, "the new agent to take a volume")
+
     with cloud_on(world, cluster) as cloud:
-        first, second = cloud.create("--size 1 first"), cloud.create("--size 1 second")
-        status, refusal = attach(first)
-        assert status == 409 and "agent" in str(refusal), refusal
-        replace(cluster, host.agent(), world.halo)
-        wait_for(lambda: attach(first)[0] == 200, BOOT_SECONDS_MAX, "the new agent to take a volume")
         port = cloud.project.port(server)
         guest = Guest(world.key, port["fixed_ips"][0]["ip_address"], prefix=("ip", "netns", "exec", f"halo-{port['network_id']}"))
         guest.run(f"echo data | dd of={device(guest, cloud.wait(first, 'in-use'))} conv=fsync")
