@@ -229,7 +229,7 @@ impl Driver for Libvirt {
     }
 
     fn plug(&self, id: Uuid, card: &Card, model: NicModel) -> Result<(), DriverError> {
-        self.with(id, |domain| domain.attach_device(&nic_xml::render(card, model)))
+        self.with(id, |domain| attach(domain, &nic_xml::render(card, model)))
     }
 
     fn set_link(&self, id: Uuid, nic: &Nic, up: bool) -> Result<(), DriverError> {
@@ -255,7 +255,7 @@ impl Driver for Libvirt {
 
     fn plug_volume(&self, id: Uuid, drive: &VolumeDrive) -> Result<(), DriverError> {
         self.with(id, |domain| {
-            domain.attach_device(&volume_xml::render(drive, &domain.xml_desc(0)?))
+            attach(domain, &volume_xml::render(drive, &domain.xml_desc(0)?))
         })
     }
 
@@ -290,6 +290,11 @@ fn lookup(connection: &Connect, id: Uuid) -> Result<Option<Handle>, Error> {
         Err(error) if error.code() == Enum::Known(ErrorNumber::NoDomain) => Ok(None),
         found => found.map(Some),
     }
+}
+
+/// The binding's `attach_device` returns `Ok` whatever libvirt says.
+fn attach(domain: &Handle, xml: &str) -> Result<(), Error> {
+    domain.attach_device_flags(xml, sys::VIR_DOMAIN_AFFECT_LIVE)
 }
 
 type State = (virt::domain::DomainStateEnum, virt::domain::DomainStateReasonEnum);
@@ -351,6 +356,13 @@ mod tests {
         };
         assert!(io_error(DomainPausedReason::IOError));
         assert!(!io_error(DomainPausedReason::User));
+    }
+
+    #[test]
+    fn a_device_that_libvirt_refuses_is_an_error() {
+        let connection = Connect::open(Some("test:///default")).expect("it is part of libvirt");
+        let domain = connection.lookup_domain_by_name("test").expect("the driver has it");
+        assert!(attach(&domain, "<disk/>").is_err());
     }
 
     /// libvirt's own test driver lives in the process: it reads the XML as the real one does.
