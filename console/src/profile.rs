@@ -34,6 +34,7 @@ pub(crate) async fn session(parts: &ConsoleParts, session: &Session) -> Result<R
         "services": services.collect::<Value>(),
         "s3": { "endpoint": endpoint, "region": parts.region, "private_ca": private_ca },
         "identity_url": identity_url,
+        "ec2_url": parts.options.ec2_url,
         "version": env!("CARGO_PKG_VERSION"),
     });
     Ok(Json(document).into_response())

@@ -23,6 +23,8 @@ pub struct ConsoleOptions {
     pub session_idle_s: u64,
     /// A session ends so many seconds after the login.
     pub session_max_s: u64,
+    /// The EC2 endpoint to show with new access keys. The service catalog does not list it.
+    pub ec2_url: Option<String>,
 }
 
 impl Default for ConsoleOptions {
@@ -30,6 +32,7 @@ impl Default for ConsoleOptions {
         Self {
             session_idle_s: 8 * 3600,
             session_max_s: 7 * 86_400,
+            ec2_url: None,
         }
     }
 }

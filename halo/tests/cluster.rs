@@ -309,6 +309,8 @@ fn one_process_serves_every_protocol() {
         let answer = ask(endpoint);
         assert!(answer.contains("\"versions\""), "{service}: {answer}");
     }
+    assert_eq!(separate["ec2"], together["ec2"]);
+    assert!(ask(together["ec2"]["endpoint"].as_str().expect("it is served")).starts_with("HTTP/1.1 "));
     assert!(ask(together["keystone"]["endpoints"][0].as_str().expect("it is served")).contains("\"versions\""));
     let put = [
         "bench",
@@ -341,7 +343,7 @@ fn move_services_to_the_node(data: &Path) {
     let mut cluster: Value = serde_json::from_str(&read(&plan)).expect("it is JSON");
     let services = cluster["services"][0].take();
     cluster["services"] = Value::Array(Vec::new());
-    for service in ["image", "compute", "network", "volume"] {
+    for service in ["image", "compute", "network", "volume", "ec2"] {
         cluster["processes"][0][service] = services[service].clone();
     }
     std::fs::write(plan, cluster.to_string()).expect("written");

@@ -17,6 +17,7 @@ async fn the_session_document_follows_the_users_roles() {
         json!(["s3", "swift", "identity", "admin", "image", "volume"])
     );
     assert_eq!(session["s3"]["endpoint"], "http://s3.test");
+    assert_eq!(session["ec2_url"], Value::Null);
     assert_eq!(session["admin"]["scope"], "p-default");
 
     site.keystone("POST", "projects", json!({ "project": { "name": "other" } }))

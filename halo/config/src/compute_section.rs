@@ -1,12 +1,13 @@
-//! `[compute]`: the Compute, Network and Block Storage APIs, and how the agents on VM hosts reach this process.
+//! `[compute]`: the Compute, Network, Block Storage and EC2 APIs, and how the agents on VM hosts reach this process.
 //!
-//! Networks and volumes have no roles of their own, because release 0.2 does not start with a role that it does not know.
+//! Networks, volumes and EC2 have no roles of their own, because release 0.2 does not start with a role that it does not know.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 
 use anyhow::Context;
 use compute::{Broker, BrokerSettings, ComputeOptions};
+use proxy::s3::S3Options;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use serde::{Deserialize, Serialize};
@@ -34,6 +35,8 @@ pub struct ComputeSection {
     pub network: Option<NetworkSection>,
     /// The Block Storage API; not served without it. Hosts reach their volumes at the agent URL either way.
     pub volume: Option<VolumeSection>,
+    /// The EC2 API; not served without it.
+    pub ec2: Option<Ec2Section>,
     /// The message broker. Without one, messages go with the agents' long polls.
     pub rabbitmq: Option<BrokerSettings<FilePath>>,
     /// How it works.
@@ -75,6 +78,29 @@ impl VolumeSection {
     }
 }
 
+/// The EC2 API. It shares the certificate of the Compute API.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ec2Section {
+    /// Its addresses.
+    pub listen: Vec<SocketAddr>,
+    /// The URL that clients use; from the request's Host header without.
+    pub public_url: Option<String>,
+    /// The region that it reports. Unset: see [`Config::ec2_region`].
+    pub region: Option<String>,
+}
+
+impl Ec2Section {
+    fn check(&self) -> Result<(), String> {
+        if self.listen.is_empty() {
+            return Err("compute.ec2.listen needs at least one address".to_owned());
+        }
+        if self.region.as_ref().is_some_and(String::is_empty) {
+            return Err("compute.ec2.region must not be empty".to_owned());
+        }
+        Ok(())
+    }
+}
+
 impl ComputeSection {
     /// The message broker, if one is configured. Blocks.
     ///
@@ -96,7 +122,8 @@ impl ComputeSection {
         if self.network.as_ref().is_some_and(|network| network.listen.is_empty()) {
             return Err("compute.network.listen needs at least one address".to_owned());
         }
-        self.volume.as_ref().map_or(Ok(()), VolumeSection::check)
+        self.volume.as_ref().map_or(Ok(()), VolumeSection::check)?;
+        self.ec2.as_ref().map_or(Ok(()), Ec2Section::check)
     }
 
     /// The last address is taken because the first may be shared with other processes.
@@ -127,6 +154,16 @@ impl Config {
         let mut nodes = self.cluster.nodes.iter();
         let on_one_computer = nodes.all(|node| is_loopback_url(&format!("http://{}", node.wire)));
         section.default_agent_url(self.shares_ports(), on_one_computer)
+    }
+
+    /// The region that the EC2 API reports: `compute.ec2.region`, else this process's `proxy.region`, else S3's default.
+    #[must_use]
+    pub fn ec2_region(&self) -> String {
+        let section = self.compute.as_ref().and_then(|compute| compute.ec2.as_ref());
+        section
+            .and_then(|ec2| ec2.region.clone())
+            .or_else(|| self.proxy.as_ref().map(|proxy| proxy.s3.region.clone()))
+            .unwrap_or_else(|| S3Options::default().region)
     }
 
     /// What a new host must trust: the cluster's CAs if one issued the Compute API's certificate, or that certificate if it is
@@ -236,6 +273,13 @@ mod tests {
         let passes = |keys: &str| section("", &format!("[volume]\n{keys}")).check().is_ok();
         assert!(passes("listen = ['127.0.0.1:1']\nmemory_bytes = 67108864"));
         assert!(!passes("listen = ['127.0.0.1:1']\nmemory_bytes = 256") && !passes("listen = []"));
+    }
+
+    #[test]
+    fn ec2_needs_an_address_and_no_empty_region() {
+        let passes = |keys: &str| section("", &format!("[ec2]\n{keys}")).check().is_ok();
+        assert!(passes("listen = ['127.0.0.1:1']") && passes("listen = ['127.0.0.1:1']\nregion = 'eu-1'"));
+        assert!(!passes("listen = ['127.0.0.1:1']\nregion = ''") && !passes("listen = []"));
     }
 
     #[test]

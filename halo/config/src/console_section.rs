@@ -31,7 +31,7 @@ pub struct ConsoleSection {
     pub volume_urls: Vec<String>,
     /// The CAs for those URLs, PEM. Unset: the system's.
     pub ca_file: Option<FilePath>,
-    /// How long sessions last.
+    /// How long sessions last, and what the pages show.
     #[serde(flatten)]
     pub options: ConsoleOptions,
 }
@@ -47,6 +47,7 @@ impl ConsoleSection {
         }
         for (key, urls) in [
             ("public_url", self.public_url.as_slice()),
+            ("ec2_url", self.options.ec2_url.as_slice()),
             ("identity_urls", &self.identity_urls),
             ("image_urls", &self.image_urls),
             ("compute_urls", &self.compute_urls),
@@ -102,6 +103,7 @@ mod tests {
         assert!(good("https://A:443") && good("http://[::1]:9292/"));
         for url in ["a:9292", "ftp://a", "http://a/v2", "http://u:p@a", "http://a?x"] {
             assert!(!good(url), "{url}");
+            assert!(!accepts(&format!("listen = []\nec2_url = '{url}'"), false), "{url}");
         }
     }
 }

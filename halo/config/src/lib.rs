@@ -9,7 +9,7 @@
 //! [console]   # with role "proxy": the web console
 //! [identity]  # with role "identity": the identity service (Keystone v3)
 //! [image]     # with role "image": the image service (Glance v2)
-//! [compute]   # with role "compute": the compute, network and volume services (Nova v2.1, Neutron v2.0, Cinder v3)
+//! [compute]   # with role "compute": the compute, network and volume services (Nova v2.1, Neutron v2.0, Cinder v3, EC2)
 //! [admin]     # every process: health, metrics, administration
 //! [metrics]   # health and metrics once more, for other machines
 //! [http]      # every client port: trusted proxies, the wait at a stop
@@ -62,7 +62,9 @@ use proxy::swift::{SwiftOptions, SyncOptions};
 use serde::{Deserialize, Serialize};
 
 pub use audit_section::AuditSection;
-pub use compute_section::{ComputeSection, NetworkSection, VolumeSection, is_loopback_url, read_certificates};
+pub use compute_section::{
+    ComputeSection, Ec2Section, NetworkSection, VolumeSection, is_loopback_url, read_certificates,
+};
 pub use console_section::ConsoleSection;
 pub use file_path::FilePath;
 pub use memory::MemoryBudget;

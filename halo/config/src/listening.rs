@@ -77,6 +77,8 @@ fn for_clients(config: &Config) -> Vec<(&'static str, SocketAddr)> {
     add(Role::Compute, "networks", network.map(|network| &network.listen));
     let volume = config.compute.as_ref().and_then(|compute| compute.volume.as_ref());
     add(Role::Compute, "volumes", volume.map(|volume| &volume.listen));
+    let ec2 = config.compute.as_ref().and_then(|compute| compute.ec2.as_ref());
+    add(Role::Compute, "EC2", ec2.map(|ec2| &ec2.listen));
     all
 }
 

@@ -161,6 +161,21 @@ image_url = "http://127.0.0.1:9292"
 }
 
 #[test]
+fn ec2_has_a_port_of_its_own_and_by_default_the_region_of_s3() {
+    let text = GOOD.replace(r#""proxy"]"#, r#""proxy", "compute"]"#)
+        + "[compute]\nlisten = ['127.0.0.1:8774']\nimage_url = 'http://127.0.0.1:9292'\n\
+           [compute.ec2]\nlisten = ['127.0.0.1:8788']\n";
+    let of_s3 = ("HALO_PROXY__REGION", "eu-1");
+    let own = read(&text, &[of_s3, ("HALO_COMPUTE__EC2__REGION", "eu-2")]).expect("good");
+    assert_eq!(own.config.ec2_region(), "eu-2");
+    let mut config = read(&text, &[of_s3]).expect("good").config;
+    assert_eq!(config.ec2_region(), "eu-1");
+    config.proxy = None;
+    assert_eq!(config.ec2_region(), "us-east-1");
+    assert!(crate::listening::all(&config).contains(&("EC2", ([127, 0, 0, 1], 8788).into())));
+}
+
+#[test]
 fn health_and_metrics_are_served_to_other_machines_only_when_asked_for() {
     assert_eq!(read(GOOD, &[]).expect("good").config.metrics, None);
     let section = |listen: &str| format!("{GOOD}[metrics]\nlisten = [{listen}]\n");

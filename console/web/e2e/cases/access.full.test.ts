@@ -230,6 +230,7 @@ test.each(["reader", "member"])("a project's %s manages own keys, credentials an
   await submit(page, { "Date and local time": "2100-01-02T03:04" });
   const shown = (name: string): Promise<string> => page.getByRole("region", { name, exact: true }).innerText();
   const key = { access_key: await shown("Access key"), secret_key: await shown("Secret key") };
+  expect(await shown("EC2 endpoint")).toBe(cluster.info.ec2.endpoint);
   await click(page, "Done");
   expect(await (await listing).text()).not.toContain(key.secret_key);
   await run("aws", ["s3", "ls"], {

@@ -23,6 +23,7 @@ type Service = "identity" | "image" | "compute" | "network" | "volume" | "admin"
 interface Info extends Record<Exclude<Service, "identity"> | "swift", { endpoint: string }> {
   console: { url: string; urls: string[] };
   s3: S3Account & { endpoints: string[] };
+  ec2: { endpoint: string };
   keystone: { auth_url: string; user: string; password: string; project: string; clouds_file: string; cloud: string };
   processes: { role: string; node: number; pid: number; data: string }[];
 }

@@ -76,13 +76,14 @@ export function KeyTable({ user, mayDelete, project, projectName }: OwnerProps):
 }
 
 export function NewKey(key: { access: string; secret: string }): ReactNode {
-  const { s3 } = useSession();
+  const { s3, ec2_url } = useSession();
   return (
     <Dialog title="Your new key" description="Copy the secret key now. The console does not show it again.">
       {Object.entries({
         "Access key": key.access,
         "Secret key": key.secret,
         Endpoint: s3.endpoint ?? "Ask your administrator",
+        ...(ec2_url ? { "EC2 endpoint": ec2_url } : {}),
         Region: s3.region,
       }).map(([label, text]) => (
         <FieldGroup key={label} label={label}>

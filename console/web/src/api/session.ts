@@ -19,6 +19,7 @@ export interface Session {
   services: Service[];
   s3: { endpoint: string; region: string; private_ca: boolean };
   identity_url: string;
+  ec2_url: string | null;
   version: string;
 }
 

@@ -60,7 +60,7 @@ function Lines({ connection }: { connection: Connection }): ReactNode {
 }
 
 export function Connect({ bucket }: { bucket: string }): ReactNode {
-  const { user, s3 } = useSession();
+  const { user, s3, ec2_url } = useSession();
   const api = useApi();
   const project = useProject();
   const create = async (values: Values): Promise<ReactElement> => {
@@ -68,7 +68,7 @@ export function Connect({ bucket }: { bucket: string }): ReactNode {
     const ca = s3.private_ca ? await (await sessionApi.request("GET", "ca.pem")).text() : null;
     const hasRepository = (await headObject({ api, name: bucket }, "restic/config")) !== null;
     const key = await createKey({ scope: project.scope, user: user.id, project: project.id, name: values.text("name") });
-    return <Lines connection={{ ...s3, ...key, bucket, ca, hasRepository }} />;
+    return <Lines connection={{ ...s3, ...key, ec2: ec2_url, bucket, ca, hasRepository }} />;
   };
   return (
     <FormDialog

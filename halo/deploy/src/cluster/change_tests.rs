@@ -97,6 +97,7 @@ fn behind_the_manuals_reverse_proxy_every_url_is_the_proxys() {
     let file = generated(keys.expect("the page begins with hosts.toml"));
     for (path, wanted) in [
         ("clients/awsrc", "AWS_ENDPOINT_URL=https://halo.example.org "),
+        ("clients/awsrc", "AWS_ENDPOINT_URL_EC2=https://halo.example.org:8788\n"),
         ("clients/openrc", "https://halo.example.org:5000/v3"),
         ("clients/clouds.yaml", "https://halo.example.org:5000/v3"),
         ("machines/a/first-admin.json", "\"https://halo.example.org\""),
@@ -104,6 +105,7 @@ fn behind_the_manuals_reverse_proxy_every_url_is_the_proxys() {
         ("machines/a/first-admin.json", "https://halo.example.org:8774/v2.1"),
         ("machines/a/first-admin.json", "https://halo.example.org:9696\""),
         ("machines/a/node.toml", "public_url = \"https://halo.example.org:9696\""),
+        ("machines/a/node.toml", "public_url = \"https://halo.example.org:8788\""),
         ("machines/a/node.toml", "image_url = \"https://halo.example.org:9292\""),
         ("machines/a/node.toml", "public_url = \"https://halo.example.org:5000\""),
         ("machines/a/node.toml", "\"10.0.0.1:9000\""),
@@ -155,6 +157,43 @@ fn a_plan_without_volumes_gets_their_port_and_then_their_catalog_entry() {
     let saved = serde_json::to_string(&new.plan.hosts).expect("JSON");
     assert!(!saved.contains("volume"), "release 0.2 refuses unknown keys");
     assert!(generated("ports.metrics = 8776")("machines/a/first-admin.json").contains(":8777/v3/"));
+}
+
+#[test]
+fn a_plan_without_ec2_gets_its_port_by_a_restart_and_no_catalog_entry() {
+    let mut old = PlannedFolder::first();
+    old.plan.ec2_api = false;
+    let new = old.next(&["a 10.0.0.1 /d1", "b 10.0.0.2 /d1", "c 10.0.0.3 /d1"], NOW_MS);
+    assert!(String::from_utf8_lossy(&new.files["machines/b/node.toml"]).contains("10.0.0.2:8788"));
+    let commands = new.commands(&old.plan);
+    assert_order(&commands, &["systemctl restart halo"; 3]);
+    assert!(!commands.concat().contains("halo cluster init"));
+    let saved = serde_json::to_string(&new.plan.hosts).expect("JSON");
+    assert!(!saved.contains("ec2"), "release 0.2 refuses unknown keys");
+}
+
+#[test]
+fn the_default_ec2_port_gives_way_and_a_chosen_one_must_be_free() {
+    for (keys, port) in [
+        ("", 8788),
+        ("ports.ec2 = 8773", 8773),
+        ("ports = { metrics = 8788, volume = 8789 }", 8790),
+    ] {
+        let (file, url) = (generated(keys), format!("https://10.0.0.1:{port}"));
+        assert!(file("clients/awsrc").contains(&format!("export AWS_ENDPOINT_URL_EC2={url}\n")));
+        assert!(file("machines/a/first-admin.json").contains(&format!("\"ec2_url\": \"{url}\"")));
+    }
+    for (keys, wanted) in [
+        ("ports.ec2 = 8774", "ports.compute and ports.ec2 are both 8774"),
+        (
+            "ports.ec2 = 443\nhttps = 'proxy'\npublic_name = 'lb'",
+            "port 443 is for S3",
+        ),
+    ] {
+        let text = format!("copies = 1\n{keys}\n[[machine]]\nname = 'a'\naddress = '10.0.0.1'\ndisks = ['/d']");
+        let error = Hosts::read(text.as_bytes()).expect_err("refused").to_string();
+        assert!(error.contains(wanted), "{error}");
+    }
 }
 
 #[test]

@@ -71,6 +71,7 @@ pub fn of_machine(name: &str) -> String {
 pub fn make(plan: &mut PlannedCluster, inputs: &Inputs) -> anyhow::Result<Files> {
     plan.network_api = true;
     plan.volume_api = true;
+    plan.ec2_api = true;
     plan.console = true;
     let mut draft = Draft {
         inputs,
@@ -94,7 +95,13 @@ pub fn make(plan: &mut PlannedCluster, inputs: &Inputs) -> anyhow::Result<Files>
     let seed = endpoints.seed(&plan.hosts.region, &credentials);
     let seed = seed.context("no computer has the role \"identity\"")?;
     let trusted = (plan.hosts.https == Https::Cluster).then(|| "tls/ca.crt".to_owned());
-    let first_admin = FirstAdmin::new(&plan.hosts.name, trusted, super::console::url(plan), seed);
+    let first_admin = FirstAdmin::new(
+        &plan.hosts.name,
+        trusted,
+        super::console::url(plan),
+        plan.ec2_url(),
+        seed,
+    );
     let first_admin = serde_json::to_vec_pretty(&first_admin)?;
     let key_file = draft.key_file(plan)?;
     for machine in plan.hosts.machines.clone() {
@@ -104,7 +111,7 @@ pub fn make(plan: &mut PlannedCluster, inputs: &Inputs) -> anyhow::Result<Files>
         draft.put(&machine, "first-admin.json", first_admin.clone());
         draft.machine(plan, &machine, &ca)?;
     }
-    draft.clients(&plan.hosts, &endpoints, &credentials, &ca.trusted_by_clients);
+    draft.clients(plan, &endpoints, &credentials, &ca.trusted_by_clients);
     let files = draft.files;
     plan.files = files
         .iter()
@@ -263,7 +270,8 @@ impl Draft<'_> {
         Ok(certified)
     }
 
-    fn clients(&mut self, hosts: &Hosts, endpoints: &Endpoints, credentials: &Credentials, trusted: &[u8]) {
+    fn clients(&mut self, plan: &PlannedCluster, endpoints: &Endpoints, credentials: &Credentials, trusted: &[u8]) {
+        let hosts = &plan.hosts;
         let folder = self.inputs.folder.join("clients");
         let ca = (hosts.https == Https::Cluster).then(|| folder.join("ca.crt"));
         if ca.is_some() {
@@ -278,10 +286,11 @@ impl Draft<'_> {
             ca: ca.as_deref(),
         };
         let s3 = endpoints.s3.as_deref().unwrap_or_default();
+        let awsrc = aws_lines(s3, plan.ec2_url().as_deref(), &hosts.region, credentials, ca.as_deref());
         for (name, text) in [
             ("clouds.yaml", cloud.clouds_yaml(&folder.join("clouds.yaml"))),
             ("openrc", cloud.openrc()),
-            ("awsrc", aws_lines(s3, &hosts.region, credentials, ca.as_deref())),
+            ("awsrc", awsrc),
         ] {
             self.files.insert(format!("clients/{name}"), text.into_bytes());
         }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! { "version": 1, "cluster": NAME, "ca_file": seen from the file's folder, or null,
-//!   "console_url": absent in release 0.2, "seed": what identity begins with }
+//!   "console_url", "ec2_url": absent in release 0.2, "seed": what identity begins with }
 //! ```
 
 use std::path::Path;
@@ -25,18 +25,27 @@ pub struct FirstAdmin {
     pub ca_file: Option<String>,
     /// Where browsers find the web console.
     pub console_url: Option<String>,
+    /// Where clients find the EC2 API, which is not in the catalog.
+    pub ec2_url: Option<String>,
     /// What identity begins with.
     pub seed: Seed,
 }
 
 impl FirstAdmin {
     /// For a cluster of that name.
-    pub fn new(cluster: &str, ca_file: Option<String>, console_url: Option<String>, seed: Seed) -> Self {
+    pub fn new(
+        cluster: &str,
+        ca_file: Option<String>,
+        console_url: Option<String>,
+        ec2_url: Option<String>,
+        seed: Seed,
+    ) -> Self {
         Self {
             version: VERSION,
             cluster: cluster.to_owned(),
             ca_file,
             console_url,
+            ec2_url,
             seed,
         }
     }

@@ -76,6 +76,7 @@ impl Https {
 pub const PROXY_S3_PORT: u16 = 443;
 const CONSOLE_PORT: u16 = 9777;
 const VOLUME_PORT: u16 = 8776;
+const EC2_PORT: u16 = 8788;
 
 /// The ports of every machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,6 +98,9 @@ pub struct Ports {
     /// Likewise; see [`Ports::volume`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume: Option<u16>,
+    /// Likewise; see [`Ports::ec2`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ec2: Option<u16>,
     pub admin: u16,
     pub metrics: u16,
 }
@@ -166,6 +170,7 @@ impl Default for Ports {
             network: 9696,
             console: None,
             volume: None,
+            ec2: None,
             admin: 7080,
             metrics: 7081,
         }
@@ -191,16 +196,22 @@ impl Ports {
 
     /// The console's port. Its default gives way to the others, which a file for release 0.2 may have set to it.
     pub fn console(&self) -> u16 {
-        self.console.unwrap_or_else(|| self.first_free(CONSOLE_PORT))
+        self.console.unwrap_or_else(|| self.first_free(CONSOLE_PORT, &[]))
     }
 
     /// The port of the Block Storage API, whose default gives way too.
     pub fn volume(&self) -> u16 {
-        self.volume.unwrap_or_else(|| self.first_free(VOLUME_PORT))
+        self.volume.unwrap_or_else(|| self.first_free(VOLUME_PORT, &[]))
     }
 
-    fn first_free(&self, from: u16) -> u16 {
-        let is_free = |port: &u16| self.of_apis().iter().all(|(_, other)| other != port);
+    /// The port of the EC2 API, whose default also gives way to those two.
+    pub fn ec2(&self) -> u16 {
+        self.ec2
+            .unwrap_or_else(|| self.first_free(EC2_PORT, &[self.console(), self.volume()]))
+    }
+
+    fn first_free(&self, from: u16, taken: &[u16]) -> u16 {
+        let is_free = |port: &u16| !taken.contains(port) && self.of_apis().iter().all(|(_, other)| other != port);
         (from..u16::MAX).find(is_free).unwrap_or(from)
     }
 }

@@ -47,6 +47,7 @@ fn check_proxy(hosts: &Hosts) -> Result<(), String> {
         ports.compute,
         ports.network,
         ports.volume(),
+        ports.ec2(),
     ];
     if apis.contains(&PROXY_S3_PORT) || ports.console() == PROXY_S3_PORT {
         return Err(format!(
@@ -174,10 +175,11 @@ fn check_enough(hosts: &Hosts) -> Result<(), String> {
 
 fn check_ports(hosts: &Hosts) -> Result<(), String> {
     let ports = &hosts.ports;
-    let all = ports
-        .of_apis()
-        .into_iter()
-        .chain([("console", ports.console()), ("volume", ports.volume())]);
+    let all = ports.of_apis().into_iter().chain([
+        ("console", ports.console()),
+        ("volume", ports.volume()),
+        ("ec2", ports.ec2()),
+    ]);
     let mut seen = BTreeMap::new();
     for (name, port) in all {
         if port == 0 {

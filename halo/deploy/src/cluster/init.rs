@@ -139,6 +139,7 @@ fn show(first: &FirstAdmin, folder: &Path, as_json: bool) -> anyhow::Result<()> 
                 "secret_key": credentials.secret_key,
                 "ca_file": ca,
             },
+            "ec2": first.ec2_url.as_ref().map(|url| json!({ "endpoint": url })),
             "console": first.console_url.as_ref().map(|url| json!({ "url": url })),
             "keystone": {
                 "auth_url": url("identity"),
@@ -154,7 +155,13 @@ fn show(first: &FirstAdmin, folder: &Path, as_json: bool) -> anyhow::Result<()> 
         "The cluster {cluster} is ready. Its administrator is {}.\n\n# S3, on this computer\n{}aws s3 mb \
          s3://first\naws s3 ls",
         seed.admin,
-        aws_lines(url("s3"), &seed.region, &credentials, ca.as_deref())
+        aws_lines(
+            url("s3"),
+            first.ec2_url.as_deref(),
+            &seed.region,
+            &credentials,
+            ca.as_deref()
+        )
     ));
     if let Some(url) = &first.console_url {
         terminal::line(format!(

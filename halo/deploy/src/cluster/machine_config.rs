@@ -45,6 +45,9 @@ pub fn text(plan: &PlannedCluster, machine: &Machine) -> Result<String, String> 
         if !plan.volume_api {
             section.remove("volume_urls");
         }
+        if let Some(url) = plan.ec2_url() {
+            section.entry("ec2_url").or_insert(url.into());
+        }
     }
     let text = toml::to_string(&table).map_err(|error| error.to_string())?;
     let unknown =
@@ -59,7 +62,7 @@ pub fn text(plan: &PlannedCluster, machine: &Machine) -> Result<String, String> 
 }
 
 /// What the process has to be started again for: all but the list of nodes, which processes learn while they run,
-/// and the node's name, which can wait for the next start.
+/// and the node's name and the EC2 URL that the console shows, which can wait for the next start.
 pub fn fixed(plan: &PlannedCluster, machine: &Machine) -> Option<Table> {
     let mut table: Table = toml::from_str(&text(plan, machine).ok()?).ok()?;
     if let Some(Value::Table(cluster)) = table.get_mut("cluster") {
@@ -67,6 +70,9 @@ pub fn fixed(plan: &PlannedCluster, machine: &Machine) -> Option<Table> {
     }
     if let Some(Value::Table(storage)) = table.get_mut("storage") {
         storage.remove("name");
+    }
+    if let Some(Value::Table(console)) = table.get_mut("console") {
+        console.remove("ec2_url");
     }
     Some(table)
 }
@@ -177,12 +183,16 @@ fn planned(plan: &PlannedCluster, machine: &Machine) -> Table {
                 let apis = [
                     plan.network_api.then_some(("network", ports.network)),
                     plan.volume_api.then_some(("volume", ports.volume())),
+                    plan.ec2_api.then_some(("ec2", ports.ec2())),
                 ];
                 for (name, port) in apis.into_iter().flatten() {
                     config["compute"][name] = linked(*role, port);
                     if let Some(section) = config["compute"][name].as_object_mut() {
                         section.remove("tls");
                     }
+                }
+                if plan.ec2_api {
+                    config["compute"]["ec2"]["region"] = json!(hosts.region);
                 }
             }
         }
@@ -252,6 +262,14 @@ mod tests {
                 .tls
                 .is_none()
         );
+    }
+
+    #[test]
+    fn ec2_has_the_clusters_region_without_a_proxy_and_every_console_its_url() {
+        let plan = planned("region = 'eu-1'\n[[machine]]\nname = 'vms'\naddress = '10.0.0.8'\nroles = ['compute']");
+        assert_eq!(read(&plan, "vms").ec2_region(), "eu-1");
+        let console = read(&plan, "front").console.expect("a console");
+        assert_eq!(console.options.ec2_url.as_deref(), Some("https://10.0.0.8:8788"));
     }
 
     #[test]

@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
+use halo_config::Role;
 use node::shard::VOTERS_WANTED;
 use serde::{Deserialize, Serialize};
 
@@ -58,6 +59,9 @@ pub struct PlannedCluster {
     /// The same for the Block Storage API.
     #[serde(default)]
     pub volume_api: bool,
+    /// The same for the EC2 API.
+    #[serde(default)]
+    pub ec2_api: bool,
     /// The same for the web console.
     #[serde(default)]
     pub console: bool,
@@ -101,12 +105,19 @@ impl PlannedCluster {
             old_ca_leaves: false,
             network_api: true,
             volume_api: true,
+            ec2_api: true,
             console: true,
             files: BTreeMap::new(),
         };
         let mut plan = nothing.with(hosts, &BTreeSet::new());
         plan.first_nodes = plan.members.values().filter_map(|member| member.node).collect();
         plan
+    }
+
+    /// Where clients find the EC2 API, which is not in the catalog.
+    pub fn ec2_url(&self) -> Option<String> {
+        let url = self.hosts.url(Role::Compute, self.hosts.ports.ec2());
+        url.filter(|_| self.ec2_api)
     }
 
     /// The plan after a change of the file. The `replaced` machines are new ones under old names.

@@ -95,20 +95,27 @@ fn yaml_string(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-/// What clients of S3 read from their environment.
+/// What clients of S3 and EC2 read from their environment.
 #[must_use]
-pub fn aws_lines(endpoint: &str, region: &str, credentials: &Credentials, ca: Option<&Path>) -> String {
+pub fn aws_lines(
+    endpoint: &str,
+    ec2: Option<&str>,
+    region: &str,
+    credentials: &Credentials,
+    ca: Option<&Path>,
+) -> String {
     let Credentials {
         access_key, secret_key, ..
     } = credentials;
     let secret_key = pasted(Path::new(secret_key));
     let trust = ca.map_or_else(String::new, |ca| format!("export AWS_CA_BUNDLE={}\n", pasted(ca)));
+    let ec2 = ec2.map_or_else(String::new, |url| format!("export AWS_ENDPOINT_URL_EC2={url}\n"));
     format!(
         "export AWS_ACCESS_KEY_ID={access_key}\n\
          export AWS_SECRET_ACCESS_KEY={secret_key}\n\
          export AWS_DEFAULT_REGION={region}\n\
          export AWS_ENDPOINT_URL={endpoint}   # aws reads it from 1.29 and 2.13 on; give older ones --endpoint-url\n\
-         export S3_ENDPOINT_URL={endpoint}   # s5cmd reads this one, and asks Amazon without it\n\
+         {ec2}export S3_ENDPOINT_URL={endpoint}   # s5cmd reads this one, and asks Amazon without it\n\
          unset AWS_SESSION_TOKEN\n{trust}"
     )
 }
@@ -206,7 +213,7 @@ mod tests {
         assert!(clouds.contains(r#"cacert: "/it's/a \"b\"/ca.crt""#), "{clouds}");
         let lines = [
             cloud.openrc(),
-            aws_lines("https://10.0.0.1:9000", "r", &credentials, Some(ca)),
+            aws_lines("https://10.0.0.1:9000", None, "r", &credentials, Some(ca)),
         ]
         .concat();
         let script = format!("{lines}\nprintf '%s\\n' \"$OS_CACERT\" \"$AWS_CA_BUNDLE\"");

@@ -67,10 +67,11 @@ impl AddressArgs {
                     compute,
                     network,
                     volume,
+                    ec2,
                     agents,
                     ..
                 } = process;
-                let addresses = [s3, swift, keystone, image, compute, network, volume]
+                let addresses = [s3, swift, keystone, image, compute, network, volume, ec2]
                     .into_iter()
                     .flatten();
                 addresses.for_each(|address| address.set_ip(ip));
@@ -187,6 +188,7 @@ fn update_config(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) 
         ("compute.listen", process.compute),
         ("compute.network.listen", process.network),
         ("compute.volume.listen", process.volume),
+        ("compute.ec2.listen", process.ec2),
     ];
     for (key, address) in listeners {
         let Some(address) = address else { continue };
@@ -238,7 +240,7 @@ mod tests {
         let addresses = plan.processes.iter().flat_map(PlannedProcess::addresses);
         let public = addresses.filter(|(_, address)| !address.ip().is_loopback());
         let ports: BTreeSet<_> = public.map(|(_, address)| address.port()).collect();
-        assert_eq!(ports, [5000, 8080, 8774, 8776, 9000, 9292, 9696].into());
+        assert_eq!(ports, [5000, 8080, 8774, 8776, 8788, 9000, 9292, 9696].into());
     }
 
     #[test]

@@ -146,6 +146,7 @@ pub(super) fn configure(cluster: &Cluster, allow_http: Option<bool>) -> anyhow::
             if process.image.is_none() {
                 add_services(section, &plan.local(), has_moved);
             }
+            set_ec2_url(section, plan);
             if config.to_string() != before {
                 write_private(&folder.process_config(&process.name), config.to_string().as_bytes())?;
             }
@@ -184,6 +185,17 @@ fn add_services(section: &mut Item, plan: &ClusterFile, has_moved: bool) {
     }
     if plan.tls && section.get("ca_file").is_none() {
         section["ca_file"] = value("../tls/certificate.pem");
+    }
+}
+
+/// The URL follows a change of address, unless the user has set another.
+fn set_ec2_url(section: &mut Item, plan: &ClusterFile) {
+    let former: Vec<String> = plan.at_former_hosts().flat_map(|plan| plan.ec2_endpoints()).collect();
+    let saved = section.get("ec2_url").and_then(Item::as_str);
+    if saved.is_none_or(|saved| former.iter().any(|url| url == saved))
+        && let Some(url) = plan.ec2_endpoints().first()
+    {
+        section["ec2_url"] = value(url);
     }
 }
 
@@ -273,6 +285,21 @@ mod tests {
                 assert!(sections[0].ca_file.as_ref().unwrap().exists());
             }
         }
+    }
+
+    #[test]
+    fn the_ec2_url_follows_the_public_host_unless_the_user_set_it() {
+        let (_dir, mut cluster) = created(Shape::Peers, false, Ipv4Addr::LOCALHOST);
+        let (first, own) = (cluster.plan.ec2_endpoints().remove(0), "https://lb:8788");
+        assert_eq!(configured(&cluster, None)[0].options.ec2_url.as_ref(), Some(&first));
+        let path = cluster.folder.process_config("node-1");
+        std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace(&first, own)).unwrap();
+
+        cluster.plan.former_hosts.push(cluster.plan.client_host());
+        cluster.plan.public_host = Some("nas".into());
+        let sections = configured(&cluster, None);
+        assert_eq!(sections[0].options.ec2_url.as_deref(), Some(own));
+        assert_eq!(sections[1].options.ec2_url, Some(first.replace("127.0.0.1", "nas")));
     }
 
     #[test]

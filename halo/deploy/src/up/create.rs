@@ -15,7 +15,7 @@ use halo_cli::versioned;
 use halo_config::logging::LogSettings;
 use halo_config::{
     AdminSection, CONFIG_VERSION, ClusterSection, ComputeSection, Config, ContainerSyncSection, DeviceSection,
-    FaultSection, FilePath, IdentitySection, ImageSection, KEY_SHARDS_DEFAULT, NetworkSection, NodeAddress,
+    Ec2Section, FaultSection, FilePath, IdentitySection, ImageSection, KEY_SHARDS_DEFAULT, NetworkSection, NodeAddress,
     ProxySection, ServiceSection, StorageSection, SwiftSection, TlsSection, VolumeSection,
 };
 use identity::IdentityOptions;
@@ -316,6 +316,11 @@ pub fn config_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) 
             listen: vec![address],
             public_url: None,
             memory_bytes: None,
+        }),
+        ec2: process.ec2.map(|address| Ec2Section {
+            listen: vec![address],
+            public_url: None,
+            region: Some(plan.region.clone()),
         }),
         options: ComputeOptions::default(),
     });

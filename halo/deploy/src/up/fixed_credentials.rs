@@ -185,7 +185,7 @@ mod tests {
         .unwrap();
         let credentials = fixed.or_generated(&SeededDice::new(1));
         assert_eq!(credentials.secret_key, "it's-$ecret");
-        let settings = fixed.hide_in(crate::founding::aws_lines("http://s3", "r", &credentials, None));
+        let settings = fixed.hide_in(crate::founding::aws_lines("http://s3", None, "r", &credentials, None));
         assert!(!settings.contains("ecret"), "{settings}");
         let script = format!("{settings}printf %s $AWS_SECRET_ACCESS_KEY");
         let shell = Command::new("sh").args(["-c", &script]).output();

@@ -15,6 +15,7 @@ use crate::founding::{ADMIN, CLOUD, Credentials, aws_lines};
 pub fn page(folder: &Folder, plan: &ClusterFile, credentials: &Credentials, console: &[String], hosts: bool) -> String {
     let endpoints = plan.s3_endpoints();
     let endpoint = endpoints.first().map_or("", String::as_str);
+    let ec2 = plan.ec2_endpoints().into_iter().next();
     let region = &plan.region;
     let data = pasted(folder.path());
     let ca = plan.tls.then(|| folder.certificate());
@@ -47,7 +48,7 @@ pub fn page(folder: &Folder, plan: &ClusterFile, credentials: &Credentials, cons
         swift = swift_line(plan),
         safety = safety(plan),
         programs = programs(),
-        aws = aws_lines(endpoint, region, credentials, ca.as_deref()),
+        aws = aws_lines(endpoint, ec2.as_deref(), region, credentials, ca.as_deref()),
         openstack = openstack_lines(folder, plan),
         machines = match (plan.compute_host, hosts) {
             (false, _) => String::new(),
@@ -225,6 +226,7 @@ mod tests {
             "restic -r",
             "s3cmd --host=127.0.0.1:9000 --host-bucket=127.0.0.1:9000 --no-ssl ls",
             "export S3_ENDPOINT_URL=http://127.0.0.1:9000 ",
+            "\nexport AWS_ENDPOINT_URL_EC2=http://127.0.0.1:8788\n",
             "openstack token issue",
             "http://127.0.0.1:5000/v3",
             "aws s3 mb",

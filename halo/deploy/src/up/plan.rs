@@ -45,7 +45,7 @@ const SWIFT_BELOW: u16 = 920;
 pub const IDENTITY_KIND: u16 = 101;
 const IDENTITY_BELOW: u16 = 4000;
 
-/// The kinds of the image, compute, network and volume ports: 9292, 8774, 9696 and 8776 go with 9000.
+/// The kinds of the image, compute, network, volume and EC2 ports: 9292, 8774, 9696, 8776 and 8788 go with 9000.
 const IMAGE_KIND: u16 = 102;
 const IMAGE_ABOVE: u16 = 292;
 const COMPUTE_KIND: u16 = 103;
@@ -54,6 +54,8 @@ pub const NETWORK_KIND: u16 = 104;
 const NETWORK_ABOVE: u16 = 696;
 pub const VOLUME_KIND: u16 = 105;
 const VOLUME_BELOW: u16 = 224;
+pub const EC2_KIND: u16 = 106;
+const EC2_BELOW: u16 = 212;
 
 /// What was created in a folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -156,6 +158,9 @@ pub struct PlannedProcess {
     /// Where it serves the Block Storage API, if it does.
     #[serde(default)]
     pub volume: Option<SocketAddr>,
+    /// Where it serves the EC2 API, if it does.
+    #[serde(default)]
+    pub ec2: Option<SocketAddr>,
     /// Where agents of hosts find this process alone, if `compute` leads to any: each has to hear of every host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agents: Option<SocketAddr>,
@@ -206,6 +211,7 @@ impl PlannedProcess {
             ("compute", self.compute),
             ("network", self.network),
             ("volume", self.volume),
+            ("EC2", self.ec2),
             ("host agents", self.agents),
             ("node RPC", self.calls),
             ("blobs", self.blobs),
@@ -239,8 +245,8 @@ pub trait PortSource {
     fn port(&mut self, kind: u16, index: u16) -> Option<u16>;
 }
 
-/// Ports counted from a base: S3 at the base, Swift 920, identity 4000, compute 226 and volumes 224 below it, images 292 and
-/// networks 696 above it, the other purposes 100, 200, 300 and 400 above it.
+/// Ports counted from a base: S3 at the base, Swift 920, identity 4000, compute 226, volumes 224 and EC2 212 below it,
+/// images 292 and networks 696 above it, the other purposes 100, 200, 300 and 400 above it.
 #[derive(Clone, Copy, Debug)]
 pub struct FromBase(pub u16);
 
@@ -264,6 +270,9 @@ impl PortSource for FromBase {
         if kind == VOLUME_KIND {
             return self.0.checked_sub(VOLUME_BELOW);
         }
+        if kind == EC2_KIND {
+            return self.0.checked_sub(EC2_BELOW);
+        }
         debug_assert!(kind < PORT_KINDS && index < PORT_STEP);
         self.0.checked_add(kind * PORT_STEP)?.checked_add(index)
     }
@@ -279,6 +288,7 @@ struct Served {
     compute: Option<SocketAddr>,
     network: Option<SocketAddr>,
     volume: Option<SocketAddr>,
+    ec2: Option<SocketAddr>,
 }
 
 impl Served {
@@ -299,6 +309,7 @@ impl Served {
             compute: Some(loopback(ports.port(COMPUTE_KIND, 0)?)),
             network: Some(loopback(ports.port(NETWORK_KIND, 0)?)),
             volume: Some(loopback(ports.port(VOLUME_KIND, 0)?)),
+            ec2: Some(loopback(ports.port(EC2_KIND, 0)?)),
             ..Self::default()
         })
     }
@@ -316,6 +327,7 @@ impl Served {
             compute: self.compute,
             network: self.network,
             volume: self.volume,
+            ec2: self.ec2,
             agents: None,
             calls: None,
             blobs: None,
@@ -333,6 +345,7 @@ pub fn plan(id: String, wish: &Wish, ports: &mut dyn PortSource) -> Option<Clust
                 compute,
                 network,
                 volume,
+                ec2,
                 ..
             } = Served::machines(ports)?;
             Served {
@@ -340,6 +353,7 @@ pub fn plan(id: String, wish: &Wish, ports: &mut dyn PortSource) -> Option<Clust
                 compute,
                 network,
                 volume,
+                ec2,
                 ..Served::storage(0, ports)?
             }
         }
@@ -495,6 +509,12 @@ impl ClusterFile {
         self.endpoints(|process| process.volume)
     }
 
+    /// The URLs of the EC2 API.
+    #[must_use]
+    pub fn ec2_endpoints(&self) -> Vec<String> {
+        self.endpoints(|process| process.ec2)
+    }
+
     /// The URLs at which the agent of a host asks for work: all of them, for each process has to hear of it.
     #[must_use]
     pub fn agent_endpoints(&self) -> Vec<String> {
@@ -606,11 +626,12 @@ mod tests {
         assert_eq!(file.compute_endpoints(), ["http://127.0.0.1:8774"]);
         assert_eq!(file.network_endpoints(), ["http://127.0.0.1:9696"]);
         assert_eq!(file.volume_endpoints(), ["http://127.0.0.1:8776"]);
+        assert_eq!(file.ec2_endpoints(), ["http://127.0.0.1:8788"]);
         assert_eq!(file.agent_endpoints().len(), 3, "each process hears of every host");
         let mut own: Vec<_> = file.processes.iter().flat_map(PlannedProcess::addresses).collect();
         own.sort_by_key(|(_, address)| *address);
         own.dedup_by_key(|(_, address)| *address);
-        assert_eq!(own.len(), 7 + 3 * 4, "all else is each process's own");
+        assert_eq!(own.len(), 8 + 3 * 4, "all else is each process's own");
     }
 
     #[test]

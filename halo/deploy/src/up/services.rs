@@ -1,4 +1,4 @@
-//! Adds the image, compute, network and volume services to a folder of an earlier release.
+//! Adds the image, compute, network, volume and EC2 services to a folder of an earlier release.
 
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};
@@ -10,7 +10,7 @@ use toml_edit::{Array, DocumentMut, value};
 use super::create::{CreateError, make_folder, write_config, write_json};
 use super::folder::Folder;
 use super::plan::{
-    self, ClusterFile, FromBase, NETWORK_KIND, PORT_BASE_DEFAULT, PlannedProcess, PortSource, VOLUME_KIND,
+    self, ClusterFile, EC2_KIND, FromBase, NETWORK_KIND, PORT_BASE_DEFAULT, PlannedProcess, PortSource, VOLUME_KIND,
 };
 use super::ports::check_free;
 use super::processes::Processes;
@@ -57,19 +57,29 @@ struct Api {
     /// Its table in `[compute]`.
     section: &'static str,
     port_kind: u16,
+    /// Whether the table names the region, which a process without `[proxy]` would not know.
+    has_region: bool,
     address: fn(&mut PlannedProcess) -> &mut Option<SocketAddr>,
 }
 
-const APIS: [Api; 2] = [
+const APIS: [Api; 3] = [
     Api {
         section: "network",
         port_kind: NETWORK_KIND,
+        has_region: false,
         address: |process| &mut process.network,
     },
     Api {
         section: "volume",
         port_kind: VOLUME_KIND,
+        has_region: false,
         address: |process| &mut process.volume,
+    },
+    Api {
+        section: "ec2",
+        port_kind: EC2_KIND,
+        has_region: true,
+        address: |process| &mut process.ec2,
     },
 ];
 
@@ -109,6 +119,9 @@ fn add_api(folder: &Folder, cluster: &mut ClusterFile, api: &Api, others: &mut d
         } else {
             compute[api.section] = toml_edit::table();
             compute[api.section]["listen"] = value(Array::from_iter([chosen.to_string()]));
+            if api.has_region {
+                compute[api.section]["region"] = value(&cluster.region);
+            }
             write_private(&path, config.to_string().as_bytes())?;
         }
         *(api.address)(process) = Some(chosen);
@@ -149,7 +162,7 @@ mod tests {
         let base = taken.local_addr().unwrap().port() - 696;
         let mut old = plan::plan("0f".repeat(16), &wish, &mut FromBase(base)).unwrap();
         for process in &mut old.processes {
-            (process.network, process.volume) = (None, None);
+            (process.network, process.volume, process.ec2) = (None, None, None);
         }
         create_for_test(&folder, &old);
         add_apis(&folder, &mut old.clone(), &mut FromBase(9000)).unwrap();
@@ -163,6 +176,28 @@ mod tests {
             let section = loaded.unwrap().config.compute.unwrap();
             assert_eq!(section.network.unwrap().listen, [process.network.unwrap()]);
             assert_eq!(section.volume.unwrap().listen, [new.processes[0].volume.unwrap()]);
+            assert_eq!(section.ec2.unwrap().listen, [new.processes[0].ec2.unwrap()]);
+        }
+    }
+
+    #[test]
+    fn ec2_has_the_clusters_region_in_a_process_without_s3() {
+        for is_upgraded in [false, true] {
+            let dir = tempfile::tempdir().unwrap();
+            let folder = Folder::at(dir.path()).unwrap();
+            let wish = Wish {
+                nodes: 1,
+                devices_per_node: 1,
+                shape: Shape::Separate,
+                tls: false,
+                region: "eu-north-1".into(),
+            };
+            let mut cluster = plan::plan("0f".repeat(16), &wish, &mut FromBase(9000)).unwrap();
+            cluster.processes.last_mut().unwrap().ec2.take_if(|_| is_upgraded);
+            create_for_test(&folder, &cluster);
+            add_apis(&folder, &mut cluster, &mut FromBase(10_000)).unwrap();
+            let loaded = halo_config::load::load(&folder.process_config(plan::SERVICES_NAME), std::iter::empty());
+            assert_eq!(loaded.unwrap().config.ec2_region(), "eu-north-1");
         }
     }
 }

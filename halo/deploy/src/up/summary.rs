@@ -30,6 +30,9 @@ pub struct Summary {
     /// The Block Storage API.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume: Option<Endpoint>,
+    /// The EC2 API, which takes the key and the region of `s3`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ec2: Option<Endpoint>,
     /// The web console, unless it is turned off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub console: Option<Console>,
@@ -188,6 +191,7 @@ impl Summary {
             compute: first_of(plan.compute_endpoints()),
             network: first_of(plan.network_endpoints()),
             volume: first_of(plan.volume_endpoints()),
+            ec2: first_of(plan.ec2_endpoints()),
             console: console.first().map(|url| Console {
                 url: url.clone(),
                 urls: console.to_vec(),
