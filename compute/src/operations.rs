@@ -111,7 +111,11 @@ pub(crate) fn begin(server: &Server, request: &Request, id: Uuid, origin: &Origi
         Request::Resize(flavor) => {
             check_flavor(server, flavor).map_err(Refusal::BadRequest)?;
             let (old, new) = (server.flavor.clone(), flavor.clone());
-            after.resize = Some(Box::new(Resize { old, new }));
+            after.resize = Some(Box::new(Resize {
+                old,
+                new,
+                is_final: false,
+            }));
             after.migration = Some(Box::new(migration(source, flavor)));
             (OperationKind::Resize, TaskState::ResizeMigrating, same_power)
         }
@@ -130,7 +134,11 @@ pub(crate) fn begin(server: &Server, request: &Request, id: Uuid, origin: &Origi
         Request::Migrate { to, likely_host } => {
             // As in Nova, it is confirmed or reverted like a resize.
             let (old, new) = (server.flavor.clone(), server.flavor.clone());
-            after.resize = Some(Box::new(Resize { old, new }));
+            after.resize = Some(Box::new(Resize {
+                old,
+                new,
+                is_final: false,
+            }));
             after.migration = Some(Box::new(migration(likely_host, &server.flavor)));
             (OperationKind::Leave(to.clone()), TaskState::ResizeMigrating, same_power)
         }
@@ -216,7 +224,7 @@ fn set_migration(server: &mut Server, status: MigrationStatus) {
 
 /// Applies the host's result of the row's operation, at the row's `updated_ms`.
 pub(crate) fn finish(server: &mut Server, result: Result<(), &str>, power: Power) {
-    let Some(Operation { kind, .. }) = server.operation.take() else {
+    let Some(Operation { id, kind, .. }) = server.operation.take() else {
         return;
     };
     server.task = None;
@@ -231,6 +239,8 @@ pub(crate) fn finish(server: &mut Server, result: Result<(), &str>, power: Power
         kind,
         OperationKind::Rebuild { .. } | OperationKind::Evacuate | OperationKind::Arrive { .. } | OperationKind::Rescue
     );
+    let confirms =
+        kind == OperationKind::Resize && result.is_ok() && server.resize.as_ref().is_some_and(|resize| resize.is_final);
     match result {
         Ok(()) => complete(server, &kind),
         Err(_) => roll_back(server, kind),
@@ -239,6 +249,16 @@ pub(crate) fn finish(server: &mut Server, result: Result<(), &str>, power: Power
         Err(reason) if is_fatal => {
             server.wish = if is_running { Wish::Run } else { Wish::Stop };
             fail(server, reason.to_owned(), server.updated_ms);
+        }
+        _ if confirms => {
+            set_migration(server, MigrationStatus::Confirming);
+            server.task = Some(TaskState::ResizeConfirming);
+            server.operation = Some(Operation {
+                // Any other id will do, so this function needs no randomness.
+                id: Uuid::from_u128(id.as_u128() ^ 1),
+                requested_ms: server.updated_ms,
+                kind: OperationKind::ConfirmResize,
+            });
         }
         _ => {
             (server.state, server.fault) = (server.settled_state(), None);

@@ -19,6 +19,7 @@ mod errors;
 mod hosts;
 mod journal;
 mod legacy;
+mod member;
 mod plan;
 mod quota;
 mod resources;

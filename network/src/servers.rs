@@ -27,6 +27,8 @@ pub enum Nic {
     Auto,
     /// In this network, perhaps with this address.
     Network(Uuid, Option<Ipv4Addr>),
+    /// In this subnet.
+    Subnet(Uuid),
     /// An existing port.
     Port(Uuid),
 }
@@ -53,6 +55,29 @@ impl State {
     pub fn groups_of(&self, server: Uuid) -> Vec<&Group> {
         let ids: BTreeSet<&Uuid> = self.using::<Port>(server).flat_map(|port| &port.groups).collect();
         ids.into_iter().filter_map(|id| self.get(*id)).collect()
+    }
+
+    /// The external network that automatic networks are routed to.
+    pub fn public_network(&self) -> Option<Uuid> {
+        let external = self.find::<Network>(Key::Public).filter(|network| network.external);
+        let public = external.filter(|network| network.is_default || network.base.name == "public");
+        public
+            .max_by_key(|network| network.is_default)
+            .map(|network| network.base.id)
+    }
+
+    /// The networks that a request without one can mean.
+    pub(crate) fn automatic_networks(&self, project: &str) -> Vec<&Network> {
+        let own = self.find::<Network>(Key::Project(project.to_owned()));
+        let own: Vec<_> = own.filter(|network| !network.external).collect();
+        // Without an external network, a new private one would be cut off.
+        match own.is_empty() && self.public_network().is_none() {
+            true => self
+                .find::<Network>(Key::Public)
+                .filter(|network| network.shared)
+                .collect(),
+            false => own,
+        }
     }
 
     fn group_by_name_or_id(&self, project: &str, text: &str) -> Result<Uuid> {
@@ -93,6 +118,7 @@ impl Draft {
             let id = match *nic {
                 Nic::Auto => self.auto_network(project)?,
                 Nic::Network(id, _) => id,
+                Nic::Subnet(id) => caller.get::<Subnet>(self, id)?.network,
                 Nic::Port(id) => {
                     let port = self.free_port(project, id)?;
                     attachment.needs.extend(self.port_needs(&port));
@@ -135,8 +161,9 @@ impl Draft {
         for (position, (network, nic)) in (first..).zip(&attachment.nics) {
             let mut port = match *nic {
                 Nic::Port(id) => self.free_port(&attachment.project, id)?,
-                Nic::Network(_, address) => self.server_port(attachment, network, address)?,
-                Nic::Auto => self.server_port(attachment, network, None)?,
+                Nic::Network(_, address) => self.server_port(attachment, network, None, address)?,
+                Nic::Subnet(id) => self.server_port(attachment, network, Some(id), None)?,
+                Nic::Auto => self.server_port(attachment, network, None, None)?,
             };
             port.device = Device::Server(Binding {
                 server,
@@ -155,18 +182,12 @@ impl Draft {
         &mut self,
         attachment: &Attachment,
         network: &Network,
+        subnet_id: Option<Uuid>,
         ip_address: Option<Ipv4Addr>,
     ) -> Result<Port> {
         let default = BTreeSet::from([self.default_group(&attachment.project)]);
         let mut port = self.new_port(self.base(&attachment.project, ""), network.base.id);
-        port.fixed_ips = vec![self.choose_ip(
-            port.network,
-            WantedIp {
-                subnet_id: None,
-                ip_address,
-            },
-            &[],
-        )?];
+        port.fixed_ips = vec![self.choose_ip(port.network, WantedIp { subnet_id, ip_address }, &[])?];
         port.port_security = network.port_security;
         // Clients name `default` even if their user named no group.
         if !attachment.groups.is_empty() && attachment.groups != default {
@@ -245,25 +266,9 @@ impl Draft {
         Ok(())
     }
 
-    fn auto_network(&mut self, project: &str) -> Result<Uuid> {
-        let external = self.find::<Network>(Key::Public).filter(|network| network.external);
-        let public = external.filter(|network| network.is_default || network.base.name == "public");
-        let public = public
-            .max_by_key(|network| network.is_default)
-            .map(|network| network.base.id);
-        let own = self
-            .find::<Network>(Key::Project(project.to_owned()))
-            .filter(|network| !network.external);
-        let mut usable: Vec<_> = own.take(2).collect();
-        // Without an external network, a new private one would be cut off.
-        if usable.is_empty() && public.is_none() {
-            usable = self
-                .find::<Network>(Key::Public)
-                .filter(|network| network.shared)
-                .take(2)
-                .collect();
-        }
-        match usable[..] {
+    pub(crate) fn auto_network(&mut self, project: &str) -> Result<Uuid> {
+        let public = self.public_network();
+        match self.automatic_networks(project)[..] {
             [] => {}
             [only] => return Ok(only.base.id),
             _ => {

@@ -47,7 +47,11 @@ impl State {
 
     /// In the order of their ids.
     pub(crate) fn ids(&self, key: Key, kind: Kind) -> impl Iterator<Item = Uuid> {
-        let range = (key.clone(), kind, Uuid::nil())..=(key, kind, Uuid::max());
+        self.ids_from(key, kind, Uuid::nil())
+    }
+
+    pub(crate) fn ids_from(&self, key: Key, kind: Kind, first: Uuid) -> impl Iterator<Item = Uuid> {
+        let range = (key.clone(), kind, first)..=(key, kind, Uuid::max());
         self.index.range(range).map(|(_, _, id)| *id)
     }
 
@@ -65,7 +69,7 @@ impl State {
     }
 
     /// The subnets of a network, the oldest first.
-    pub(crate) fn subnets(&self, network: Uuid) -> Vec<&Subnet> {
+    pub fn subnets(&self, network: Uuid) -> Vec<&Subnet> {
         let mut subnets: Vec<&Subnet> = self.using(network).collect();
         subnets.sort_by_key(|subnet| subnet.base.created_ms);
         subnets

@@ -23,6 +23,7 @@ from computing import ComputingCluster  # noqa: E402
 from kit import apart, enclosure, real_images, runner, tiny_image  # noqa: E402
 
 SMALL = ("traces", "ordinary_user", "no_libvirt", "main_job", "session", "kills", "bad_input", "boot_messages", "server_actions", "volumes")
+SMALL += ("ec2", "ec2_requests")
 CASES = ("traces", "ordinary_user", "no_libvirt", "main_job", "beside_a_backup", "three_at_once", "kills", "bad_input")
 CASES += ("boot_messages", "hardware", "grub")
 CASES += ("image_changes", "image_import", "image_download")
@@ -36,6 +37,7 @@ CASES += ("flavors", "queue_setup", "queue_kills", "queue_losses")
 CASES += ("ansible_twice", "read_only")
 CASES += ("volumes", "volume_two_hosts", "volume_evacuation", "volume_actions", "volume_images", "volume_postgres", "opentofu_volumes")
 CASES += ("volume_hot_plug", "upgrade_volumes")
+CASES += ("ec2", "ec2_requests", "ec2_kills", "ec2_opentofu", "ec2_speed")
 # It must leave nothing of what the cases had made.
 LAST = "halo down"
 DEBIAN_IMAGE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "halo/debian-12.qcow2")

@@ -209,6 +209,11 @@ impl Volumes {
 
     /// Creates a prepared volume, unless it exists. It may still be `creating` on return.
     pub async fn create_volume(&self, volume: &Volume) -> Result<(), Refusal> {
+        self.create_volume_once(volume, None).await
+    }
+
+    /// With the digest of its request, the volume is not created if it has a [receipt](Self::receipt) either.
+    pub async fn create_volume_once(&self, volume: &Volume, digest: Option<&str>) -> Result<(), Refusal> {
         for _ in 0..ATTEMPTS_MAX {
             // Read in this order, a repeated request is not refused for the quota that the first one took.
             let changes = self.creation(volume).await;
@@ -217,7 +222,14 @@ impl Volumes {
                 Some(_) => return Err(Refusal::Conflict(format!("The volume id {} is taken.", volume.id))),
                 None => {}
             }
-            if self.commit(changes?).await? {
+            if digest.is_some() && self.receipt(volume.id).await?.is_some() {
+                return Ok(());
+            }
+            let mut changes = changes?;
+            if let Some(digest) = digest {
+                self.add_receipt(&mut changes, volume.id, digest).await?;
+            }
+            if self.commit(changes).await? {
                 match volume.source {
                     Source::Image(_) => self.jobs.start(Job::Volume(volume.id)),
                     _ => self.run_now(Job::Volume(volume.id)).await,

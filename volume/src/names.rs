@@ -12,6 +12,8 @@
 //! snapshots/VOLUME              counter
 //! copies/ID                     counter of snapshots and clones that are being made from it
 //! of-type/TYPE                  counter of volumes
+//! receipt/ID                    the digest of the request that created the volume
+//! receipt-check/TIME/ID         index -> ID    when its receipt may be removed
 //! export/...                    see `export`
 //! ```
 
@@ -20,6 +22,12 @@ use uuid::Uuid;
 pub(crate) const TYPES: &[u8] = b"types";
 pub(crate) const RESIZED: &[u8] = b"resized/";
 pub(crate) const JOBS: &[u8] = b"job/";
+pub(crate) const RECEIPTS: &[u8] = b"receipt/";
+pub(crate) const RECEIPT_CHECKS: &[u8] = b"receipt-check/";
+
+pub(crate) fn receipt_check(at_ms: u64, volume: Uuid) -> Vec<u8> {
+    [RECEIPT_CHECKS, format!("{at_ms:016x}/{volume}").as_bytes()].concat()
+}
 
 pub(crate) fn under(prefix: &[u8], id: Uuid) -> Vec<u8> {
     [prefix, id.to_string().as_bytes()].concat()

@@ -106,7 +106,8 @@ pub struct Attachment {
     pub(crate) generation: u64,
     /// The volume grew, and the compute service has not acknowledged it.
     pub(crate) resized: bool,
-    pub(crate) created_ms: u64,
+    /// When it was created.
+    pub created_ms: u64,
 }
 
 /// A volume.
@@ -137,14 +138,19 @@ pub struct Volume {
     /// Who may open it.
     pub attachment: Option<Attachment>,
     pub(crate) user: String,
-    pub(crate) description: Option<String>,
-    pub(crate) metadata: Metadata,
-    pub(crate) zone: String,
+    /// Its description.
+    pub description: Option<String>,
+    /// Its properties.
+    pub metadata: Metadata,
+    /// Its availability zone.
+    pub zone: String,
     pub(crate) policy: PolicyId,
-    pub(crate) source: Source,
+    /// What it was created from.
+    pub source: Source,
     /// A former host may still have it open. The value is random, so that an earlier fence cannot clear a later one.
     pub(crate) pending_fence: Option<Uuid>,
-    pub(crate) created_ms: u64,
+    /// When it was created.
+    pub created_ms: u64,
     pub(crate) updated_ms: u64,
 }
 
@@ -277,11 +283,15 @@ pub struct Snapshot {
     /// What is being done to it.
     pub state: State,
     pub(crate) user: String,
-    pub(crate) name: Option<String>,
-    pub(crate) description: Option<String>,
-    pub(crate) metadata: Metadata,
+    /// Its name.
+    pub name: Option<String>,
+    /// Its description.
+    pub description: Option<String>,
+    /// Its properties.
+    pub metadata: Metadata,
     pub(crate) disk: DiskId,
-    pub(crate) created_ms: u64,
+    /// When it was created.
+    pub created_ms: u64,
     pub(crate) updated_ms: u64,
 }
 

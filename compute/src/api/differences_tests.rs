@@ -40,6 +40,7 @@ fn newest(kind: Kind, operator: bool) -> Object {
         error: None,
     };
     let keypair = KeyRow {
+        tags: Default::default(),
         name: "k".into(),
         user: "u".into(),
         kind: KeyKind::Ssh,

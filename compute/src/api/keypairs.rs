@@ -45,7 +45,7 @@ fn no_such_key(name: &str, user: &str) -> Refusal {
     Refusal::NotFound(format!("Keypair {name} not found for user {user}"))
 }
 
-async fn find(call: &Call, user: &str, name: &str) -> Result<Option<Stored<Keypair>>, Refusal> {
+pub(super) async fn find(call: &Call, user: &str, name: &str) -> Result<Option<Stored<Keypair>>, Refusal> {
     // Another name could not have been given, and might not fit into a record's.
     if name.contains('/') || name.len() > 255 {
         return Ok(None);
@@ -123,16 +123,7 @@ pub(super) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
     let user = owner(&call, given.get("user_id").and_then(Value::as_str))?;
     let name = key_name(given, version)?;
     let (public, private) = key(&call, given, &name, version)?;
-    let number = u32::try_from(call.service.ledger.dice.u64() >> 33).unwrap_or(0);
-    let keypair = Keypair {
-        name,
-        user,
-        kind: KeyKind::Ssh,
-        public: public.text,
-        fingerprint: public.fingerprint,
-        number,
-        created_ms: call.service.ledger.now_ms(),
-    };
+    let keypair = row(&call, name, user, public);
     add(&call, &keypair).await?;
     let mut shown = show::new_keypair(&keypair);
     if let Some(private) = private {
@@ -146,7 +137,20 @@ pub(super) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
     })
 }
 
-fn key_name(given: &Fields, version: Version) -> Result<String, Refusal> {
+pub(super) fn row(call: &Call, name: String, user: String, public: ssh_key::PublicKey) -> Keypair {
+    Keypair {
+        name,
+        user,
+        kind: KeyKind::Ssh,
+        public: public.text,
+        fingerprint: public.fingerprint,
+        number: u32::try_from(call.service.ledger.dice.u64() >> 33).unwrap_or(0),
+        created_ms: call.service.ledger.now_ms(),
+        tags: Default::default(),
+    }
+}
+
+pub(super) fn key_name(given: &Fields, version: Version) -> Result<String, Refusal> {
     let value = given.get("name").ok_or_else(|| required("name"))?;
     let name = name("name", value)?;
     let more: &[u8] = if version >= MADE_BY_CLIENTS { b"@." } else { b"" };
@@ -163,7 +167,12 @@ fn key_name(given: &Fields, version: Version) -> Result<String, Refusal> {
 type Private = Option<zeroize::Zeroizing<String>>;
 
 /// The key that was given, or a new one for a client that speaks an older version.
-fn key(call: &Call, given: &Fields, name: &str, version: Version) -> Result<(ssh_key::PublicKey, Private), Refusal> {
+pub(super) fn key(
+    call: &Call,
+    given: &Fields,
+    name: &str,
+    version: Version,
+) -> Result<(ssh_key::PublicKey, Private), Refusal> {
     if given.get("type").is_some_and(|kind| kind != "ssh") {
         return Err(Refusal::invalid("type", "only SSH keys are supported"));
     }
@@ -182,7 +191,7 @@ fn key(call: &Call, given: &Fields, name: &str, version: Version) -> Result<(ssh
     }
 }
 
-async fn add(call: &Call, keypair: &Keypair) -> Result<(), Refusal> {
+pub(super) async fn add(call: &Call, keypair: &Keypair) -> Result<(), Refusal> {
     let mut entry = Entry::default();
     // A user has no limits of their own: those of the project that the token is for count.
     let project = call.caller()?.project().map_or("", |project| &project.id);

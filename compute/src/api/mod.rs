@@ -4,6 +4,7 @@ mod actions;
 mod attributes;
 mod block_devices;
 pub(crate) mod check;
+pub(crate) mod client;
 mod diagnostics;
 mod differences;
 mod discover;

@@ -15,10 +15,8 @@ use super::version::Version;
 use crate::flavor::Flavor;
 use crate::quota::Quota;
 use crate::rows::Scheduling;
-use crate::servers::Order;
+use crate::servers::{COUNT_MAX, Order};
 
-/// Machines that one request can make.
-const COUNT_MAX: usize = 100;
 /// The longest name, in characters. Those of several machines have their numbers behind it.
 const NAME_CHARS_MAX: usize = 255;
 /// Security groups that a request can name.
@@ -124,6 +122,7 @@ pub(crate) fn read(body: &Value, version: Version, quota: &Quota, flavor: Flavor
         nics: nics(server, version, count.1)?,
         groups: security_groups(server)?,
         by_admin: false,
+        ec2: None,
         volumes: Vec::new(),
         count,
     };

@@ -11,7 +11,8 @@ use uuid::Uuid;
 use super::differences::{Kind, Older, as_of};
 use super::filters::Filters;
 use super::{Call, is_operator, may, networks, next_page, older, order, show, version_of};
-use crate::rows::{Server, Stored, names};
+use crate::quota::Quota;
+use crate::rows::{Image, Server, Stored, names};
 use crate::schedule::HostView;
 use crate::servers::{Origin, no_such};
 
@@ -158,22 +159,29 @@ async fn page(call: &Call, show: impl Fn(&Server, &State) -> Value) -> Result<An
     Ok(Answer::ok(answer))
 }
 
-pub(super) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
+/// Authorizes and checks a request for new servers. Nothing is stored.
+pub(super) async fn prepare(call: &Call) -> Result<(order::Read, Image, Origin, Quota), Refusal> {
     let project = call.project()?.id.clone();
     call.allow(&Target::project(&project))?;
-    let origin = origin(&call, &project)?;
+    let origin = origin(call, &project)?;
     let quota = call.service.quota(&project).await?;
     let flavor = call
         .service
-        .flavor_for(&call, &order::flavor_reference(&call.body)?)
+        .flavor_for(call, &order::flavor_reference(&call.body)?)
         .await?;
-    let mut read = order::read(&call.body, version_of(&call), &quota, flavor)?;
-    super::placement::read(&call, &mut read.order).await?;
+    let mut read = order::read(&call.body, version_of(call), &quota, flavor)?;
+    super::placement::read(call, &mut read.order).await?;
     if read.order.admin_password.is_some() || read.order.access_ipv4.is_some() || read.order.access_ipv6.is_some() {
         call.service.require_upgraded().await?;
     }
-    read.order.by_admin = networks::is_admin(&call);
-    let image = read.disks.resolve(&call, &project, &mut read.order).await?;
+    read.order.by_admin = networks::is_admin(call);
+    let disks = std::mem::take(&mut read.disks);
+    let image = disks.resolve(call, &project, &mut read.order).await?;
+    Ok((read, image, origin, quota))
+}
+
+pub(super) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
+    let (read, image, origin, quota) = prepare(&call).await?;
     let servers = call.service.create(&read.order, &image, &origin, &quota).await?;
     let Some(first) = servers.first() else {
         return Err(Refusal::Unavailable);

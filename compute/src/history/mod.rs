@@ -1,7 +1,7 @@
 //! Deleted servers and the sizes that servers had before a resize, for usage reports, `changes-since` and action logs.
 //!
 //! ```text
-//! deleted/ID                    Server    with `deleted_ms`, and without secrets, metadata and tags; `actions/ID` stays too
+//! deleted/ID                    Server    with `deleted_ms`, and without secrets, metadata and Nova's tags; `actions/ID` stays too
 //! ended/SCOPE/CLASS/NEWEST/ID   -         deleted servers by lifetime class, in the order of `list/`
 //! size/ID/TIME/VERSION          PastSize  the size until TIME
 //! expiry/TIME/NAME              names     the records to remove once TIME is older than the retention
@@ -108,6 +108,22 @@ impl Compute {
             None => self.ledger.get(&deleted(id)).await,
             live => Ok(live),
         }
+    }
+
+    /// Those of these servers that exist or are in the history, in the same order.
+    pub(crate) async fn all_live_or_deleted(&self, ids: &[Uuid]) -> Result<Vec<Server>, LedgerError> {
+        let live: Vec<_> = ids.iter().copied().map(names::server).collect();
+        let live = self.ledger.get_all::<Server>(&live).await?;
+        let missing = ids.iter().zip(&live).filter(|(_, server)| server.is_none());
+        let missing: Vec<_> = missing.map(|(id, _)| deleted(*id)).collect();
+        let mut archived = match missing.is_empty() {
+            true => Vec::new().into_iter(),
+            false => self.ledger.get_all(&missing).await?.into_iter(),
+        };
+        let found = live
+            .into_iter()
+            .filter_map(|server| server.or_else(|| archived.next()?));
+        Ok(found.map(|server| server.row).collect())
     }
 
     /// Completes the sort indexes and removes expired history, until it is dropped. It writes nothing while idle.

@@ -1,6 +1,8 @@
 //! Key pairs: only ever the public half.
 #![allow(missing_docs)]
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,6 +15,9 @@ pub(crate) struct Keypair {
     /// The API shows one, and nobody asks by it.
     pub(crate) number: u32,
     pub(crate) created_ms: u64,
+    /// Only the EC2 API shows them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) tags: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -33,6 +33,7 @@
 //! The crate `ledger` encodes the values. The crate `network` has further records in this bucket.
 
 mod actions;
+mod ec2;
 mod host;
 mod image;
 mod keypair;
@@ -46,6 +47,7 @@ pub use ledger::UnreadableRow;
 pub(crate) use ledger::{Stored, encode, stored, stored_rows};
 
 pub(crate) use actions::{Action, Actions, Event, Verb};
+pub use ec2::{ClientToken, Ec2Settings};
 pub(crate) use host::{Assignment, Host};
 pub(crate) use image::{BootFile, Image};
 pub(crate) use keypair::{KeyKind, Keypair};

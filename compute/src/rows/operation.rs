@@ -55,6 +55,9 @@ pub(crate) struct Move {
 pub(crate) struct Resize {
     pub(crate) old: Flavor,
     pub(crate) new: Flavor,
+    /// It is confirmed as soon as it has succeeded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_final: bool,
 }
 
 /// A resize, a cold migration or an evacuation, for the migrations list.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::names::Part;
-use super::{Image, Mapping, Migration, Operation, OperationKind, Resize, Scheduling};
+use super::{Ec2Settings, Image, Mapping, Migration, Operation, OperationKind, Resize, Scheduling};
 use crate::flavor::Flavor;
 use crate::schedule::Amount;
 use crate::state::{PowerState, TaskState, VmState};
@@ -97,6 +97,8 @@ pub(crate) struct Server {
     /// For the config drive. The API never shows it again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) admin_password: Option<String>,
+    #[serde(default, skip_serializing_if = "Ec2Settings::is_default")]
+    pub(crate) ec2: Ec2Settings,
     /// When its size last changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) resized_ms: Option<u64>,
@@ -131,7 +133,7 @@ impl Server {
         if let Some(OperationKind::Rebuild { old_image }) = self.operation_kind() {
             cover(Amount::of(&self.flavor, old_image));
         }
-        if let Some(Resize { old, new }) = self.resize.as_deref() {
+        if let Some(Resize { old, new, .. }) = self.resize.as_deref() {
             // For a revert, the host keeps the original of each disk that grows.
             let disks = [
                 (self.image.root_gib(old), self.image.root_gib(new)),
@@ -174,6 +176,7 @@ impl Server {
             || self.access_ipv4.is_some()
             || self.access_ipv6.is_some()
             || self.admin_password.is_some()
+            || !self.ec2.is_default()
     }
 
     pub(crate) fn shown_status(&self) -> &'static str {

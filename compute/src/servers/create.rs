@@ -10,21 +10,28 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use compute_protocol::Reboots;
 use network::Nic;
 use openstack::Refusal;
+use store::RecordCondition;
 use uuid::Uuid;
 
 use super::interfaces::for_nova;
 use super::{ATTEMPTS_MAX, Origin};
 use crate::entry::{Entry, Obstacle, Uncommitted};
 use crate::flavor::Flavor;
+use crate::history;
 use crate::hostname;
 use crate::quota::Quota;
 use crate::report::fail;
 use crate::rows::names::{self, Resource};
-use crate::rows::{Actions, Event, Image, Key, Keypair, Placement, Scheduling, Server, Stored, Verb, Wish};
+use crate::rows::{
+    Actions, Ec2Settings, Event, Image, Key, Keypair, Placement, Scheduling, Server, Stored, Verb, Wish,
+};
 use crate::schedule::{Amount, HostView, NoHost, Request, Requirements};
 use crate::service::Compute;
 use crate::state::{PowerState, TaskState, VmState};
 use crate::volumes::{BlockDevice, Reserved};
+
+/// Servers that one request can create.
+pub(crate) const COUNT_MAX: usize = 100;
 
 /// What a user wants, checked as far as it can be without asking anybody.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,6 +57,15 @@ pub(crate) struct Order {
     pub(crate) by_admin: bool,
     /// At least so many machines, and at most so many if the quota allows it.
     pub(crate) count: (usize, usize),
+    /// Set for RunInstances, whose servers all have a host and the same name, or their id for a name if that is empty.
+    pub(crate) ec2: Option<Ec2Settings>,
+}
+
+impl Order {
+    /// With a client token, a repeated order has the same ids.
+    pub(crate) fn token_id(&self, project: &str, index: usize) -> Option<Uuid> {
+        Some(self.ec2.as_ref()?.token.as_ref()?.id("server", project, index))
+    }
 }
 
 /// What all machines of one order have in common.
@@ -106,7 +122,13 @@ impl Compute {
                 Err(Uncommitted::Obstacle(Obstacle::Quota(resource))) => {
                     batch.count = self.within_quota(batch, resource).await?;
                 }
-                Err(Uncommitted::Obstacle(Obstacle::Room(_) | Obstacle::Overtaken)) => {}
+                Err(Uncommitted::Obstacle(Obstacle::Room(_) | Obstacle::Overtaken)) => {
+                    if let Some(first) = batch.order.token_id(&batch.origin.project, 0)
+                        && self.live_or_deleted(first).await?.is_some()
+                    {
+                        return Err(Refusal::Conflict("Another request has used this client token.".into()));
+                    }
+                }
                 Err(Uncommitted::TooLarge) => {
                     return Err(Refusal::BadRequest(format!(
                         "{} servers with these interfaces, user data and metadata do not fit into one request: ask \
@@ -181,14 +203,28 @@ impl Compute {
         if order.scheduling.group.is_some() {
             batch.count = batch.count.min(basis.members_left(batch.quota, least)?);
         }
-        let places: Vec<_> = (0..batch.count).map(|_| self.place(&mut request, &mut hosts)).collect();
+        let mut places: Vec<_> = (0..batch.count).map(|_| self.place(&mut request, &mut hosts)).collect();
+        if order.ec2.is_some() {
+            batch.count = places.iter().take_while(|place| place.is_ok()).count();
+            if let Some(Err(no_host)) = places.drain(batch.count..).next().filter(|_| batch.count < least) {
+                let refusal = Refusal::Conflict(no_host.to_string());
+                return Err(Refusal::Typed("NoValidHost".into(), Box::new(refusal)));
+            }
+        }
         let has_ports = !nics.is_empty() && places.iter().any(Result::is_ok);
         let mut entry = Entry::default();
         basis.guard(&mut entry);
         let mut servers = Vec::with_capacity(places.len());
         for (index, place) in places.into_iter().enumerate() {
             let reserved = batch.reserved.get(index);
-            let id = reserved.map_or_else(|| self.ledger.new_id(), |reserved| reserved.server);
+            let token_id = order.token_id(&batch.origin.project, index);
+            let id = reserved
+                .map(|reserved| reserved.server)
+                .or(token_id)
+                .unwrap_or_else(|| self.ledger.new_id());
+            if token_id.is_some() {
+                entry.check(history::deleted(id), RecordCondition::Absent);
+            }
             let mut server = batch.server(id, index, &place);
             if let Some(reserved) = reserved {
                 reserved.add_to(&mut server, &mut entry);
@@ -247,7 +283,7 @@ impl Batch<'_> {
     fn server(&self, id: Uuid, index: usize, place: &Result<HostView, NoHost>) -> Server {
         let order = self.order;
         let label = order.hostname.clone().or_else(|| hostname::label(&order.name));
-        let (name, hostname) = match label {
+        let (mut name, mut hostname) = match label {
             None if self.count > 1 => (format!("{}-{}", order.name, index + 1), format!("server-{id}")),
             None => (order.name.clone(), format!("server-{id}")),
             Some(label) if self.count > 1 => (
@@ -256,6 +292,13 @@ impl Batch<'_> {
             ),
             Some(label) => (order.name.clone(), label),
         };
+        if order.ec2.is_some() {
+            name.clone_from(&order.name);
+            if name.is_empty() {
+                name = format!("i-{}", id.simple());
+                hostname.clone_from(&name);
+            }
+        }
         let mut server = Server {
             id,
             project: self.origin.project.clone(),
@@ -295,6 +338,7 @@ impl Batch<'_> {
             access_ipv4: order.access_ipv4,
             access_ipv6: order.access_ipv6,
             admin_password: order.admin_password.clone(),
+            ec2: order.ec2.clone().unwrap_or_default(),
             resized_ms: None,
             deleted_ms: None,
         };

@@ -15,7 +15,7 @@ mod upgrade;
 mod wish;
 
 pub(crate) use action_log::measure;
-pub(crate) use create::Order;
+pub(crate) use create::{COUNT_MAX, Order};
 pub use evacuate::EvacuatedCopy;
 pub(crate) use evacuate::Evacuation;
 #[cfg(test)]

@@ -49,6 +49,13 @@ impl Compute {
     /// Returns whether a host that is up will report the deletion.
     async fn delete_in(&self, entry: &mut Entry, server: &Stored<Server>, origin: &Origin) -> Result<bool, Refusal> {
         origin.check_lock(&server.row)?;
+        if server.row.ec2.is_protected && server.row.wish != Wish::Delete {
+            let id = server.row.id;
+            return Err(Refusal::Conflict(format!(
+                "Instance {id} has termination protection. Turn it off first: aws ec2 modify-instance-attribute --instance-id i-{} --no-disable-api-termination",
+                id.simple()
+            )));
+        }
         let (is_up, needs_host) = match &server.row.placement {
             Some(placement) if !self.stays_forced_down(entry, &placement.host).await? => {
                 let is_up = self.contacts.lives(&placement.host);

@@ -59,6 +59,7 @@ pub(crate) fn server(name: &str) -> Server {
         access_ipv4: None,
         access_ipv6: None,
         admin_password: None,
+        ec2: Default::default(),
         resized_ms: None,
         deleted_ms: None,
         operation: None,

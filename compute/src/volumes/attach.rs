@@ -79,8 +79,14 @@ impl Compute {
     ) -> Result<Vec<Reserved>, Refusal> {
         let mut all = Vec::new();
         while all.len() < count && !order.volumes.is_empty() {
+            let server = order.token_id(&origin.project, all.len());
             match self
-                .reserve(self.ledger.new_id(), None, &order.volumes, &origin.request)
+                .reserve(
+                    server.unwrap_or_else(|| self.ledger.new_id()),
+                    None,
+                    &order.volumes,
+                    &origin.request,
+                )
                 .await
                 .map_err(for_nova)
             {

@@ -124,7 +124,7 @@ impl Foundation<'_> {
         Ok(Arc::new(compute.with_volumes(volumes.clone())))
     }
 
-    /// The listeners of the Compute, Network and Block Storage APIs; none without the compute role.
+    /// The listeners of the Compute, Network, Block Storage and EC2 APIs; none without the compute role.
     pub(super) async fn serve_compute(
         &self,
         compute: &Arc<Compute>,
@@ -163,6 +163,25 @@ impl Foundation<'_> {
             edges.serve(&volume.listen, router.clone()).await?;
         } else {
             tracing::warn!("the Block Storage API is off; run halo cluster plan again, or set compute.volume.listen");
+        }
+        if let Some(section) = &section.ec2 {
+            let (region, ClockAndDice { clock, dice }) = (self.config.ec2_region(), self.clock_and_dice.clone());
+            let api = Arc::new(ec2::Ec2::new(ec2::Services {
+                compute: compute.clone(),
+                volumes: volumes.clone(),
+                images: self.images(edges.running.clone())?,
+                iam: self.iam.clone(),
+                clock: clock.clone(),
+                dice: dice.clone(),
+                region: region.clone(),
+                public_url: section.public_url.clone(),
+            }));
+            let edge = proxy::s3::Ec2Edge::new(api, self.iam.clone(), clock, dice, &region);
+            for address in &section.listen {
+                let server = edges.bind(*address, http_server::HeaderCase::Aws).await?;
+                let ending = edges.ending.clone().cancelled_owned();
+                edges.servers.spawn(server.run(edge.clone(), ending));
+            }
         }
         edges.keep_on(volumes.clone().work());
         let name = self.config.agent_url().unwrap_or_else(|| process_name(self.config));

@@ -1,4 +1,4 @@
-//! How the S3 edge hands IAM and STS requests to their implementation, without depending on it.
+//! How the S3 edge hands IAM, STS and EC2 requests to their implementation, without depending on it.
 
 use std::sync::Arc;
 
@@ -21,6 +21,8 @@ pub struct Request<'a> {
     pub access_key: Option<&'a str>,
     /// The decoded parameters of the query string and the body.
     pub parameters: Vec<(String, String)>,
+    /// The `Host` header.
+    pub host: &'a str,
     /// The id to return.
     pub request_id: &'a str,
     /// The condition keys of the connection.
@@ -68,6 +70,16 @@ pub fn error_document(service: Option<&str>, code: &str, message: &str, request_
         "<ErrorResponse xmlns=\"{namespace}\">\
          <Error><Type>{fault}</Type><Code>{code}</Code><Message>{message}</Message></Error>\
          <RequestId>{request_id}</RequestId></ErrorResponse>"
+    )
+}
+
+/// The body of an error response of EC2.
+#[must_use]
+pub fn ec2_error_document(code: &str, message: &str, request_id: &str) -> String {
+    let [code, message, request_id] = [code, message, request_id].map(escape);
+    format!(
+        "<Response><Errors><Error><Code>{code}</Code><Message>{message}</Message></Error></Errors>\
+         <RequestID>{request_id}</RequestID></Response>"
     )
 }
 

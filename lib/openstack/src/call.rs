@@ -70,7 +70,7 @@ pub struct Call<S> {
     pub(crate) trail: Trail,
     pub(crate) stream: Mutex<Option<store::Body>>,
     /// The document counts for as long as a handler has it.
-    pub(crate) _room: Room,
+    pub(crate) _room: Option<Room>,
 }
 
 impl<S> Call<S> {

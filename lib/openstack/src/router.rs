@@ -187,7 +187,7 @@ impl<S: Service> Shared<S> {
             peer,
             trail: audit.trail.clone(),
             stream: Mutex::new(stream),
-            _room: room.clone(),
+            _room: Some(room.clone()),
         };
         audit.describe(route, &call);
         let handling = (route.handler)(Arc::new(call));

@@ -23,7 +23,7 @@ fn parse<T: DeserializeOwned>(name: &str, value: Value) -> Result<T> {
     serde_json::from_value(value).map_err(|error| invalid(name, beginning(&error.to_string(), QUOTED_BYTES_MAX)))
 }
 
-fn check_text(name: &str, text: &str) -> Result {
+pub(crate) fn check_text(name: &str, text: &str) -> Result {
     if text.chars().count() > TEXT_CHARS_MAX || text.contains('\0') {
         return Err(invalid(
             name,

@@ -12,7 +12,7 @@ use crate::state::State;
 
 const DEFAULT: &str = "default";
 
-fn default_group_id(project: &str) -> Uuid {
+pub(crate) fn default_group_id(project: &str) -> Uuid {
     derived_id("default-group", project)
 }
 

@@ -112,6 +112,7 @@ impl S3Edge {
             sigv2: options.sigv2,
         };
         let query = QueryEdge {
+            dialect: query_api::IAM,
             api: Default::default(),
             iam: iam.clone(),
             admission,

@@ -95,11 +95,12 @@ pub(crate) fn check(
     Err(invalid_argument("Unsupported Authorization Type"))
 }
 
-/// As [`check`], for IAM and STS, which take version 4 only. Returns the signature and its date.
+/// As [`check`], for IAM, STS and EC2, which take version 4 only. Returns the signature and its date.
 pub(crate) fn check_query_api(
     query: &Query,
     headers: &mut HeaderMap,
     now_ms: u64,
+    query_service: fn(&str) -> S3Result<()>,
 ) -> S3Result<Option<(Signed, String)>> {
     bounded(headers)?;
     join_repeated(headers);
@@ -120,13 +121,6 @@ pub(crate) fn check_query_api(
             let date = signing_date(&signed, headers, now)?;
             Ok(Some((signed, date)))
         }
-    }
-}
-
-fn query_service(service: &str) -> S3Result<()> {
-    match service {
-        "iam" | "sts" => Ok(()),
-        other => Err(not_implemented(&format!("the query API of the service {other}"))),
     }
 }
 

@@ -27,6 +27,7 @@ mod copy;
 mod copy_source;
 mod cors;
 pub(crate) mod deletes;
+mod ec2_edge;
 mod edge;
 mod empty_options;
 mod encryption;
@@ -79,6 +80,7 @@ use http_server::AdmissionOptions;
 use serde::{Deserialize, Serialize};
 
 pub use auth::Authenticated;
+pub use ec2_edge::Ec2Edge;
 pub use edge::{EdgeBody, S3Edge};
 pub use read::OwnBytesOnly;
 pub use refuse::parameters;

@@ -1,4 +1,4 @@
-//! IAM and STS on the S3 port: authenticates a request of AWS's query protocol and passes it to a [`QueryApi`].
+//! Authenticates a request of AWS's query protocol and passes it to a [`QueryApi`]: IAM and STS on the S3 port, or EC2 on its own.
 
 use std::net::IpAddr;
 use std::sync::atomic::Ordering;
@@ -18,7 +18,7 @@ use s3s::{Body, S3Error, S3Result};
 use sha2::{Digest, Sha256};
 
 use super::edge::Incoming;
-use super::errors::{error, error_with, invalid_request};
+use super::errors::{error, error_with, invalid_request, not_implemented};
 use super::query::Query;
 use super::request::Ticket;
 use super::{Authenticated, auditing, auth, guard};
@@ -26,7 +26,6 @@ use crate::reached;
 
 /// Enough for the largest policy with 50 tags, percent-encoded.
 const BODY_BYTES_MAX: usize = 128 << 10;
-const PARAMETERS_MAX: usize = 512;
 /// The admission share of unsigned requests. No project has such an id.
 const UNSIGNED: &str = ":sts";
 /// This much of a body is read before admission, like the headers. The signature covers the body, so a stalled request has
@@ -49,7 +48,39 @@ pub(crate) fn is_query<B>(request: &Request<B>) -> bool {
     }
 }
 
+/// What differs between the APIs before an action runs.
+pub(crate) struct Dialect {
+    /// Checks the service in a signature's scope.
+    pub(crate) service: fn(&str) -> S3Result<()>,
+    pub(crate) parameters_max: usize,
+    /// An action's API in the audit log; none if it only reads.
+    pub(crate) audited: fn(&str) -> Option<&'static str>,
+    /// The status, code and message for an error of the shared S3 code.
+    pub(crate) translate: fn(&S3Error) -> (StatusCode, &str, &str),
+    /// An error's body from its code, message and request id.
+    pub(crate) error_document: fn(&str, &str, &str) -> String,
+}
+
+pub(crate) const IAM: Dialect = Dialect {
+    service: |service| match service {
+        "iam" | "sts" => Ok(()),
+        "ec2" => Err(invalid_request(
+            "The EC2 API has its own port, usually 8788. Set AWS_ENDPOINT_URL_EC2.",
+        )),
+        other => Err(not_implemented(&format!("the query API of the service {other}"))),
+    },
+    parameters_max: 512,
+    audited: |action| match action {
+        _ if action.starts_with("AssumeRole") || action == "GetSessionToken" => Some("sts"),
+        _ if action.starts_with("Get") || action.starts_with("List") => None,
+        _ => Some("iam"),
+    },
+    translate: translated,
+    error_document: |code, message, id| query::error_document(None, code, message, id),
+};
+
 pub(crate) struct QueryEdge {
+    pub(crate) dialect: Dialect,
     pub(crate) api: OnceLock<Arc<dyn QueryApi>>,
     pub(crate) iam: Arc<Iam>,
     pub(crate) admission: Admission,
@@ -73,16 +104,18 @@ impl QueryEdge {
         match self.respond(request, ticket, &mut change).await {
             Ok(response) => response,
             Err(refused) => {
-                let (status, code, message) = translated(&refused);
+                let (status, code, _) = (self.dialect.translate)(&refused);
                 change.end(status, Some(code));
-                let _ = ticket.error.set(code.to_owned());
-                response(
-                    status,
-                    query::error_document(None, code, message, &ticket.id.to_string()),
-                    ticket,
-                )
+                self.refuse(&refused, ticket)
             }
         }
+    }
+
+    pub(crate) fn refuse(&self, refused: &S3Error, ticket: &Ticket) -> Response<Body> {
+        let (status, code, message) = (self.dialect.translate)(refused);
+        let _ = ticket.error.set(code.to_owned());
+        let document = (self.dialect.error_document)(code, message, &ticket.id.to_string());
+        response(status, document, ticket)
     }
 
     async fn respond(
@@ -102,7 +135,7 @@ impl QueryEdge {
         let (mut parts, body) = request.into_parts();
         let query = Query::parse(parts.uri.query()).ok_or_else(|| error("InvalidURI"))?;
         let now_ms = self.clock.now_ms();
-        let signature = guard::check_query_api(&query, &mut parts.headers, now_ms)?;
+        let signature = guard::check_query_api(&query, &mut parts.headers, now_ms, self.dialect.service)?;
         let token = auth::session_token(&parts.headers, &query)?;
         let (principal, credential) = match (&signature, parts.extensions.get::<Authenticated>()) {
             (Some(_), Some(_)) => return Err(invalid_request("A request of a logged-in user takes no signature.")),
@@ -118,8 +151,8 @@ impl QueryEdge {
         let body = tokio::time::timeout(self.body_timeout, self.read(body, claimed)).await;
         let body = body.map_err(|_| error("RequestTimeout"))??;
         ticket.bytes_in.store(body.len() as u64, Ordering::Relaxed);
-        let parameters = parameters(&query, &body)?;
-        let trail = begin_audit(&parts, &parameters, ticket, change);
+        let parameters = self.dialect.parameters(&query, &body)?;
+        let trail = self.dialect.begin_audit(&parts, &parameters, ticket, change);
         if let Some(((signed, date), credential)) = signature.as_ref().zip(credential) {
             let payload = hex::encode(Sha256::digest(&body));
             auth::verify_v4(&parts, &query, signed, date, &[&payload], &credential.secret)?;
@@ -157,7 +190,7 @@ impl QueryEdge {
                 .unwrap_or_default();
             let length = bytes.len() + data.len();
             if length > BODY_BYTES_MAX {
-                return Err(too_large());
+                return Err(self.dialect.too_large());
             }
             if length > UNADMITTED_BYTES_MAX && permit.is_none() {
                 permit = Some(admit(&self.anonymous, &format!(":unverified:{claimed_project}"))?);
@@ -173,49 +206,62 @@ fn admit(admission: &Admission, share: &str) -> S3Result<Permit> {
     admitted.ok_or_else(|| error("SlowDown"))
 }
 
-fn too_large() -> S3Error {
-    error_with(
-        "EntityTooLarge",
-        "A request may have at most 128 KiB and 512 parameters.",
-    )
-}
-
-/// The body counts whatever its Content-Type, which need not be signed.
-fn parameters(query: &Query, body: &[u8]) -> S3Result<Vec<(String, String)>> {
-    let text = std::str::from_utf8(body).map_err(|_| error("InvalidURI"))?;
-    if text.split('&').count() + query.pairs().count() > PARAMETERS_MAX {
-        return Err(too_large());
+impl Dialect {
+    fn too_large(&self) -> S3Error {
+        let message = format!(
+            "A request may have at most 128 KiB and {} parameters.",
+            self.parameters_max
+        );
+        error_with("EntityTooLarge", message)
     }
-    let form = Query::parse(Some(text)).ok_or_else(|| error("InvalidURI"))?;
-    let in_url = query
-        .pairs()
-        .filter(|(name, _)| !name.to_ascii_lowercase().starts_with("x-amz-"));
-    let all = in_url.chain(form.pairs());
-    Ok(all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
-}
 
-/// Begins a change, unless the action only reads.
-fn begin_audit(parts: &Parts, parameters: &[(String, String)], ticket: &Ticket, change: &mut Change) -> Trail {
-    let action = parameters.iter().find(|(name, _)| name == "Action");
-    let action = action
-        .map(|(_, action)| action.as_str())
-        .filter(|action| action.len() <= 64);
-    let api = match action {
-        Some(action) if action.starts_with("AssumeRole") || action == "GetSessionToken" => "sts",
-        Some(action) if !action.starts_with("Get") && !action.starts_with("List") => "iam",
-        _ => return Trail::default(),
-    };
-    let trail = http_server::audit_trail(&parts.extensions, Importance::Important, api, || ticket.id.to_string());
-    *change = trail.change(|| (action.unwrap_or_default().to_owned(), String::new()));
-    trail
+    /// The body counts whatever its Content-Type, which need not be signed.
+    fn parameters(&self, query: &Query, body: &[u8]) -> S3Result<Vec<(String, String)>> {
+        let text = std::str::from_utf8(body).map_err(|_| error("InvalidURI"))?;
+        if text.split('&').count() + query.pairs().count() > self.parameters_max {
+            return Err(self.too_large());
+        }
+        let form = Query::parse(Some(text)).ok_or_else(|| error("InvalidURI"))?;
+        let in_url = query
+            .pairs()
+            .filter(|(name, _)| !name.to_ascii_lowercase().starts_with("x-amz-"));
+        let all = in_url.chain(form.pairs());
+        Ok(all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+    }
+
+    /// Begins a change, unless the action only reads.
+    fn begin_audit(
+        &self,
+        parts: &Parts,
+        parameters: &[(String, String)],
+        ticket: &Ticket,
+        change: &mut Change,
+    ) -> Trail {
+        let action = parameters.iter().find(|(name, _)| name == "Action");
+        let action = action
+            .map(|(_, action)| action.as_str())
+            .filter(|action| action.len() <= 64);
+        let Some(api) = action.and_then(self.audited) else {
+            return Trail::default();
+        };
+        let trail = http_server::audit_trail(&parts.extensions, Importance::Important, api, || ticket.id.to_string());
+        *change = trail.change(|| (action.unwrap_or_default().to_owned(), String::new()));
+        trail
+    }
 }
 
 async fn run(api: Arc<dyn QueryApi>, accepted: Accepted, mut change: Change, ticket: Arc<Ticket>) -> Response<Body> {
     let request_id = ticket.id.to_string();
+    let host = accepted
+        .facts
+        .headers
+        .get(header::HOST)
+        .and_then(|host| host.to_str().ok());
     let request = query::Request {
         principal: accepted.facts.principal.clone(),
         access_key: accepted.access_key.as_deref(),
         parameters: accepted.parameters,
+        host: host.unwrap_or_default(),
         request_id: &request_id,
         context: &accepted.facts,
     };

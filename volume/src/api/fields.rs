@@ -110,7 +110,8 @@ pub(super) fn metadata(name: &str, value: &Value) -> Result<Metadata, Refusal> {
     Ok(metadata)
 }
 
-pub(super) fn check_metadata_size(metadata: &Metadata) -> Result<(), Refusal> {
+/// Refuses more metadata than a volume or snapshot can have.
+pub fn check_metadata_size(metadata: &Metadata) -> Result<(), Refusal> {
     if ledger::encode(metadata).len() > METADATA_KIB_MAX << 10 {
         return Err(Refusal::TooLarge(format!(
             "The metadata would exceed {METADATA_KIB_MAX} KiB."

@@ -13,6 +13,8 @@ mod snapshots;
 mod types;
 mod volumes;
 
+pub use fields::check_metadata_size;
+
 use std::sync::Arc;
 
 use axum::response::Response;

@@ -5,7 +5,7 @@ mod evacuate;
 mod migrate;
 mod rebuild;
 mod rescue;
-mod resize;
+pub(super) mod resize;
 
 use std::sync::Arc;
 

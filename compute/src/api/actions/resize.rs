@@ -19,15 +19,24 @@ pub(super) async fn resize(call: &Call, server: &Server, value: &Value) -> Resul
         Some(Value::Number(id)) => id.to_string(),
         _ => return Err(Refusal::invalid("flavorRef", "it must be a flavor id")),
     };
+    begin(call, server, &id, |server| attributes.apply(server)).await?;
+    Ok(Answer::empty(http::StatusCode::ACCEPTED))
+}
+
+pub(in crate::api) async fn begin(
+    call: &Call,
+    server: &Server,
+    flavor: &str,
+    edit: impl Fn(&mut Server),
+) -> Result<(), Refusal> {
     let (compute, origin) = (&call.service, origin(call, &server.project)?);
     compute.check_operation(server, Verb::Resize, &origin).await?;
-    let flavor = compute.flavor_for(call, &id).await?;
+    let flavor = compute.flavor_for(call, flavor).await?;
     let suits = compute.check_resize(server, &flavor).await?;
     suits.map_err(|none| Refusal::BadRequest(format!("{none} A resize keeps the server on its host.")))?;
+    let request = Request::Resize(flavor);
     compute
-        .operate(server, Request::Resize(flavor), &origin, |server, _| {
-            attributes.apply(server)
-        })
-        .await?;
-    Ok(Answer::empty(http::StatusCode::ACCEPTED))
+        .operate(server, request, &origin, |server, _| edit(server))
+        .await
+        .map(drop)
 }

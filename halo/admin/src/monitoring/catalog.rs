@@ -44,7 +44,7 @@ catalog! {
     Gauge "process_resident_memory_bytes" () "Resident memory of the process";
     Gauge "process_resident_memory_peak_bytes" () "Peak resident memory of the process";
 
-    Counter "halo_edge_requests_total" (operation status) "S3 and Swift requests; the names of Swift operations start with Swift";
+    Counter "halo_edge_requests_total" (operation status) "S3, Swift, IAM, STS and EC2 requests; names of operations other than S3's start with Swift, iam:, sts: or ec2:";
     Histogram "halo_edge_request_duration_seconds" (operation) "S3 and Swift latency, to the last byte of the response; can be aggregated across processes";
     Summary "halo_edge_request_seconds" (operation) "S3 and Swift latency, as percentiles for one process";
     Counter "halo_edge_errors_total" (code) "S3 and Swift error responses";

@@ -72,6 +72,7 @@ impl World {
                 access_key: Some(key),
                 parameters,
                 request_id: "id",
+                host: "",
                 context: &(),
             })
             .await

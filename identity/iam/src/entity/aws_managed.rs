@@ -9,7 +9,7 @@ use super::{Entity, Kind};
 /// 2015-02-06, the creation date that they show.
 const CREATED_MS: u64 = 1_423_180_800_000;
 /// Attachments store the ids. Random ids have no zero.
-const POLICIES: [(&str, &str, &[&str]); 5] = [
+const POLICIES: [(&str, &str, &[&str]); 7] = [
     ("ANPA00000000000000001", "AdministratorAccess", &["*"]),
     ("ANPA00000000000000002", "AmazonS3FullAccess", &["s3:*"]),
     (
@@ -19,6 +19,8 @@ const POLICIES: [(&str, &str, &[&str]); 5] = [
     ),
     ("ANPA00000000000000004", "IAMFullAccess", &["iam:*"]),
     ("ANPA00000000000000005", "IAMReadOnlyAccess", &["iam:Get*", "iam:List*"]),
+    ("ANPA00000000000000006", "AmazonEC2FullAccess", &["ec2:*"]),
+    ("ANPA00000000000000007", "AmazonEC2ReadOnlyAccess", &["ec2:Describe*"]),
 ];
 
 /// The policies under `arn:aws:iam::aws:policy/`.

@@ -81,7 +81,7 @@ keys! {
     SourceIp "aws:SourceIp",
     Referer "aws:Referer",
     UserAgent "aws:UserAgent",
-    RequestedRegion "aws:RequestedRegion",
+    RequestedRegion "aws:RequestedRegion" "ec2:Region",
     PrincipalArn "aws:PrincipalArn",
     PrincipalAccount "aws:PrincipalAccount",
     PrincipalType "aws:PrincipalType",
@@ -117,10 +117,12 @@ keys! {
     RoleSessionName "sts:RoleSessionName",
     PolicyArn "iam:PolicyARN",
     PermissionsBoundary "iam:PermissionsBoundary",
+    InstanceType "ec2:InstanceType",
+    CreateAction "ec2:CreateAction",
     ;
     PrincipalTag "aws:PrincipalTag",
     RequestTag "aws:RequestTag",
-    ResourceTag "aws:ResourceTag" "iam:ResourceTag",
+    ResourceTag "aws:ResourceTag" "iam:ResourceTag" "ec2:ResourceTag",
     ExistingObjectTag "s3:ExistingObjectTag",
     RequestObjectTag "s3:RequestObjectTag",
 }

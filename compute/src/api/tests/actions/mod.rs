@@ -1,5 +1,6 @@
 //! Server actions through the API, with simulated agents.
 
+mod ec2;
 mod evacuate;
 mod random;
 mod rebuild;

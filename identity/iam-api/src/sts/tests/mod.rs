@@ -98,6 +98,7 @@ impl World {
             access_key: caller.access_key.as_deref(),
             parameters: pairs.map(|(name, value)| (name.into(), value.into())).collect(),
             request_id: "1",
+            host: "",
             context: &(),
         };
         self.api.handle(request).await

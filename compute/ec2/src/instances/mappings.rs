@@ -1,0 +1,111 @@
+//! The block device mappings of RunInstances, as Nova's. A mapping of the root device makes the instance boot from a volume.
+
+use std::collections::BTreeMap;
+
+use compute::VolumeLabels;
+use serde_json::{Value, json};
+
+use crate::call::Call;
+use crate::error::{Error, Result};
+use crate::images::IMAGE;
+use crate::query::{Item, Params};
+use crate::tags::Tags;
+use crate::volumes::snapshots::{SNAPSHOT, Snapshots};
+use crate::volumes::{self, VOLUME};
+
+/// What AWS's images call their root device.
+const ROOT_DEVICES: [&str; 4] = [super::ROOT_DEVICE, "/dev/xvda", "/dev/sda", "/dev/sda1"];
+
+#[derive(Default)]
+pub(super) struct Mappings {
+    /// `block_device_mapping_v2`.
+    pub(super) list: Vec<Value>,
+    pub(super) labels: BTreeMap<String, VolumeLabels>,
+}
+
+/// Reads the mappings and authorizes their volumes and snapshots. Each new volume gets `tags`.
+pub(super) async fn read(call: &Call<'_>, image: &Item, tags: &Tags) -> Result<Mappings> {
+    let mut mappings = Mappings::default();
+    let inherited = image.document["blockDeviceMapping"]
+        .as_array()
+        .map_or(&[][..], Vec::as_slice);
+    let mut replaced = Vec::new();
+    for given in call.params.items("BlockDeviceMapping")? {
+        let device = format!("/dev/{}", given.required("DeviceName")?.trim_start_matches("/dev/"));
+        let is_root = ROOT_DEVICES.contains(&device.as_str());
+        let in_image = if is_root {
+            image.document["rootDeviceName"].clone()
+        } else {
+            json!(device)
+        };
+        let defaults = inherited
+            .iter()
+            .find(|mapping| mapping["deviceName"] == in_image)
+            .map(|mapping| &mapping["ebs"]);
+        replaced.push(in_image);
+        if given.raw("NoDevice").is_some() {
+            if is_root {
+                return Err(Error::new(
+                    "InvalidBlockDeviceMapping",
+                    "The root device cannot be left out.",
+                ));
+            }
+            mappings.list.push(json!({ "device_name": device, "no_device": true }));
+            continue;
+        }
+        let (mut mapping, labels) = volume(call, &given.within("Ebs"), defaults.unwrap_or(&Value::Null), tags).await?;
+        if is_root && mapping["uuid"].is_null() {
+            (mapping["source_type"], mapping["uuid"]) = ("image".into(), json!(IMAGE.parse(&image.id)?));
+        }
+        (mapping["boot_index"], mapping["device_name"]) = (json!(if is_root { 0 } else { -1 }), json!(device));
+        mappings.list.push(mapping);
+        mappings.labels.insert(device, labels);
+    }
+    // Nova adds the image's other snapshots by itself.
+    for mapping in inherited
+        .iter()
+        .filter(|mapping| !replaced.contains(&mapping["deviceName"]))
+    {
+        if let Some(snapshot) = mapping["ebs"]["snapshotId"].as_str() {
+            call.resource(&Snapshots, SNAPSHOT.parse(snapshot)?).await?;
+            let device = mapping["deviceName"].as_str().unwrap_or_default();
+            mappings
+                .labels
+                .insert(device.to_owned(), volumes::labels(tags.clone(), None));
+        }
+    }
+    if !mappings.labels.is_empty() {
+        call.authorize_new(&VOLUME, "*", tags, None)?;
+    }
+    Ok(mappings)
+}
+
+/// `defaults` is what the image has for the same device.
+async fn volume(call: &Call<'_>, ebs: &Params, defaults: &Value, tags: &Tags) -> Result<(Value, VolumeLabels)> {
+    ebs.only(&volumes::CONSTANTS)?;
+    let snapshot = ebs
+        .text("SnapshotId")
+        .or(defaults["snapshotId"].as_str().map(str::to_owned));
+    let snapshot = snapshot.map(|id| SNAPSHOT.parse(&id)).transpose()?;
+    let mut size_gib = ebs.number("VolumeSize", volumes::SIZES_GIB)?;
+    match snapshot {
+        Some(id) => drop(call.resource(&Snapshots, id).await?),
+        None => {
+            size_gib = Some(
+                size_gib
+                    .or(defaults["volumeSize"].as_u64())
+                    .ok_or_else(|| ebs.missing("VolumeSize"))?,
+            )
+        }
+    }
+    let kind = ebs.text("VolumeType");
+    let mapping = json!({
+        "source_type": if snapshot.is_some() { "snapshot" } else { "blank" },
+        "destination_type": "volume",
+        "uuid": snapshot,
+        "volume_size": size_gib,
+        "volume_type": volumes::cinder_type(kind.as_deref()),
+        "delete_on_termination": ebs.flag("DeleteOnTermination")?.or(defaults["deleteOnTermination"].as_bool()).unwrap_or(true),
+    });
+    Ok((mapping, volumes::labels(tags.clone(), kind.as_deref())))
+}

@@ -1,0 +1,236 @@
+//! RunInstances: builds the request that Nova would get.
+
+use std::net::Ipv4Addr;
+
+use compute::{Client, ClientToken, Ec2Settings, Instance, Launch};
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use super::{INSTANCE, Instances, items, mappings, reservation};
+use crate::call::{Call, Facts, check_repeat};
+use crate::error::{Error, LIMIT, Result};
+use crate::images::{IMAGE, Images};
+use crate::networks::groups::{self, GROUP};
+use crate::networks::interfaces::INTERFACE;
+use crate::networks::vpcs::SUBNET;
+use crate::networks::{self, GROUPS, INTERFACES, SUBNETS};
+use crate::query::Item;
+use crate::tags::{self, Tags};
+use crate::volumes::Volumes;
+use crate::{catalog, key_pairs};
+
+/// Nova's limit. A larger `MaxCount` means as many as possible.
+const COUNT_MAX: usize = 100;
+/// As in EC2.
+const DEFAULT_TYPE: &str = "m1.small";
+/// Options that clients send with their default.
+const CONSTANTS: [(&str, &str); 8] = [
+    ("DisableApiStop", "false"),
+    ("EbsOptimized", "false"),
+    ("EnclaveOptions.Enabled", "false"),
+    ("HibernationOptions.Configured", "false"),
+    ("InstanceInitiatedShutdownBehavior", "stop"),
+    ("Ipv6AddressCount", "0"),
+    ("Monitoring.Enabled", "false"),
+    ("Placement.Tenancy", "default"),
+];
+
+pub(crate) async fn run(call: &Call<'_>) -> Result<Value> {
+    let (params, token) = (&call.params, call.client_token()?);
+    let least = params
+        .number("MinCount", 1..=COUNT_MAX)?
+        .ok_or_else(|| params.missing("MinCount"))?;
+    let most = params
+        .number("MaxCount", least..=usize::from(u16::MAX))?
+        .ok_or_else(|| params.missing("MaxCount"))?;
+    let instance_type = params.text("InstanceType").unwrap_or_else(|| DEFAULT_TYPE.to_owned());
+    let [mut tags, volume_tags] = tags::specified(call, [&Instances, &Volumes])?;
+    call.authorize_new(&INSTANCE, "*", &tags, Some(&instance_type))?;
+
+    let _turn = match &token {
+        Some(token) => Some(call.ec2.turn(call.project, token).await?),
+        None => None,
+    };
+    // A repeat must succeed even if the image or key pair has been deleted since.
+    if let Some(instances) = earlier(call, token.as_ref(), most).await? {
+        params.discard();
+        call.proceed()?;
+        return respond(call, &instances).await;
+    }
+
+    params.only(&CONSTANTS)?;
+    let image_id = IMAGE.take(call, "ImageId")?;
+    let image = call.resource(&Images, image_id).await?;
+    if image.document["imageState"] != "available" {
+        return Err(Error::new(
+            "InvalidAMIID.Unavailable",
+            format!("The image {} is not available.", image.id),
+        ));
+    }
+    let mappings = mappings::read(call, &image, &volume_tags).await?;
+    let mut server = json!({
+        "imageRef": image_id,
+        "flavorRef": catalog::flavor(call, &instance_type).await?,
+        "min_count": least,
+        "max_count": most.min(COUNT_MAX),
+        "block_device_mapping_v2": mappings.list,
+    });
+    let key = params.text("KeyName");
+    if let Some(name) = &key {
+        key_pairs::named(call, name).await?;
+    }
+    let zone = params.text("Placement.AvailabilityZone");
+    if let Some(zone) = &zone {
+        catalog::check_zone(call, zone).await?;
+    }
+    let name = tags::take_name(&mut tags, Client::is_name);
+    for (field, value) in [
+        ("name", name),
+        ("key_name", key),
+        ("availability_zone", zone),
+        ("user_data", params.text("UserData")),
+    ] {
+        if let Some(value) = value {
+            server[field] = value.into();
+        }
+    }
+    let launch = Launch {
+        subnet: connect(call, &mut server).await?,
+        server,
+        volumes: mappings.labels,
+        settings: Ec2Settings {
+            tags,
+            is_protected: params.flag("DisableApiTermination")? == Some(true),
+            token: token.clone(),
+            image: Some(image_id),
+        },
+    };
+    call.proceed()?;
+
+    let instances = match call.compute.launch(launch).await {
+        Ok(instances) => instances,
+        // Another process may have run the same request meanwhile, and taken the quota or the address.
+        Err(refusal) => earlier(call, token.as_ref(), most)
+            .await?
+            .ok_or_else(|| explain(refusal))?,
+    };
+    respond(call, &instances).await
+}
+
+fn explain(refusal: openstack::Refusal) -> Error {
+    let is_about_volumes = refusal.to_string().to_ascii_lowercase().contains("volume");
+    Error::rename(&[(
+        LIMIT,
+        if is_about_volumes {
+            "VolumeLimitExceeded"
+        } else {
+            "InstanceLimitExceeded"
+        },
+    )])(refusal)
+}
+
+/// The instances of an earlier request with the same token.
+async fn earlier(call: &Call<'_>, token: Option<&ClientToken>, most: usize) -> Result<Option<Vec<Instance>>> {
+    let Some(token) = token else { return Ok(None) };
+    let instances = call.compute.launched(token, most).await?;
+    let Some(first) = instances.first() else {
+        return Ok(None);
+    };
+    check_repeat(token, first.settings.token.as_ref().map(|first| first.digest.as_str()))?;
+    Ok(Some(instances))
+}
+
+async fn respond(call: &Call<'_>, instances: &[Instance]) -> Result<Value> {
+    for instance in instances {
+        call.created(&INSTANCE, instance.id);
+    }
+    Ok(reservation(
+        call,
+        items(call, instances)
+            .await?
+            .into_iter()
+            .map(Item::into_document)
+            .collect(),
+    ))
+}
+
+/// Authorizes the instance's interface, subnet and groups, and adds them to `server`. Returns a subnet that Nova's request
+/// cannot name.
+async fn connect(call: &Call<'_>, server: &mut Value) -> Result<Option<Uuid>> {
+    let interfaces = call.params.items("NetworkInterface")?;
+    let given = match &interfaces[..] {
+        [] => &call.params,
+        [only] => only,
+        _ => {
+            return Err(Error::unsupported(
+                "An instance starts with one network interface. Add more with `openstack server add network`.",
+            ));
+        }
+    };
+    if given.flag("AssociatePublicIpAddress")? == Some(true) {
+        return Err(Error::unsupported(
+            "Halo assigns no public addresses by itself. Allocate an elastic address, and associate it.",
+        ));
+    }
+    given.only(&[("DeviceIndex", "0"), ("NetworkCardIndex", "0")])?;
+    if let Some(id) = given.text("NetworkInterfaceId") {
+        given.only(&[("DeleteOnTermination", "false")])?;
+        let port = INTERFACE.parse(&id)?;
+        let interface = call.resource(&INTERFACES, port).await?.document;
+        call.resource(
+            &SUBNETS,
+            SUBNET.parse(interface["subnetId"].as_str().unwrap_or_default())?,
+        )
+        .await?;
+        for group in interface["groupSet"].as_array().into_iter().flatten() {
+            call.resource(&GROUPS, GROUP.parse(group["groupId"].as_str().unwrap_or_default())?)
+                .await?;
+        }
+        server["networks"] = json!([{ "port": port }]);
+        return Ok(None);
+    }
+    given.only(&[("DeleteOnTermination", "true")])?;
+    call.authorize_new(&INTERFACE, "*", &Tags::new(), None)?;
+
+    let state = networks::current(call).await?;
+    let mut groups = GROUP.take_all(given, "SecurityGroupId")?;
+    let mut names = call.params.list("SecurityGroup")?;
+    if groups.is_empty() && names.is_empty() && state.has_defaults(call.project) {
+        names.push("default".to_owned());
+    }
+    for name in names {
+        groups.push(groups::by_name(call, &state, &name)?);
+    }
+    for id in &groups {
+        networks::authorized::<network::rows::Group>(call, &state, *id)?;
+    }
+    if groups.is_empty() {
+        call.authorize(&GROUP, "*", Facts::default())?;
+    }
+    server["security_groups"] = groups.iter().map(|id| json!({ "name": id })).collect();
+
+    let address = given.parsed::<Ipv4Addr>("PrivateIpAddress", "an IPv4 address")?;
+    let subnet = match given.text("SubnetId") {
+        Some(id) => Some(SUBNET.parse(&id)?),
+        None => networks::vpcs::default_subnet(call, &state),
+    };
+    server["networks"] = "auto".into();
+    let Some(subnet) = subnet else {
+        call.authorize(&SUBNET, "*", Facts::default())?;
+        return match address {
+            Some(_) => Err(Error::combination("PrivateIpAddress needs a SubnetId.")),
+            None => Ok(None),
+        };
+    };
+    let row = networks::authorized::<network::rows::Subnet>(call, &state, subnet)?;
+    match address {
+        Some(address) if !row.cidr.contains(address) => {
+            Err(Error::invalid(format!("{address} is not in the subnet {}.", row.cidr)))
+        }
+        Some(address) => {
+            server["networks"] = json!([{ "uuid": row.network, "fixed_ip": address }]);
+            Ok(None)
+        }
+        None => Ok(Some(subnet)),
+    }
+}

@@ -1,0 +1,121 @@
+//! Routes a request to its action, and wraps the result.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use clock::{Dice, WallClock};
+use compute::{ClientToken, Compute};
+use glance::Images;
+use iam::Iam;
+use iam::query::{QueryApi, Request, Response, ec2_error_document};
+use openstack::Refusal;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use volume::Volumes;
+
+use crate::actions::ACTIONS;
+use crate::call::{Call, Notes};
+use crate::error::{Error, Result};
+use crate::query::xml;
+
+/// Requests with different tokens seldom share one of this many queues.
+const TOKEN_QUEUES: usize = 256;
+const TOKEN_WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// What the API translates to.
+pub struct Services {
+    /// Servers, key pairs, flavors and networks.
+    pub compute: Arc<Compute>,
+    /// Volumes and snapshots.
+    pub volumes: Arc<Volumes>,
+    /// Images.
+    pub images: Arc<Images>,
+    /// The account numbers of other projects.
+    pub iam: Arc<Iam>,
+    /// The time.
+    pub clock: Arc<dyn WallClock>,
+    /// New ids.
+    pub dice: Arc<dyn Dice>,
+    /// The only region.
+    pub region: String,
+    /// The URL that clients use; from the request without.
+    pub public_url: Option<String>,
+}
+
+/// The EC2 API. Several processes may have one each.
+pub struct Ec2 {
+    pub(crate) services: Services,
+    token_queues: [Semaphore; TOKEN_QUEUES],
+}
+
+impl Ec2 {
+    /// The API over a process's services.
+    #[must_use]
+    pub fn new(services: Services) -> Self {
+        Self {
+            services,
+            token_queues: std::array::from_fn(|_| Semaphore::new(1)),
+        }
+    }
+
+    /// Lets this process's requests with one token run in turn. Only one could commit anyway, but each would first
+    /// reserve its volumes, and together they could exhaust the quota.
+    pub(crate) async fn turn(&self, project: &str, token: &ClientToken) -> Result<SemaphorePermit<'_>> {
+        let queue = &self.token_queues[usize::from(token.id("queue", project, 0).as_bytes()[0]) % TOKEN_QUEUES];
+        let turn = tokio::time::timeout(TOKEN_WAIT_MAX, queue.acquire()).await;
+        Ok(turn.ok().and_then(|turn| turn.ok()).ok_or(Refusal::Unavailable)?)
+    }
+}
+
+#[async_trait::async_trait]
+impl QueryApi for Ec2 {
+    async fn handle(&self, request: Request<'_>) -> Response {
+        let name = request
+            .parameters
+            .iter()
+            .find(|(name, _)| name == "Action")
+            .map(|(_, name)| name);
+        let action = name.and_then(|name| ACTIONS.iter().find(|action| action.short_name() == name));
+        let call = match (action, name) {
+            (Some(action), _) => Call::new(self, &request, action),
+            (None, Some(name)) => Err(Error::new(
+                "InvalidAction",
+                format!("Halo does not support the action {name:.64}."),
+            )),
+            (None, None) => Err(Error::new("MissingAction", "The request has no Action parameter.")),
+        };
+        let (result, notes) = match call {
+            Ok(call) => {
+                let document = (call.action.run)(&call).await;
+                let (name, notes) = (call.action.short_name(), call.into_notes());
+                let result = document.and_then(|document| match notes.has_proceeded {
+                    true => Ok(xml::response(name, request.request_id, &document)),
+                    false => Err(Refusal::internal(format!("{name} skipped its checks")).into()),
+                });
+                (result, notes)
+            }
+            Err(error) => (Err(error), Notes::default()),
+        };
+        let (status, error, body) = match result {
+            Ok(body) => (200, None, body),
+            Err(error) => (
+                error.status,
+                Some(error.code),
+                ec2_error_document(error.code, &error.message, request.request_id),
+            ),
+        };
+        let mut resources = notes.resources.into_iter();
+        let resource = resources.next();
+        let details = [("also", resources.collect()), ("created", notes.created)].into_iter();
+        Response {
+            status,
+            body,
+            action: action.map_or("Unknown", |action| action.name),
+            error,
+            resource,
+            details: details
+                .filter(|(_, list)| !list.is_empty())
+                .map(|(name, list)| (name, list.join(" ")))
+                .collect(),
+        }
+    }
+}
