@@ -40,7 +40,7 @@ mod vnc;
 mod volumes;
 mod wishes;
 
-pub use api::client::{Client, Disk, Instance, KeyPair, Launch, Phase, VolumeLabels};
+pub use api::client::{Client, Disk, Instance, KeyPair, Launch, Phase, Prepared, VolumeLabels};
 pub use api::{ROUTES, network_router, router};
 pub use broker::{Broker, Settings as BrokerSettings};
 pub use compute_protocol::{HOST_NAME_BYTES_MAX, is_host_name};
@@ -50,5 +50,5 @@ pub use network::ROUTES as NETWORK_ROUTES;
 pub use quota::Quota;
 pub use rows::{ClientToken, Ec2Settings, UnreadableRow};
 pub use schedule::StrategyName;
-pub use servers::EvacuatedCopy;
+pub use servers::{COUNT_MAX, EvacuatedCopy};
 pub use service::{Compute, ComputeOptions};

@@ -81,8 +81,11 @@ impl State {
     }
 
     fn group_by_name_or_id(&self, project: &str, text: &str) -> Result<Uuid> {
+        if let Some(group) = text.parse().ok().and_then(|id| self.own::<Group>(project, id)) {
+            return Ok(group.base.id);
+        }
         let groups = self.find::<Group>(Key::Project(project.to_owned()));
-        let mut found = groups.filter(|group| group.base.name == text || text.parse() == Ok(group.base.id));
+        let mut found = groups.filter(|group| group.base.name == text);
         match (found.next(), found.next()) {
             (Some(group), None) => Ok(group.base.id),
             (None, _) => Err(Refusal::NotFound(format!("Security group {text} not found."))),

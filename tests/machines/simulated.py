@@ -18,7 +18,7 @@ from computing import ComputingCluster
 from kit.waiting import wait_for
 
 SECONDS_MAX = 90
-FEATURES = ["network=filtered", "server_actions"]
+FEATURES = ["network=filtered", "server_actions", "volumes"]
 CAPACITY = {"vcpus": 32, "memory_mib": 65536, "disk_gib": 2000, "virt": "qemu"}
 #: The event that ends a desired state, where its name differs.
 EVENTS = {"stopped": {"kind": "stopped", "cause": "wanted"}}

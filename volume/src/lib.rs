@@ -27,7 +27,7 @@ mod table;
 mod types;
 
 pub use api::{ROUTES, check_metadata_size, router};
-pub use lifecycle::{Deletion, NewVolume};
+pub use lifecycle::{Deletion, NewVolume, SIZE_GIB_MAX};
 pub use project::Position;
 pub use records::{AttachStatus, Attachment, Metadata, Snapshot, Source, State, Volume};
 pub use service::{VolumeSummary, Volumes};

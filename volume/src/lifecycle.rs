@@ -16,7 +16,8 @@ use crate::{Metadata, Snapshot, Source, State, Volume, Volumes, names};
 
 /// The zone of volumes that name none. A zone is only a label: every host reaches every volume.
 pub(crate) const DEFAULT_ZONE: &str = "nova";
-const SIZE_GIB_MAX: u64 = DISK_BYTES_MAX / GIB;
+/// The largest volume.
+pub const SIZE_GIB_MAX: u64 = DISK_BYTES_MAX / GIB;
 
 /// A request for a volume.
 #[derive(Clone, Debug, Default)]
@@ -227,12 +228,15 @@ impl Volumes {
             }
             let mut changes = changes?;
             if let Some(digest) = digest {
-                self.add_receipt(&mut changes, volume.id, digest).await?;
+                self.add_receipt(&mut changes, volume.id, digest);
             }
             if self.commit(changes).await? {
                 match volume.source {
                     Source::Image(_) => self.jobs.start(Job::Volume(volume.id)),
                     _ => self.run_now(Job::Volume(volume.id)).await,
+                }
+                if digest.is_some() {
+                    let _left_to_the_next = self.check_receipts().await;
                 }
                 return Ok(());
             }

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::call::Call;
 use crate::error::Result;
-use crate::instances::{self, attributes, power, run};
+use crate::instances::{self, attributes, power, run, status};
 use crate::networks::{addresses, groups, interfaces, rules, vpcs};
 use crate::volumes::{self, attachments, modifications, snapshots};
 use crate::{catalog, images, key_pairs, tags};
@@ -49,6 +49,7 @@ actions! {
     DeleteKeyPair ComputeWriteKeypair => key_pairs::delete,
 
     DescribeInstances ComputeReadServer => instances::describe,
+    DescribeInstanceStatus ComputeReadServer => status::describe,
     RunInstances ComputeWriteServer => run::run,
     StartInstances ComputeWriteServer => power::start,
     StopInstances ComputeWriteServer => power::stop,

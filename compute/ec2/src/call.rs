@@ -58,6 +58,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) request_tags: Option<&'a Tags>,
     /// The keys of all tags that the request sets or removes.
     pub(crate) tag_keys: Option<&'a BTreeSet<String>>,
+    /// The owner, if that can be another account.
+    pub(crate) owner: Option<&'a str>,
     pub(crate) instance_type: Option<&'a str>,
     pub(crate) create_action: Option<&'a str>,
 }
@@ -87,7 +89,8 @@ fn caller(principal: &Principal, access_key: Option<&str>) -> TokenContext {
 impl<'a> Call<'a> {
     /// Checks the roles that the action needs.
     pub(crate) fn new(ec2: &'a Ec2, request: &'a Request<'a>, action: &'static Action) -> Result<Self> {
-        let unsigned = || Error::new("AuthFailure", "The request must be signed with an access key.").with_status(401);
+        let unsigned =
+            || Error::new("AuthFailure", "The request must be signed with Signature Version 4.").with_status(401);
         let principal = request.principal.as_deref().ok_or_else(unsigned)?;
         let caller = Arc::new(caller(principal, request.access_key));
         let params = Params::new(&request.parameters)?;
@@ -224,7 +227,14 @@ impl<'a> Call<'a> {
     /// Looks up and authorizes a resource of any kind.
     pub(crate) async fn resource(&self, kind: &dyn Kind, id: Uuid) -> Result<Item> {
         let item = kind.find(self, &[id]).await?.pop();
-        self.found(kind.names(), &kind.names().id(id), item, |item| item.tags.clone())
+        let (names, document) = (kind.names(), item.as_ref().map(|item| &item.document));
+        let facts = Facts {
+            resource_tags: item.as_ref().map(|item| &item.tags),
+            owner: document.and_then(|shown| shown["imageOwnerId"].as_str().or(shown["ownerId"].as_str())),
+            ..Facts::default()
+        };
+        self.authorize(names, &names.id(id), facts)?;
+        item.ok_or_else(|| names.missing(&names.id(id)))
     }
 
     /// Ends the checks of a request. Nothing may change before it.
@@ -296,6 +306,7 @@ impl Context for Conditions<'_> {
             Key::RequestTag(name) => tag(self.facts.request_tags?, name),
             Key::ResourceTag(name) => tag(self.facts.resource_tags?, name),
             Key::TagKeys => Some(Value::List(self.facts.tag_keys?.iter().map(Into::into).collect())),
+            Key::ResourceAccount => self.facts.owner.map(Value::from),
             Key::InstanceType => self.facts.instance_type.map(Value::from),
             Key::CreateAction => self.facts.create_action.map(Value::from),
             _ => self.call.request.context.get(key),
@@ -303,7 +314,7 @@ impl Context for Conditions<'_> {
     }
 }
 
-/// Conditions ignore the case of a tag's key, and EC2 does not, so several tags can match.
+/// Conditions ignore the case of a tag's key, and OpenStack does not, so several tags can match.
 fn tag<'a>(tags: &'a Tags, name: &str) -> Option<Value<'a>> {
     let matching = tags.iter().filter(|(key, _)| equal_ignoring_case(key, name));
     let mut values: Vec<_> = matching.map(|(_, value)| value.into()).collect();

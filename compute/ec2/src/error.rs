@@ -11,7 +11,7 @@ pub(crate) const MISSING: &str = "InvalidID";
 pub(crate) const INVALID: &str = "InvalidParameterValue";
 
 /// EC2's codes for the services' named refusals.
-const NAMED: [(&str, &str); 13] = [
+const NAMED: [(&str, &str); 12] = [
     ("NoValidHost", "InsufficientInstanceCapacity"),
     ("OverQuota", LIMIT),
     ("IpAddressGenerationFailure", "InsufficientFreeAddressesInSubnet"),
@@ -23,7 +23,6 @@ const NAMED: [(&str, &str); 13] = [
     ("SecurityGroupInUse", "DependencyViolation"),
     ("SecurityGroupCannotRemoveDefault", "CannotDelete"),
     ("SecurityGroupDefaultAlreadyExists", "InvalidGroup.Reserved"),
-    ("SecurityGroupRuleExists", "InvalidPermission.Duplicate"),
     ("SecurityGroupRuleNotFound", "InvalidSecurityGroupRuleId.NotFound"),
 ];
 
@@ -89,6 +88,12 @@ impl From<Refusal> for Error {
     fn from(refusal: Refusal) -> Self {
         let message = refusal.to_string();
         let code = match refusal {
+            Refusal::Typed(name, _) if name == "SecurityGroupRuleExists" => {
+                return Self::new(
+                    "InvalidPermission.Duplicate",
+                    "The security group already has this rule.",
+                );
+            }
             Refusal::Typed(name, inner) => match NAMED.iter().find(|(known, _)| *known == name) {
                 Some((_, code)) => code,
                 None => return Self::from(*inner),
@@ -105,7 +110,7 @@ impl From<Refusal> for Error {
             Refusal::Unavailable | Refusal::Unreachable(_) => {
                 return Self::new("Unavailable", message).with_status(503);
             }
-            Refusal::Forbidden(_) if message.starts_with("You are not authorized") => {
+            Refusal::Forbidden(_) if message.starts_with(Refusal::NOT_ALLOWED) => {
                 return Self::unauthorized(message);
             }
             // The caller was authorized before, so what is forbidden now is a quota.

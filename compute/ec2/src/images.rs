@@ -31,6 +31,7 @@ pub(crate) const IMAGE: Names = Names {
         ("description", "description"),
         ("state", "imageState"),
         ("owner-id", "imageOwnerId"),
+        ("owner-alias", "imageOwnerAlias"),
         ("is-public", "isPublic"),
         ("image-type", "imageType"),
         ("architecture", "architecture"),
@@ -86,11 +87,18 @@ fn mappings(image: &Value) -> (Value, Value) {
         .find(|one| one["boot_index"] == 0)
         .and_then(|one| one["device_name"].as_str());
     // The property is the owner's text, so only values of the expected types are passed on.
-    let shown = stored.iter().map(|one| {
-        let snapshot = one["snapshot_id"].as_str().and_then(|id| id.parse().ok());
-        let (device, size_gib) = (json!(one["device_name"].as_str()), json!(one["volume_size"].as_u64()));
-        mapping(&device, &size_gib, snapshot, one["delete_on_termination"] == true)
-    });
+    let shown = stored
+        .iter()
+        .filter(|one| one.is_object())
+        .take(compute_protocol::bounds::VOLUMES_MAX)
+        .map(|one| {
+            let snapshot = one["uuid"]
+                .as_str()
+                .or(one["snapshot_id"].as_str())
+                .and_then(|id| id.parse().ok());
+            let (device, size_gib) = (json!(one["device_name"].as_str()), json!(one["volume_size"].as_u64()));
+            mapping(&device, &size_gib, snapshot, one["delete_on_termination"] == true)
+        });
     (json!(root.unwrap_or(ROOT_DEVICE)), shown.collect())
 }
 
@@ -108,7 +116,7 @@ async fn item(call: &Call<'_>, image: &Value) -> Result<Item> {
     let document = json!({
         "imageId": IMAGE.id(id),
         "name": image["name"],
-        "description": image["description"],
+        "description": image["description"].as_str().map(|text| format!("{text:.255}")),
         "imageLocation": format!("{owner}/{}", text("name")),
         "imageOwnerId": owner,
         "_project": text("owner"),

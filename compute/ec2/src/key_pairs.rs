@@ -97,7 +97,7 @@ impl Kind for KeyPairs {
     }
 
     fn arn_name<'a>(&self, item: &'a Item) -> &'a str {
-        item.document["keyName"].as_str().unwrap_or_default()
+        &item.cursor
     }
 
     async fn change_tags(&self, call: &Call<'_>, item: &Item, change: &TagChange) -> Result {

@@ -77,9 +77,9 @@ pub(crate) trait Kind: Source {
     /// Those of the resources that exist for the caller.
     async fn find(&self, call: &Call<'_>, ids: &[Uuid]) -> Result<Vec<Item>>;
 
-    /// Whether its service has room for a tag within EC2's limits.
-    fn holds_tag(&self, _key: &str, _value: &str) -> bool {
-        true
+    /// The limit of its service that a tag exceeds, although it is within EC2's.
+    fn tag_limit(&self, _key: &str, _value: &str) -> Option<&'static str> {
+        None
     }
 
     /// Refuses a resource whose tags the caller cannot change.
@@ -178,7 +178,8 @@ pub(crate) async fn describe_page(call: &Call<'_>, kind: &dyn Kind, page: Page, 
     }
 }
 
-/// An id that every process computes alike, for something that has none of its own.
+/// An id that every process computes alike, for something that has none of its own. Clients and rows keep such ids, so
+/// neither this formula nor its inputs ever change.
 pub(crate) fn derived_id(of: &str) -> Uuid {
     let hash = blake3::hash(of.as_bytes());
     Uuid::from_bytes(std::array::from_fn(|at| hash.as_bytes()[at]))

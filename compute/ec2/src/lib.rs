@@ -9,6 +9,8 @@
 //!                                     query: parameters,        call: the caller's roles or IAM policies
 //!                                     filters, pages, XML           `--> the services, as a member of one project
 //! ```
+//! The services' sides are `compute::Client`, `network/src/member.rs` and `volume/src/project.rs`.
+//!
 //! An action takes its parameters, authorizes its resources, and calls `Call::proceed` before it changes anything. That
 //! refuses the parameters that are left, and ends a dry run.
 

@@ -1,25 +1,19 @@
 //! Routes a request to its action, and wraps the result.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use clock::{Dice, WallClock};
-use compute::{ClientToken, Compute};
+use compute::Compute;
 use glance::Images;
 use iam::Iam;
 use iam::query::{QueryApi, Request, Response, ec2_error_document};
 use openstack::Refusal;
-use tokio::sync::{Semaphore, SemaphorePermit};
 use volume::Volumes;
 
 use crate::actions::ACTIONS;
 use crate::call::{Call, Notes};
-use crate::error::{Error, Result};
+use crate::error::Error;
 use crate::query::xml;
-
-/// Requests with different tokens seldom share one of this many queues.
-const TOKEN_QUEUES: usize = 256;
-const TOKEN_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// What the API translates to.
 pub struct Services {
@@ -44,25 +38,13 @@ pub struct Services {
 /// The EC2 API. Several processes may have one each.
 pub struct Ec2 {
     pub(crate) services: Services,
-    token_queues: [Semaphore; TOKEN_QUEUES],
 }
 
 impl Ec2 {
     /// The API over a process's services.
     #[must_use]
     pub fn new(services: Services) -> Self {
-        Self {
-            services,
-            token_queues: std::array::from_fn(|_| Semaphore::new(1)),
-        }
-    }
-
-    /// Lets this process's requests with one token run in turn. Only one could commit anyway, but each would first
-    /// reserve its volumes, and together they could exhaust the quota.
-    pub(crate) async fn turn(&self, project: &str, token: &ClientToken) -> Result<SemaphorePermit<'_>> {
-        let queue = &self.token_queues[usize::from(token.id("queue", project, 0).as_bytes()[0]) % TOKEN_QUEUES];
-        let turn = tokio::time::timeout(TOKEN_WAIT_MAX, queue.acquire()).await;
-        Ok(turn.ok().and_then(|turn| turn.ok()).ok_or(Refusal::Unavailable)?)
+        Self { services }
     }
 }
 
@@ -79,7 +61,7 @@ impl QueryApi for Ec2 {
             (Some(action), _) => Call::new(self, &request, action),
             (None, Some(name)) => Err(Error::new(
                 "InvalidAction",
-                format!("Halo does not support the action {name:.64}."),
+                format!("Halo does not support the action {name:.64}. Its manual lists the actions in docs/ec2.md."),
             )),
             (None, None) => Err(Error::new("MissingAction", "The request has no Action parameter.")),
         };

@@ -96,7 +96,7 @@ impl TagChange {
         tags.extend(self.set.clone());
         match count(tags) > TAGS_MAX.max(before) {
             true => Err(too_many()),
-            false => Ok(()),
+            false => check_spelling(&self.set, tags),
         }
     }
 
@@ -149,10 +149,26 @@ fn read_new(params: &Params) -> Result<Tags> {
 }
 
 fn check_room(kind: &dyn Kind, tags: &Tags) -> Result {
-    match tags.iter().find(|(key, value)| !kind.holds_tag(key, value)) {
-        Some((key, _)) => Err(Error::invalid(format!(
-            "The tag {key} is too long for a {}: shorten it to 250 characters, key included.",
+    let exceeded = tags
+        .iter()
+        .find_map(|(key, value)| Some((key, kind.tag_limit(key, value)?)));
+    exceeded.map_or(Ok(()), |(key, limit)| {
+        Err(Error::invalid(format!(
+            "The tag {key} is too long: a {} takes {limit}.",
             kind.names().kind
+        )))
+    })
+}
+
+/// Policies ignore the case of a key, so a second spelling could evade a condition on the first.
+fn check_spelling(new: &Tags, all: &Tags) -> Result {
+    let has_twin = |key: &&String| {
+        all.keys()
+            .any(|other| other != *key && access_policy::equal_ignoring_case(other, key))
+    };
+    match new.keys().find(has_twin) {
+        Some(key) => Err(Error::invalid(format!(
+            "The tag key {key} differs from another only in case."
         ))),
         None => Ok(()),
     }
@@ -174,6 +190,7 @@ pub(crate) fn specified<const N: usize>(call: &Call<'_>, kinds: [&dyn Kind; N]) 
         if tags.len() > TAGS_MAX {
             return Err(too_many());
         }
+        check_spelling(tags, tags)?;
     }
     Ok(all)
 }
@@ -211,7 +228,7 @@ pub(crate) async fn delete(call: &Call<'_>) -> Result<Value> {
 
 /// Checks every resource before it changes the first.
 async fn change(call: &Call<'_>, change: TagChange) -> Result<Value> {
-    let ids = call.params.list("ResourceId")?;
+    let ids = std::collections::BTreeSet::from_iter(call.params.list("ResourceId")?);
     if !(1..=RESOURCES_MAX).contains(&ids.len()) {
         return Err(Error::new(
             "MissingParameter",
@@ -249,7 +266,13 @@ async fn change(call: &Call<'_>, change: TagChange) -> Result<Value> {
         kind.check_taggable(call, &item)?;
         check_room(kind, &change.set)?;
         change.apply(&mut item.tags.clone())?;
-        resources.push((kind, item));
+        resources.push((
+            kind,
+            Item {
+                document: Value::Null,
+                ..item
+            },
+        ));
     }
     call.proceed()?;
     for (kind, item) in resources {
@@ -262,7 +285,10 @@ async fn change(call: &Call<'_>, change: TagChange) -> Result<Value> {
 /// One item for each tag of each resource, kind after kind.
 ///
 /// A cursor is JSON: the kind's number, the cursor before a resource, that resource's id, and its last key that was listed.
-struct AllTags(Vec<(&'static dyn Kind, Option<Box<dyn Source + Send>>)>);
+struct AllTags(Vec<(&'static dyn Kind, Option<Named>)>);
+
+/// The resources of one kind that a filter names by id.
+type Named = Box<dyn Source + Send>;
 
 #[async_trait]
 impl Source for AllTags {

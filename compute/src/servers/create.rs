@@ -31,7 +31,7 @@ use crate::state::{PowerState, TaskState, VmState};
 use crate::volumes::{BlockDevice, Reserved};
 
 /// Servers that one request can create.
-pub(crate) const COUNT_MAX: usize = 100;
+pub const COUNT_MAX: usize = 100;
 
 /// What a user wants, checked as far as it can be without asking anybody.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -129,6 +129,9 @@ impl Compute {
                         return Err(Refusal::Conflict("Another request has used this client token.".into()));
                     }
                 }
+                Err(Uncommitted::TooLarge) if batch.order.ec2.is_some() && batch.count > batch.order.count.0 => {
+                    batch.count = (batch.count / 2).max(batch.order.count.0);
+                }
                 Err(Uncommitted::TooLarge) => {
                     return Err(Refusal::BadRequest(format!(
                         "{} servers with these interfaces, user data and metadata do not fit into one request: ask \
@@ -207,7 +210,10 @@ impl Compute {
         if order.ec2.is_some() {
             batch.count = places.iter().take_while(|place| place.is_ok()).count();
             if let Some(Err(no_host)) = places.drain(batch.count..).next().filter(|_| batch.count < least) {
-                let refusal = Refusal::Conflict(no_host.to_string());
+                let refusal = Refusal::Conflict(match batch.count {
+                    0 => no_host.to_string(),
+                    some => format!("The hosts have capacity for only {some} of the {least} instances."),
+                });
                 return Err(Refusal::Typed("NoValidHost".into(), Box::new(refusal)));
             }
         }

@@ -15,7 +15,8 @@ mod upgrade;
 mod wish;
 
 pub(crate) use action_log::measure;
-pub(crate) use create::{COUNT_MAX, Order};
+pub use create::COUNT_MAX;
+pub(crate) use create::Order;
 pub use evacuate::EvacuatedCopy;
 pub(crate) use evacuate::Evacuation;
 #[cfg(test)]

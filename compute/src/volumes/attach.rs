@@ -134,7 +134,7 @@ impl Compute {
                     request: request.to_owned(),
                     host: placement.map(|placement| placement.host.clone()),
                 };
-                let release = self.prepare_release(&mapping, device.is_new).await?;
+                let release = self.prepare_release(server, &mapping, device.is_new).await?;
                 reserved.volumes.push((mapping, release));
                 if device.is_new {
                     volumes.create_volume(&volume).await?;

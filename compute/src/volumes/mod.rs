@@ -13,6 +13,7 @@
 //! ```
 
 mod attach;
+mod claim;
 mod devices;
 pub(crate) mod host;
 mod release;

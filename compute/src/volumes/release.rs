@@ -24,6 +24,9 @@ pub(super) struct Release {
     delete: bool,
     /// Set while a request may still give the attachment to a server.
     not_before_ms: Option<u64>,
+    /// That server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    server: Option<Uuid>,
 }
 
 impl Release {
@@ -33,6 +36,7 @@ impl Release {
             attachment: mapping.attachment,
             delete,
             not_before_ms: None,
+            server: None,
         }
     }
 
@@ -64,9 +68,15 @@ impl Entry {
 
 impl Compute {
     /// Records how to undo a reservation, before it is made.
-    pub(super) async fn prepare_release(&self, mapping: &Mapping, delete: bool) -> Result<Stored<Release>, Refusal> {
+    pub(super) async fn prepare_release(
+        &self,
+        server: Uuid,
+        mapping: &Mapping,
+        delete: bool,
+    ) -> Result<Stored<Release>, Refusal> {
         let release = Release {
             not_before_ms: Some(self.ledger.now_ms() + REQUEST_MS_MAX),
+            server: Some(server),
             ..Release::of(mapping, delete)
         };
         let mut entry = Entry::default();
@@ -101,6 +111,17 @@ impl Compute {
             Ok(())
         })
         .await;
+        Ok(())
+    }
+
+    /// Undoes at once what a request that is considered dead has reserved for these servers.
+    pub(super) async fn cancel_reservations_of(&self, servers: &[Uuid]) -> Result<(), Refusal> {
+        let records = self.ledger.all(PREFIX.as_bytes(), SWEPT_MAX).await?;
+        for release in stored_rows::<Release>(&records).map_err(LedgerError::from)? {
+            if release.row.server.is_some_and(|server| servers.contains(&server)) && self.make_due(&release).await? {
+                self.release(&release.row).await?;
+            }
+        }
         Ok(())
     }
 

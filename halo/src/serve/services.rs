@@ -182,6 +182,8 @@ impl Foundation<'_> {
                 let ending = edges.ending.clone().cancelled_owned();
                 edges.servers.spawn(server.run(edge.clone(), ending));
             }
+        } else {
+            tracing::warn!("the EC2 API is off; run halo cluster plan again, or set compute.ec2.listen");
         }
         edges.keep_on(volumes.clone().work());
         let name = self.config.agent_url().unwrap_or_else(|| process_name(self.config));

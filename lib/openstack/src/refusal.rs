@@ -71,6 +71,9 @@ pub enum Refusal {
 }
 
 impl Refusal {
+    /// How the message of [`Self::not_allowed`] begins.
+    pub const NOT_ALLOWED: &str = "You are not authorized to perform the requested action";
+
     /// 404: `what` is the kind, `id` what was asked for.
     #[must_use]
     pub fn no_such(what: &str, id: &str) -> Self {
@@ -86,10 +89,7 @@ impl Refusal {
     /// 403 for an action of the policy table.
     #[must_use]
     pub fn not_allowed(action: Action) -> Self {
-        Self::Forbidden(format!(
-            "You are not authorized to perform the requested action: {}.",
-            action.name()
-        ))
+        Self::Forbidden(format!("{}: {}.", Self::NOT_ALLOWED, action.name()))
     }
 
     /// 500 for whatever a human must look at.

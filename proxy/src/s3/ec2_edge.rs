@@ -36,11 +36,11 @@ const EC2: Dialect = Dialect {
     },
     parameters_max: 2048,
     audited: |action| (!action.starts_with("Describe") && !action.starts_with("Get")).then_some("ec2"),
-    translate,
+    translate: ec2_error,
     error_document: ec2_error_document,
 };
 
-fn translate(refused: &S3Error) -> (StatusCode, &str, &str) {
+fn ec2_error(refused: &S3Error) -> (StatusCode, &str, &str) {
     let message = refused.message().unwrap_or_default();
     let (status, code) = match refused.code().as_str() {
         "InvalidAccessKeyId" | "InvalidToken" | "SignatureDoesNotMatch" | "AccessDenied" => {

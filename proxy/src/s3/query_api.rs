@@ -75,7 +75,7 @@ pub(crate) const IAM: Dialect = Dialect {
         _ if action.starts_with("Get") || action.starts_with("List") => None,
         _ => Some("iam"),
     },
-    translate: translated,
+    translate: iam_error,
     error_document: |code, message, id| query::error_document(None, code, message, id),
 };
 
@@ -295,7 +295,7 @@ fn response(status: StatusCode, document: String, ticket: &Ticket) -> Response<B
 }
 
 /// The status, code and message that IAM and STS have for an error of the shared S3 code.
-fn translated(refused: &S3Error) -> (StatusCode, &str, &str) {
+fn iam_error(refused: &S3Error) -> (StatusCode, &str, &str) {
     let message = refused.message().unwrap_or_default();
     let (status, code) = match refused.code().as_str() {
         "InvalidAccessKeyId" | "InvalidToken" => (StatusCode::FORBIDDEN, "InvalidClientTokenId"),

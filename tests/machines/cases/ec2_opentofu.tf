@@ -98,6 +98,8 @@ resource "aws_volume_attachment" "data" {
   device_name = "/dev/sdf"
   instance_id = aws_instance.app.id
   volume_id   = aws_ebs_volume.data.id
+
+  force_detach = true
 }
 
 resource "aws_ebs_snapshot" "data" {
@@ -120,4 +122,8 @@ output "made" {
     data    = aws_ebs_volume.data.id
     address = aws_eip.app.public_ip
   }
+}
+
+data "aws_ec2_instance_type" "tiny" {
+  instance_type = "m1.tiny"
 }

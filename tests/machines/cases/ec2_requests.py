@@ -227,6 +227,21 @@ def rights(tenant: Tenant) -> None:
     assert tenant.owned() == (3, 1)
 
 
+def neighbours(tenant: Tenant) -> None:
+    """A Deny on an instance or volume also holds for requests that name its interface or instance."""
+    mapping = {"DeviceName": "/dev/sdf", "Ebs": {"VolumeSize": 1, "DeleteOnTermination": False}}
+    prod = tenant.start(TagSpecifications=ec2.tagged("instance", env="prod"))
+    other = tenant.start(BlockDeviceMappings=[mapping], TagSpecifications=ec2.tagged("volume", env="prod"))
+    condition = {"StringEquals": {"ec2:ResourceTag/env": "prod"}}
+    api = ec2.client(tenant.user("careful", allow("ec2:*", "*"), deny("ec2:*", "*") | {"Condition": condition}))
+    (interface,) = ec2.instance(api, prod)["NetworkInterfaces"]
+    groups = {"NetworkInterfaceId": interface["NetworkInterfaceId"], "Groups": [interface["Groups"][0]["GroupId"]]}
+    refused("UnauthorizedOperation", api.modify_network_interface_attribute, **groups)
+    doomed = [mapping | {"Ebs": {"DeleteOnTermination": True}}]
+    refused("UnauthorizedOperation", api.modify_instance_attribute, InstanceId=other, BlockDeviceMappings=doomed)
+    api.get_waiter("instance_status_ok").wait(InstanceIds=[prod], WaiterConfig={"MaxAttempts": 1})
+
+
 def key_pairs(tenant: Tenant) -> None:
     """A Keystone user has its own; keys without such a user share the project's."""
     member, user = ec2.client(tenant.keystone_key("member")), ec2.client(tenant.user("user", allow("ec2:*", "*")))
@@ -313,4 +328,4 @@ def tokens(tenant: Tenant) -> None:
     assert tenant.owned() == (0, 1)
 
 
-PARTS = (signatures, parameters, markup_in_tags, limits, states, other_project, rights, key_pairs, dry_run, filters, paging, tokens)
+PARTS = (signatures, parameters, markup_in_tags, limits, states, other_project, rights, neighbours, key_pairs, dry_run, filters, paging, tokens)

@@ -132,7 +132,6 @@ fn ec2_meta_data(machine: &Machine, plan: &Plan, peer: Option<Ipv4Addr>) -> Valu
         .min_by_key(|floating| Some(floating.fixed) != local);
     let filters = ports.iter().flat_map(|port| &port.filter);
     let groups: BTreeSet<&Uuid> = filters.flat_map(|filter| &filter.groups).collect();
-    let short = |id: Uuid| format!("{:08x}", id.as_fields().0);
     let keys: Map<String, Value> = unpack(&machine.keys)
         .iter()
         .enumerate()
@@ -144,10 +143,10 @@ fn ec2_meta_data(machine: &Machine, plan: &Plan, peer: Option<Ipv4Addr>) -> Valu
         })
         .collect();
     json!({
-        "instance-id": format!("i-{}", short(machine.id)),
+        "instance-id": format!("i-{}", machine.id.simple()),
         "instance-type": machine.flavor,
         "instance-action": "none",
-        "ami-id": format!("ami-{}", short(machine.image.id)),
+        "ami-id": format!("ami-{}", machine.image.id.simple()),
         "ami-launch-index": machine.launch_index,
         "ami-manifest-path": "",
         "reservation-id": machine.reservation,

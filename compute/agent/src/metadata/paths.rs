@@ -108,6 +108,7 @@ mod tests {
             ("/openstack/latest/vendor_data2.json", "{}"),
             ("/2009-04-04/user-data", "hi"),
             ("/2009-04-04/meta-data/ami-launch-index", "0"),
+            ("/latest/meta-data/instance-id", &format!("i-{}", vm.id.simple())),
             ("/2009-04-04/meta-data/public-keys", "0=me"),
             ("/2009-04-04/meta-data/public-keys/0/", "openssh-key"),
             ("/2009-04-04/meta-data/public-keys/0/openssh-key", "ssh-ed25519 AAAA"),

@@ -149,6 +149,7 @@ pub(crate) async fn modify(call: &Call<'_>) -> Result<Value> {
                     "The instance does not have exactly one network interface. Use ModifyNetworkInterfaceAttribute.";
                 return Err(Error::new("InvalidInstanceID", message));
             };
+            call.resource(&networks::INTERFACES, port).await?;
             interfaces::set_groups(call, port, &groups).await?;
         }
         Change::Protection(is_protected) => {
@@ -163,6 +164,9 @@ pub(crate) async fn modify(call: &Call<'_>) -> Result<Value> {
                 .map_err(Error::rename(CODES))?;
         }
         Change::Disks(disks) => {
+            for (volume, _) in &disks {
+                call.resource(&crate::volumes::Volumes, *volume).await?;
+            }
             call.proceed()?;
             for (volume, is_deleted) in disks {
                 let route = "PUT /v2.1/servers/{server_id}/os-volume_attachments/{volume_id}";
@@ -192,19 +196,38 @@ async fn change_type(call: &Call<'_>, instance: &Instance, name: &str) -> Result
     if instance.phase != Phase::Stopped {
         return Err(wrong_state(instance, "change its type. Stop it first"));
     }
-    if instance.next_flavor.as_ref().unwrap_or(&instance.flavor) != name {
-        let begun = call.compute.resize(instance.id, &flavor).await;
+    let current = async || {
+        let now = call.compute.find(&[instance.id]).await?.pop();
+        now.ok_or_else(|| INSTANCE.missing(&INSTANCE.id(instance.id)))
+    };
+    let is_wanted = |instance: &Instance| instance.next_flavor.as_ref().unwrap_or(&instance.flavor) == name;
+    let begun = match (is_wanted(instance), &instance.next_flavor, instance.task) {
+        (false, ..) => call.compute.resize(instance.id, &flavor).await,
+        // The host has failed to confirm it.
+        (true, Some(_), None) => {
+            let (route, body) = (
+                "POST /v2.1/servers/{server_id}/action",
+                json!({ "confirmResize": null }),
+            );
+            call.compute.send(route, &[instance.id], body).await.map(drop)
+        }
+        (true, ..) => Ok(()),
+    };
+    // Another request may have begun the same change.
+    if begun.is_err() && !is_wanted(&current().await?) {
         begun
             .map_err(Error::rename(CODES))
             .map_err(Error::rename(&[(LIMIT, "InstanceLimitExceeded")]))?;
     }
     for _ in 0..RESIZE_POLLS_MAX {
-        let now = call.compute.find(&[instance.id]).await?.pop();
-        match now.ok_or_else(|| INSTANCE.missing(&INSTANCE.id(instance.id)))? {
-            now if now.next_flavor.is_some() && now.phase == Phase::Stopped => tokio::time::sleep(RESIZE_POLL).await,
-            now if now.flavor == name => return Ok(()),
+        match current().await? {
+            now if now.next_flavor.is_none() && now.flavor == name => return Ok(()),
+            now if now.next_flavor.is_some() && now.task.is_some() => tokio::time::sleep(RESIZE_POLL).await,
             now => {
-                let message = format!("The resize failed. See `openstack server event list {}`.", now.id);
+                let message = format!(
+                    "The resize failed. See `openstack server event list {}`, and repeat the request.",
+                    now.id
+                );
                 return Err(Error::new(super::WRONG_STATE, message));
             }
         }

@@ -10,8 +10,8 @@ use crate::error::{Error, Result};
 use crate::images::IMAGE;
 use crate::query::{Item, Params};
 use crate::tags::Tags;
+use crate::volumes;
 use crate::volumes::snapshots::{SNAPSHOT, Snapshots};
-use crate::volumes::{self, VOLUME};
 
 /// What AWS's images call their root device.
 const ROOT_DEVICES: [&str; 4] = [super::ROOT_DEVICE, "/dev/xvda", "/dev/sda", "/dev/sda1"];
@@ -23,15 +23,19 @@ pub(super) struct Mappings {
     pub(super) labels: BTreeMap<String, VolumeLabels>,
 }
 
-/// Reads the mappings and authorizes their volumes and snapshots. Each new volume gets `tags`.
+/// Each new volume gets `tags`.
 pub(super) async fn read(call: &Call<'_>, image: &Item, tags: &Tags) -> Result<Mappings> {
     let mut mappings = Mappings::default();
     let inherited = image.document["blockDeviceMapping"]
         .as_array()
         .map_or(&[][..], Vec::as_slice);
-    let mut replaced = Vec::new();
     for given in call.params.items("BlockDeviceMapping")? {
-        let device = format!("/dev/{}", given.required("DeviceName")?.trim_start_matches("/dev/"));
+        let device = volumes::device(&given, "DeviceName")?;
+        if given.text("VirtualName").is_some() {
+            return Err(Error::unsupported(
+                "Leave VirtualName out: an instance always has the local disks of its type.",
+            ));
+        }
         let is_root = ROOT_DEVICES.contains(&device.as_str());
         let in_image = if is_root {
             image.document["rootDeviceName"].clone()
@@ -42,7 +46,6 @@ pub(super) async fn read(call: &Call<'_>, image: &Item, tags: &Tags) -> Result<M
             .iter()
             .find(|mapping| mapping["deviceName"] == in_image)
             .map(|mapping| &mapping["ebs"]);
-        replaced.push(in_image);
         if given.raw("NoDevice").is_some() {
             if is_root {
                 return Err(Error::new(
@@ -61,28 +64,12 @@ pub(super) async fn read(call: &Call<'_>, image: &Item, tags: &Tags) -> Result<M
         mappings.list.push(mapping);
         mappings.labels.insert(device, labels);
     }
-    // Nova adds the image's other snapshots by itself.
-    for mapping in inherited
-        .iter()
-        .filter(|mapping| !replaced.contains(&mapping["deviceName"]))
-    {
-        if let Some(snapshot) = mapping["ebs"]["snapshotId"].as_str() {
-            call.resource(&Snapshots, SNAPSHOT.parse(snapshot)?).await?;
-            let device = mapping["deviceName"].as_str().unwrap_or_default();
-            mappings
-                .labels
-                .insert(device.to_owned(), volumes::labels(tags.clone(), None));
-        }
-    }
-    if !mappings.labels.is_empty() {
-        call.authorize_new(&VOLUME, "*", tags, None)?;
-    }
     Ok(mappings)
 }
 
 /// `defaults` is what the image has for the same device.
 async fn volume(call: &Call<'_>, ebs: &Params, defaults: &Value, tags: &Tags) -> Result<(Value, VolumeLabels)> {
-    ebs.only(&volumes::CONSTANTS)?;
+    volumes::check_options(ebs)?;
     let snapshot = ebs
         .text("SnapshotId")
         .or(defaults["snapshotId"].as_str().map(str::to_owned));
@@ -98,14 +85,14 @@ async fn volume(call: &Call<'_>, ebs: &Params, defaults: &Value, tags: &Tags) ->
             )
         }
     }
-    let kind = ebs.text("VolumeType");
+    let (volume_type, alias) = volumes::type_of(call, ebs.text("VolumeType")).await?;
     let mapping = json!({
         "source_type": if snapshot.is_some() { "snapshot" } else { "blank" },
         "destination_type": "volume",
         "uuid": snapshot,
         "volume_size": size_gib,
-        "volume_type": volumes::cinder_type(kind.as_deref()),
+        "volume_type": volume_type,
         "delete_on_termination": ebs.flag("DeleteOnTermination")?.or(defaults["deleteOnTermination"].as_bool()).unwrap_or(true),
     });
-    Ok((mapping, volumes::labels(tags.clone(), kind.as_deref())))
+    Ok((mapping, volumes::labels(tags.clone(), alias)))
 }

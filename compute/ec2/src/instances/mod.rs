@@ -4,6 +4,7 @@ pub(crate) mod attributes;
 mod mappings;
 pub(crate) mod power;
 pub(crate) mod run;
+pub(crate) mod status;
 
 use async_trait::async_trait;
 use compute::{Client, Disk, Ec2Settings, Instance, Phase};
@@ -56,6 +57,12 @@ pub(crate) const INSTANCE: Names = Names {
         ("ip-address", "ipAddress"),
         ("private-ip-address", "privateIpAddress"),
         ("private-dns-name", "privateDnsName"),
+        ("dns-name", "dnsName"),
+        ("tenancy", "placement.tenancy"),
+        ("platform", "platform"),
+        ("instance-lifecycle", "instanceLifecycle"),
+        ("group-id", "groupSet.groupId"),
+        ("group-name", "groupSet.groupName"),
         ("instance.group-id", "groupSet.groupId"),
         ("instance.group-name", "groupSet.groupName"),
         ("block-device-mapping.device-name", "blockDeviceMapping.deviceName"),
@@ -151,6 +158,8 @@ fn item(call: &Call<'_>, instance: &Instance, network: &State) -> Item {
     let mut document = json!({
         "_reservation": instance.reservation,
         "_owner": call.account,
+        "_isHostUp": instance.is_host_up,
+        "dnsName": "",
         "instanceId": id,
         "imageId": instance.image.map(|image| IMAGE.id(image)),
         "instanceType": instance.flavor,

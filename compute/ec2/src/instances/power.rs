@@ -23,6 +23,10 @@ enum Step {
 pub(crate) async fn start(call: &Call<'_>) -> Result<Value> {
     change(call, |instance| match (instance.phase, instance.state) {
         (Phase::Pending | Phase::Running, _) => Ok(Step::Nothing),
+        (Phase::Stopped, _) if instance.next_flavor.is_some() => Err(wrong_state(
+            instance,
+            "be started while its type changes. Repeat ModifyInstanceAttribute to finish that",
+        )),
         (Phase::Stopped, "paused") => Ok(Step::Act(json!({ "unpause": null }), Phase::Pending)),
         (Phase::Stopped, "suspended") => Ok(Step::Act(json!({ "resume": null }), Phase::Pending)),
         (Phase::Stopped, "error") => Ok(Step::Act(json!({ "reboot": { "type": "HARD" } }), Phase::Pending)),

@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-use compute::{Client, ClientToken, Ec2Settings, Instance, Launch};
+use compute::{COUNT_MAX, Client, ClientToken, Ec2Settings, Instance, Launch};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -16,11 +16,10 @@ use crate::networks::vpcs::SUBNET;
 use crate::networks::{self, GROUPS, INTERFACES, SUBNETS};
 use crate::query::Item;
 use crate::tags::{self, Tags};
-use crate::volumes::Volumes;
+use crate::volumes::snapshots::Snapshots;
+use crate::volumes::{self, VOLUME, Volumes};
 use crate::{catalog, key_pairs};
 
-/// Nova's limit. A larger `MaxCount` means as many as possible.
-const COUNT_MAX: usize = 100;
 /// As in EC2.
 const DEFAULT_TYPE: &str = "m1.small";
 /// Options that clients send with their default.
@@ -47,10 +46,6 @@ pub(crate) async fn run(call: &Call<'_>) -> Result<Value> {
     let [mut tags, volume_tags] = tags::specified(call, [&Instances, &Volumes])?;
     call.authorize_new(&INSTANCE, "*", &tags, Some(&instance_type))?;
 
-    let _turn = match &token {
-        Some(token) => Some(call.ec2.turn(call.project, token).await?),
-        None => None,
-    };
     // A repeat must succeed even if the image or key pair has been deleted since.
     if let Some(instances) = earlier(call, token.as_ref(), most).await? {
         params.discard();
@@ -59,6 +54,8 @@ pub(crate) async fn run(call: &Call<'_>) -> Result<Value> {
     }
 
     params.only(&CONSTANTS)?;
+    // OpenTofu adds this for types named like t3.micro. No vCPU is ever throttled, which meets either value.
+    params.text("CreditSpecification.CpuCredits");
     let image_id = IMAGE.take(call, "ImageId")?;
     let image = call.resource(&Images, image_id).await?;
     if image.document["imageState"] != "available" {
@@ -94,10 +91,13 @@ pub(crate) async fn run(call: &Call<'_>) -> Result<Value> {
             server[field] = value.into();
         }
     }
+    let has_volumes = !server["block_device_mapping_v2"][0].is_null()
+        || image.document["blockDeviceMapping"][0]["ebs"]["snapshotId"].is_string();
     let launch = Launch {
         subnet: connect(call, &mut server).await?,
         server,
         volumes: mappings.labels,
+        other_volumes: volumes::labels(volume_tags.clone(), None),
         settings: Ec2Settings {
             tags,
             is_protected: params.flag("DisableApiTermination")? == Some(true),
@@ -105,28 +105,47 @@ pub(crate) async fn run(call: &Call<'_>) -> Result<Value> {
             image: Some(image_id),
         },
     };
-    call.proceed()?;
-
-    let instances = match call.compute.launch(launch).await {
+    let created = async {
+        let prepared = call.compute.prepare(launch).await.map_err(explain)?;
+        // Nova decides what the image's mappings mean, so its result is what gets authorized.
+        for source in prepared.volume_sources() {
+            call.authorize_new(&VOLUME, "*", &volume_tags, None)?;
+            if let volume::Source::Snapshot(id) = source {
+                call.resource(&Snapshots, id).await?;
+            }
+        }
+        call.proceed()?;
+        call.compute.launch(prepared).await.map_err(explain)
+    };
+    let created = match token.as_ref().filter(|_| has_volumes && !call.is_dry_run) {
+        Some(token) => {
+            let unless_done = async {
+                match earlier(call, Some(token), most).await? {
+                    Some(instances) => Ok(instances),
+                    None => created.await,
+                }
+            };
+            call.compute.in_turn(token, unless_done).await?
+        }
+        None => created.await,
+    };
+    let instances = match created {
         Ok(instances) => instances,
         // Another process may have run the same request meanwhile, and taken the quota or the address.
-        Err(refusal) => earlier(call, token.as_ref(), most)
-            .await?
-            .ok_or_else(|| explain(refusal))?,
+        Err(error) => earlier(call, token.as_ref(), most).await?.ok_or(error)?,
     };
+    call.proceed()?;
     respond(call, &instances).await
 }
 
 fn explain(refusal: openstack::Refusal) -> Error {
-    let is_about_volumes = refusal.to_string().to_ascii_lowercase().contains("volume");
-    Error::rename(&[(
-        LIMIT,
-        if is_about_volumes {
-            "VolumeLimitExceeded"
-        } else {
-            "InstanceLimitExceeded"
-        },
-    )])(refusal)
+    // Cinder's quota errors begin with their name.
+    let code = if refusal.to_string().starts_with("Volume") {
+        "VolumeLimitExceeded"
+    } else {
+        "InstanceLimitExceeded"
+    };
+    Error::rename(&[(LIMIT, code)])(refusal)
 }
 
 /// The instances of an earlier request with the same token.
@@ -222,7 +241,10 @@ async fn connect(call: &Call<'_>, server: &mut Value) -> Result<Option<Uuid>> {
             None => Ok(None),
         };
     };
-    let row = networks::authorized::<network::rows::Subnet>(call, &state, subnet)?;
+    call.resource(&SUBNETS, subnet).await?;
+    let row = state
+        .get::<network::rows::Subnet>(subnet)
+        .ok_or_else(|| SUBNET.missing(&SUBNET.id(subnet)))?;
     match address {
         Some(address) if !row.cidr.contains(address) => {
             Err(Error::invalid(format!("{address} is not in the subnet {}.", row.cidr)))

@@ -153,10 +153,10 @@ pub(crate) async fn associate(call: &Call<'_>) -> Result<Value> {
     let (params, state) = (&call.params, current(call).await?);
     let id = named(call, &state)?.base.id;
     let port = match (params.text("InstanceId"), params.text("NetworkInterfaceId")) {
-        (None, Some(interface)) => authorized::<Port>(call, &state, INTERFACE.parse(&interface)?)?,
+        (None, Some(interface)) => super::interfaces::with_instance(call, &state, INTERFACE.parse(&interface)?).await?,
         (Some(instance), None) => {
             match state.ports_of(instances::one(call, INSTANCE.parse(&instance)?).await?.id)[..] {
-                [only] => only,
+                [only] => authorized::<Port>(call, &state, only.base.id)?,
                 _ => {
                     return Err(Error::new(
                         "InvalidInstanceID",
@@ -170,6 +170,13 @@ pub(crate) async fn associate(call: &Call<'_>) -> Result<Value> {
     let fixed = params
         .parsed("PrivateIpAddress", "an IPv4 address")?
         .or(port.fixed_ips.first().map(|fixed| fixed.ip_address));
+    // The address that is replaced, and the interface that loses this one, change too.
+    for ip in state.floating_ips(port.base.id) {
+        authorized::<FloatingIp>(call, &state, ip.base.id)?;
+    }
+    if let Some(with) = state.get::<FloatingIp>(id).and_then(|ip| ip.association) {
+        super::interfaces::with_instance(call, &state, with.port).await?;
+    }
     let may_move = params.flag("AllowReassociation")? != Some(false);
     call.proceed()?;
     let associate = |draft: &mut Draft| {
@@ -210,6 +217,9 @@ pub(crate) async fn disassociate(call: &Call<'_>) -> Result<Value> {
         }
         None => named(call, &state)?.base.id,
     };
+    if let Some(with) = state.get::<FloatingIp>(id).and_then(|ip| ip.association) {
+        super::interfaces::with_instance(call, &state, with.port).await?;
+    }
     call.proceed()?;
     let disassociate =
         |draft: &mut Draft| match association.is_none() || draft.get(id).and_then(association_id) == association {

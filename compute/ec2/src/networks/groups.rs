@@ -207,6 +207,19 @@ pub(crate) async fn delete(call: &Call<'_>) -> Result<Value> {
             );
             return Err(Error::new("DependencyViolation", message));
         }
+        let mut ports = draft.all_own::<network::rows::Port>(call.project, Uuid::nil());
+        if let Some(port) = ports.find(|port| port.groups.contains(&id)) {
+            let user = port
+                .binding()
+                .map_or(super::interfaces::INTERFACE.id(port.base.id), |at| {
+                    crate::instances::INSTANCE.id(at.server)
+                });
+            return Err(Error::new(
+                "DependencyViolation",
+                format!("The group is in use by {user}."),
+            ));
+        }
+        drop(ports);
         Ok(draft.delete(call.project, Kind::Group, id)?)
     };
     change(call, delete).await?;

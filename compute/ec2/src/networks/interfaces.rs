@@ -94,6 +94,8 @@ impl Shown for Port {
 
     fn document(&self, call: &Call<'_>, state: &State) -> Value {
         let mut document = document(call, self, state);
+        // Ansible fails without it.
+        document["tagSet"] = json!([]);
         if let Some(binding) = self.binding() {
             document["attachment"]["instanceId"] = INSTANCE.id(binding.server).into();
             document["attachment"]["instanceOwnerId"] = call.account.as_str().into();
@@ -104,6 +106,15 @@ impl Shown for Port {
 
 pub(crate) async fn describe(call: &Call<'_>) -> Result<Value> {
     kind::describe(call, &INTERFACES).await
+}
+
+/// A change of an interface is also one of its instance, so policies are asked about both.
+pub(crate) async fn with_instance<'a>(call: &Call<'_>, state: &'a State, id: Uuid) -> Result<&'a Port> {
+    let port = authorized::<Port>(call, state, id)?;
+    if let Some(binding) = port.binding() {
+        crate::instances::one(call, binding.server).await?;
+    }
+    Ok(port)
 }
 
 /// Authorizes the groups, and proceeds to make them the port's only ones.
@@ -125,7 +136,7 @@ async fn update(call: &Call<'_>, port: Uuid, attributes: Value) -> Result {
 
 pub(crate) async fn modify(call: &Call<'_>) -> Result<Value> {
     let (id, params) = (INTERFACE.take(call, "NetworkInterfaceId")?, &call.params);
-    let is_checked = authorized::<Port>(call, &current(call).await?, id)?.port_security;
+    let is_checked = with_instance(call, &current(call).await?, id).await?.port_security;
     let is_same = params.only(&[("SourceDestCheck.Value", &is_checked.to_string())])?;
     match (
         &GROUP.take_all(params, "SecurityGroupId")?[..],

@@ -165,8 +165,8 @@ impl<T: Shown> Kind for Rows<T> {
         .await
     }
 
-    fn holds_tag(&self, key: &str, value: &str) -> bool {
-        labels::fits(key, value)
+    fn tag_limit(&self, key: &str, value: &str) -> Option<&'static str> {
+        (!labels::fits(key, value)).then_some("254 characters for key and value together")
     }
 
     async fn change_tags(&self, call: &Call<'_>, item: &Item, change: &TagChange) -> Result {

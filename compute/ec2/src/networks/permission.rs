@@ -130,9 +130,9 @@ impl Permission {
         );
         let ports = match (protocol, from.unwrap_or(-1), to.unwrap_or(-1)) {
             (_, kind, code) if is_icmp(protocol) => Some((kind, code)),
-            (Some(6 | 17), from, to) if from < 0 || to < from => {
+            (Some(6 | 17), from, to) if from < 0 || to < from.max(1) => {
                 return Err(Error::invalid(
-                    "TCP and UDP need FromPort and ToPort, in ascending order from 0 to 65535.",
+                    "TCP and UDP need FromPort and ToPort, in ascending order, and a port above 0.",
                 ));
             }
             (Some(6 | 17), from, to) => Some((from, to)),
@@ -183,6 +183,18 @@ impl Permission {
                 String::new(),
             ));
         }
+        if let Some(name) = call.params.text("SourceSecurityGroupName") {
+            let peer = Peer::Group(groups::by_name(call, state, &name)?);
+            all.push((
+                Self {
+                    is_egress,
+                    protocol: None,
+                    ports: None,
+                    peer,
+                },
+                String::new(),
+            ));
+        }
         for given in call.params.items("IpPermissions")? {
             let (traffic, before) = (Self::read_traffic(&given, is_egress)?, all.len());
             let mut add = |params: &Params, peer| {
@@ -196,6 +208,8 @@ impl Permission {
             }
             for group in given.items("Groups")? {
                 group.only(&[("UserId", &call.account)])?;
+                // A group works in every VPC.
+                group.text("VpcId");
                 let id = match (group.text("GroupId"), group.text("GroupName")) {
                     (Some(id), _) => GROUP.parse(&id)?,
                     (None, name) => groups::by_name(call, state, &name.ok_or_else(|| group.missing("GroupId"))?)?,

@@ -49,6 +49,8 @@ pub(crate) const SUBNET: Names = Names {
         ("cidrBlock", "cidrBlock"),
         ("availability-zone", "availabilityZone"),
         ("availabilityZone", "availabilityZone"),
+        ("availability-zone-id", "availabilityZoneId"),
+        ("availabilityZoneId", "availabilityZoneId"),
         ("default-for-az", "defaultForAz"),
         ("defaultForAz", "defaultForAz"),
         ("map-public-ip-on-launch", "mapPublicIpOnLaunch"),

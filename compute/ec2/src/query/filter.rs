@@ -1,4 +1,5 @@
 //! The filters of a Describe action. An item must match every filter, and a filter matches if any of its values does.
+//! So one without values matches nothing, which OpenTofu relies on for the tags of no volumes.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,9 @@ use crate::error::{Error, Result};
 const FILTERS_MAX: usize = 50;
 const VALUES_MAX: usize = 200;
 /// The length of all values with wildcards. Matching one item costs up to this many times its length.
-const WILDCARD_BYTES_MAX: usize = 4096;
+const WILDCARD_BYTES_MAX: usize = 1024;
+/// Longer texts, such as tags that were set through OpenStack, match no wildcard.
+const MATCHED_BYTES_MAX: usize = 1024;
 
 /// The names that a list can be filtered by, each with the path of its field: `placement.availabilityZone`.
 pub(crate) type FilterNames = &'static [(&'static str, &'static str)];
@@ -84,9 +87,7 @@ impl Filters {
         let (mut filters, mut count, mut wildcard_bytes) = (Vec::new(), 0, 0);
         for given in params.items("Filter")? {
             let (name, values) = (given.required("Name")?, given.list("Value")?);
-            if values.is_empty() {
-                return Err(given.missing("Value.1"));
-            }
+
             let (mut literals, mut expressions) = (BTreeSet::new(), Vec::new());
             for value in &values {
                 match parse(value) {
@@ -160,7 +161,7 @@ impl Filter {
             || self
                 .wildcards
                 .as_ref()
-                .is_some_and(|wildcards| wildcards.is_match(text))
+                .is_some_and(|wildcards| text.len() <= MATCHED_BYTES_MAX && wildcards.is_match(text))
     }
 
     /// Whether a value at the path matches. A path leads through every entry of a list.

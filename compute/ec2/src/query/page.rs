@@ -17,6 +17,10 @@ const ITEMS_MAX: usize = 1000;
 const BYTES_MAX: usize = 8 << 20;
 /// After this long, a search returns what it has with a token.
 const SEARCH_MAX: Duration = Duration::from_secs(10);
+/// How long a search keeps its thread from other requests.
+const TURN_MAX: Duration = Duration::from_millis(2);
+/// A token is this version, then a cursor in Base64.
+const TOKEN_VERSION: char = '1';
 const CURSOR_BYTES_MAX: usize = 1024;
 
 /// A resource in a list.
@@ -107,9 +111,9 @@ impl Page {
     pub(crate) fn read(call: &Call<'_>, filters: FilterNames, has_tags: bool) -> Result<Self> {
         let limit = call.params.number("MaxResults", 1..=usize::from(u16::MAX))?;
         let decode = |token: String| {
-            let cursor = URL_SAFE_NO_PAD
-                .decode(token)
-                .ok()
+            let cursor = token
+                .strip_prefix(TOKEN_VERSION)
+                .and_then(|text| URL_SAFE_NO_PAD.decode(text).ok())
                 .filter(|bytes| bytes.len() <= CURSOR_BYTES_MAX);
             cursor
                 .and_then(|bytes| String::from_utf8(bytes).ok())
@@ -147,14 +151,15 @@ impl Page {
             let message = "The list is too long for one response. Narrow it with filters.";
             return Err(Error::new("FilterLimitExceeded", message));
         }
-        let mut response = json!({ "nextToken": next.map(|cursor| URL_SAFE_NO_PAD.encode(cursor)) });
+        let mut response =
+            json!({ "nextToken": next.map(|cursor| format!("{TOKEN_VERSION}{}", URL_SAFE_NO_PAD.encode(cursor))) });
         response[set] = Value::Array(documents);
         Ok(response)
     }
 
     async fn search(&self, call: &Call<'_>, source: &dyn Source) -> Result<(Vec<Value>, Option<String>)> {
         let (mut documents, mut bytes, mut after) = (Vec::new(), 0, self.after.clone());
-        let deadline = Instant::now() + SEARCH_MAX;
+        let (deadline, mut turn) = (Instant::now() + SEARCH_MAX, Instant::now());
         loop {
             let batch = source.batch(call, after.as_deref()).await?;
             for mut item in batch.items {
@@ -171,7 +176,10 @@ impl Page {
                 if Instant::now() > deadline {
                     return Ok((documents, after));
                 }
-                tokio::task::consume_budget().await;
+                if turn.elapsed() > TURN_MAX {
+                    tokio::task::yield_now().await;
+                    turn = Instant::now();
+                }
             }
             after = batch.next;
             if after.is_none() || Instant::now() > deadline {

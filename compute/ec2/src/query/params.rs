@@ -122,7 +122,10 @@ impl Params {
         for (name, only) in options {
             match self.text(name) {
                 Some(value) if !value.eq_ignore_ascii_case(only) => {
-                    let message = format!("Halo supports {} only with the value {only}.", self.name(name));
+                    let message = format!(
+                        "Halo supports {} only with the value {only}. Leave it out.",
+                        self.name(name)
+                    );
                     return Err(Error::unsupported(message));
                 }
                 value => is_given |= value.is_some(),

@@ -23,7 +23,7 @@ async fn wildcards_match_whole_values_and_can_be_escaped() {
             ))
             .await;
     }
-    let long = "*a".repeat(2049);
+    let long = "*a".repeat(513);
     world
         .run(&format!(
             "DescribeKeyPairs Filter.1.Name=tag:k Filter.1.Value.1={long} -> FilterLimitExceeded"
@@ -44,7 +44,7 @@ async fn a_page_goes_on_after_its_last_item_was_deleted() {
         DescribeVolumes MaxResults=2 -> volumeId=$c,$b -> $token=nextToken
         DeleteVolume VolumeId=$b
         DescribeVolumes MaxResults=1 NextToken=$token -> volumeId=$a -> nextToken=
-        DescribeVolumes NextToken=YQ -> InvalidPaginationToken";
+        DescribeVolumes NextToken=1YQ -> InvalidPaginationToken";
     world.run(script).await;
 }
 
@@ -52,7 +52,7 @@ async fn a_page_goes_on_after_its_last_item_was_deleted() {
 async fn a_terminated_instance_is_shown_for_an_hour() {
     let world = World::new().await.with_server().await;
     world
-        .run("DescribeInstances -> name=stopped -> code=80,Server.InternalError\nTerminateInstances InstanceId.1=$vm")
+        .run("DescribeInstances -> name=stopped -> code=80,Server.InternalError\nDescribeInstanceStatus -> instanceId=\nDescribeInstanceStatus IncludeAllInstances=true -> status=not-applicable,not-applicable\nTerminateInstances InstanceId.1=$vm")
         .await;
     world.cluster.clock.advance_ms(3_599_000);
     world
@@ -75,6 +75,7 @@ async fn parameters_are_read_once_and_whole() {
         DescribeRegions DryRun=yes -> InvalidParameterValue
         DescribeInstanceTypes InstanceType.7=m1.tiny InstanceType.2=m1.small -> sizeInMiB=512,2048
         DescribeInstanceTypes InstanceType.1=t3.micro -> InvalidInstanceType
+        DescribeImages Filter.1.Name=name -> imageId=
         DescribeImages Owner.1=self -> imageId=$ami
         DescribeImages Owner.1=amazon -> imageId=
         DescribeImages ImageId.1=ami-0000000000000000000000000000000A -> InvalidAMIID.Malformed";

@@ -45,7 +45,7 @@ fn parameters(action: &str) -> String {
         "DescribeSnapshots" => "SnapshotId.1=$snap",
         "DeleteSnapshot" => "SnapshotId=$snap",
         _ if action.ends_with("gress") => return format!("GroupId=$sg {PORT_22}"),
-        _ if action.ends_with("Instances") => "InstanceId.1=$vm",
+        _ if action.ends_with("Instances") || action == "DescribeInstanceStatus" => "InstanceId.1=$vm",
         _ => panic!("add parameters for {action}"),
     };
     text.to_owned()
@@ -177,4 +177,61 @@ fn the_manual_lists_every_action() {
     listed.sort_unstable();
     known.sort_unstable();
     assert_eq!(listed, known);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deny_holds_for_resources_that_a_request_reaches_through_another() {
+    let world = with_everything().await;
+    let denying = |resource: &str, condition: Value| {
+        user(
+            json!([allow("ec2:*", "*"), { "Effect": "Deny", "Action": "ec2:*", "Resource": resource, "Condition": condition }]),
+        )
+    };
+    let always = json!({ "Null": { "ec2:ResourceTag/none": "true" } });
+    let script = "
+        AssociateAddress AllocationId=$ip NetworkInterfaceId=$eni
+        AllocateAddress -> $other=allocationId
+        CreateTags ResourceId.1=$ip Tag.1.Key=env Tag.1.Value=prod";
+    world.run(script).await;
+    let prod = denying("*", json!({ "StringEquals": { "ec2:ResourceTag/env": "prod" } }));
+    world
+        .run_as(
+            &prod,
+            "AssociateAddress AllocationId=$other NetworkInterfaceId=$eni -> UnauthorizedOperation",
+        )
+        .await;
+    let interfaces = denying("arn:aws:ec2:*:*:network-interface/*", always);
+    world
+        .run_as(
+            &interfaces,
+            "DisassociateAddress AllocationId=$ip -> UnauthorizedOperation",
+        )
+        .await;
+
+    let images = &world.ec2.services.images;
+    let public = json!({ "disk_format": "raw", "container_format": "bare", "visibility": "public" });
+    world.name(
+        "$foreign",
+        "ami",
+        openstack(images, "q", "POST /v2/images", public).await,
+    );
+    let strangers = denying(
+        "*",
+        json!({ "StringNotEquals": { "aws:ResourceAccount": "${aws:PrincipalAccount}" } }),
+    );
+    let script = "
+        RunInstances ImageId=$ami MinCount=1 MaxCount=1 DryRun=true -> DryRunOperation
+        RunInstances ImageId=$foreign MinCount=1 MaxCount=1 DryRun=true -> UnauthorizedOperation";
+    world.run_as(&strangers, script).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_named_like_anothers_id_blocks_no_launch() {
+    let world = with_everything().await;
+    let script = format!(
+        "CreateSecurityGroup GroupName={} GroupDescription=twin
+         RunInstances ImageId=$ami MinCount=1 MaxCount=1 SecurityGroupId.1=$sg -> InsufficientInstanceCapacity",
+        world.uuid("$sg")
+    );
+    world.run(&script).await;
 }

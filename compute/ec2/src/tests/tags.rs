@@ -64,6 +64,7 @@ async fn a_tag_that_one_resource_cannot_take_changes_none() {
          CreateTags ResourceId.1=$key Tag.1.Key=k Tag.1.Value={long}v -> InvalidParameterValue
          CreateTags ResourceId.1=$key Tag.1.Key=AWS:vpc -> InvalidParameterValue
          CreateTags ResourceId.1=$key ResourceId.2=rtb-1 Tag.1.Key=k -> InvalidID
+         CreateTags ResourceId.1=$key ResourceId.2=$vm Tag.1.Key=name -> InvalidParameterValue
          DescribeKeyPairs -> key=
          CreateTags ResourceId.1=$vm Tag.1.Key=Name Tag.1.Value={long}
          DescribeInstances -> value={long}"

@@ -43,7 +43,10 @@ async fn a_volume_grows_keeps_its_types_name_and_outlives_no_snapshot() {
         CreateVolume Size=2 AvailabilityZone=nova VolumeType=gp3 -> $vol=volumeId -> volumeType=gp3 -> key=
         DescribeVolumesModifications VolumeId.1=$vol -> InvalidVolumeModification.NotFound
         ModifyVolume VolumeId=$vol Size=1 -> InvalidParameterValue
-        ModifyVolume VolumeId=$vol Size=3 VolumeType=io2 -> UnsupportedOperation
+        ModifyVolume VolumeId=$vol Size=3 Iops=4000 -> UnsupportedOperation
+        CreateVolume Size=1 AvailabilityZone=nova VolumeType=standard Iops=3000 DryRun=true -> DryRunOperation
+        RunInstances ImageId=$ami MinCount=1 MaxCount=1 BlockDeviceMapping.1.DeviceName=sdf -> InvalidParameterValue
+        RunInstances ImageId=$ami MinCount=1 MaxCount=1 BlockDeviceMapping.1.DeviceName=/dev/sdf BlockDeviceMapping.1.Ebs.VolumeSize=1000 -> VolumeLimitExceeded
         ModifyVolume VolumeId=$vol Size=3 VolumeType=gp2
         DescribeVolumesModifications -> originalSize=2 -> targetSize=3 -> originalVolumeType=gp3 -> modificationState=completed
         CreateSnapshot VolumeId=$vol -> $snap=snapshotId
@@ -53,4 +56,22 @@ async fn a_volume_grows_keeps_its_types_name_and_outlives_no_snapshot() {
         DeleteVolume VolumeId=$vol
         DescribeVolumes -> volumeId=$copy -> volumeType=gp2";
     World::new().await.run(script).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeat_is_recognized_by_every_release() {
+    let world = World::new().await;
+    world
+        .run("CreateVolume Size=1 AvailabilityZone=nova ClientToken=t -> $vol=volumeId")
+        .await;
+    let digest = world
+        .ec2
+        .services
+        .volumes
+        .receipt(world.uuid("$vol"))
+        .await
+        .unwrap()
+        .unwrap();
+    let parameters = r#"[["Action","CreateVolume"],["AvailabilityZone","nova"],["ClientToken","t"],["Size","1"]]"#;
+    assert_eq!(digest, blake3::hash(parameters.as_bytes()).to_hex()[..32]);
 }

@@ -61,7 +61,7 @@ pub(super) async fn documents(call: &Call<'_>, volumes: &[Volume]) -> Result<Vec
 }
 
 pub(crate) async fn attach(call: &Call<'_>) -> Result<Value> {
-    let (volume, device) = (named(call).await?, call.params.required("Device")?);
+    let (volume, device) = (named(call).await?, super::device(&call.params, "Device")?);
     let instance = instances::one(call, INSTANCE.take(call, "InstanceId")?).await?;
     call.proceed()?;
     if volume.attachment.is_some() {
@@ -96,8 +96,8 @@ pub(crate) async fn attach(call: &Call<'_>) -> Result<Value> {
 }
 
 pub(crate) async fn detach(call: &Call<'_>) -> Result<Value> {
-    // The host never takes a disk from a guest that keeps it.
-    call.params.only(&[("Force", "false")])?;
+    // OpenTofu sends it only at a destroy, which a refusal would block. The guest is asked either way.
+    call.params.flag("Force")?;
     let volume = named(call).await?;
     let (given, device) = (call.params.text("InstanceId"), call.params.text("Device"));
     let given = given.map(|id| INSTANCE.parse(&id)).transpose()?;
@@ -112,8 +112,7 @@ pub(crate) async fn detach(call: &Call<'_>) -> Result<Value> {
             format!("The volume {} is not attached.", VOLUME.id(volume.id)),
         ));
     };
-    let path = device.map(|name| format!("/dev/{}", name.trim_start_matches("/dev/")));
-    if given.is_some_and(|id| id != server) || (path.is_some() && path != attachment.device) {
+    if given.is_some_and(|id| id != server) || (device.is_some() && device != attachment.device) {
         return Err(Error::new(
             NOT_ATTACHED,
             "The volume is attached to another instance or device.",

@@ -18,24 +18,20 @@ use crate::call::{Call, check_repeat};
 use crate::catalog;
 use crate::error::{Error, INVALID, LIMIT, MISSING, Result, STATE};
 use crate::kind::{self, Kind, Names};
-use crate::query::{Batch, Item, Page, Source, timestamp};
+use crate::query::{Batch, Item, Page, Params, Source, timestamp};
 use crate::tags::{self, TagChange, Tags};
 
 const BATCH: usize = 128;
 /// Cinder's limit for names and values.
 const TEXT_CHARS_MAX: usize = 255;
-/// The service has the real limit.
-pub(crate) const SIZES_GIB: RangeInclusive<u64> = 1..=1 << 30;
+pub(crate) const SIZES_GIB: RangeInclusive<u64> = 1..=volume::SIZE_GIB_MAX;
 pub(crate) const DEFAULT_TYPE: &str = "gp2";
-/// The metadata item that says which name of the default type a client chose.
+/// AWS's names that mean the default type, unless the cluster has a type of that name.
+const ALIASES: [&str; 3] = [DEFAULT_TYPE, "gp3", "standard"];
+/// The metadata item that says which alias a client chose.
 const TYPE_KEY: &str = "aws:volume-type";
-/// Options that clients send with their default.
-pub(crate) const CONSTANTS: [(&str, &str); 4] = [
-    ("Encrypted", "false"),
-    ("MultiAttachEnabled", "false"),
-    ("Iops", "0"),
-    ("Throughput", "0"),
-];
+/// What AWS gives a gp3 volume unless more is bought. Clients send and compare it; Halo sets no such limit.
+const GP3_BASELINE: [(&str, u64); 2] = [("Iops", 3000), ("Throughput", 125)];
 
 pub(crate) const VOLUME: Names = Names {
     kind: "volume",
@@ -66,16 +62,47 @@ fn service<'a>(call: &Call<'a>) -> &'a volume::Volumes {
     &call.ec2.services.volumes
 }
 
-/// None is the default type.
-pub(crate) fn cinder_type(name: Option<&str>) -> Option<&str> {
-    name.filter(|name| !matches!(*name, "gp2" | "gp3"))
+/// The name of a volume type for Cinder, or else the alias of its default type.
+pub(crate) async fn type_of(call: &Call<'_>, name: Option<String>) -> Result<(Option<String>, Option<String>)> {
+    let Some(name) = name else { return Ok((None, None)) };
+    match service(call).type_names().await?.values().any(|known| *known == name) {
+        true => Ok((Some(name), None)),
+        false if ALIASES.contains(&name.as_str()) => Ok((None, Some(name))),
+        false => Err(Error::invalid(format!(
+            "There is no volume type {name:.100}. Use gp3, or one of `openstack volume type list`."
+        ))),
+    }
 }
 
-pub(crate) fn labels(mut tags: Tags, type_name: Option<&str>) -> VolumeLabels {
+pub(crate) fn labels(mut tags: Tags, alias: Option<String>) -> VolumeLabels {
     let name = tags::take_name(&mut tags, |_| true);
-    let alias = type_name.filter(|_| cinder_type(type_name).is_none());
-    tags.extend(alias.map(|name| (TYPE_KEY.to_owned(), name.to_owned())));
+    tags.extend(alias.map(|name| (TYPE_KEY.to_owned(), name)));
     VolumeLabels { name, metadata: tags }
+}
+
+/// Accepts the options that clients send with their default.
+pub(crate) fn check_options(params: &Params) -> Result {
+    params.only(&[("Encrypted", "false"), ("MultiAttachEnabled", "false")])?;
+    for (name, baseline) in GP3_BASELINE {
+        if params
+            .parsed(name, "a number")?
+            .is_some_and(|number: u64| number != 0 && number != baseline)
+        {
+            return Err(Error::unsupported(format!(
+                "Halo cannot provision {name}. Leave it out."
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Nova would add `/dev/`, and OpenTofu would then replace the instance because the name has changed.
+pub(crate) fn device(params: &Params, name: &str) -> Result<String> {
+    let device = params.required(name)?;
+    match device.starts_with("/dev/") {
+        true => Ok(device),
+        false => Err(Error::invalid(format!("{name} must be a path, such as /dev/sdf."))),
+    }
 }
 
 fn shown_tags(name: Option<&String>, metadata: &Metadata) -> Tags {
@@ -109,9 +136,10 @@ fn type_name<'a>(volume: &'a Volume, types: &'a BTreeMap<Uuid, String>) -> &'a s
     let alias = volume
         .metadata
         .get(TYPE_KEY)
-        .filter(|name| cinder_type(Some(name)).is_none());
-    alias
-        .or(types.get(&volume.volume_type))
+        .filter(|name| ALIASES.contains(&name.as_str()));
+    types
+        .get(&volume.volume_type)
+        .or(alias)
         .map_or(DEFAULT_TYPE, String::as_str)
 }
 
@@ -131,6 +159,7 @@ async fn items(call: &Call<'_>, volumes: &[Volume]) -> Result<Vec<Item>> {
     );
     let item = |(volume, attachment): (&Volume, Option<Value>)| {
         let id = VOLUME.id(volume.id);
+        let [iops, throughput] = GP3_BASELINE.map(|(_, value)| (type_name(volume, &types) == "gp3").then_some(value));
         let document = json!({
             "volumeId": id,
             "size": size_gib(volume),
@@ -138,6 +167,8 @@ async fn items(call: &Call<'_>, volumes: &[Volume]) -> Result<Vec<Item>> {
             "availabilityZone": volume.zone,
             "snapshotId": if let volume::Source::Snapshot(id) = volume.source { SNAPSHOT.id(id) } else { String::new() },
             "createTime": timestamp(volume.created_ms),
+            "iops": iops,
+            "throughput": throughput,
             "encrypted": false,
             "multiAttachEnabled": false,
             "status": match volume.state {
@@ -193,8 +224,8 @@ impl Kind for Volumes {
         items(call, &volumes).await
     }
 
-    fn holds_tag(&self, _: &str, value: &str) -> bool {
-        value.chars().count() <= TEXT_CHARS_MAX
+    fn tag_limit(&self, _: &str, value: &str) -> Option<&'static str> {
+        (value.chars().count() > TEXT_CHARS_MAX).then_some("a value of 255 characters")
     }
 
     async fn change_tags(&self, call: &Call<'_>, item: &Item, change: &TagChange) -> Result {
@@ -219,8 +250,9 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Value> {
         call.proceed()?;
         return created(call, id).await;
     }
-    params.only(&CONSTANTS)?;
-    let (zone, type_name) = (params.required("AvailabilityZone")?, params.text("VolumeType"));
+    check_options(params)?;
+    let zone = params.required("AvailabilityZone")?;
+    let (volume_type, alias) = type_of(call, params.text("VolumeType")).await?;
     catalog::check_zone(call, &zone).await?;
     let snapshot = params.text("SnapshotId").map(|id| SNAPSHOT.parse(&id)).transpose()?;
     if let Some(snapshot) = snapshot {
@@ -230,12 +262,12 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Value> {
     if size_gib.is_none() && snapshot.is_none() {
         return Err(params.missing("Size"));
     }
-    let VolumeLabels { name, metadata } = labels(tags, type_name.as_deref());
+    let VolumeLabels { name, metadata } = labels(tags, alias);
     volume::check_metadata_size(&metadata)?;
     let new = NewVolume {
         size_gib,
         source: snapshot.map_or(volume::Source::Blank, volume::Source::Snapshot),
-        volume_type: cinder_type(type_name.as_deref()).map(str::to_owned),
+        volume_type,
         zone: Some(zone),
         name,
         metadata,
@@ -274,13 +306,18 @@ async fn created(call: &Call<'_>, id: Uuid) -> Result<Value> {
 pub(crate) async fn delete(call: &Call<'_>) -> Result<Value> {
     let volume = named(call).await?;
     call.proceed()?;
-    // Unlike in EC2, a volume with snapshots cannot be deleted either.
-    let code = if volume.attachment.is_some() {
-        "VolumeInUse"
-    } else {
-        STATE
-    };
     let deleted = service(call).delete_volume(volume.id, Deletion::default()).await;
-    deleted.map_err(Error::rename(&[(INVALID, code)]))?;
+    let id = VOLUME.id(volume.id);
+    deleted.map_err(|refusal| match Error::from(refusal) {
+        error if error.code != INVALID => error,
+        _ if volume.attachment.is_some() => {
+            Error::new("VolumeInUse", format!("The volume {id} is attached. Detach it first."))
+        }
+        _ if volume.status() == "available" => Error::new(
+            STATE,
+            format!("The volume {id} has snapshots. Unlike on AWS, they must be deleted first."),
+        ),
+        error => Error::new(STATE, error.message),
+    })?;
     Ok(json!({ "return": true }))
 }

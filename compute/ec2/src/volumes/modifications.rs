@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 use volume::{State, Volume};
 
-use super::{CONSTANTS, SIZES_GIB, TYPE_KEY, VOLUME, Volumes, cinder_type, named, service, size_gib, type_name};
+use super::{SIZES_GIB, TYPE_KEY, VOLUME, Volumes, check_options, named, service, size_gib, type_name, type_of};
 use crate::call::Call;
 use crate::error::{Error, INVALID, LIMIT, MISSING, Result, STATE};
 use crate::kind;
@@ -47,21 +47,23 @@ pub(super) fn document(volume: &Volume, type_name: &str) -> Option<Value> {
 }
 
 pub(crate) async fn modify(call: &Call<'_>) -> Result<Value> {
-    call.params.only(&CONSTANTS)?;
+    check_options(&call.params)?;
     let (volume, types) = (named(call).await?, service(call).type_names().await?);
     let (original_gib, original_type) = (size_gib(&volume), type_name(&volume, &types));
-    let target_gib = call
-        .params
-        .number("Size", original_gib..=*SIZES_GIB.end())?
-        .unwrap_or(original_gib);
-    let alias = call.params.text("VolumeType").filter(|name| name != original_type);
-    if alias.is_some()
-        && cinder_type(alias.as_deref())
-            .or(cinder_type(Some(original_type)))
-            .is_some()
-    {
+    let target_gib = call.params.number("Size", SIZES_GIB)?.unwrap_or(original_gib);
+    if target_gib < original_gib {
+        return Err(Error::invalid(format!(
+            "The volume has {original_gib} GiB, and cannot shrink."
+        )));
+    }
+    let (other_type, alias) = type_of(
+        call,
+        call.params.text("VolumeType").filter(|name| name != original_type),
+    )
+    .await?;
+    if other_type.is_some() || (alias.is_some() && types.contains_key(&volume.volume_type)) {
         return Err(Error::unsupported(
-            "A volume's type can change only between gp2 and gp3, which are the same.",
+            "A volume's type can change only between gp2, gp3 and standard, which are the same.",
         ));
     }
     call.proceed()?;

@@ -100,8 +100,8 @@ impl Kind for Snapshots {
         Ok(items)
     }
 
-    fn holds_tag(&self, key: &str, value: &str) -> bool {
-        Volumes.holds_tag(key, value)
+    fn tag_limit(&self, key: &str, value: &str) -> Option<&'static str> {
+        Volumes.tag_limit(key, value)
     }
 
     async fn change_tags(&self, call: &Call<'_>, item: &Item, change: &TagChange) -> Result {

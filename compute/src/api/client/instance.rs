@@ -59,6 +59,8 @@ pub struct Instance {
     pub zone: Option<String>,
     /// Its volumes.
     pub disks: Vec<Disk>,
+    /// Whether its host's agent is connected.
+    pub is_host_up: bool,
     /// Whether it is locked in Nova.
     pub is_locked: bool,
     /// What only EC2 shows.
@@ -96,7 +98,7 @@ fn phase(server: &Server) -> Phase {
 }
 
 impl Instance {
-    pub(super) fn of(server: Server) -> Self {
+    pub(super) fn of(server: Server, is_host_up: bool) -> Self {
         let disks = server.volumes.iter().map(|mapping| Disk {
             volume: mapping.volume,
             device: mapping.device.clone(),
@@ -108,7 +110,7 @@ impl Instance {
                 MappingState::Detaching => "detaching",
             },
         });
-        let resize = server.resize.as_ref().filter(|_| server.operation.is_some());
+        let resize = server.resize.as_ref();
         Self {
             phase: phase(&server),
             disks: disks.collect(),
@@ -132,6 +134,7 @@ impl Instance {
             flavor: server.flavor.name.into_owned(),
             vcpus: server.flavor.vcpus,
             key: server.key.map(|key| key.name),
+            is_host_up,
             is_locked: server.lock.is_some(),
             settings: server.ec2,
         }

@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 pub use self::instance::{Disk, Instance, Phase};
 pub use self::key_pairs::KeyPair;
-pub use self::launch::{Launch, VolumeLabels};
+pub use self::launch::{Launch, Prepared, VolumeLabels};
 use super::servers::{origin, visible};
 use super::{Call, actions, check};
 use crate::Compute;
@@ -107,6 +107,12 @@ impl Client {
         Ok((call, server))
     }
 
+    fn instance(&self, server: Server) -> Instance {
+        let host = server.placement.as_ref().map(|placement| &placement.host);
+        let is_host_up = host.is_some_and(|host| self.local.service.contacts.lives(host));
+        Instance::of(server, is_host_up)
+    }
+
     fn recent<'a>(&self, call: &'a Call) -> Result<Recent<'a>, Refusal> {
         Ok(Recent {
             project: &call.project()?.id,
@@ -121,7 +127,7 @@ impl Client {
         Ok(servers
             .into_iter()
             .filter(|server| recent.takes(server))
-            .map(Instance::of)
+            .map(|server| self.instance(server))
             .collect())
     }
 
@@ -129,7 +135,10 @@ impl Client {
     pub async fn list(&self, marker: Option<&str>, limit: usize) -> Result<(Vec<Instance>, Option<Uuid>), Refusal> {
         let call = self.call("GET /v2.1/servers", Value::Null)?;
         let found = call.service.list(&self.recent(&call)?, marker, limit).await?;
-        Ok((found.servers.into_iter().map(Instance::of).collect(), found.next))
+        Ok((
+            found.servers.into_iter().map(|server| self.instance(server)).collect(),
+            found.next,
+        ))
     }
 
     /// A server's user data in Base64. It often has secrets, so it takes the right to change the server.

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 /// Supplies a request's condition keys. It is asked only for those that a policy needs.
 ///
-/// Keys about the principal and the resource's account are derived by [`authorize`](crate::authorize) and never asked for.
+/// Keys about the principal are derived by [`authorize`](crate::authorize) and never asked for. So is the resource's account, unless it is supplied.
 pub trait Context {
     /// `None` if the request lacks the key.
     fn get(&self, key: Key<'_>) -> Option<Value<'_>>;
@@ -87,7 +87,7 @@ keys! {
     PrincipalType "aws:PrincipalType",
     UserId "aws:userid",
     UserName "aws:username",
-    ResourceAccount "aws:ResourceAccount" "s3:ResourceAccount",
+    ResourceAccount "aws:ResourceAccount" "s3:ResourceAccount" "ec2:Owner",
     TokenIssueTime "aws:TokenIssueTime",
     MultiFactorAuthPresent "aws:MultiFactorAuthPresent",
     MultiFactorAuthAge "aws:MultiFactorAuthAge",

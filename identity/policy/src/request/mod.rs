@@ -130,7 +130,10 @@ impl Context for Evaluation<'_> {
             Key::PrincipalTag(name) => identity?.tag(name)?.into(),
             Key::UserId => Value::Text(identity?.user_id()),
             Key::UserName => identity?.user_name()?.into(),
-            Key::ResourceAccount => self.owner.number?.to_string().into(),
+            Key::ResourceAccount => self
+                .context
+                .get(key)
+                .or_else(|| Some(self.owner.number?.to_string().into()))?,
             Key::EpochTime => self.context.get(Key::CurrentTime)?,
             Key::PrincipalIsAwsService => identity.map(|_| false)?.into(),
             Key::ViaAwsService => false.into(),

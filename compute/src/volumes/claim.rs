@@ -1,0 +1,85 @@
+//! Lets the requests with one client token reserve volumes in turn, in all processes.
+//!
+//! Only one of them could commit anyway, but together their volumes, or those of one that was killed, could exhaust the quota.
+//!
+//! ```text
+//! volumes/claim/SERVER    time    until when the request for this first server has its turn; it keeps renewing that
+//! ```
+
+use std::time::Duration;
+
+use openstack::Refusal;
+use store::RecordCondition;
+use uuid::Uuid;
+
+use super::retried_later;
+use crate::entry::Entry;
+use crate::rows::{Stored, stored};
+use crate::service::Compute;
+
+const PREFIX: &str = "volumes/claim/";
+const LEASE_MS: u64 = 6000;
+const RENEW_EVERY: Duration = Duration::from_secs(2);
+const POLL: Duration = Duration::from_millis(100);
+const POLLS_MAX: usize = 400;
+/// After this time nobody repeats a request that was killed, and the sweep has released its volumes.
+const KEPT_MS: u64 = 3_600_000;
+const CHECKED_MAX: usize = 8;
+
+impl Compute {
+    /// Runs `work` in its turn. `servers` are all ids that the token can give.
+    pub(crate) async fn with_claim<T>(&self, servers: &[Uuid], work: impl Future<Output = T>) -> Result<T, Refusal> {
+        let name = format!("{PREFIX}{}", servers.first().unwrap_or(&Uuid::nil())).into_bytes();
+        if self.claim(&name).await? {
+            retried_later(self.cancel_reservations_of(servers).await);
+        }
+        let renew = async {
+            loop {
+                tokio::time::sleep(RENEW_EVERY).await;
+                let _retried = self.write_claim(&name, RecordCondition::Any).await;
+            }
+        };
+        let result = tokio::select! {
+            result = work => result,
+            never = renew => never,
+        };
+        retried_later(self.remove_claims(name).await);
+        Ok(result)
+    }
+
+    /// Returns whether an earlier request left its claim behind.
+    async fn claim(&self, name: &[u8]) -> Result<bool, Refusal> {
+        for _ in 0..POLLS_MAX {
+            let held: Stored<u64> = self.ledger.get(name).await?.unwrap_or_default();
+            // Far in the future, it was written before a clock was set back.
+            let is_free = held
+                .row
+                .checked_sub(self.ledger.now_ms())
+                .is_none_or(|left| left > 2 * LEASE_MS);
+            if is_free && self.write_claim(name, held.unchanged()).await? {
+                return Ok(held.version != 0);
+            }
+            tokio::time::sleep(POLL).await;
+        }
+        Err(Refusal::Unavailable)
+    }
+
+    async fn write_claim(&self, name: &[u8], expect: RecordCondition) -> Result<bool, Refusal> {
+        let mut entry = Entry::default();
+        entry.put(name.to_vec(), expect, &(self.ledger.now_ms() + LEASE_MS));
+        Ok(self.committed(entry).await?)
+    }
+
+    /// Removes a request's own claim, and a few that were left behind long ago.
+    async fn remove_claims(&self, own: Vec<u8>) -> Result<(), Refusal> {
+        let (others, _) = self.ledger.page(PREFIX.as_bytes(), None, CHECKED_MAX).await?;
+        let mut entry = Entry::default();
+        for (name, record) in others.into_iter().filter(|(name, _)| *name != own) {
+            if stored::<u64>(&record).is_ok_and(|until| until.row + KEPT_MS < self.ledger.now_ms()) {
+                entry.remove(name, RecordCondition::Any);
+            }
+        }
+        entry.remove(own, RecordCondition::Any);
+        Ok(self.committed(entry).await.map(drop)?)
+    }
+}
