@@ -47,6 +47,9 @@ pub struct ClientConfig {
     pub local: Option<LocalNode>,
 }
 
+/// How long queries go without a witness after a leader of an older release has refused one.
+const WITNESS_PAUSE: Duration = Duration::from_secs(60);
+
 /// Both planes of the cluster. Cheap to clone; the last clone ends its tasks.
 #[derive(Clone)]
 pub struct ClusterClient(Arc<Inner>);
@@ -62,6 +65,9 @@ struct Inner {
     rings: Arc<Rings>,
     policies: Arc<KnownPolicies>,
     blobs: Blobs,
+    local: Option<Arc<dyn wire::Service>>,
+    /// Until then queries carry no witness.
+    witnesses_from: parking_lot::Mutex<Instant>,
     clock: Arc<dyn WallClock>,
     dice: Arc<dyn Dice>,
     tasks: Vec<AbortHandle>,
@@ -136,6 +142,7 @@ impl ClusterClient {
             tokio::spawn(health.run()).abort_handle(),
             tokio::spawn(Arc::clone(&times).run(key_shards)).abort_handle(),
         ];
+        let service = local.as_ref().map(|local| Arc::clone(&local.service));
         let blobs = Blobs::new(local, remote_blobs, Arc::clone(&rings), hints);
         let proposals = Proposals::new(Arc::clone(&shards));
         Self(Arc::new(Inner {
@@ -149,6 +156,8 @@ impl ClusterClient {
             rings,
             policies,
             blobs,
+            local: service,
+            witnesses_from: Instant::now().into(),
             clock,
             dice,
             tasks,
@@ -336,12 +345,32 @@ impl MetadataPlane for ClusterClient {
     }
 
     async fn query(&self, shard: ShardId, query: Query, deadline: Duration) -> Result<Answer, PlaneError> {
-        let body = encode(&QueryCall {
+        let (shards, begun) = (&self.0.shards, Instant::now());
+        let mut call = QueryCall {
             shard,
             query,
             from: ReadFrom::Leader,
-        });
-        self.0.shards.ask(shard, CallKind::Query, body, deadline).await
+        };
+        let local = self.0.local.as_ref().filter(|_| *self.0.witnesses_from.lock() <= begun);
+        if let Some(witness) = local.and_then(|local| local.witness(shard)) {
+            call.from = ReadFrom::Witnessed(witness);
+            match shards.ask(shard, CallKind::Query, encode(&call), deadline).await {
+                // An older node rejects the witness at once. Retry without it.
+                Err(PlaneError::Unavailable { .. }) if begun.elapsed() < deadline => {
+                    *self.0.witnesses_from.lock() = begun + WITNESS_PAUSE;
+                    call.from = ReadFrom::Leader;
+                }
+                result => return result,
+            }
+        }
+        shards
+            .ask(
+                shard,
+                CallKind::Query,
+                encode(&call),
+                deadline.saturating_sub(begun.elapsed()),
+            )
+            .await
     }
 
     fn query_system_copy(&self, query: &Query) -> Option<Answer> {

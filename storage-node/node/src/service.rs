@@ -180,4 +180,8 @@ impl Service for NodeService {
             | CallKind::Query => self.shards.serve(peer, kind, body).await,
         }
     }
+
+    fn witness(&self, shard: ids::ShardId) -> Option<wire::calls::Witness> {
+        self.shards.witness(shard)
+    }
 }

@@ -85,6 +85,22 @@ pub enum ReadFrom {
     AnyReplica,
     /// Any member, from whatever it has applied: not linearizable. For copies and for operators.
     Local,
+    /// As `Leader`, from a follower whose vote can spare the leader its round of heartbeats. Release 0.2 answers
+    /// [`ShardFault::BadCall`].
+    Witnessed(Witness),
+}
+
+/// A follower's vote, as it was at some moment after a read began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Witness {
+    /// The follower, which must be the caller.
+    pub node: NodeId,
+    /// The incarnation of its store.
+    pub store: u128,
+    /// The term of its vote.
+    pub term: u64,
+    /// The leader of that term.
+    pub leader: NodeId,
 }
 
 /// A question to one shard.

@@ -228,6 +228,11 @@ pub trait Caller: Send + Sync + 'static {
 pub trait Service: Send + Sync + 'static {
     /// Answers one call; `None` when the kind is unknown here.
     async fn serve(&self, peer: &Peer, kind: CallKind, body: Bytes) -> Option<Bytes>;
+
+    /// Whom this node follows in a shard, if it has a replica. Only its own process asks.
+    fn witness(&self, _shard: ids::ShardId) -> Option<calls::Witness> {
+        None
+    }
 }
 
 /// A caller shared by everything in a process.

@@ -18,7 +18,7 @@ use openraft::{ChangeMembers, Config, EmptyNode, ServerState, SnapshotPolicy};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use wire::calls::{ENVELOPES_MAX, ReadFrom, ShardFault};
+use wire::calls::{ENVELOPES_MAX, ReadFrom, ShardFault, Witness};
 use wire::status::{DISK_HANGS, QUORUM_AGE_MAX_MS, ShardRole, ShardStatus};
 
 use super::comparing::Comparison;
@@ -27,6 +27,7 @@ use super::feed::SystemFeed;
 use super::founding::Founding;
 use super::freshness::Freshness;
 use super::handover::Handover;
+use super::leadership::Leadership;
 use super::log::{LogParts, ShardLog};
 use super::machine::{ShardMachine, clean_up};
 use super::network::{Contacts, ShardNetwork};
@@ -70,6 +71,7 @@ pub(crate) struct ShardGroup {
     pub(crate) exports: Exports,
     pub(crate) time: Arc<ShardTime>,
     packer: Packer,
+    leadership: Arc<Leadership>,
     leader_reads: ReadIndex,
     any_reads: ReadIndex,
     pub(super) proposed: Mutex<Instant>,
@@ -118,7 +120,18 @@ impl ShardGroup {
             reason: e.to_string(),
         })?;
         let time = Arc::new(ShardTime::found(Arc::clone(&node), raft.clone(), time_ms));
-        let leader_round = LeaderRound { raft: raft.clone() };
+        let leadership = Arc::new(Leadership {
+            node: Arc::clone(&node),
+            shard,
+            log: log.watch(),
+            state: Arc::downgrade(&state),
+            contacts: Arc::clone(&contacts),
+            turn: Default::default(),
+        });
+        let leader_round = LeaderRound {
+            raft: raft.clone(),
+            leadership: Arc::clone(&leadership),
+        };
         let any_round = AnyRound {
             local: leader_round.clone(),
             node: Arc::clone(&node),
@@ -128,6 +141,7 @@ impl ShardGroup {
             shard,
             packer: Packer::start(raft.clone(), Arc::clone(&time), node.options.packing),
             time,
+            leadership,
             leader_reads: ReadIndex::start(Arc::new(leader_round)),
             any_reads: ReadIndex::start(Arc::new(any_round)),
             handover: Handover::default(),
@@ -174,22 +188,46 @@ impl ShardGroup {
         self.check_rows()?;
         let index = match from {
             ReadFrom::Leader => self.read_index().await?,
+            ReadFrom::Witnessed(witness) => match self.leadership.witnessed_index(witness) {
+                None => self.read_index().await?,
+                index => index,
+            },
             ReadFrom::AnyReplica => self.any_reads.get().await?,
             ReadFrom::Local => None,
         };
         if let Some(index) = index {
             self.applied(index).await?;
         }
+        if let Some(answer) = self.answer_from_memory(&query) {
+            return Ok(answer);
+        }
         let (state, shard) = (Arc::clone(&self.state), self.shard);
         let answered = self
             .node
             .pools
             .reads
-            .run(move || answer_from(&state, shard, &query))
+            .run(move || answer_from(&state, shard, &query, ReadPurpose::Serve))
             .await;
         answered
             .map_err(fault_of_pool)?
             .map_err(|e| ShardFault::Fatal(e.to_string()))
+    }
+
+    /// Answers a lookup of cached rows on this thread, which avoids two thread wake-ups. Only one runs at a time, so a store whose
+    /// own lock is held for long stops at most one of the runtime's threads.
+    fn answer_from_memory(&self, query: &Query) -> Option<Answer> {
+        static LOOKING: Mutex<()> = Mutex::new(());
+        let is_lookup = matches!(query, Query::GetObject { .. } | Query::BucketRecord { .. });
+        // A simulation runs all nodes in one process, and several simulations at once.
+        let _alone = (is_lookup && !threads::simulated()).then(|| LOOKING.try_lock())??;
+        answer_from(&self.state, self.shard, query, ReadPurpose::Cached).ok()
+    }
+
+    /// Whom this replica follows now, for [`ReadFrom::Witnessed`].
+    pub(crate) fn witness(&self) -> Option<Witness> {
+        // A replica whose rows differ from the leader's refuses its heartbeats too.
+        self.check_runs().and_then(|()| self.check_rows()).ok()?;
+        self.leadership.witness()
     }
 
     /// The index a reader must have applied to see all that was acknowledged before this call (leader only).
@@ -464,7 +502,7 @@ fn raft_config(node: &Node, shard: ShardId) -> Result<Arc<Config>, StoreFailed> 
 /// # Errors
 /// When the store fails.
 pub(super) fn time_of(state: &ShardState, shard: ShardId) -> Result<u64, StoreFailed> {
-    match answer_from(state, shard, &Query::Summary) {
+    match answer_from(state, shard, &Query::Summary, ReadPurpose::Serve) {
         Ok(Ok(Found::Summary(summary))) => Ok(summary.time_ms),
         other => Err(StoreFailed {
             doing: "reading a shard's time",
@@ -473,9 +511,9 @@ pub(super) fn time_of(state: &ShardState, shard: ShardId) -> Result<u64, StoreFa
     }
 }
 
-fn answer_from(state: &ShardState, shard: ShardId, query: &Query) -> Result<Answer, String> {
+fn answer_from(state: &ShardState, shard: ShardId, query: &Query, purpose: ReadPurpose) -> Result<Answer, String> {
     let mut answered = Err("the store returned no read view".to_owned());
-    state.store.with_view(ReadPurpose::Serve, &mut |view| {
+    state.store.with_view(purpose, &mut |view| {
         let rows = ShardRows::live(view, shard).map_err(|e| e.to_string());
         answered = rows.and_then(|rows| answer(&rows, query).map_err(|e| e.to_string()));
     });

@@ -60,6 +60,18 @@ pub(crate) struct ShardLog {
     inner: Arc<Inner>,
 }
 
+/// Looks at a log without keeping it open.
+pub(super) struct LogWatch(std::sync::Weak<Inner>);
+
+impl LogWatch {
+    /// The stored vote and the newest entry, at one moment.
+    pub(super) fn vote_and_last(&self) -> Option<(Vote, Option<LogId>)> {
+        let inner = self.0.upgrade()?;
+        let tail = inner.tail.lock();
+        Some((tail.vote?, tail.last))
+    }
+}
+
 struct Inner {
     parts: LogParts,
     /// Entries grow old by the steady clock: one that is set must neither remove the log nor keep it.
@@ -150,6 +162,10 @@ impl ShardLog {
     /// The last log id, as far as openraft was told.
     pub(crate) fn last(&self) -> Option<LogId> {
         self.inner.tail.lock().last
+    }
+
+    pub(super) fn watch(&self) -> LogWatch {
+        LogWatch(Arc::downgrade(&self.inner))
     }
 
     /// Whether a clone exists.

@@ -66,6 +66,7 @@ mod identity_row;
 mod incoming;
 mod late_store;
 mod layout;
+mod leadership;
 mod log;
 mod machine;
 mod memory;

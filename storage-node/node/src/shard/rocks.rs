@@ -204,13 +204,31 @@ impl View<'_> {
         let mut options = ReadOptions::default();
         options.set_snapshot(&self.snapshot);
         options.fill_cache(self.purpose == ReadPurpose::Serve);
+        if self.purpose == ReadPurpose::Cached {
+            options.set_read_tier(rocksdb::ReadTier::BlockCache);
+        }
         options
+    }
+
+    fn require_disk(&self) -> Result<(), StoreFailed> {
+        match self.purpose {
+            ReadPurpose::Cached => Err(StoreFailed {
+                doing: "reading from memory",
+                reason: "it needs the disk".into(),
+            }),
+            ReadPurpose::Serve | ReadPurpose::Bulk => Ok(()),
+        }
     }
 }
 
 impl ReadSpaces for View<'_> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreFailed> {
-        get(self.store, &self.options(), space, key)
+        let found = get(self.store, &self.options(), space, key)?;
+        // A precaution: some RocksDB versions return an empty value for a key that may be in a file that is not open.
+        if found.as_ref().is_some_and(Bytes::is_empty) {
+            self.require_disk()?;
+        }
+        Ok(found)
     }
 
     fn scan(
@@ -220,10 +238,12 @@ impl ReadSpaces for View<'_> {
         until: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> Visit,
     ) -> Result<(), StoreFailed> {
+        self.require_disk()?;
         scan(self.store, self.options(), space, from, until, visit)
     }
 
     fn last(&self, space: Space, from: &[u8], until: &[u8]) -> Result<Option<(Vec<u8>, Bytes)>, StoreFailed> {
+        self.require_disk()?;
         last(self.store, self.options(), space, from, until)
     }
 }

@@ -10,6 +10,7 @@ use openraft::error::{CheckIsLeaderError, RaftError};
 use wire::calls::{self, ReadIndexAnswer, ReadIndexCall, ShardFault};
 use wire::{CallKind, Channel};
 
+use super::leadership::Leadership;
 use super::read_index::Round;
 use super::types::{Raft, known_leader};
 use crate::shard::node_parts::Node;
@@ -21,11 +22,30 @@ const LEADER_DEADLINE: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub(crate) struct LeaderRound {
     pub(crate) raft: Raft,
+    pub(super) leadership: Arc<Leadership>,
 }
 
 #[async_trait]
 impl Round for LeaderRound {
     async fn read_index(&self) -> Result<Option<u64>, ShardFault> {
+        let turn = self.leadership.turn();
+        let all = async {
+            self.leadership.is_late(turn).await;
+            self.ask_all().await
+        };
+        tokio::select! {
+            biased;
+            index = self.leadership.confirmed_index(turn, LEADER_DEADLINE) => if index.is_some() {
+                return Ok(index);
+            },
+            index = all => return index,
+        }
+        self.ask_all().await
+    }
+}
+
+impl LeaderRound {
+    async fn ask_all(&self) -> Result<Option<u64>, ShardFault> {
         match self.raft.get_read_log_id().await {
             Ok((read, _applied)) => Ok(read.map(|log_id| log_id.index)),
             Err(RaftError::APIError(CheckIsLeaderError::ForwardToLeader(forward))) => Err(ShardFault::NotLeader {

@@ -204,9 +204,11 @@ pub enum ReadPurpose {
     Serve,
     /// Reading much of it once (snapshots): the cache is left alone.
     Bulk,
+    /// Single rows that are in memory. Any other read fails, so none waits for a disk.
+    Cached,
 }
 
-/// The ordered store. Every call may block on a disk: never on a tokio worker.
+/// The ordered store. Calls may block on a disk, so only [`ReadPurpose::Cached`] reads may run on a tokio worker.
 pub trait RowStore: ReadSpaces + Send + Sync + 'static {
     /// Writes all rows at once (STORE-1). They are visible when this returns, and durable after a later sync.
     ///

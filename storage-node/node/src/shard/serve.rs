@@ -5,7 +5,8 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use wire::calls::{
-    self, ProposeAnswer, ProposeCall, QueryAnswer, QueryCall, ReadIndexAnswer, ReadIndexCall, ShardFault, WatchAnswer,
+    self, ProposeAnswer, ProposeCall, QueryAnswer, QueryCall, ReadFrom, ReadIndexAnswer, ReadIndexCall, ShardFault,
+    WatchAnswer, Witness,
 };
 use wire::{CallKind, Peer, Service};
 
@@ -22,10 +23,14 @@ impl Service for Shards {
             }
             CallKind::RaftReadIndex => Some(calls::encode(&self.serve_read_index(&body).await)),
             CallKind::Propose => Some(calls::encode(&self.serve_propose(&body).await)),
-            CallKind::Query => Some(calls::encode(&self.serve_query(&body).await)),
+            CallKind::Query => Some(calls::encode(&self.serve_query(peer, &body).await)),
             CallKind::WatchSystem => Some(calls::encode(&self.serve_watch(&body).await)),
             CallKind::NodeStatus | CallKind::Admin => None,
         }
+    }
+
+    fn witness(&self, shard: ids::ShardId) -> Option<Witness> {
+        self.group(shard).ok()?.witness()
     }
 }
 
@@ -35,8 +40,11 @@ impl Shards {
         self.propose(call.shard, call.envelopes).await
     }
 
-    async fn serve_query(&self, body: &[u8]) -> QueryAnswer {
-        let call: QueryCall = decode(body)?;
+    async fn serve_query(&self, peer: &Peer, body: &[u8]) -> QueryAnswer {
+        let mut call: QueryCall = decode(body)?;
+        if matches!(call.from, ReadFrom::Witnessed(witness) if peer.node != Some(witness.node)) {
+            call.from = ReadFrom::Leader;
+        }
         self.query(call.shard, call.query, call.from).await
     }
 

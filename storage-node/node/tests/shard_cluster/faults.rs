@@ -8,8 +8,8 @@ use metadata::command::RecordCondition;
 use metadata::query::Query;
 use metadata::reply::Done;
 use node::shard::LogLimits;
-use wire::CallKind;
-use wire::calls::ReadFrom;
+use wire::calls::{ReadFrom, Witness};
+use wire::{CallKind, Service};
 
 use crate::kit::{Cluster, PATIENCE, SYSTEM, get_from, put_record, put_record_if};
 
@@ -81,8 +81,47 @@ async fn con_1_a_leader_cut_off_serves_no_stale_read() {
     }
     let stale = get_from(&cluster.node(old), "key", ReadFrom::Leader).await;
     assert!(stale.is_err(), "a leader without a majority answered {stale:?}");
+    for witness in others.iter().filter_map(|node| cluster.node(*node).witness(SYSTEM)) {
+        let stale = get_from(&cluster.node(old), "key", ReadFrom::Witnessed(witness)).await;
+        assert!(stale.is_err(), "a former leader answered {stale:?} to {witness:?}");
+    }
     cluster.net.heal();
     assert_eq!(cluster.get("key").await, Some("new".into()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn con_1_a_followers_vote_replaces_the_heartbeats_of_a_read_only_for_its_own_leader_and_store() {
+    let cluster = Cluster::start(3, |_| {}).await;
+    cluster.put("key", "value").await;
+    let leader = cluster.leader(SYSTEM).await;
+    let follower = cluster.running().into_iter().find(|node| *node != leader).unwrap();
+    let witness = cluster
+        .until("it follows", || cluster.node(follower).witness(SYSTEM))
+        .await;
+    assert_eq!(cluster.node(leader).witness(SYSTEM), None);
+    cluster.net.isolate(leader);
+    let read = async |witness| get_from(&cluster.node(leader), "key", ReadFrom::Witnessed(witness)).await;
+    assert_eq!(read(witness).await, Ok(Some("value".into())));
+    for other in [
+        Witness {
+            term: witness.term + 1,
+            ..witness
+        },
+        Witness {
+            leader: follower,
+            ..witness
+        },
+        Witness {
+            store: witness.store ^ 1,
+            ..witness
+        },
+        Witness {
+            node: leader,
+            ..witness
+        },
+    ] {
+        assert!(read(other).await.is_err(), "{other:?}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
