@@ -338,7 +338,16 @@ pub(super) fn notes(args: &PlanArgs, file: &Path, plan: &PlannedCluster, is_new:
         )),
         CaStage::Leaving | CaStage::Settled => None,
     };
-    [Some(of_steps), of_copies, left].into_iter().flatten().collect()
+    let advice = tolerance::erasure_coding_advice(&plan.hosts).filter(|_| is_new);
+    [
+        Some(of_steps),
+        of_copies,
+        left,
+        advice.map(|advice| format!("\n{advice}")),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 /// What is left to do between the two halves of the way to a new CA, and no printed command does.

@@ -39,6 +39,18 @@ pub fn sentence(hosts: &Hosts) -> String {
     }
 }
 
+/// Recommends 4+2 erasure coding where it still takes writes while any one node is down: that needs a spare node.
+pub fn erasure_coding_advice(hosts: &Hosts) -> Option<&'static str> {
+    let nodes = hosts
+        .machines
+        .iter()
+        .filter(|machine| machine.is_storage() && machine.disks.len() >= 2);
+    (hosts.copies > 1 && nodes.count() >= 4).then_some(
+        "For backups and other large objects, 4+2 erasure coding stores 1.5 bytes per byte. Once the cluster runs, create it on \
+         any node: halo admin policy create ec-4-2 --data-fragments 4 --parity 2",
+    )
+}
+
 /// Whether writes go on while a machine is stopped. Where they do not, `halo admin node may-stop` never agrees.
 pub fn can_spare(hosts: &Hosts, machine: &Machine) -> bool {
     let storage: Vec<&Machine> = hosts.machines.iter().filter(|machine| machine.is_storage()).collect();
@@ -85,6 +97,20 @@ mod tests {
         });
         let text = format!("copies = {copies}\n{}", machines.collect::<String>());
         sentence(&Hosts::read(text.as_bytes()).expect("good"))
+    }
+
+    #[test]
+    fn erasure_coding_is_recommended_from_four_nodes_with_two_disks_each() {
+        let is_advised = |disks: &[usize]| {
+            let machines = (1..).zip(disks).map(|(number, count)| {
+                let disks = &["/d1", "/d2"][..*count];
+                format!("[[machine]]\nname = \"m{number}\"\naddress = \"10.0.0.{number}\"\ndisks = {disks:?}\n")
+            });
+            erasure_coding_advice(&Hosts::read(machines.collect::<String>().as_bytes()).unwrap()).is_some()
+        };
+        assert!(is_advised(&[2, 2, 2, 2]));
+        assert!(!is_advised(&[2, 2, 2]));
+        assert!(!is_advised(&[2, 2, 2, 1]));
     }
 
     #[test]
