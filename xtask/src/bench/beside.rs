@@ -20,15 +20,17 @@ const ROUNDS: usize = 3;
 /// The erasure code that is measured: 1.5 bytes stored for each.
 const CODED: &str = "ec-4-2";
 const LOADS: [Load; 8] = [
+    Load::new("put", "4KiB", 1),
+    Load::new("get", "4KiB", 1),
     Load::new("put", "4KiB", 32),
     Load::new("get", "4KiB", 32),
-    Load::new("put", "1MiB", 8).counted(800),
+    Load::new("put", "1MiB", 8).counted(256),
     Load::new("get", "1MiB", 8),
-    Load::new("put", "64MiB", 2).counted(16),
-    Load::new("put", "64MiB", 8).counted(16),
-    Load::new("get", "64MiB", 2),
-    Load::new("get", "64MiB", 8),
+    Load::new("put", "64MiB", 4).counted(8),
+    Load::new("get", "64MiB", 4),
 ];
+/// Short, like the number of objects to read, so that a run with three other stores ends within 15 minutes.
+const WARM_UP: &str = "500ms";
 
 /// What is compared, and how.
 pub struct Comparison<'a> {
@@ -42,6 +44,8 @@ pub struct Comparison<'a> {
     pub work: &'a Path,
     /// Seconds of each load that is not counted in requests.
     pub seconds: u64,
+    /// Whether real clients, a separate proxy and TLS are measured too.
+    pub full: bool,
 }
 
 /// What all stores get.
@@ -72,8 +76,11 @@ impl Comparison<'_> {
         let work = self.work.display();
         eprintln!("Clusters run in {work}. After Ctrl-C, `halo down --data` each folder there, and remove it.");
         let file = self.work.join("upload");
-        uploaders::make_file(&file)?;
-        let uploads = uploaders::installed().into_iter().map(|one| Job::Upload(one, &file));
+        let mut uploads = Vec::new();
+        if self.full {
+            uploaders::make_file(&file)?;
+            uploads.extend(uploaders::installed().into_iter().map(|one| Job::Upload(one, &file)));
+        }
         let mut table = samples::HEAD.to_owned();
         for job in LOADS.iter().map(Job::Load).chain(uploads) {
             eprintln!("== {}", job.name());
@@ -90,7 +97,9 @@ impl Comparison<'_> {
         let mut stores = vec![("Halo", cluster(self.halo, Shape::SharedAddresses))];
         stores.extend(self.peers.iter().map(|peer| (peer.name.as_str(), Store::Peer(peer))));
         stores.push(("Halo, `ec-4-2`", Store::Coded));
-        stores.push(("Halo, a proxy apart", cluster(self.halo, Shape::Separate)));
+        if self.full {
+            stores.push(("Halo, separate proxy", cluster(self.halo, Shape::Separate)));
+        }
         if let Some(program) = self.before {
             stores.push(("Halo before", cluster(program, Shape::Default)));
         }
@@ -143,7 +152,11 @@ impl Comparison<'_> {
         let mut bench = site.client(self.halo);
         bench.env_remove("HALO_DATA");
         bench.args(load.words()).args(["--pids", &site.pids.join(",")]);
-        bench.args(load.end(self.seconds)).args(load.warm_up());
+        bench.args(load.end(self.seconds));
+        bench.args(["--warm-up", if load.count.is_some() { "0s" } else { WARM_UP }]);
+        if load.operation == "get" {
+            bench.args(["--objects", if load.size == "64MiB" { "4" } else { "128" }]);
+        }
         if let Some(policy) = site.policy {
             bench.args(["--storage-class", policy]);
         }

@@ -61,6 +61,9 @@ pub struct BenchArgs {
     /// Only compare with this executable of an earlier commit, and with what `--beside` names.
     #[arg(long, value_name = "PROGRAM", conflicts_with = "scale")]
     before: Option<PathBuf>,
+    /// In a comparison, also measure `aws`, `rclone` and `restic`, a separate proxy and TLS.
+    #[arg(long)]
+    full: bool,
 }
 
 /// What a run rewrites in docs/benchmark-results.md.
@@ -186,6 +189,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
             peers: &args.beside,
             work: work.path(),
             seconds: args.seconds,
+            full: args.full,
         };
         let text = [reference.lines(), &comparison.measure()?].join("\n");
         return show(args, Part::Beside, &text);
