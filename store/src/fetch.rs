@@ -58,12 +58,20 @@ pub(crate) struct Learned {
 }
 
 impl Store {
-    /// The slice's bytes, verified.
-    pub(crate) async fn fetch(&self, cx: &RequestContext, bucket: &Bucket, slice: &Slice) -> Result<Bytes, StoreError> {
+    /// The slice's bytes, verified, in one or more pieces.
+    pub(crate) async fn fetch(
+        &self,
+        cx: &RequestContext,
+        bucket: &Bucket,
+        slice: &Slice,
+    ) -> Result<Vec<Bytes>, StoreError> {
         let mut placement = self.placement_since(slice.policy, slice.ring_version).await?;
         loop {
             let outcome = match placement.code() {
-                None => self.fetch_placed(cx, bucket, slice, &placement).await,
+                None => self
+                    .fetch_placed(cx, bucket, slice, &placement)
+                    .await
+                    .map(|bytes| vec![bytes]),
                 Some(code) => self.fetch_fragments(cx, bucket, slice, &placement, code).await,
             };
             let now = self.inner.placement(slice.policy)?;

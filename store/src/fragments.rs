@@ -28,6 +28,7 @@ use crate::error::StoreError;
 use crate::fetch::{Learned, Slice};
 use crate::metrics::{DEGRADED_READS, HEDGED_READS, READ_BYTES};
 use crate::placement::Placement;
+use crate::read_buffer::SHORT_BYTES;
 use crate::store::Store;
 
 /// Fragments asked at once beyond those that are needed.
@@ -124,7 +125,7 @@ struct Reading<'a> {
 }
 
 impl Store {
-    /// The slice's bytes, verified.
+    /// The slice's bytes, verified and in order. Long data fragments stay apart, which saves copying them.
     pub(crate) async fn fetch_fragments(
         &self,
         cx: &RequestContext,
@@ -132,7 +133,7 @@ impl Store {
         slice: &Slice,
         placement: &Arc<Placement>,
         code: Code,
-    ) -> Result<Bytes, StoreError> {
+    ) -> Result<Vec<Bytes>, StoreError> {
         let reading = Reading {
             store: self,
             cx,
@@ -141,14 +142,14 @@ impl Store {
             slice,
             code,
         };
-        let bytes = reading.run().await?;
-        metrics::counter!(READ_BYTES).increment(bytes.len() as u64);
-        Ok(bytes)
+        let pieces = reading.run().await?;
+        metrics::counter!(READ_BYTES).increment(slice.range.len() as u64);
+        Ok(pieces)
     }
 }
 
 impl Reading<'_> {
-    async fn run(&self) -> Result<Bytes, StoreError> {
+    async fn run(&self) -> Result<Vec<Bytes>, StoreError> {
         let mut parts = Parts {
             wanted: self.code.places(self.slice.chunk_len, &self.slice.range),
             have: BTreeMap::new(),
@@ -185,7 +186,8 @@ impl Reading<'_> {
                 }
             }
         }
-        if !parts.whole() {
+        let is_direct = parts.whole();
+        if !is_direct {
             self.degraded(&mut parts, direct, failed, &mut learned, &mut good)
                 .await?;
         }
@@ -193,7 +195,13 @@ impl Reading<'_> {
             let (bad, good) = (std::mem::take(&mut learned.bad), good.first().copied());
             self.store.tell_bad(self.bucket, self.placement, self.slice, bad, good);
         }
-        Ok(parts.joined())
+        // Decoded parts can share larger buffers, and short ones would each cost a write to the client.
+        let is_long = self.slice.range.len() >= parts.wanted.len() * SHORT_BYTES as usize;
+        Ok(if is_direct && is_long {
+            parts.have.into_values().collect()
+        } else {
+            vec![parts.joined()]
+        })
     }
 
     /// Decodes what is missing from any k fragments, unless what was asked for comes after all.

@@ -241,15 +241,12 @@ impl Share {
         Ok(())
     }
 
-    /// Gives back what it holds beyond `bytes`.
-    pub(crate) fn shrink_to(&mut self, bytes: usize) {
+    /// Moves up to `bytes` into a share of their own.
+    pub(crate) fn split_off(&mut self, bytes: usize) -> Self {
         let held = self.bytes.get_mut();
-        let surplus = held.saturating_sub(bytes);
-        *held -= surplus;
-        if surplus > 0 {
-            self.pool.state.lock().give_back(&self.project, surplus);
-            self.pool.serve();
-        }
+        let taken = bytes.min(*held);
+        *held -= taken;
+        self.pool.share(self.project.clone(), taken)
     }
 
     /// The same bytes, which give the share back when the last reference to them is dropped.
@@ -261,7 +258,11 @@ impl Share {
 
 impl Drop for Share {
     fn drop(&mut self) {
-        self.shrink_to(0);
+        let held = *self.bytes.get_mut();
+        if held > 0 {
+            self.pool.state.lock().give_back(&self.project, held);
+            self.pool.serve();
+        }
     }
 }
 

@@ -266,11 +266,8 @@ impl Reading {
     async fn next_stored(&mut self) -> Result<Option<Bytes>, StoreError> {
         // A slice is released only once here: it comes again as short ones, which go out whole.
         loop {
-            if let Some(copy) = self
-                .buffer
-                .next_copy(&self.store.inner.read_pool, self.cx.memory_share())
-            {
-                return Ok(Some(copy));
+            if let Some(piece) = self.buffer.next_piece(&self.store, self.cx.memory_share()) {
+                return Ok(Some(piece));
             }
             for slice in self.buffer.resume().into_iter().rev() {
                 self.short_bytes_due += slice.range.len();
@@ -280,11 +277,11 @@ impl Reading {
             let Some((slice, fetch)) = self.buffer.pop() else {
                 return Ok(None);
             };
-            let bytes = fetch
+            let pieces = fetch
                 .await
                 .map_err(|_| StoreError::Internal("a reading task stopped".into()))??;
-            self.short_bytes_due = self.short_bytes_due.saturating_sub(bytes.len());
-            if let Some(whole) = self.buffer.send(&self.store, slice, bytes) {
+            self.short_bytes_due = self.short_bytes_due.saturating_sub(slice.range.len());
+            if let Some(whole) = self.buffer.send(&self.store, slice, pieces) {
                 return Ok(Some(whole));
             }
         }
@@ -306,10 +303,18 @@ impl Reading {
             let (store, cx, bucket) = (self.store.clone(), self.cx.clone(), self.bucket.clone());
             let wanted = slice.clone();
             let fetch = tokio::spawn(async move {
-                let bytes = store.fetch(&cx, &bucket, &wanted).await?;
-                // The fragments are gone once they are joined.
-                memory.shrink_to(bytes.len() + FRAME_BYTES);
-                Ok(memory.attach(bytes))
+                let pieces = store.fetch(&cx, &bucket, &wanted).await?;
+                // Only the first and last piece can hold part of a frame that is not sent. The rest of the share was for decoding.
+                let count = pieces.len();
+                let counted = |(number, piece): (usize, Bytes)| {
+                    let unsent = if number == 0 || number + 1 == count {
+                        FRAME_BYTES
+                    } else {
+                        0
+                    };
+                    memory.split_off(piece.len() + unsent).attach(piece)
+                };
+                Ok(pieces.into_iter().enumerate().map(counted).collect())
             });
             self.buffer.push(slice, AbortOnDropHandle::new(fetch));
         }

@@ -28,7 +28,7 @@ const SENT_WHOLE_PART: usize = 4;
 const SCARCE_PART: usize = 3;
 
 /// The task that reads a slice.
-pub(crate) type Fetch = AbortOnDropHandle<Result<Bytes, StoreError>>;
+pub(crate) type Fetch = AbortOnDropHandle<Result<VecDeque<Bytes>, StoreError>>;
 
 /// The budget of a process for long slices that go out whole.
 pub(crate) struct SentWhole(Arc<Semaphore>);
@@ -69,8 +69,10 @@ pub(crate) struct ReadBuffer {
 
 #[derive(Default)]
 struct State {
-    /// What is left of the slice that goes out as copies.
-    sending: Option<(Slice, Bytes)>,
+    /// What is left of the slice that is being sent.
+    sending: Option<(Slice, VecDeque<Bytes>)>,
+    /// Whether the rest of that slice goes out as copies.
+    is_copying: bool,
     fetching: VecDeque<(Slice, Fetch)>,
     /// Slices whose memory was given back.
     released: Vec<Slice>,
@@ -79,6 +81,35 @@ struct State {
 }
 
 impl State {
+    fn next_whole(&mut self, budget: &SentWhole) -> Option<Bytes> {
+        let piece = self.sending.as_ref().filter(|_| !self.is_copying)?.1.front()?;
+        let whole = if piece.len() <= SHORT_BYTES as usize {
+            Some(piece.clone())
+        } else {
+            budget.admit(piece)
+        };
+        match &whole {
+            Some(whole) => self.advance(whole.len()),
+            None => self.is_copying = true,
+        }
+        whole
+    }
+
+    /// Drops `len` sent bytes, which lie within the first piece.
+    fn advance(&mut self, len: usize) {
+        let Some((slice, pieces)) = &mut self.sending else {
+            return;
+        };
+        slice.range.start += len as u32;
+        match pieces.front_mut() {
+            Some(piece) if piece.len() > len => piece.advance(len),
+            _ => drop(pieces.pop_front()),
+        }
+        if pieces.is_empty() {
+            self.sending = None;
+        }
+    }
+
     fn release(&mut self) {
         let sending = self.sending.take().map(|(slice, _)| slice);
         let fetching = self.fetching.drain(..).map(|(slice, _)| slice);
@@ -107,20 +138,13 @@ impl ReadBuffer {
         std::mem::take(&mut state.released)
     }
 
-    /// Begins to send a slice. Returns it if it may go out whole; otherwise it comes from [`Self::next_copy`].
-    pub(crate) fn send(&mut self, store: &Store, slice: Slice, bytes: Bytes) -> Option<Bytes> {
+    /// Begins to send a slice. Returns its first piece if that may go out whole; the rest comes from [`Self::next_piece`].
+    pub(crate) fn send(&mut self, store: &Store, slice: Slice, pieces: VecDeque<Bytes>) -> Option<Bytes> {
         let inner = &store.inner;
         let mut state = self.state.lock();
-        state.since = Some(Instant::now());
-        let whole = if bytes.len() <= SHORT_BYTES as usize {
-            Some(bytes.clone())
-        } else {
-            inner.sent_whole.admit(&bytes)
-        };
-        if whole.is_none() {
-            state.sending = Some((slice, bytes));
-        }
-        if self.watcher.is_none() && (whole.is_none() || !state.fetching.is_empty()) {
+        (state.since, state.sending, state.is_copying) = (Some(Instant::now()), Some((slice, pieces)), false);
+        let whole = state.next_whole(&inner.sent_whole);
+        if self.watcher.is_none() && (state.sending.is_some() || !state.fetching.is_empty()) {
             let (state, pool) = (Arc::downgrade(&self.state), inner.read_pool.clone());
             let watcher = tokio::spawn(release_when_idle(state, pool, inner.options.read_idle));
             self.watcher = Some(AbortOnDropHandle::new(watcher));
@@ -128,22 +152,21 @@ impl ReadBuffer {
         whole
     }
 
-    /// The next short copy of the slice that is being sent, if any is left.
-    pub(crate) fn next_copy(&self, pool: &BytePool, project: &str) -> Option<Bytes> {
+    /// The next whole piece or short copy of the slice that is being sent, if any is left.
+    pub(crate) fn next_piece(&self, store: &Store, project: &str) -> Option<Bytes> {
         let mut state = self.state.lock();
-        let (slice, bytes) = state.sending.as_mut()?;
+        if let Some(whole) = state.next_whole(&store.inner.sent_whole) {
+            return Some(whole);
+        }
+        let bytes = state.sending.as_ref()?.1.front()?;
         let len = bytes.len().min(SHORT_BYTES as usize);
-        let Some(memory) = pool.try_acquire(project, len) else {
+        let Some(memory) = store.inner.read_pool.try_acquire(project, len) else {
             // Downloads that wait for memory while they hold some could block each other for ever.
             state.release();
             return None;
         };
         let copy = Bytes::copy_from_slice(&bytes[..len]);
-        bytes.advance(len);
-        slice.range.start += len as u32;
-        if bytes.is_empty() {
-            state.sending = None;
-        }
+        state.advance(len);
         Some(memory.attach(copy))
     }
 }

@@ -160,6 +160,14 @@ async fn mem_1_clients_that_trickle_do_not_keep_their_read_ahead() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn data_fragments_are_sent_without_being_joined() {
+    let bench = Bench::new(true).await;
+    let Stalled { piece, rest } = bench.stall().await;
+    assert_eq!(piece.len(), CHUNK / 4);
+    bench.finish(piece.len(), rest).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_pause_costs_no_read_ahead_while_memory_is_plentiful() {
     let bench = Bench::new(true).await;
     let _paused = bench.stall().await;
