@@ -27,7 +27,8 @@ pub(crate) fn parse_seq(text: &str) -> Option<Seq> {
 
 /// An entity tag without quotes.
 pub(crate) fn etag_text(etag: &ETag) -> String {
-    let mut text = hex::encode(etag.md5);
+    // Faster than `hex::encode`, which shows in listings.
+    let mut text = format!("{:032x}", u128::from_be_bytes(etag.md5));
     if etag.parts > 0 {
         text.push_str(&format!("-{}", etag.parts));
     }

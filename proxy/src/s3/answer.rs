@@ -47,7 +47,9 @@ pub(crate) fn complete(
             .and_then(|bytes| xml_response::completed(&bytes))
     {
         response.headers_mut().remove(header::CONTENT_LENGTH);
-        *response.body_mut() = Body::from(document);
+        let entries = response.extensions_mut().remove::<xml_response::Entries>();
+        *response.body_mut() =
+            Body::from(entries.map_or_else(|| document.clone(), |entries| entries.added_to(&document)));
     }
     if *method == Method::HEAD || status == StatusCode::NOT_MODIFIED || status == StatusCode::NO_CONTENT {
         *response.body_mut() = Body::empty();

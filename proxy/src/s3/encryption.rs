@@ -15,7 +15,7 @@ use super::objects::DEFAULT_CHECKSUM;
 use super::request::Caller;
 use super::service::Edge;
 use super::xml_request::Element;
-use super::xml_response::Entries;
+use super::xml_response::{Entries, push_escaped};
 
 const MODE: &str = "x-amz-server-side-encryption";
 const KEY_ID: &str = "x-amz-server-side-encryption-aws-kms-key-id";
@@ -270,7 +270,9 @@ fn write_rule(setting: &BucketEncryption) -> String {
     let element = |name: &str, content: &str| format!("<{name}>{content}</{name}>");
     let mut default = element("SSEAlgorithm", mode_text(&setting.method).unwrap_or(AES));
     if let Method::Kms { key_id: Some(id), .. } = &setting.method {
-        default += &element("KMSMasterKeyID", &quick_xml::escape::escape(id));
+        let mut escaped = String::new();
+        push_escaped(&mut escaped, id);
+        default += &element("KMSMasterKeyID", &escaped);
     }
     let mut rule = element("ApplyServerSideEncryptionByDefault", &default);
     rule += &element("BucketKeyEnabled", &setting.bucket_key.to_string());

@@ -27,7 +27,7 @@ use super::stored_headers::StoredHeaders;
 use super::unsigned::Unsigned;
 use super::{
     classes, copy_source, empty_options, encryption, keepalive, lock, parts, refuse, small_body, xml_request,
-    xml_response, xml_schema,
+    xml_schema,
 };
 use crate::host::Domains;
 use crate::{reached, weight};
@@ -206,7 +206,7 @@ impl Interpreter {
         let mut response = if bare_etag {
             parts::with_bare_etag(response)
         } else {
-            xml_response::with_entries(response)
+            response
         };
         if let Some(status) = response.extensions_mut().remove::<StatusCode>() {
             *response.status_mut() = status;

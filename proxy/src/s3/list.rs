@@ -9,11 +9,11 @@ use store::{Key, ListObjects, ListUploads, MultipartId, ObjectRow, Page, UploadR
 use super::checksums::{algorithm_dto, kind_dto};
 use super::classes;
 use super::errors::{from_store, invalid_argument};
-use super::names::{etag, length, listed, timestamp};
+use super::list_entries;
+use super::names::{listed, timestamp};
 use super::owners::Owners;
 use super::request::Caller;
 use super::service::Edge;
-use crate::rules::indirect;
 
 /// The largest page (AWS).
 pub(crate) const KEYS_MAX: i32 = 1000;
@@ -48,7 +48,7 @@ pub(crate) fn delimiter_bytes(delimiter: Option<&String>) -> Option<Key> {
 }
 
 /// Common prefixes for an answer; `None` leaves the element out.
-pub(crate) fn prefixes(found: &[Key], url: bool) -> Option<Vec<CommonPrefix>> {
+fn prefixes(found: &[Key], url: bool) -> Option<Vec<CommonPrefix>> {
     let shown = found.iter().map(|prefix| CommonPrefix {
         prefix: Some(listed(prefix, url)),
     });
@@ -59,22 +59,6 @@ pub(crate) fn prefixes(found: &[Key], url: bool) -> Option<Vec<CommonPrefix>> {
 pub(crate) fn last_of<T>(page: &Page<(Key, T)>) -> Option<&Key> {
     let entry = page.entries.last().map(|(key, _)| key);
     entry.max(page.prefixes.last())
-}
-
-fn object(key: &[u8], row: ObjectRow, url: bool, owners: Option<&Owners>) -> dto::Object {
-    let (size, tag) = indirect::told(&row);
-    let checksum = row.checksum.as_ref();
-    dto::Object {
-        checksum_algorithm: checksum.map(|checksum| vec![algorithm_dto(checksum.algorithm)]),
-        checksum_type: checksum.map(|checksum| kind_dto(checksum.kind)),
-        e_tag: Some(etag(&tag)),
-        key: Some(listed(key, url)),
-        last_modified: Some(timestamp(row.modified_ms)),
-        owner: owners.map(|owners| owners.of(&row.extensions)),
-        restore_status: None,
-        size: Some(length(size)),
-        storage_class: Some(classes::shown(&row.extensions)),
-    }
 }
 
 /// What both listings of objects ask.
@@ -142,24 +126,23 @@ pub(crate) async fn objects(
     let prefix = input.prefix.unwrap_or_default();
     // Some clients decode this element and some do not: it is encoded only where decoding would change it.
     let ambiguous = prefix.contains(['%', '+']);
-    Ok(S3Response::new(dto::ListObjectsOutput {
+    let mut response = S3Response::new(dto::ListObjectsOutput {
         name: Some(input.bucket),
         prefix: Some(listed(prefix.as_bytes(), url && ambiguous)),
         marker: encoded(input.marker),
         max_keys: Some(size),
         is_truncated: Some(page.more),
-        common_prefixes: prefixes(&page.prefixes, url),
-        contents: Some(
-            page.entries
-                .into_iter()
-                .map(|(key, row)| object(&key, row, url, Some(&owners)))
-                .collect(),
-        ),
+        common_prefixes: None,
+        contents: None,
         delimiter: delimiter.map(|delimiter| listed(delimiter.as_bytes(), url)),
         next_marker: next,
         encoding_type: input.encoding_type,
         request_charged: None,
-    }))
+    });
+    response
+        .extensions
+        .insert(list_entries::objects(&page, url, Some(&owners)));
+    Ok(response)
 }
 
 fn token(key: &[u8]) -> String {
@@ -201,7 +184,7 @@ pub(crate) async fn objects_v2(
     let owners = (input.fetch_owner == Some(true)).then_some(Owners::new(&caller)?);
     let delimiter = input.delimiter.filter(|delimiter| !delimiter.is_empty());
     let count = page.entries.len() + page.prefixes.len();
-    Ok(S3Response::new(dto::ListObjectsV2Output {
+    let mut response = S3Response::new(dto::ListObjectsV2Output {
         name: Some(input.bucket),
         prefix: Some(listed(input.prefix.unwrap_or_default().as_bytes(), url)),
         max_keys: Some(size),
@@ -209,18 +192,17 @@ pub(crate) async fn objects_v2(
         continuation_token: input.continuation_token,
         is_truncated: Some(page.more),
         next_continuation_token: next,
-        common_prefixes: prefixes(&page.prefixes, url),
-        contents: Some(
-            page.entries
-                .into_iter()
-                .map(|(key, row)| object(&key, row, url, owners.as_ref()))
-                .collect(),
-        ),
+        common_prefixes: None,
+        contents: None,
         delimiter: delimiter.map(|delimiter| listed(delimiter.as_bytes(), url)),
         encoding_type: input.encoding_type,
         start_after: input.start_after.map(|start| listed(start.as_bytes(), url)),
         request_charged: None,
-    }))
+    });
+    response
+        .extensions
+        .insert(list_entries::objects(&page, url, owners.as_ref()));
+    Ok(response)
 }
 
 fn upload(key: &[u8], row: UploadRow, url: bool, owners: &Owners) -> dto::MultipartUpload {

@@ -41,6 +41,7 @@ mod keepalive;
 mod lifecycle;
 mod lifecycle_xml;
 pub(crate) mod list;
+mod list_entries;
 mod location;
 mod lock;
 mod multipart;

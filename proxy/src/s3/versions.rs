@@ -1,20 +1,16 @@
 //! Versioning: the bucket's state, and the listing of all versions and delete markers.
 
 use s3s::dto::{self, BucketVersioningStatus};
-use s3s::xml::Serializer;
 use s3s::{S3Request, S3Response, S3Result};
 use store::{Bucket, Key, ListVersions, Page, Seq, VersionFound, VersionSelector, Versioning};
 
-use super::checksums::{algorithm_dto, kind_dto};
-use super::classes;
 use super::errors::{error, from_store, invalid_argument, not_implemented};
-use super::list::{delimiter_bytes, last_of, page_size, prefixes, url_encoded};
-use super::names::{etag, length, listed, parse_seq, timestamp, version_text};
+use super::list::{delimiter_bytes, last_of, page_size, url_encoded};
+use super::list_entries;
+use super::names::{listed, parse_seq, version_text};
 use super::owners::Owners;
 use super::request::Caller;
 use super::service::Edge;
-use super::xml_response::Entries;
-use crate::rules::indirect;
 
 /// GetBucketVersioning.
 pub(crate) async fn get(
@@ -107,48 +103,6 @@ fn place(found: &VersionFound) -> Seq {
     }
 }
 
-/// Versions and delete markers in the page's order: by key, newest first. s3s would write all markers before all versions, and
-/// clients that undo a deletion would then remove the wrong version.
-fn entries(page: Page<(Key, VersionFound)>, url: bool, owners: &Owners) -> S3Result<Entries> {
-    let mut xml = Vec::new();
-    let mut serializer = Serializer::new(&mut xml);
-    for (key, found) in page.entries {
-        let written = match found {
-            VersionFound::Object { object, latest } => serializer.content("Version", &{
-                let (size, tag) = indirect::told(&object);
-                dto::ObjectVersion {
-                    checksum_algorithm: object
-                        .checksum
-                        .as_ref()
-                        .map(|checksum| vec![algorithm_dto(checksum.algorithm)]),
-                    checksum_type: object.checksum.as_ref().map(|checksum| kind_dto(checksum.kind)),
-                    e_tag: Some(etag(&tag)),
-                    is_latest: Some(latest),
-                    key: Some(listed(&key, url)),
-                    last_modified: Some(timestamp(object.modified_ms)),
-                    owner: Some(owners.of(&object.extensions)),
-                    restore_status: None,
-                    size: Some(length(size)),
-                    storage_class: Some(classes::shown(&object.extensions)),
-                    version_id: Some(version_text(object.seq, object.null)),
-                }
-            }),
-            VersionFound::Marker { marker, latest } => serializer.content(
-                "DeleteMarker",
-                &dto::DeleteMarkerEntry {
-                    is_latest: Some(latest),
-                    key: Some(listed(&key, url)),
-                    last_modified: Some(timestamp(marker.modified_ms)),
-                    owner: Some(owners.of_bucket()),
-                    version_id: Some(version_text(marker.seq, marker.null)),
-                },
-            ),
-        };
-        written.map_err(|_| error("InternalError"))?;
-    }
-    String::from_utf8(xml).map(Entries).map_err(|_| error("InternalError"))
-}
-
 /// ListObjectVersions.
 pub(crate) async fn list(
     edge: &Edge,
@@ -200,15 +154,13 @@ pub(crate) async fn list(
         .filter(|(key, _)| last == Some(key))
         .map(|(_, found)| place(found));
     let encoded = |text: Option<String>| Some(listed(text.unwrap_or_default().as_bytes(), url));
-    let (truncated, common_prefixes) = (page.more, prefixes(&page.prefixes, url));
-    let owners = Owners::new(&caller)?;
-    let entries = entries(page, url, &owners)?;
+    let entries = list_entries::versions(&page, url, &Owners::new(&caller)?);
     let mut response = S3Response::new(dto::ListObjectVersionsOutput {
-        common_prefixes,
+        common_prefixes: None,
         delete_markers: None,
         delimiter: input.delimiter.map(|delimiter| listed(delimiter.as_bytes(), url)),
         encoding_type: input.encoding_type,
-        is_truncated: Some(truncated),
+        is_truncated: Some(page.more),
         key_marker: encoded(input.key_marker),
         max_keys: Some(size),
         name: Some(input.bucket),

@@ -6,13 +6,10 @@
 use std::fmt::Write;
 
 use bytes::Bytes;
-use http::Response;
-use s3s::Body;
 
 const NAMESPACE: &str = " xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\"";
 
-/// The order of an element's children; s3s sorts most of them by name. Children that are not listed come last. `|` joins names
-/// that keep their order among each other.
+/// The order of an element's children; s3s sorts most of them by name. Children that are not listed come last.
 fn order(parent: &str) -> &'static str {
     match parent {
         "ListAllMyBucketsResult" => "Owner Buckets",
@@ -20,14 +17,11 @@ fn order(parent: &str) -> &'static str {
         "Owner" | "Initiator" | "Grantee" => "ID DisplayName",
         "ListBucketResult" => {
             "Name Prefix StartAfter Marker NextMarker ContinuationToken NextContinuationToken KeyCount MaxKeys Delimiter \
-             EncodingType IsTruncated Contents CommonPrefixes"
+             EncodingType IsTruncated"
         }
         "ListVersionsResult" => {
             "Name Prefix KeyMarker VersionIdMarker NextKeyMarker NextVersionIdMarker MaxKeys Delimiter EncodingType \
-             IsTruncated Version|DeleteMarker CommonPrefixes"
-        }
-        "Contents" | "Version" | "DeleteMarker" => {
-            "Key VersionId IsLatest LastModified ETag ChecksumAlgorithm ChecksumType Size Owner StorageClass"
+             IsTruncated"
         }
         "ListMultipartUploadsResult" => {
             "Bucket KeyMarker UploadIdMarker NextKeyMarker NextUploadIdMarker Delimiter Prefix MaxUploads EncodingType \
@@ -61,19 +55,16 @@ fn order(parent: &str) -> &'static str {
     }
 }
 
-/// Children of the root that an operation serialized itself, as a response extension.
+/// The last children of the root, which an operation wrote itself in their final form; a response extension.
 #[derive(Clone)]
 pub(crate) struct Entries(pub(crate) String);
 
-/// Puts a response's [`Entries`] into its document.
-pub(crate) fn with_entries(mut response: Response<Body>) -> Response<Body> {
-    if let Some(Entries(entries)) = response.extensions_mut().remove()
-        && let Some(document) = response.body().bytes()
-        && let Some(end) = document.iter().rposition(|byte| *byte == b'<')
-    {
-        *response.body_mut() = Body::from([&document[..end], entries.as_bytes(), &document[end..]].concat());
+impl Entries {
+    /// Adds them to a document that is [`completed`].
+    pub(crate) fn added_to(&self, document: &[u8]) -> Bytes {
+        let end = document.iter().rposition(|byte| *byte == b'<').unwrap_or(0);
+        [&document[..end], self.0.as_bytes(), &document[end..]].concat().into()
     }
-    response
 }
 
 /// The document as AWS writes it; `None` if it is no document.
@@ -138,9 +129,7 @@ impl<'a> Element<'a> {
         if children.len() > 1 {
             let order: Vec<&str> = order(self.name).split(' ').collect();
             children.sort_by_cached_key(|child| {
-                let rank = order
-                    .iter()
-                    .position(|names| names.split('|').any(|name| name == child.name));
+                let rank = order.iter().position(|name| *name == child.name);
                 rank.unwrap_or(order.len())
             });
         }
@@ -151,6 +140,11 @@ impl<'a> Element<'a> {
         out.push_str(self.end_tag);
         Some(())
     }
+}
+
+/// Appends the text of an element in [`Entries`].
+pub(crate) fn push_escaped(out: &mut String, text: &str) {
+    push_text(out, &quick_xml::escape::escape(text));
 }
 
 fn push_text(out: &mut String, mut text: &str) {

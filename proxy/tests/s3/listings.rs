@@ -33,6 +33,17 @@ async fn key_1_a_carriage_return_survives_a_listing() {
 }
 
 #[tokio::test]
+async fn keys_and_prefixes_stay_text_in_every_listing() {
+    let edge = with_keys(&["</Key>&'\"\x01", "<b>\r/c"]).await;
+    for (name, value) in [("list-type", "1"), ("list-type", "2"), ("versions", "")] {
+        let listed = Call::get("/bkt").query(name, value).query("delimiter", "/c");
+        let listed = listed.send(&edge).await.ok();
+        assert_eq!(listed.elements("Key"), ["&lt;/Key&gt;&amp;&apos;&quot;&#1;"]);
+        assert_eq!(prefixes(&listed), ["&lt;b&gt;&#13;/c"]);
+    }
+}
+
+#[tokio::test]
 async fn both_versions_list_keys_and_prefixes() {
     let edge = with_keys(&["a", "b/1", "b/2", "c/d/e", "z"]).await;
     for version in ["1", "2"] {
