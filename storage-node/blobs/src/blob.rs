@@ -148,6 +148,19 @@ impl Pieces {
         self.pieces.iter()
     }
 
+    /// The bytes of `range` that exist, without copying them.
+    #[must_use]
+    pub fn slice(&self, range: Range<usize>) -> Self {
+        let mut start = 0;
+        let within = |piece: &Bytes| {
+            let at = |byte: usize| byte.saturating_sub(start).min(piece.len());
+            let part = piece.slice(at(range.start)..at(range.end));
+            start += piece.len();
+            part
+        };
+        self.iter().map(within).collect()
+    }
+
     /// One contiguous buffer; copies only when there is more than one piece.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {

@@ -22,14 +22,17 @@ mod tests;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use blobs::Pieces;
+use blobs::{PayloadBuffer, Pieces};
 use bytes::Bytes;
 use ids::BlobId;
+use reed_solomon_simd::ReedSolomonEncoder;
 
 pub use quorum::FragmentRule;
 
 /// The code works on blocks of so many bytes.
 pub const BLOCK_BYTES: u32 = 64;
+/// Bytes of each fragment that are encoded at once. The encoder copies them twice, which is cheap within the processor's cache.
+const WINDOW_BYTES: usize = 16 * 1024;
 
 /// How many fragments of which kind a chunk has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,20 +110,31 @@ impl Code {
         (0..self.data).filter_map(within).collect()
     }
 
-    /// All fragments of a chunk. Copies the chunk together where its pieces do not fit the slices.
+    /// All fragments of a chunk. The data fragments share its memory.
     #[must_use]
-    pub fn split(self, chunk: &Pieces) -> Vec<Bytes> {
-        let len = u32::try_from(chunk.len()).expect("a chunk is at most a blob's limit");
-        let slice = self.fragment_len(len) as usize;
-        if slice == 0 {
-            return vec![Bytes::new(); self.fragments()];
-        }
-        let whole = chunk.to_bytes();
-        let mut fragments: Vec<Bytes> = (0..self.data()).map(|number| slice_of(&whole, number, slice)).collect();
-        let parity = reed_solomon_simd::encode(self.data(), self.parity(), &fragments);
-        let parity = parity.expect("there are k slices of one length in whole blocks");
-        fragments.extend(parity.into_iter().map(Bytes::from));
+    pub fn split(self, chunk: &Pieces) -> Vec<Pieces> {
+        let len = self.fragment_len(u32::try_from(chunk.len()).expect("a chunk is at most a blob's limit"));
+        let data = (0..self.data()).map(|number| data_fragment(chunk, number, len as usize));
+        let mut fragments: Vec<Pieces> = data.collect();
+        let parity = self.encode(&fragments, len);
+        fragments.extend(parity.expect("there are k fragments of one length in whole blocks"));
         fragments
+    }
+
+    fn encode(self, data: &[Pieces], len: u32) -> Result<Vec<Pieces>, reed_solomon_simd::Error> {
+        let mut parity: Vec<_> = (0..self.parity).map(|_| PayloadBuffer::new(len)).collect();
+        let mut encoder = ReedSolomonEncoder::new(self.data(), self.parity(), BLOCK_BYTES as usize)?;
+        for start in (0..len as usize).step_by(WINDOW_BYTES) {
+            let window = start..(start + WINDOW_BYTES).min(len as usize);
+            encoder.reset(self.data(), self.parity(), window.len())?;
+            for fragment in data {
+                encoder.add_original_shard(fragment.slice(window.clone()).to_bytes())?;
+            }
+            for (buffer, bytes) in parity.iter_mut().zip(encoder.encode()?.recovery_iter()) {
+                buffer.append(bytes);
+            }
+        }
+        Ok(parity.iter_mut().map(|buffer| buffer.take().into()).collect())
     }
 
     /// Window of fragment `wanted` from the same window of any k different ones.
@@ -182,14 +196,8 @@ fn unfit(why: impl std::fmt::Display) -> CodeError {
 }
 
 /// Slice `number` of a chunk, filled up with zeros.
-fn slice_of(whole: &Bytes, number: usize, slice: usize) -> Bytes {
-    let start = (number * slice).min(whole.len());
-    let end = (start + slice).min(whole.len());
-    if end - start == slice {
-        return whole.slice(start..end);
-    }
-    let mut padded = Vec::with_capacity(slice);
-    padded.extend_from_slice(&whole[start..end]);
-    padded.resize(slice, 0);
-    padded.into()
+fn data_fragment(chunk: &Pieces, number: usize, len: usize) -> Pieces {
+    let mut fragment = chunk.slice(number * len..(number + 1) * len);
+    fragment.push(vec![0; len - fragment.len()].into());
+    fragment
 }

@@ -23,6 +23,10 @@ fn joined(code: Code, data: &BTreeMap<u8, Bytes>, len: usize) -> Bytes {
     parts.collect::<Vec<_>>().concat().into()
 }
 
+fn split(code: Code, chunk: impl Into<Pieces>) -> Vec<Bytes> {
+    code.split(&chunk.into()).iter().map(Pieces::to_bytes).collect()
+}
+
 fn numbered(fragments: &[Bytes]) -> BTreeMap<u8, Bytes> {
     (0..).zip(fragments.iter().cloned()).collect()
 }
@@ -40,7 +44,7 @@ proptest! {
     ) {
         let code = Code::new(data, parity).unwrap();
         let chunk = bytes_of(len, seed);
-        let all = code.split(&chunk.clone().into());
+        let all = split(code, chunk.clone());
         prop_assert_eq!(all.len(), code.fragments());
         let slice = code.fragment_len(u32::try_from(len).unwrap());
         prop_assert_eq!(slice % BLOCK_BYTES, 0);
@@ -67,7 +71,7 @@ proptest! {
     ) {
         let code = Code::new(4, 2).unwrap();
         let len = blocks * 4 * BLOCK_BYTES;
-        let all = numbered(&code.split(&bytes_of(len as usize, seed).into()));
+        let all = numbered(&split(code, bytes_of(len as usize, seed)));
         let start = window.0.min(blocks - 1);
         let range = (start * BLOCK_BYTES) as usize..((start + window.1).min(blocks) * BLOCK_BYTES) as usize;
         let known: BTreeMap<u8, Bytes> = all
@@ -83,7 +87,7 @@ proptest! {
         let code = Code::new(5, 2).unwrap();
         let range = ends.0.min(ends.1).min(len)..ends.0.max(ends.1).min(len);
         let chunk = bytes_of(len as usize, 5);
-        let data = numbered(&code.split(&chunk.clone().into()));
+        let data = numbered(&split(code, chunk.clone()));
         let places = code.places(len, &range);
         let read: Vec<u8> = places
             .iter()
@@ -95,14 +99,16 @@ proptest! {
 }
 
 #[test]
-fn chunks_in_pieces_are_cut_like_whole_ones() {
-    let code = Code::new(4, 2).unwrap();
-    let chunk = bytes_of(10_000, 9);
-    let pieces: Pieces = [0..1, 1..700, 700..6_000, 6_000..10_000]
-        .into_iter()
-        .map(|range| chunk.slice(range))
-        .collect();
-    assert_eq!(code.split(&pieces), code.split(&chunk.into()));
+fn a_chunk_in_pieces_and_of_many_windows_has_the_parity_of_one_pass() {
+    let chunk = bytes_of(300_001, 9);
+    let ranges = [0..1, 1..700, 700..90_000, 90_000..300_001];
+    let pieces: Pieces = ranges.into_iter().map(|range| chunk.slice(range)).collect();
+    for (data, parity) in [(2, 1), (4, 2), (3, 5), (10, 4)] {
+        let fragments = split(Code::new(data, parity).unwrap(), pieces.clone());
+        let (joined, len) = (fragments[..data].concat(), chunk.len());
+        assert!(joined[..len] == chunk && joined[len..].iter().all(|byte| *byte == 0));
+        assert!(fragments[data..] == reed_solomon_simd::encode(data, parity, &fragments[..data]).unwrap());
+    }
 }
 
 #[test]
@@ -123,7 +129,7 @@ fn fragments_that_do_not_fit_together_are_refused() {
 #[test]
 fn the_code_on_disk_never_changes() {
     // Fragments on devices were made by these values: a change of the code loses every chunk that misses one.
-    let fragments = Code::new(4, 2).unwrap().split(&bytes_of(1000, 1).into());
+    let fragments = split(Code::new(4, 2).unwrap(), bytes_of(1000, 1));
     let hashes: Vec<String> = fragments
         .iter()
         .map(|one| blake3::hash(one).to_hex()[..16].to_owned())
