@@ -68,7 +68,7 @@ pub struct StoreOptions {
 
     /// The most bytes that one read asks of one device.
     pub read_slice_bytes: u32,
-    /// Slices read ahead of the one that is being sent, memory allowing.
+    /// The most slices read ahead of the one that is being sent. Longer erasure coded slices count by their bytes.
     pub read_ahead: usize,
     /// How long a client may take for one slice before it loses its read-ahead, if memory is scarce.
     pub read_idle: Duration,

@@ -288,7 +288,7 @@ impl Reading {
     }
 
     async fn fetch_ahead(&mut self) -> Result<(), StoreError> {
-        while self.buffer.slices() <= self.store.inner.options.read_ahead {
+        while self.buffer.wants_more(&self.store.inner.options) {
             let Some(mut slice) = self.next_slice().await? else {
                 return Ok(());
             };

@@ -16,7 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::error::StoreError;
 use crate::fetch::Slice;
-use crate::options::SMALL_CHUNK_BYTES;
+use crate::options::{SMALL_CHUNK_BYTES, StoreOptions};
 use crate::pool::BytePool;
 use crate::store::Store;
 
@@ -121,6 +121,16 @@ impl ReadBuffer {
     /// The slices that are being read or wait for their turn.
     pub(crate) fn slices(&self) -> usize {
         self.state.lock().fetching.len()
+    }
+
+    /// Whether to start reading another slice. One ahead is enough for a client that is slower than the disks, and bytes that are
+    /// read much earlier leave the processor's cache before they are sent.
+    pub(crate) fn wants_more(&self, options: &StoreOptions) -> bool {
+        let fetching = &self.state.lock().fetching;
+        let bytes: usize = fetching.iter().map(|(slice, _)| slice.range.len()).sum();
+        let client_waits = fetching.front().is_some_and(|(_, fetch)| !fetch.is_finished());
+        let has_room = bytes <= options.read_ahead * options.read_slice_bytes as usize;
+        fetching.len() <= options.read_ahead && (fetching.len() <= 1 || (client_waits && has_room))
     }
 
     pub(crate) fn push(&self, slice: Slice, fetch: Fetch) {
