@@ -210,7 +210,7 @@ fn ring_like(ring: &Ring, kind: PolicyKind) -> Result<Ring, PolicyError> {
     let in_use = builder.devices().filter(|device| device.weight > 0.0).count();
     if in_use < kind.slots() {
         return Err(PolicyError::Unfit(format!(
-            "{} need {} devices, and the default policy's ring has {in_use} in use",
+            "{} need {} devices, and the default policy's ring has {in_use} in use; add devices first",
             kind.words(),
             kind.slots()
         )));

@@ -46,8 +46,9 @@ pub fn erasure_coding_advice(hosts: &Hosts) -> Option<&'static str> {
         .iter()
         .filter(|machine| machine.is_storage() && machine.disks.len() >= 2);
     (hosts.copies > 1 && nodes.count() >= 4).then_some(
-        "For backups and other large objects, 4+2 erasure coding stores 1.5 bytes per byte. Once the cluster runs, create it on \
-         any node: halo admin policy create ec-4-2 --data-fragments 4 --parity 2",
+        "For backups and other large objects, use 4+2 erasure coding, which stores 1.5 bytes per byte. Once the cluster runs, \
+         on any node:\n  halo admin policy create ec-4-2 --data-fragments 4 --parity 2\n\
+         Then create buckets with the location constraint :ec-4-2. Existing buckets keep their policy.",
     )
 }
 

@@ -417,20 +417,22 @@ fn check_same(plan: &plan::ClusterFile, args: &UpArgs) -> anyhow::Result<()> {
             plan.shape.in_words(),
             if args.all_roles { "--all-roles" } else { "--proxy" },
         );
-        bail!("the folder holds a cluster {has}; {option} cannot change it");
+        bail!("the folder holds a cluster {has}; {option} cannot change it, so start a new one with --data DIR");
     }
     if args.tls && !plan.tls {
         bail!("the folder holds a cluster without HTTPS; --tls cannot change it, so start a new one with --data DIR");
     }
     if let Some(region) = args.region.as_ref().filter(|region| **region != plan.region) {
         bail!(
-            "the folder holds a cluster for region {}; --region {region} cannot change it",
+            "the folder holds a cluster for region {}; --region {region} cannot change it, so start a new one with --data DIR",
             plan.region
         );
     }
     let devices = plan.nodes().next().map_or(0, |node| node.devices.len());
     if args.devices.is_some_and(|wanted| wanted as usize != devices) {
-        bail!("the folder holds a cluster with {devices} data folders per node; --devices cannot change it");
+        bail!(
+            "the folder holds a cluster with {devices} data folders per node; --devices cannot change it, so start a new one with --data DIR"
+        );
     }
     let first = plan
         .processes
