@@ -47,8 +47,8 @@ pub struct ClientConfig {
     pub local: Option<LocalNode>,
 }
 
-/// How long queries go without a witness after a leader of an older release has refused one.
-const WITNESS_PAUSE: Duration = Duration::from_secs(60);
+/// How long queries go without a vote after a leader of an older release has refused one.
+const VOTE_PAUSE: Duration = Duration::from_secs(60);
 
 /// Both planes of the cluster. Cheap to clone; the last clone ends its tasks.
 #[derive(Clone)]
@@ -66,8 +66,8 @@ struct Inner {
     policies: Arc<KnownPolicies>,
     blobs: Blobs,
     local: Option<Arc<dyn wire::Service>>,
-    /// Until then queries carry no witness.
-    witnesses_from: parking_lot::Mutex<Instant>,
+    /// Until then queries carry no vote.
+    votes_from: parking_lot::Mutex<Instant>,
     clock: Arc<dyn WallClock>,
     dice: Arc<dyn Dice>,
     tasks: Vec<AbortHandle>,
@@ -157,7 +157,7 @@ impl ClusterClient {
             policies,
             blobs,
             local: service,
-            witnesses_from: Instant::now().into(),
+            votes_from: Instant::now().into(),
             clock,
             dice,
             tasks,
@@ -351,13 +351,13 @@ impl MetadataPlane for ClusterClient {
             query,
             from: ReadFrom::Leader,
         };
-        let local = self.0.local.as_ref().filter(|_| *self.0.witnesses_from.lock() <= begun);
-        if let Some(witness) = local.and_then(|local| local.witness(shard)) {
-            call.from = ReadFrom::Witnessed(witness);
+        let local = self.0.local.as_ref().filter(|_| *self.0.votes_from.lock() <= begun);
+        if let Some(vote) = local.and_then(|local| local.follower_vote(shard)) {
+            call.from = ReadFrom::WithVote(vote);
             match shards.ask(shard, CallKind::Query, encode(&call), deadline).await {
-                // An older node rejects the witness at once. Retry without it.
+                // An older node rejects the vote at once. Retry without it.
                 Err(PlaneError::Unavailable { .. }) if begun.elapsed() < deadline => {
-                    *self.0.witnesses_from.lock() = begun + WITNESS_PAUSE;
+                    *self.0.votes_from.lock() = begun + VOTE_PAUSE;
                     call.from = ReadFrom::Leader;
                 }
                 result => return result,

@@ -181,7 +181,7 @@ impl Service for NodeService {
         }
     }
 
-    fn witness(&self, shard: ids::ShardId) -> Option<wire::calls::Witness> {
-        self.shards.witness(shard)
+    fn follower_vote(&self, shard: ids::ShardId) -> Option<wire::calls::FollowerVote> {
+        self.shards.follower_vote(shard)
     }
 }

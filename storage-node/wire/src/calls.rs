@@ -87,12 +87,12 @@ pub enum ReadFrom {
     Local,
     /// As `Leader`, from a follower whose vote can spare the leader its round of heartbeats. Release 0.2 answers
     /// [`ShardFault::BadCall`].
-    Witnessed(Witness),
+    WithVote(FollowerVote),
 }
 
 /// A follower's vote, as it was at some moment after a read began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Witness {
+pub struct FollowerVote {
     /// The follower, which must be the caller.
     pub node: NodeId,
     /// The incarnation of its store.

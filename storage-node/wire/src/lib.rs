@@ -230,7 +230,7 @@ pub trait Service: Send + Sync + 'static {
     async fn serve(&self, peer: &Peer, kind: CallKind, body: Bytes) -> Option<Bytes>;
 
     /// Whom this node follows in a shard, if it has a replica. Only its own process asks.
-    fn witness(&self, _shard: ids::ShardId) -> Option<calls::Witness> {
+    fn follower_vote(&self, _shard: ids::ShardId) -> Option<calls::FollowerVote> {
         None
     }
 }

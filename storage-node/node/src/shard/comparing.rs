@@ -253,11 +253,7 @@ impl ShardGroup {
             command: Command::Tick,
         };
         self.propose(vec![tick]).await.map_err(|e| e.to_string())?;
-        let network = ShardNetwork {
-            node: Arc::clone(&self.node),
-            state: Arc::clone(&self.state),
-            contacts: Arc::clone(&self.contacts),
-        };
+        let network = ShardNetwork::new(&self.node, &self.state, &self.contacts, &self.log);
         let vote = self.raft.metrics().borrow().vote;
         network.send_rows(to, vote).await.map_err(|e| e.to_string())
     }

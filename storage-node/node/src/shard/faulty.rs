@@ -20,6 +20,7 @@ pub struct StoreFaults {
     sync_delay_us: AtomicU64,
     syncs_fail: AtomicBool,
     syncs_begun: AtomicU64,
+    syncs_held: AtomicBool,
     rows_held: AtomicBool,
     removals_held: AtomicBool,
     removals_begun: AtomicU64,
@@ -67,6 +68,11 @@ impl StoreFaults {
     /// From now on rows whose keys contain these bytes cannot be read, as those in a bad block; `None`: all can.
     pub fn damage(&self, part: Option<&[u8]>) {
         *self.damaged.lock() = part.map(<[u8]>::to_vec);
+    }
+
+    /// Holds every sync, or lets them go on.
+    pub fn hold_syncs(&self, held: bool) {
+        self.syncs_held.store(held, Ordering::SeqCst);
     }
 
     /// Holds every write of rows, as a stalled disk would, or lets them go on; log and votes are written all the same.
@@ -202,6 +208,7 @@ impl RowStore for FaultyStore {
 
     fn sync(&self) -> Result<(), StoreFailed> {
         self.faults.syncs_begun.fetch_add(1, Ordering::SeqCst);
+        wait_while(&self.faults.syncs_held);
         let delay = self.faults.sync_delay_us.load(Ordering::SeqCst);
         if delay > 0 {
             // This is the writer's own thread: a slow disk would hold it just so.

@@ -18,7 +18,7 @@ use openraft::{ChangeMembers, Config, EmptyNode, ServerState, SnapshotPolicy};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use wire::calls::{ENVELOPES_MAX, ReadFrom, ShardFault, Witness};
+use wire::calls::{ENVELOPES_MAX, FollowerVote, ReadFrom, ShardFault};
 use wire::status::{DISK_HANGS, QUORUM_AGE_MAX_MS, ShardRole, ShardStatus};
 
 use super::comparing::Comparison;
@@ -95,11 +95,7 @@ impl ShardGroup {
             time_ms,
         } = open_store(&node, shard, feed).await?;
         let contacts = Arc::new(Contacts::default());
-        let network = ShardNetwork {
-            node: Arc::clone(&node),
-            state: Arc::clone(&state),
-            contacts: Arc::clone(&contacts),
-        };
+        let network = ShardNetwork::new(&node, &state, &contacts, &log);
         tokio::spawn(clean_up(Arc::clone(&state), log.clone(), node.pools.bulk.clone()));
         let machine = ShardMachine {
             state: Arc::clone(&state),
@@ -131,6 +127,7 @@ impl ShardGroup {
         let leader_round = LeaderRound {
             raft: raft.clone(),
             leadership: Arc::clone(&leadership),
+            own_sync: log.own_sync().clone(),
         };
         let any_round = AnyRound {
             local: leader_round.clone(),
@@ -188,7 +185,7 @@ impl ShardGroup {
         self.check_rows()?;
         let index = match from {
             ReadFrom::Leader => self.read_index().await?,
-            ReadFrom::Witnessed(witness) => match self.leadership.witnessed_index(witness) {
+            ReadFrom::WithVote(vote) => match self.leadership.index_by_vote(vote) {
                 None => self.read_index().await?,
                 index => index,
             },
@@ -223,11 +220,11 @@ impl ShardGroup {
         answer_from(&self.state, self.shard, query, ReadPurpose::Cached).ok()
     }
 
-    /// Whom this replica follows now, for [`ReadFrom::Witnessed`].
-    pub(crate) fn witness(&self) -> Option<Witness> {
+    /// Whom this replica follows now, for [`ReadFrom::WithVote`].
+    pub(crate) fn follower_vote(&self) -> Option<FollowerVote> {
         // A replica whose rows differ from the leader's refuses its heartbeats too.
         self.check_runs().and_then(|()| self.check_rows()).ok()?;
-        self.leadership.witness()
+        self.leadership.follower_vote()
     }
 
     /// The index a reader must have applied to see all that was acknowledged before this call (leader only).
@@ -453,6 +450,7 @@ async fn open_store(
     let opened = threads::blocking(move || {
         let state = ShardState::open(shard, Arc::clone(&node.store), node.writer.clone(), feed)?;
         let log = ShardLog::open(LogParts {
+            node: node.identity.node,
             shard,
             store: Arc::clone(&node.store),
             writer: node.writer.clone(),

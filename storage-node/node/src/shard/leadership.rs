@@ -16,7 +16,7 @@ use std::time::Duration;
 use ids::{NodeId, ShardId};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use wire::CallKind;
-use wire::calls::Witness;
+use wire::calls::FollowerVote;
 
 use super::envelope::AppendMessage;
 use super::group::LIVE_WITHIN;
@@ -24,7 +24,7 @@ use super::log::LogWatch;
 use super::network::Contacts;
 use super::node_parts::Node;
 use super::state::ShardState;
-use super::types::{Applied, LogId, Vote};
+use super::types::{Applied, LogId, Vote, makes_leader};
 
 /// How long one voter is waited for before all are asked.
 const PATIENCE: Duration = Duration::from_millis(2);
@@ -52,7 +52,7 @@ struct Settled {
 
 /// `applied` must have been read after `last`, and `vote` not before it.
 fn settled(me: NodeId, vote: Vote, last: LogId, applied: &Applied) -> Option<Settled> {
-    let leads = vote.is_committed() && vote.leader_id().voted_for() == Some(me.0);
+    let leads = makes_leader(vote, me);
     // Applying an entry from its own term proves that all earlier commits are applied.
     let is_own = last.leader_id == *vote.leader_id() && applied.last == Some(last);
     let [voters] = &applied.membership.membership().get_joint_config()[..] else {
@@ -77,7 +77,7 @@ impl Leadership {
     }
 
     /// The leader that this replica follows. A new vote is stored before it is granted, so this is never out of date.
-    pub(super) fn witness(&self) -> Option<Witness> {
+    pub(super) fn follower_vote(&self) -> Option<FollowerVote> {
         let (vote, me) = (
             Some(self.log.vote_and_last()?.0).filter(Vote::is_committed)?,
             self.node.identity.node,
@@ -87,7 +87,7 @@ impl Leadership {
             .voted_for()
             .map(NodeId)
             .filter(|leader| *leader != me)?;
-        self.node.departures.of(self.shard).is_none().then_some(Witness {
+        self.node.departures.of(self.shard).is_none().then_some(FollowerVote {
             node: me,
             store: self.node.identity.incarnation,
             term: vote.leader_id().get_term(),
@@ -95,13 +95,13 @@ impl Leadership {
         })
     }
 
-    /// The read index, if a witness that was taken after the read began is enough.
-    pub(super) fn witnessed_index(&self, witness: Witness) -> Option<u64> {
+    /// The read index, if a follower's vote that was taken after the read began is enough.
+    pub(super) fn index_by_vote(&self, theirs: FollowerVote) -> Option<u64> {
         let Settled { vote, index, partners } = self.settled()?;
-        let follows = (witness.term, witness.leader) == (vote.leader_id().get_term(), self.node.identity.node);
+        let follows = (theirs.term, theirs.leader) == (vote.leader_id().get_term(), self.node.identity.node);
         // DUR-5: a store that was replaced or given up has no vote.
-        let is_known = self.node.peers.incarnation(witness.node) == Some(witness.store);
-        let is_member = self.node.departures.of(self.shard).is_none() && partners.contains(&witness.node);
+        let is_known = self.node.peers.incarnation(theirs.node) == Some(theirs.store);
+        let is_member = self.node.departures.of(self.shard).is_none() && partners.contains(&theirs.node);
         (follows && is_known && is_member).then_some(index)
     }
 
@@ -141,7 +141,7 @@ impl Leadership {
     }
 
     /// Returns when the voter that was asked is late. The next read asks another.
-    pub(super) async fn is_late(&self, turn: usize) {
+    pub(super) async fn skip_when_late(&self, turn: usize) {
         tokio::time::sleep(PATIENCE).await;
         self.skip(turn);
     }

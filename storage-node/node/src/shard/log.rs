@@ -1,6 +1,7 @@
 //! A shard's Raft log and vote over the store.
 //!
-//! DUR-1   An append is reported to openraft only after the sync that covers it; a vote is synced before it is cast.
+//! DUR-1   An append is reported to openraft only after the sync that covers it, except for a leader's commands (`own_sync`).
+//! A vote is synced before it is cast.
 //!
 //! The latest entries stay in memory, bounded by bytes, so that replication and apply do not read the disk for the
 //! tail.
@@ -20,18 +21,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use clock::milliseconds;
-use ids::ShardId;
+use ids::{NodeId, ShardId};
 use metadata::rows::Visit;
 use openraft::storage::{LogFlushed, RaftLogStorage};
-use openraft::{AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError};
+use openraft::{AnyError, EntryPayload, LogState, OptionalSend, RaftLogReader, StorageIOError};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::layout;
+use super::own_sync::OwnSync;
 use super::pool::Pool;
 use super::retention::{LogLimits, LogSizes};
-use super::types::{Entry, LogId, ShardTypes, StorageError, Vote, from_value, to_value};
+use super::types::{Entry, LogId, ShardTypes, StorageError, Vote, from_value, makes_leader, to_value};
 use super::writer::{Durability, Writer};
 use crate::shard::{RowStore, Space, StoreFailed, WriteSet};
 
@@ -44,6 +46,7 @@ const REMOVE_ROWS_MAX: u64 = 4096;
 
 /// What a shard's log works with.
 pub(crate) struct LogParts {
+    pub(crate) node: NodeId,
     pub(crate) shard: ShardId,
     pub(crate) store: Arc<dyn RowStore>,
     pub(crate) writer: Writer,
@@ -79,6 +82,9 @@ struct Inner {
     tail: Mutex<Tail>,
     /// Whether a snapshot is given to openraft to be installed.
     installing: AtomicBool,
+    own_sync: OwnSync,
+    /// The newest entry that was appended since the start.
+    appended: watch::Sender<Option<LogId>>,
 }
 
 /// What is known without reading the store.
@@ -103,6 +109,19 @@ fn to_be_elected_anew(vote: Vote) -> Vote {
         committed: false,
         ..vote
     }
+}
+
+/// The first index of an append that may be reported before its sync. A change of members is not, because its commit would allow
+/// the next one.
+fn reported_early_from(me: NodeId, vote: Option<Vote>, entries: &[Entry]) -> Option<u64> {
+    let leads = vote.is_some_and(|vote| makes_leader(vote, me));
+    let are_commands = entries
+        .iter()
+        .all(|entry| matches!(entry.payload, EntryPayload::Normal(_)));
+    entries
+        .first()
+        .filter(|_| leads && are_commands)
+        .map(|entry| entry.log_id.index)
 }
 
 impl ShardLog {
@@ -145,6 +164,8 @@ impl ShardLog {
                 opened: Instant::now(),
                 tail: Mutex::new(tail),
                 installing: AtomicBool::new(false),
+                own_sync: OwnSync::default(),
+                appended: watch::Sender::default(),
             }),
         })
     }
@@ -166,6 +187,14 @@ impl ShardLog {
 
     pub(super) fn watch(&self) -> LogWatch {
         LogWatch(Arc::downgrade(&self.inner))
+    }
+
+    pub(super) fn own_sync(&self) -> &OwnSync {
+        &self.inner.own_sync
+    }
+
+    pub(super) fn appended(&self) -> watch::Receiver<Option<LogId>> {
+        self.inner.appended.subscribe()
     }
 
     /// Whether a clone exists.
@@ -219,6 +248,9 @@ impl ShardLog {
         if let Some(entries) = self.inner.tail.lock().recent(from, until, bytes_max) {
             return Ok(entries);
         }
+        // The store may not have the last of them yet.
+        let written = self.inner.own_sync.wait_for(until - 1).await;
+        written.map_err(|e| StorageIOError::read_logs(AnyError::new(&e)))?;
         let inner = Arc::clone(&self.inner);
         let read = self
             .inner
@@ -403,24 +435,35 @@ impl RaftLogStorage<ShardTypes> for ShardLog {
         I::IntoIter: OptionalSend,
     {
         self.install_finished().await?;
+        let Inner { parts, own_sync, .. } = &*self.inner;
+        let earlier = own_sync.wait().await;
+        earlier.map_err(|e| StorageIOError::write_logs(AnyError::new(&e)))?;
+        let entries: Vec<Entry> = entries.into_iter().collect();
         let mut set = WriteSet::new();
-        {
+        let (early_from, last) = {
             let now_ms = milliseconds(self.inner.opened.elapsed());
             let mut tail = self.inner.tail.lock();
-            tail.trim(self.inner.parts.cache_bytes_max);
+            let early_from = reported_early_from(parts.node, tail.vote, &entries);
+            tail.trim(parts.cache_bytes_max);
             for entry in entries {
                 let value = to_value(&entry);
                 let size = value.len();
-                set.put(
-                    Space::Log,
-                    layout::log(self.inner.parts.shard, entry.log_id.index),
-                    value,
-                );
+                set.put(Space::Log, layout::log(parts.shard, entry.log_id.index), value);
                 tail.push(entry, size, now_ms);
             }
+            (early_from, tail.last)
+        };
+        let report = |outcome: Result<(), StoreFailed>| callback.log_io_completed(outcome.map_err(io::Error::other));
+        match early_from {
+            Some(first) => {
+                let pending = own_sync.begin(first);
+                let synced = |outcome| pending.end(outcome);
+                parts.writer.submit(set, Durability::Synced, synced).await;
+                report(Ok(()));
+            }
+            None => parts.writer.submit(set, Durability::Synced, report).await,
         }
-        let flushed = |outcome: Result<(), StoreFailed>| callback.log_io_completed(outcome.map_err(io::Error::other));
-        self.inner.parts.writer.submit(set, Durability::Synced, flushed).await;
+        self.inner.appended.send_replace(last);
         Ok(())
     }
 

@@ -7,6 +7,7 @@ use super::super::memory::MemoryStore;
 use super::super::pool::PoolFault;
 use super::super::store_identity::StoreIdentity;
 use super::super::synced_note::SyncedNote;
+use super::super::types::Packed;
 use super::*;
 use crate::shard::ReadSpaces;
 
@@ -33,6 +34,7 @@ fn open_with(
     };
     let writer = Writer::start(Arc::clone(&store), SyncedNote::nowhere(identity)).unwrap();
     let parts = LogParts {
+        node: identity.node,
         shard: ShardId(2),
         store,
         writer,
@@ -166,4 +168,44 @@ async fn entries_grow_old_whatever_the_wall_clock_shows() {
     assert_eq!(log.purge_upto(limits, 0, None), None);
     tokio::time::advance(limits.age_max + Duration::from_secs(10)).await;
     assert_eq!(log.purge_upto(limits, 0, None), Some(0));
+}
+
+#[tokio::test]
+async fn dur_1_only_a_leaders_commands_are_reported_before_their_sync_and_one_append_at_a_time() {
+    let command = |index| Entry {
+        log_id: log_id(index),
+        payload: EntryPayload::Normal(Packed(vec![0; 64].into())),
+    };
+    let (me, leads) = (NodeId(1), Vote::new_committed(1, 1));
+    assert_eq!(reported_early_from(me, Some(leads), &[command(4), command(5)]), Some(4));
+    assert_eq!(reported_early_from(me, Some(leads), &[command(4), blank(5)]), None);
+    for vote in [None, Some(Vote::new(1, 1)), Some(Vote::new_committed(1, 2))] {
+        assert_eq!(reported_early_from(me, vote, &[command(4)]), None);
+    }
+
+    let applied = watch::Sender::new(0);
+    let mut log = open(&Arc::default(), applied.subscribe(), 0);
+    log.save_vote(&leads).await.unwrap();
+    log.blocking_append([command(0)]).await.unwrap();
+    log.own_sync().wait_for(0).await.unwrap();
+    // The writer's thread waits in this callback, before it writes the next entry.
+    let (release, held) = std::sync::mpsc::channel::<()>();
+    let (entered, is_held) = tokio::sync::oneshot::channel();
+    let hold = move |_| assert!(entered.send(()).is_ok() && held.recv().is_err());
+    log.inner
+        .parts
+        .writer
+        .submit(WriteSet::new(), Durability::Unsynced, hold)
+        .await;
+    is_held.await.unwrap();
+    log.blocking_append([command(1)]).await.unwrap();
+    let (mut reader, mut appender) = (log.clone(), log.clone());
+    let mut read = Box::pin(indexes(&mut reader));
+    assert!(futures::poll!(&mut read).is_pending());
+    assert_eq!(log.try_get_log_entries(0..1).await.unwrap().len(), 1);
+    assert!(futures::poll!(&mut read).is_pending(), "the store lacks an entry");
+    assert!(appender.blocking_append([command(2)]).now_or_never().is_none());
+    assert_eq!(log.last(), Some(log_id(1)));
+    drop(release);
+    assert_eq!(read.await, [0, 1]);
 }

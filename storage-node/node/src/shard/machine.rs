@@ -121,9 +121,12 @@ impl RaftStateMachine<ShardTypes> for ShardMachine {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        let Some(first) = entries.first().map(|entry| entry.log_id) else {
+        let (Some(first), Some(last)) = (entries.first(), entries.last()) else {
             return Ok(Vec::new());
         };
+        let first = first.log_id;
+        let synced = self.log.own_sync().wait_for(last.log_id.index).await;
+        synced.map_err(|e| StorageIOError::apply(first, AnyError::new(&e)))?;
         let state = Arc::clone(&self.state);
         let applied = self.applies.run_patiently(move || state.apply(entries)).await;
         let failed = match applied {

@@ -4,15 +4,15 @@
 //!  propose ─> packer ─> raft ──append──> log ──> writer thread ──> store: write, one sync for all shards
 //!                        │ commits                                    ^
 //!                        └─────> machine ─> state: apply ─────────────┘ rows + applied id, unsynced, same WAL
-//!  query ──> read index (one round for all that wait) ─> applied? ─> view of the store ─> metadata::query::answer
+//!  query ──> read index (at most one round for all) ─> applied? ─> view of the store ─> metadata::query::answer
 //! ```
 //! Read in this order: `wire::calls` (what is asked from outside), `shards` (a node), `group` (one replica), `packer`,
-//! `stamp` (shard time), `log` and `writer` (durability), `state` (rows), `read_index`, `snapshot`, `network` and
+//! `stamp` (shard time), `log` and `writer` (durability), `state` (rows), `read_index` and `leadership`, `snapshot`, `network` and
 //! `incoming` (between nodes), `opening` (start), `room` (what a full disk still takes), `shrinking` (how it gets room).
 //!
 //! # Promises kept here
-//! - **DUR-1** A proposal is answered after its entry is synced on a majority: openraft counts an append only after
-//!   `writer` called back, and `writer` calls back only after the sync.
+//! - **DUR-1** A proposal is answered after its entry is synced on a majority: a follower confirms an append only
+//!   after `writer` has synced it, and a leader waits for its own sync before it acts on a commit (`own_sync`).
 //! - **DUR-4** A failed sync is never retried; every shard of the node stops ([`ShardFault::Fatal`]). Where the disk was
 //!   full, `reopening` closes the store and opens it anew, with the checks of a start, once there is room.
 //! - **CON-1** Commands carry request ids; `metadata::apply` keeps the replies in the shard's rows, so a repeat at any
@@ -34,7 +34,8 @@
 //! silent (`departure`) and is then erased (`removal`).
 //!
 //! # What follows from openraft 0.9
-//! - It awaits each append, so throughput comes from packing ([`Packing`]).
+//! - It awaits each append, so throughput comes from packing ([`Packing`]), and `own_sync` lets leader and followers sync at once.
+//! - It sends a message for each commit: `commit_notice` leaves out those that the next entry replaces.
 //! - Its snapshots and purges go by counts: `upkeep` drives them from bytes and age ([`LogLimits`]).
 //! - It purges the log while a snapshot is still being installed: `log` makes that purge durable only with the install.
 //! - It has no leadership transfer: `handover` builds one from an election that the leader itself asks for.
@@ -48,6 +49,7 @@ mod backup;
 mod backup_file;
 mod backup_output;
 mod balance;
+mod commit_notice;
 mod comparing;
 mod damage;
 mod departure;
@@ -74,6 +76,7 @@ mod network;
 mod node_parts;
 mod opening;
 mod options;
+mod own_sync;
 mod packer;
 mod peers;
 mod pool;

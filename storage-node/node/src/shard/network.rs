@@ -12,11 +12,14 @@ use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
 use openraft::{AnyError, EmptyNode, OptionalSend, RaftNetwork, RaftNetworkFactory, Snapshot, StorageIOError};
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use wire::{CallKind, WireError};
 
+use super::commit_notice::CommitNotice;
 use super::envelope::{AppendMessage, SnapshotAnswer, SnapshotMessage, VoteAnswer, VoteMessage};
+use super::log::ShardLog;
+use super::own_sync::OwnSync;
 use super::snapshot::{Part, read_parts};
 use super::state::ShardState;
 use super::types::{LogId, ShardTypes, StorageError, Vote};
@@ -39,9 +42,12 @@ pub(crate) type SnapshotError = StreamingError<ShardTypes, Fatal<u64>>;
 /// Makes one shard's links to its peers.
 #[derive(Clone)]
 pub(crate) struct ShardNetwork {
-    pub(crate) node: Arc<Node>,
-    pub(crate) state: Arc<ShardState>,
-    pub(crate) contacts: Arc<Contacts>,
+    node: Arc<Node>,
+    state: Arc<ShardState>,
+    contacts: Arc<Contacts>,
+    own_sync: OwnSync,
+    /// The newest entry of the own log.
+    appended: watch::Receiver<Option<LogId>>,
 }
 
 /// When each peer last answered for one shard, and from which index on transfers in progress will need the log.
@@ -125,6 +131,16 @@ impl Drop for Hold {
 }
 
 impl ShardNetwork {
+    pub(crate) fn new(node: &Arc<Node>, state: &Arc<ShardState>, contacts: &Arc<Contacts>, log: &ShardLog) -> Self {
+        Self {
+            node: Arc::clone(node),
+            state: Arc::clone(state),
+            contacts: Arc::clone(contacts),
+            own_sync: log.own_sync().clone(),
+            appended: log.appended(),
+        }
+    }
+
     /// Sends a member everything the shard has, as a snapshot; the node sends one at a time.
     pub(crate) async fn send_rows(&self, target: NodeId, vote: Vote) -> Result<(), SnapshotError> {
         let _hold = self.contacts.hold(self.state.next_index());
@@ -148,6 +164,7 @@ pub(crate) struct Link {
     /// An append has one heartbeat interval, and openraft repeats it unchanged. Over a slow link, or to a busy node, a large
     /// one would time out for ever. So a timeout halves the number of entries, and any other outcome doubles it.
     entries_max: usize,
+    commit_notice: CommitNotice,
 }
 
 impl Link {
@@ -156,6 +173,7 @@ impl Link {
             network: network.clone(),
             target,
             entries_max: usize::MAX,
+            commit_notice: CommitNotice::new(network.appended.clone()),
         }
     }
 
@@ -261,6 +279,17 @@ impl RaftNetwork<ShardTypes> for Link {
         mut request: AppendEntriesRequest<ShardTypes>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, CallError> {
+        if self
+            .commit_notice
+            .is_needless(request.prev_log_id, request.entries.len())
+            .await
+        {
+            return Ok(AppendEntriesResponse::Success);
+        }
+        if let Some(committed) = request.leader_commit {
+            let synced = self.network.own_sync.wait_for(committed.index).await;
+            synced.map_err(|e| Unreachable::new(&e))?;
+        }
         let (limit, offered) = (self.entries_max, request.entries.len());
         request.entries.truncate(limit);
         if offered > 0 {
@@ -293,6 +322,9 @@ impl RaftNetwork<ShardTypes> for Link {
                 self.name_confirmed(vote, before, option.hard_ttl());
             }
             _ => {}
+        }
+        if offered > 0 && response.is_success() {
+            self.commit_notice.note_confirmed(last);
         }
         if offered > limit && response.is_success() {
             return Ok(AppendEntriesResponse::PartialSuccess(last));

@@ -1,11 +1,11 @@
 //! A few named threads for work that may block on the store, so that tokio's workers never do.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::time::Duration;
 
 use clock::threads::{self, Running};
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 use tokio::sync::oneshot;
 
 /// How long patient work waits before it looks for a place in a full queue again.
@@ -15,10 +15,54 @@ type Job = Box<dyn FnOnce() + Send>;
 
 /// A bounded number of threads with a bounded queue. Dropping the last clone waits until queued work is finished.
 #[derive(Clone)]
-pub(crate) struct Pool {
-    jobs: SyncSender<Job>,
-    /// Last, because the threads end when `jobs` is gone.
-    _threads: Arc<Vec<Running>>,
+pub(crate) struct Pool(Arc<Threads>);
+
+struct Threads {
+    queue: Arc<Queue>,
+    running: Vec<Running>,
+}
+
+/// A job wakes exactly one thread.
+#[derive(Default)]
+struct Queue {
+    state: Mutex<Waiting>,
+    changed: Condvar,
+    jobs_max: usize,
+}
+
+#[derive(Default)]
+struct Waiting {
+    jobs: VecDeque<Job>,
+    is_closed: bool,
+}
+
+impl Drop for Threads {
+    fn drop(&mut self) {
+        self.queue.state.lock().is_closed = true;
+        self.queue.changed.notify_all();
+    }
+}
+
+impl Queue {
+    /// Gives the job back when the queue is full.
+    fn push(&self, job: Job) -> Result<(), Job> {
+        let mut state = self.state.lock();
+        if state.jobs.len() >= self.jobs_max {
+            return Err(job);
+        }
+        state.jobs.push_back(job);
+        drop(state);
+        self.changed.notify_one();
+        Ok(())
+    }
+
+    /// Blocks until there is a job; `None` when the queue is closed and empty.
+    fn pop(&self) -> Option<Job> {
+        let mut state = self.state.lock();
+        self.changed
+            .wait_while(&mut state, |state| state.jobs.is_empty() && !state.is_closed);
+        state.jobs.pop_front()
+    }
 }
 
 /// The queue is full, or the work panicked.
@@ -29,20 +73,22 @@ pub(crate) enum PoolFault {
 }
 
 impl Pool {
-    /// Starts `count` threads that take work from a queue of at most `queue` jobs.
-    pub(crate) fn start(name: &str, count: usize, queue: usize) -> std::io::Result<Self> {
-        let (jobs, waiting) = sync_channel::<Job>(queue);
-        let waiting = Arc::new(Mutex::new(waiting));
-        // A simulation runs every job as a task.
-        let started = if threads::simulated() { 0 } else { count };
-        let start = |number| {
-            let waiting = Arc::clone(&waiting);
-            Running::start(&format!("{name}-{number}"), move || work(&waiting))
+    /// Starts `count` threads that take work from a queue of at most `jobs_max` jobs.
+    pub(crate) fn start(name: &str, count: usize, jobs_max: usize) -> std::io::Result<Self> {
+        let mut pool = Threads {
+            queue: Arc::new(Queue {
+                jobs_max,
+                ..Queue::default()
+            }),
+            running: Vec::new(),
         };
-        Ok(Self {
-            jobs,
-            _threads: Arc::new((0..started).map(start).collect::<std::io::Result<_>>()?),
-        })
+        // A simulation runs every job as a task.
+        for number in 0..if threads::simulated() { 0 } else { count } {
+            let queue = Arc::clone(&pool.queue);
+            pool.running
+                .push(Running::start(&format!("{name}-{number}"), move || work(&queue))?);
+        }
+        Ok(Self(Arc::new(pool)))
     }
 
     /// Runs `job` on one of the threads and waits for what it returns.
@@ -54,7 +100,7 @@ impl Pool {
             return threads::blocking(job).await.map_err(|_| PoolFault::Panicked);
         }
         let (job, result) = waited_for(job);
-        self.queue(job).map_err(|_full| PoolFault::Full)?;
+        self.0.queue.push(job).map_err(|_full| PoolFault::Full)?;
         result.await.map_err(|_| PoolFault::Panicked)
     }
 
@@ -68,20 +114,11 @@ impl Pool {
             return self.run(job).await;
         }
         let (mut job, result) = waited_for(job);
-        while let Err(refused) = self.queue(job) {
+        while let Err(refused) = self.0.queue.push(job) {
             job = refused;
             tokio::time::sleep(FULL_PAUSE).await;
         }
         result.await.map_err(|_| PoolFault::Panicked)
-    }
-
-    /// Queues a job; gives it back when the queue is full.
-    fn queue(&self, job: Job) -> Result<(), Job> {
-        match self.jobs.try_send(job) {
-            Err(TrySendError::Full(job)) => Err(job),
-            // Whoever waits for a job that nobody takes sees that it was dropped.
-            Ok(()) | Err(TrySendError::Disconnected(_)) => Ok(()),
-        }
     }
 }
 
@@ -94,10 +131,8 @@ fn waited_for<T: Send + 'static>(job: impl FnOnce() -> T + Send + 'static) -> (J
     (job, result)
 }
 
-fn work(waiting: &Mutex<Receiver<Job>>) {
-    loop {
-        let job = waiting.lock().recv();
-        let Ok(job) = job else { return };
+fn work(queue: &Queue) {
+    while let Some(job) = queue.pop() {
         // A panic belongs to its job, whose waiter sees the dropped channel; the thread serves on.
         if std::panic::catch_unwind(std::panic::AssertUnwindSafe(job)).is_err() {
             tracing::error!("work on the shard store panicked");

@@ -11,7 +11,7 @@ use rocksdb::{BlockBasedOptions, Cache, ColumnFamilyDescriptor, DB, Options, Wri
 
 use super::layout;
 use super::rocks::{OpenFailed, RocksMemory, RocksStore, family_options, name};
-use crate::shard::{ReadSpaces, Space};
+use crate::shard::{ReadPurpose, ReadSpaces, RowStore, Space, WriteSet};
 
 /// Rows written at once.
 const BATCH: usize = 10_000;
@@ -138,4 +138,24 @@ fn lookups_of_new_streams_beside_two_million_condemned_ones() {
         "{each:.1} us and {:.3} blocks read for each lookup",
         read as f64 / LOOKUPS as f64
     );
+}
+
+#[test]
+fn a_cached_view_fails_where_it_would_need_the_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let open = || RocksStore::open(dir.path(), RocksMemory::default()).unwrap();
+    let write = |store: &RocksStore, key: &[u8]| {
+        let mut set = WriteSet::new();
+        set.put(Space::Current, key.to_vec(), b"value".as_slice());
+        store.write(&set).unwrap();
+    };
+    // Opening moves the row from the write-ahead log into a file.
+    write(&open(), b"flushed");
+    let store = open();
+    write(&store, b"recent");
+    store.with_view(ReadPurpose::Cached, &mut |rows| {
+        assert!(rows.get(Space::Current, b"recent").unwrap().is_some());
+        assert!(rows.get(Space::Current, b"flushed").is_err());
+        assert!(rows.last(Space::Current, b"a", b"z").is_err());
+    });
 }

@@ -11,6 +11,7 @@ use wire::calls::{self, ReadIndexAnswer, ReadIndexCall, ShardFault};
 use wire::{CallKind, Channel};
 
 use super::leadership::Leadership;
+use super::own_sync::OwnSync;
 use super::read_index::Round;
 use super::types::{Raft, known_leader};
 use crate::shard::node_parts::Node;
@@ -23,6 +24,7 @@ const LEADER_DEADLINE: Duration = Duration::from_secs(1);
 pub(crate) struct LeaderRound {
     pub(crate) raft: Raft,
     pub(super) leadership: Arc<Leadership>,
+    pub(super) own_sync: OwnSync,
 }
 
 #[async_trait]
@@ -30,7 +32,7 @@ impl Round for LeaderRound {
     async fn read_index(&self) -> Result<Option<u64>, ShardFault> {
         let turn = self.leadership.turn();
         let all = async {
-            self.leadership.is_late(turn).await;
+            self.leadership.skip_when_late(turn).await;
             self.ask_all().await
         };
         tokio::select! {
@@ -46,6 +48,9 @@ impl Round for LeaderRound {
 
 impl LeaderRound {
     async fn ask_all(&self) -> Result<Option<u64>, ShardFault> {
+        // Heartbeats wait for this too, and a slow disk would use up their deadline.
+        let synced = self.own_sync.wait().await;
+        synced.map_err(|e| ShardFault::Fatal(e.to_string()))?;
         match self.raft.get_read_log_id().await {
             Ok((read, _applied)) => Ok(read.map(|log_id| log_id.index)),
             Err(RaftError::APIError(CheckIsLeaderError::ForwardToLeader(forward))) => Err(ShardFault::NotLeader {

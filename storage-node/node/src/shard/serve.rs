@@ -5,8 +5,8 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use wire::calls::{
-    self, ProposeAnswer, ProposeCall, QueryAnswer, QueryCall, ReadFrom, ReadIndexAnswer, ReadIndexCall, ShardFault,
-    WatchAnswer, Witness,
+    self, FollowerVote, ProposeAnswer, ProposeCall, QueryAnswer, QueryCall, ReadFrom, ReadIndexAnswer, ReadIndexCall,
+    ShardFault, WatchAnswer,
 };
 use wire::{CallKind, Peer, Service};
 
@@ -29,8 +29,8 @@ impl Service for Shards {
         }
     }
 
-    fn witness(&self, shard: ids::ShardId) -> Option<Witness> {
-        self.group(shard).ok()?.witness()
+    fn follower_vote(&self, shard: ids::ShardId) -> Option<FollowerVote> {
+        self.group(shard).ok()?.follower_vote()
     }
 }
 
@@ -42,7 +42,7 @@ impl Shards {
 
     async fn serve_query(&self, peer: &Peer, body: &[u8]) -> QueryAnswer {
         let mut call: QueryCall = decode(body)?;
-        if matches!(call.from, ReadFrom::Witnessed(witness) if peer.node != Some(witness.node)) {
+        if matches!(call.from, ReadFrom::WithVote(vote) if peer.node != Some(vote.node)) {
             call.from = ReadFrom::Leader;
         }
         self.query(call.shard, call.query, call.from).await

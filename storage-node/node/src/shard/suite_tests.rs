@@ -34,6 +34,7 @@ fn replica(store: Arc<dyn RowStore>) -> (ShardLog, ShardMachine) {
     let shard = ShardId(3);
     let state = Arc::new(ShardState::open(shard, Arc::clone(&store), writer.clone(), None).unwrap());
     let log = ShardLog::open(LogParts {
+        node: identity.node,
         shard,
         store,
         writer,

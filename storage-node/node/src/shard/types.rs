@@ -92,6 +92,11 @@ impl Generations {
     }
 }
 
+/// Whether `node` leads under this vote.
+pub(crate) fn makes_leader(vote: Vote, node: ids::NodeId) -> bool {
+    vote.is_committed() && vote.leader_id().voted_for() == Some(node.0)
+}
+
 /// Writes a value of the log or state space.
 pub(crate) fn to_value<T: Serialize>(value: &T) -> Bytes {
     let bytes = postcard::to_extend(value, vec![VALUE_FORMAT]).expect("these types have nothing postcard cannot write");

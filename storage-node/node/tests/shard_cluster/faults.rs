@@ -8,8 +8,8 @@ use metadata::command::RecordCondition;
 use metadata::query::Query;
 use metadata::reply::Done;
 use node::shard::LogLimits;
-use wire::calls::{ReadFrom, Witness};
-use wire::{CallKind, Service};
+use wire::calls::{self, FollowerVote, QueryAnswer, QueryCall, ReadFrom};
+use wire::{CallKind, Peer, Service};
 
 use crate::kit::{Cluster, PATIENCE, SYSTEM, get_from, put_record, put_record_if};
 
@@ -81,9 +81,12 @@ async fn con_1_a_leader_cut_off_serves_no_stale_read() {
     }
     let stale = get_from(&cluster.node(old), "key", ReadFrom::Leader).await;
     assert!(stale.is_err(), "a leader without a majority answered {stale:?}");
-    for witness in others.iter().filter_map(|node| cluster.node(*node).witness(SYSTEM)) {
-        let stale = get_from(&cluster.node(old), "key", ReadFrom::Witnessed(witness)).await;
-        assert!(stale.is_err(), "a former leader answered {stale:?} to {witness:?}");
+    for vote in others
+        .iter()
+        .filter_map(|node| cluster.node(*node).follower_vote(SYSTEM))
+    {
+        let stale = get_from(&cluster.node(old), "key", ReadFrom::WithVote(vote)).await;
+        assert!(stale.is_err(), "a former leader answered {stale:?} to {vote:?}");
     }
     cluster.net.heal();
     assert_eq!(cluster.get("key").await, Some("new".into()));
@@ -95,32 +98,48 @@ async fn con_1_a_followers_vote_replaces_the_heartbeats_of_a_read_only_for_its_o
     cluster.put("key", "value").await;
     let leader = cluster.leader(SYSTEM).await;
     let follower = cluster.running().into_iter().find(|node| *node != leader).unwrap();
-    let witness = cluster
-        .until("it follows", || cluster.node(follower).witness(SYSTEM))
+    let vote = cluster
+        .until("it follows", || cluster.node(follower).follower_vote(SYSTEM))
         .await;
-    assert_eq!(cluster.node(leader).witness(SYSTEM), None);
+    assert_eq!(cluster.node(leader).follower_vote(SYSTEM), None);
     cluster.net.isolate(leader);
-    let read = async |witness| get_from(&cluster.node(leader), "key", ReadFrom::Witnessed(witness)).await;
-    assert_eq!(read(witness).await, Ok(Some("value".into())));
+    let read = async |vote| get_from(&cluster.node(leader), "key", ReadFrom::WithVote(vote)).await;
+    assert_eq!(read(vote).await, Ok(Some("value".into())));
     for other in [
-        Witness {
-            term: witness.term + 1,
-            ..witness
+        FollowerVote {
+            term: vote.term + 1,
+            ..vote
         },
-        Witness {
+        FollowerVote {
             leader: follower,
-            ..witness
+            ..vote
         },
-        Witness {
-            store: witness.store ^ 1,
-            ..witness
+        FollowerVote {
+            store: vote.store ^ 1,
+            ..vote
         },
-        Witness {
-            node: leader,
-            ..witness
-        },
+        FollowerVote { node: leader, ..vote },
     ] {
         assert!(read(other).await.is_err(), "{other:?}");
+    }
+    let call = QueryCall {
+        shard: SYSTEM,
+        query: Query::GetRecord {
+            table: "t".into(),
+            key: "key".into(),
+        },
+        from: ReadFrom::WithVote(vote),
+    };
+    for (caller, is_answered) in [(Some(follower), true), (None, false)] {
+        let (peer, node) = (
+            Peer {
+                node: caller,
+                process: 9,
+            },
+            cluster.node(leader),
+        );
+        let response = node.serve(&peer, CallKind::Query, calls::encode(&call)).await.unwrap();
+        assert_eq!(calls::decode::<QueryAnswer>(&response).unwrap().is_ok(), is_answered);
     }
 }
 

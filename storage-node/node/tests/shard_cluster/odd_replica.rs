@@ -206,7 +206,7 @@ async fn two_replicas_that_differ_wait_for_the_third() {
         .await;
     assert!(said.contains("waiting for a majority"), "{said}");
     assert_eq!(all.version(odd).await, None, "nobody is told rows that may be wrong");
-    assert_eq!(wire::Service::witness(&all.cluster.node(odd), SYSTEM), None);
+    assert_eq!(wire::Service::follower_vote(&all.cluster.node(odd), SYSTEM), None);
     let (from, wait_ms) = (WatchFrom::Index(1), 0);
     let page = all.cluster.node(odd).watch_system(WatchCall { from, wait_ms }).await;
     assert_eq!(

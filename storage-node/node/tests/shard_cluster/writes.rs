@@ -132,3 +132,24 @@ async fn dur_4_a_failed_sync_stops_the_store_and_acknowledges_nothing() {
         "what was acknowledged is still there"
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dur_4_a_leader_whose_sync_fails_applies_nothing_and_the_repeat_takes_effect_once() {
+    let cluster = Cluster::start(3, |_| {}).await;
+    cluster.put("other", "value").await;
+    let leader = cluster.leader(SYSTEM).await;
+    let applied = cluster.applied_index(leader, SYSTEM);
+    cluster.faults[&leader].fail_syncs();
+    let request = cluster.request();
+    let command = crate::kit::put_record_if("key", "value", metadata::command::RecordCondition::Absent);
+    let envelope = metadata::command::Envelope {
+        request,
+        command: command.clone(),
+    };
+    let refused = cluster.node(leader).propose(SYSTEM, vec![envelope]).await;
+    assert!(refused.is_err(), "{refused:?}");
+    assert_eq!(cluster.applied_index(leader, SYSTEM), applied);
+    cluster.stop(leader).await;
+    assert!(cluster.propose_as(SYSTEM, request, command).await.is_ok());
+    assert_eq!(cluster.get("key").await, Some("value".into()));
+}
