@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""Measures what follows a backup, in turns with other S3 stores on this computer: listing, deleting, ranges, uncached reads and restic.
+"""Compares Halo with other S3 stores on this computer at listing, deleting, range reads, uncached reads, and restic's restore and prune.
 
-  restore_speed.py --halo target/release/halo --beside MinIO http://127.0.0.1:19000 /srv/minio [--keys 1000000]
+  tests/reliability/restore_speed.py --halo target/release/halo --beside MinIO http://127.0.0.1:19000 /srv/minio --keys 20000
 
-The other stores' key is in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. A store's folder is needed to evict its files from the page cache.
+The other stores' key is in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; other_stores.sh starts them. Halo's data goes into $TMPDIR, which
+should be on their disk. It needs restic and botocore.
 """
 
 import argparse
@@ -114,7 +115,7 @@ def compare_keys(halo: Path, stores: list[Store], count: int) -> None:
         assert sum(1 for _ in store.keys(delimiter=delimiter)) == count, store.name
 
     for store in stores * (count // PAGE):
-        store.run(halo, "bench", "list", "--objects", PAGE, "--count", 1, "--warm-up", "0s", "--bucket", store.bucket, "--keep", "--json")
+        store.run(halo, "bench", "list", "--objects", PAGE, "--size", 0, "--count", 1, "--warm-up", "0s", "--bucket", store.bucket, "--keep")
     compare(f"list {count:,} keys", stores, lambda store: listed(store, ""))
     compare("the same with a delimiter, 1,000 per folder", stores, lambda store: listed(store, "/"))
     for store in stores:
@@ -169,10 +170,13 @@ def compare_restic(stores: list[Store], work: Path) -> None:
 
 def main() -> None:
     flags = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    flags.add_argument("--halo", type=Path, required=True)
-    flags.add_argument("--beside", nargs=3, action="append", required=True, metavar=("NAME", "URL", "FOLDER"))
-    flags.add_argument("--keys", type=int, default=1_000_000, help="how many keys to list; rounded down to thousands")
+    flags.add_argument("--halo", type=Path, required=True, help="the executable; the script starts its own cluster")
+    beside = "a running store, with the folder whose files are evicted from the page cache; may be repeated"
+    flags.add_argument("--beside", nargs=3, action="append", required=True, metavar=("NAME", "URL", "FOLDER"), help=beside)
+    flags.add_argument("--keys", type=int, default=1_000_000, help="how many keys to list, in whole thousands (default: %(default)s)")
     options = flags.parse_args()
+    if not {"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"} <= os.environ.keys():
+        flags.error("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to the other stores' key")
     halo, key = options.halo.resolve(), (os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"])
     with tempfile.TemporaryDirectory() as work, Cluster(halo, Path(work) / "cluster") as cluster:
         stores = [Store("Halo", cluster.s3["endpoint"], cluster.data, cluster.s3["access_key"], cluster.s3["secret_key"])]

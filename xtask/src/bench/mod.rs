@@ -54,11 +54,11 @@ pub struct BenchArgs {
     /// Only compare one device with few blobs and with millions.
     #[arg(long)]
     scale: bool,
-    /// Only compare with another S3 store on this machine, whose keys are in `AWS_ACCESS_KEY_ID` and
-    /// `AWS_SECRET_ACCESS_KEY`; may be given again.
+    /// Compare with this running S3 store instead of nginx. May be repeated; all stores must accept the key in
+    /// `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`.
     #[arg(long, value_name = "NAME=URL", value_parser = peer::peer, conflicts_with = "scale")]
     beside: Vec<peer::Peer>,
-    /// Only compare with this executable of an earlier commit, and with what `--beside` names.
+    /// Add this earlier `halo` executable to the comparison.
     #[arg(long, value_name = "PROGRAM", conflicts_with = "scale")]
     before: Option<PathBuf>,
     /// In a comparison, also measure `aws`, `rclone` and `restic`, a separate proxy and TLS.
