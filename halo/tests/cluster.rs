@@ -316,7 +316,7 @@ fn one_process_serves_every_protocol() {
         "bench",
         "put",
         "--size",
-        "4KiB",
+        "0",
         "--count",
         "1",
         "--warm-up",

@@ -80,6 +80,8 @@ impl S3Client {
         };
         let authorization = self.signer.as_mut().map(|signer| signer.authorization(&unsigned));
         headers.extend(authorization.as_deref().map(|value| ("authorization", value)));
+        // hyper leaves out a length of zero, which S3 requires.
+        headers.extend((call.method == "PUT" && call.payload.size() == 0).then_some(("content-length", "0")));
         let uri = if call.query.is_empty() {
             path
         } else {

@@ -72,7 +72,7 @@ class Other:
 
     def fill_up(self):
         """Takes the last byte."""
-        with self.path.open("ab") as file, contextlib.suppress(OSError):
+        with contextlib.suppress(OSError), self.path.open("ab") as file:
             while True:
                 file.write(bytes(1 << 20))
 
@@ -104,7 +104,7 @@ def refused(cluster, s3):
     """Nothing is taken, the status says why, and load balancers still let reads and deletes through; returns what it says."""
     wait_for(lambda: put(s3, "refused", SMALL_BYTES) == put(s3, "refused", LARGE_BYTES) == 503, SECONDS_MAX,
              "writes to be refused", cluster.problems)
-    assert is_full(cluster), cluster.problems()
+    wait_for(lambda: is_full(cluster), SECONDS_MAX, "the status to name the full disks", cluster.problems)
     for endpoint in cluster.info["admin"]["endpoints"]:
         # Any other answer than 200 is an exception.
         urllib.request.urlopen(f"{endpoint}/readyz", timeout=60).close()
