@@ -81,6 +81,8 @@ pub fn start(settings: &LogSettings) -> Result<(), ParseError> {
     let lines = tracing_subscriber::fmt()
         .with_env_filter(filter(&settings.filter)?)
         .with_writer(std::io::stderr)
+        // Reporting a failed write on the same stream would panic, in whatever task logs.
+        .log_internal_errors(false)
         .with_ansi(false);
     match settings.format {
         LogFormat::Text => lines.finish().with(filter_fn(may_be_told)).init(),
@@ -247,5 +249,24 @@ mod tests {
         ] {
             assert_eq!(shows(text), wanted, "{text}");
         }
+    }
+
+    #[test]
+    fn a_log_on_a_full_disk_stops_nothing() {
+        const IN_CHILD: &str = "LOG_TO_FULL_DISK";
+        if std::env::var_os(IN_CHILD).is_some() {
+            start(&LogSettings::default()).unwrap();
+            return tracing::error!("this line is lost");
+        }
+        let child = std::process::Command::new(std::env::current_exe().unwrap())
+            .args(["a_log_on_a_full_disk_stops_nothing", "--nocapture"])
+            .env(IN_CHILD, "1")
+            .stderr(std::fs::File::create("/dev/full").unwrap())
+            .output()
+            .unwrap();
+        assert!(
+            String::from_utf8_lossy(&child.stdout).contains("ok. 1 passed"),
+            "{child:?}"
+        );
     }
 }
