@@ -49,15 +49,22 @@ class Enclosure:
 
     def empty(self) -> None:
         """Ends every process but this one, and removes what machines left: the next case begins anew after a failure."""
-        for pid in processes():
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
-        wait_for(lambda: not processes(), END_SECONDS_MAX, "all processes to end", processes)
+        # A process may start another one before it is killed, so each look kills what it finds.
+        wait_for(lambda: not kill_processes(), END_SECONDS_MAX, "all processes to end", processes)
         # Named networks are mounts in there, and end with them. Threads of killed processes may hold it for another moment.
         command("umount", "--recursive", "--lazy", "/run")
         empty_run()
         reset_network()
         command("find", "/var/lib/halo", "-mindepth", "1", "-delete")
+
+
+def kill_processes() -> list[int]:
+    """Sends SIGKILL to every process but this one, and returns those it found."""
+    found = processes()
+    for pid in found:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+    return found
 
 
 def reset_network() -> None:

@@ -34,7 +34,10 @@ def run(world):
     forked = subprocess.Popen(["sh", "-c", "(echo; sleep 600; :); :", "forks"], stdout=subprocess.PIPE)
     forked.stdout.readline()
     assert host.running("sh", "forks") == forked.pid
+    forking = subprocess.Popen(["sh", "-c", "for n in $(seq 500); do sleep 600 & [ $n = 100 ] && echo; done"], stdout=subprocess.PIPE)
+    forking.stdout.readline()
     world.room.empty()
+    forking.communicate()
     forked.communicate()
     host.wait_network_state(world.network_state)
     assert not host.traces(), host.traces()
