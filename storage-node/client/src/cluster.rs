@@ -48,7 +48,7 @@ pub struct ClientConfig {
 }
 
 /// How long queries go without a vote after a leader of an older release has refused one.
-const VOTE_PAUSE: Duration = Duration::from_secs(60);
+pub(crate) const VOTE_PAUSE: Duration = Duration::from_secs(60);
 
 /// Both planes of the cluster. Cheap to clone; the last clone ends its tasks.
 #[derive(Clone)]

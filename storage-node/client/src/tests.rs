@@ -21,9 +21,13 @@ use parking_lot::Mutex;
 use proptest::prelude::*;
 use tokio::sync::Semaphore;
 use wire::admin::{AdminAnswer, AdminCall};
-use wire::calls::{ProposeCall, QueryAnswer, ShardFault, WatchFrom, WatchPage, WatchRow, decode, encode};
+use wire::calls::{
+    FollowerVote, ProposeCall, QueryAnswer, QueryCall, ReadFrom, ShardFault, WatchFrom, WatchPage, WatchRow, decode,
+    encode,
+};
 use wire::{AddressBook, CallKind, Caller, Channel, Credentials, NodeAddress, Role, Secret, WireError};
 
+use super::cluster::VOTE_PAUSE;
 use super::system_copy::STALENESS_MAX;
 use super::*;
 
@@ -39,6 +43,8 @@ enum Act {
     Lead,
     /// Leads, without room for new data.
     Full,
+    /// Leads, as a release that cannot decode a follower's vote.
+    Old,
     Say(ShardFault),
     Garbage,
     Refuse,
@@ -168,6 +174,13 @@ impl Caller for Play {
                 }
                 Ok(self.execute(kind, &body))
             }
+            Act::Old => match decode(&body) {
+                Ok(QueryCall {
+                    from: ReadFrom::WithVote(_),
+                    ..
+                }) => Ok(encode(&QueryAnswer::Err(ShardFault::BadCall("malformed".to_owned())))),
+                _ => Ok(self.execute(kind, &body)),
+            },
             Act::Say(fault) => Ok(encode(&Err::<Vec<Reply>, _>(fault))),
             Act::Garbage => Ok(Bytes::from_static(b"\x01\xff\xff\xff\xff\xff\xff")),
             Act::Refuse => Err(WireError::Unreachable {
@@ -192,6 +205,10 @@ fn client(play: &Arc<Play>) -> ClusterClient {
 
 /// A client whose own clock shows `clock_ms`.
 fn client_at(play: &Arc<Play>, clock_ms: u64) -> ClusterClient {
+    client_in(play, clock_ms, None)
+}
+
+fn client_in(play: &Arc<Play>, clock_ms: u64, local: Option<LocalNode>) -> ClusterClient {
     let nowhere = NodeAddress {
         wire: "127.0.0.1:1".into(),
         blobs: "127.0.0.1:1".into(),
@@ -208,7 +225,7 @@ fn client_at(play: &Arc<Play>, clock_ms: u64) -> ClusterClient {
         credentials,
         book,
         key_shards: 1,
-        local: None,
+        local,
     };
     let remote: Arc<dyn Caller> = Arc::<Play>::clone(play);
     ClusterClient::start(
@@ -251,6 +268,46 @@ async fn the_leader_is_found_by_hint_and_asked_directly_from_then_on() {
         assert_eq!(propose(&client, id).await, version(id as u64));
     }
     assert_eq!(play.calls.load(Ordering::SeqCst), calls + 8);
+}
+
+/// The client's own node, which follows the first one. It counts how often its vote is taken.
+#[derive(Default)]
+struct Follower(AtomicUsize);
+
+#[async_trait]
+impl wire::Service for Follower {
+    async fn serve(&self, _: &wire::Peer, _: CallKind, _: Bytes) -> Option<Bytes> {
+        None
+    }
+
+    fn follower_vote(&self, _: ShardId) -> Option<FollowerVote> {
+        self.0.fetch_add(1, Ordering::SeqCst);
+        Some(FollowerVote {
+            node: NODES[1],
+            store: 1,
+            term: 1,
+            leader: NODES[0],
+        })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_query_is_repeated_without_the_vote_that_an_older_leader_rejects_and_votes_pause() {
+    let play = Play::new([Act::Old, Act::Refuse, not_leader(Some(NODES[0]))]);
+    let follower = Arc::<Follower>::default();
+    let local = LocalNode {
+        node: NODES[1],
+        service: Arc::<Follower>::clone(&follower),
+        devices: blobs::DeviceSet::default(),
+        process: 1,
+    };
+    let client = client_in(&play, 1, Some(local));
+    for (pause, votes) in [(Duration::ZERO, 1), (VOTE_PAUSE / 2, 1), (VOTE_PAUSE, 2)] {
+        tokio::time::advance(pause).await;
+        let found = client.query(SHARD, Query::Summary, LONG).await;
+        assert!(matches!(found, Ok(Ok(Found::Summary(_)))), "{found:?}");
+        assert_eq!(follower.0.load(Ordering::SeqCst), votes);
+    }
 }
 
 #[tokio::test(start_paused = true)]
