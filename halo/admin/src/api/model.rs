@@ -382,3 +382,17 @@ pub struct Placement {
     /// Its partitions have failed over to other disks.
     pub failed: bool,
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_status_with_a_failed_backup_can_be_read() {
+        let text = r#"{"cluster": "c", "taken_ms": 1, "healthy": true, "nodes": [], "devices": [], "shards": [], "problems": [],
+            "metadata_backup": {"scheduled_on": [1, 12], "errors": {"12": "the disk is full"}}}"#;
+        let full: FullStatus = serde_json::from_str(text).unwrap();
+        let errors = full.status.metadata_backup.unwrap().errors;
+        assert_eq!(errors, [(12, "the disk is full".to_owned())].into());
+    }
+}

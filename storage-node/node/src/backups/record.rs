@@ -12,7 +12,7 @@ use std::time::Duration;
 use client::ClusterClient;
 use ids::NodeId;
 use metadata::command::RecordCondition;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use ts_rs::TS;
 
 const TABLE: &str = "metadata_backups";
@@ -76,7 +76,15 @@ pub struct BackupState {
     /// The nodes that make scheduled backups.
     pub scheduled_on: Vec<u64>,
     /// The nodes whose last attempt failed, and why.
+    #[serde(deserialize_with = "by_node")]
     pub errors: BTreeMap<u64, String>,
+}
+
+/// The status response flattens this, and serde then no longer turns the keys of a JSON object into numbers.
+fn by_node<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<u64, String>, D::Error> {
+    let errors = BTreeMap::<String, String>::deserialize(deserializer)?;
+    let parsed = |(node, why): (String, String)| Ok((node.parse().map_err(serde::de::Error::custom)?, why));
+    errors.into_iter().map(parsed).collect()
 }
 
 impl Records {
