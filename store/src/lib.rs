@@ -52,6 +52,7 @@ mod quorum;
 mod quota;
 mod read;
 mod read_buffer;
+mod read_order;
 mod recent;
 mod records;
 mod request;

@@ -123,14 +123,12 @@ impl ReadBuffer {
         self.state.lock().fetching.len()
     }
 
-    /// Whether to start reading another slice. One ahead is enough for a client that is slower than the disks, and bytes that are
-    /// read much earlier leave the processor's cache before they are sent.
+    /// Whether to start reading another slice.
     pub(crate) fn wants_more(&self, options: &StoreOptions) -> bool {
         let fetching = &self.state.lock().fetching;
         let bytes: usize = fetching.iter().map(|(slice, _)| slice.range.len()).sum();
-        let client_waits = fetching.front().is_some_and(|(_, fetch)| !fetch.is_finished());
         let has_room = bytes <= options.read_ahead * options.read_slice_bytes as usize;
-        fetching.len() <= options.read_ahead && (fetching.len() <= 1 || (client_waits && has_room))
+        fetching.len() <= options.read_ahead && (fetching.len() <= 1 || has_room)
     }
 
     pub(crate) fn push(&self, slice: Slice, fetch: Fetch) {

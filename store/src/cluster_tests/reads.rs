@@ -15,6 +15,7 @@ use crate::testing::{Cluster, Health, Shape};
 use crate::{CopyState, LocateDepth, StoreError, Stream};
 
 const CHUNK: u32 = 200_000;
+const SLOW: Health = Health::Slow(Duration::from_millis(10));
 
 async fn stream_of(cluster: &Cluster, bucket: &crate::Bucket, key: &str) -> Stream {
     match cluster.open(bucket, key).await.unwrap().head.object.body {
@@ -198,6 +199,34 @@ async fn a_slow_copy_is_hedged() {
         "took {:?}",
         begun.elapsed()
     );
+}
+
+/// The simulated time of a download of 16 slices, each a chunk, while the first node's device is in this state.
+async fn download_ms(is_local: bool, health: Health) -> u128 {
+    let cluster = Cluster::with_chunks_of(CHUNK);
+    let (bucket, bytes) = (cluster.bucket("b").await, pattern(16 * CHUNK as usize, 1));
+    cluster.put(&bucket, "k", &bytes).await.unwrap();
+    cluster.settle().await;
+    for (node, health) in [(1, health), (2, SLOW), (3, SLOW)] {
+        cluster.data.set_node_health(NodeId(node), health);
+    }
+    if is_local {
+        cluster.data.set_local_node(NodeId(1));
+    }
+    let begun = Instant::now();
+    assert!(cluster.get(&bucket, "k").await.unwrap() == bytes);
+    begun.elapsed().as_millis()
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_slices_on_a_local_device_are_read_one_after_another() {
+    assert_eq!(download_ms(true, SLOW).await, 16 * 10);
+    assert_eq!(download_ms(false, SLOW).await, 4 * 10);
+}
+
+#[tokio::test(start_paused = true)]
+async fn slices_that_wait_behind_a_hung_local_disk_are_hedged_together() {
+    assert_eq!(download_ms(true, Health::Hangs).await, 4 * (100 + 10));
 }
 
 #[tokio::test(start_paused = true)]

@@ -176,19 +176,6 @@ async fn a_pause_costs_no_read_ahead_while_memory_is_plentiful() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn read_ahead_shrinks_to_one_slice_for_a_client_that_is_slower_than_the_disks() {
-    let bench = Bench::new(false).await;
-    let Stalled { mut piece, mut rest } = bench.stall().await;
-    let mut held = Vec::new();
-    for _ in 0..5 {
-        bench.cluster.settle().await;
-        held.push(bench.used_bytes() / (piece.len() + blobs::FRAME_BYTES));
-        piece = rest.next().await.expect("a piece").expect("memory");
-    }
-    assert_eq!(held, [4, 3, 2, 2, 2]);
-}
-
-#[tokio::test(start_paused = true)]
 async fn mem_1_more_downloads_than_the_pool_has_room_for_all_finish() {
     let bench = Bench::new(true).await;
     bench.slow_down_disks();

@@ -38,6 +38,7 @@ pub struct MemoryData {
     ring: Arc<Ring>,
     policies: Mutex<Vec<(Policy, Arc<Ring>)>>,
     devices: BTreeMap<DeviceId, Slot>,
+    local_node: Mutex<Option<NodeId>>,
     in_flight: AtomicUsize,
     in_flight_bytes: AtomicUsize,
     in_flight_bytes_max: AtomicUsize,
@@ -86,6 +87,7 @@ impl MemoryData {
             ring,
             policies: Mutex::default(),
             devices,
+            local_node: Mutex::default(),
             in_flight: AtomicUsize::new(0),
             in_flight_bytes: AtomicUsize::new(0),
             in_flight_bytes_max: AtomicUsize::new(0),
@@ -127,6 +129,11 @@ impl MemoryData {
     /// When there is no such device.
     pub fn set_health(&self, device: DeviceId, health: Health) {
         *self.devices.get(&device).expect("the device exists").health.lock() = health;
+    }
+
+    /// Makes a node's devices those of the store's own process.
+    pub fn set_local_node(&self, node: NodeId) {
+        *self.local_node.lock() = Some(node);
     }
 
     /// Sets how all devices of a node behave from now on.
@@ -281,8 +288,10 @@ impl DataPlane for MemoryData {
             .is_some_and(|slot| !matches!(*slot.health.lock(), Health::Down | Health::Full))
     }
 
-    fn local(&self, _device: DeviceId) -> bool {
-        false
+    fn local(&self, device: DeviceId) -> bool {
+        self.local_node
+            .lock()
+            .is_some_and(|node| self.node_of(device) == Some(node))
     }
 
     async fn put_blob(&self, device: DeviceId, blob: Blob, deadline: Duration) -> Result<(), BlobError> {
