@@ -137,6 +137,9 @@ impl LogSizes {
 
     /// Bytes of the entries `from..until`, roughly: those of all marks that hold one of them.
     pub(crate) fn bytes_between(&self, from: u64, until: u64) -> u64 {
+        if from >= until {
+            return 0;
+        }
         let latest_first = self.marks.iter().rev();
         latest_first
             .skip_while(|mark| mark.first >= until)

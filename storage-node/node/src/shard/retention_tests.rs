@@ -76,4 +76,8 @@ fn bytes_between_two_entries_are_those_of_their_marks() {
     assert_eq!(sizes.bytes_between(7, 100), 2 * MARK_BYTES);
     assert_eq!(sizes.bytes_between(9, 9), 0);
     assert_eq!(sizes.bytes_between(3, 3), 0);
+    let found = LogSizes::found(0, 9, 1000, 0);
+    for (from, until, bytes) in [(4, 5, 1000), (5, 5, 0), (6, 5, 0)] {
+        assert_eq!(found.bytes_between(from, until), bytes);
+    }
 }

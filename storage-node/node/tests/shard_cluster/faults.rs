@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use clock::{Dice, SeededDice};
 use ids::NodeId;
-use metadata::command::RecordCondition;
+use metadata::command::{Envelope, RecordCondition};
 use metadata::query::Query;
 use metadata::reply::Done;
 use node::shard::LogLimits;
@@ -330,4 +331,42 @@ async fn a_follower_catches_up_although_large_appends_time_out() {
     cluster.open(away).await;
     cluster.put("needs", "both replicas").await;
     assert_eq!(cluster.get("key-15").await, Some("v".repeat(1000)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shard_with_a_long_log_serves_again_after_all_nodes_stopped_during_a_write() {
+    let mut cluster = Cluster::start(3, |_| {}).await;
+    let dice = SeededDice::new(1);
+    for _ in 0..64 {
+        let incompressible: String = (0..16 * 1024).map(|_| format!("{:032x}", dice.u128())).collect();
+        cluster.put("key", &incompressible).await;
+    }
+    let leader = cluster.leader(SYSTEM).await;
+    let last = cluster.applied_index(leader, SYSTEM);
+    let mut nodes = cluster.running();
+    for node in &nodes {
+        cluster.applied(*node, SYSTEM, last.unwrap()).await;
+    }
+    cluster.net.cut_towards(leader);
+    let envelope = Envelope {
+        request: cluster.request(),
+        command: put_record("key", "in every log, and applied nowhere"),
+    };
+    let has_it = |node: &NodeId| cluster.node(*node).status().shards[0].last_index > last;
+    let replicated = cluster.until("all have the entry", || nodes.iter().all(has_it).then_some(()));
+    let node = cluster.node(leader);
+    let proposal = tokio::spawn(async move { node.propose(SYSTEM, vec![envelope]).await });
+    replicated.await;
+    proposal.abort();
+    nodes.sort_by_key(|node| *node == leader);
+    for node in &nodes {
+        cluster.stop(*node).await;
+    }
+    cluster.net.heal();
+    for node in nodes {
+        let log_bytes = cluster.open(node).await.status().shards[0].log_bytes;
+        assert!(log_bytes > 16 << 20, "{log_bytes} bytes would all fit the apply queue");
+    }
+    cluster.put("key", "after").await;
+    assert_eq!(cluster.get("key").await, Some("after".into()));
 }

@@ -48,6 +48,11 @@ impl Net {
         }
     }
 
+    /// Lets a node's calls arrive, and nothing come back.
+    pub(crate) fn cut_towards(&self, node: NodeId) {
+        self.cut.lock().extend((1..=9).map(|other| (NodeId(other), node)));
+    }
+
     /// Has nodes answer as the first release does.
     pub(crate) fn age(&self, nodes: impl IntoIterator<Item = NodeId>) {
         self.aged.lock().extend(nodes);
