@@ -172,10 +172,10 @@ def of_earlier_release(world):
     """A backup that an earlier release wrote is restored by this one."""
     if not world.options.previous:
         raise Skipped("no earlier release is given (`cargo xtask faults --full` builds them, --previous names one)")
-    for halo in world.options.previous:
-        with Cluster(halo, world.data(halo.name)) as cluster:
+    for number, halo in enumerate(world.options.previous):
+        with Cluster(halo, world.data(str(number))) as cluster:
             fill(cluster)
-            file = backup(cluster, world.folder / f"backups-{halo.name}")
+            file = backup(cluster, world.folder / f"backups-{number}")
             cluster.halo = str(world.halo)
             restore(cluster, file)
             check_all(cluster, "before the backup")

@@ -17,7 +17,8 @@ def downgrade(world: OwnClusters) -> Figures:
 def there_and_back(world: OwnClusters, release: Release) -> Figures:
     if release.name not in ("0.1", "0.2"):
         return {}
-    with world.cluster(f"keys-{release.name}", halo=release.halo, extra=SEPARATE) as cluster:
+    # Release 0.1 has a separate proxy by default, and no option for it.
+    with world.cluster(f"keys-{release.name}", halo=release.halo, extra=() if release.name == "0.1" else SEPARATE) as cluster:
         with Load(cluster, world.folder / f"load-{release.name}") as load:
             load.run(LOAD_SECONDS)
         restart(cluster, str(world.halo))

@@ -44,7 +44,14 @@ async fn heal_1_the_next_leader_continues_the_search_for_missing_copies() {
         !String::from_utf8_lossy(&record.unwrap().value).contains(&format!(r#""pass":null,"ended_ms":{begun}"#))
     })
     .await;
-    cluster.stop(cluster.leader(cluster.shard()).await).await;
+    let leader = cluster.leader(cluster.shard()).await;
+    // The others restart too: one that led for a moment has made its step, and would pause for the hour.
+    for number in 0..3 {
+        cluster.stop(number).await;
+    }
+    for number in (0..3).filter(|number| *number != leader) {
+        cluster.restart(number).await;
+    }
     until("the pass has ended", async || {
         passes(&cluster).await.search_ended_ms == Some(cluster.clock.now_ms())
     })
