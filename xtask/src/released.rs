@@ -22,7 +22,7 @@ pub struct Release {
 }
 
 /// All releases, the oldest first.
-pub const RELEASES: [Release; 2] = [
+pub const RELEASES: [Release; 3] = [
     Release {
         name: "0.1",
         commit: "fef20b9e8b0ced6a9372a29042ceaed7db5c31f0",
@@ -32,6 +32,11 @@ pub const RELEASES: [Release; 2] = [
         name: "0.2",
         commit: "1216955f9a135ce04285057db7ff44f8739293b2",
         programs: &[("halo", "."), ("halo-agent", "compute/agent")],
+    },
+    Release {
+        name: "0.3",
+        commit: "4d5881bd0b6ac2a5117cf3f7cdfeb2e4f56ae165",
+        programs: &[("halo", "."), ("halo-agent", ".")],
     },
 ];
 

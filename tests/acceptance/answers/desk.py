@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import shutil
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -64,6 +65,13 @@ class Desk:
         if done.returncode != 0:
             print(f"{' '.join(words)}: {done.stderr.decode()[-300:].strip()}")
         return done.stdout.decode().strip()
+
+    @contextlib.contextmanager
+    def keeping_all(self) -> Iterator[None]:
+        """Every request inside is recorded, also one of a kind that came before."""
+        self.recording.keeps_all = True
+        yield
+        self.recording.keeps_all = False
 
     def lines(self, client: str, script: str) -> None:
         """Runs one client once for each line."""

@@ -7,6 +7,8 @@ from collections.abc import Callable
 
 from answers.bodies import filler
 from answers.desk import Desk
+from answers.errands_aws import access, ec2, protection
+from answers.errands_cloud import actions, networks, volumes
 from answers.errands_openstack import openstack, scripts, swift, visitors
 from answers.errands_s3 import browsers, programs, settings, uploads
 from answers.errands_services import expiry_and_quotas, images, servers
@@ -142,5 +144,11 @@ ALL: tuple[Callable[[Desk], None], ...] = (
     openstack,
     images,
     servers,
+    protection,
+    access,
+    networks,
+    volumes,
+    actions,
+    ec2,
     expiry_and_quotas,
 )

@@ -22,10 +22,11 @@ HEAD = """\
 #   /ListBucketResult/Name: photos     a value of the document that it bears, JSON or XML, under its path
 #
 # {{new}} is a value that the cluster made up, {{12:/user/id}} the one that answer 12 gave first. {{s3}}, {{image}} and so on are the
-# addresses of the services, {{token}} is a token of the administrator. S3 requests are signed when they are sent; where that is not in the
-# usual way, `signature` says how. Dates have zeros. Servers run on the simulated host of `released/host.py`.
+# addresses of the services, {{token}} is a token of the administrator. Requests to S3, IAM, STS and EC2 are signed when they are sent; where that
+# is not in the usual way, `signature` says how. Dates have zeros. Servers run on the simulated host of `released/host.py`.
 """
-#: No header, but how an S3 request is signed: `none`, `wrong`, `url SECONDS`, `region NAME`, `key NAME`. Without it: as it should be.
+#: No header, but how a request is signed: `none`, `wrong`, `url SECONDS`, `region NAME`, `key NAME`, `as KEY SECRET`. Without it: with the
+#: cluster's key.
 SIGNATURE = "signature"
 
 

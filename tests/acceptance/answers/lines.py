@@ -35,6 +35,13 @@ MADE_BEFORE = re.compile(r"/projects/service/id|/credentials/[^/]+/id|/tasks/#1/
 MADE_BY_POST = re.compile(r"(/[a-z_]+|/(registered_)?limits/#1)?/id")
 #: Drawn by chance, or different in every release, and named by no later request: only the type is compared.
 UNPREDICTABLE = re.compile(r"/swift/version|/keypair/id|.*/(addr|OS-EXT-IPS-MAC:mac_addr|adminPass|hostId|OS-EXT-SRV-ATTR:(instance_name|reservation_id))")
+#: Since 0.3, whose services make up too many ids to list their places: ids and secrets are known by their form.
+MADE_UP_FORM = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[a-z-]+-[0-9a-f]{32}|A[A-Z]{3}[A-Z0-9]{16,17}")
+MADE_UP_SINCE_0_3 = re.compile(r"x-amzn-requestid|.*/(Account|SecretAccessKey|SessionToken|[rR]equestI[dD]|nextToken|reservationId|ticket)")
+UNPREDICTABLE_SINCE_0_3 = re.compile(
+    r".*/(mac_addr(ess)?|macAddress|provider:segmentation_id|(floating_|fixed_)?ip_address|(privateI|i)pAddress|publicIp|privateDnsName)"
+    r"|/Error/(CanonicalRequest|StringToSign)"
+)
 #: The same, where the service has generated the key pair.
 GENERATED = {"/keypair/private_key", "/keypair/public_key", "/keypair/fingerprint"}
 #: What an element of a list is called by: the first of these sets that it has whole.
@@ -46,13 +53,17 @@ MOMENTS = (
     (re.compile(r"\b1[7-9]\d{8}(\.\d+)?\b"), None),
 )
 TEXT_BYTES_MAX = 300
+#: A shorter id, such as an aggregate's, is counted, and would be found inside other text.
+MADE_UP_CHARS_MIN = 10
 
 
 class Names:
     """Values of one run, and what stands for them in the file."""
 
-    def __init__(self, known: dict[str, str]) -> None:
+    def __init__(self, known: dict[str, str], since_0_3: bool = True) -> None:
         self.values = dict(known)
+        #: Earlier recordings are read by the rules that wrote them.
+        self.since_0_3 = since_0_3
 
     def hide_values(self, text: str) -> str:
         """The text with names for all values that are known."""
@@ -74,12 +85,20 @@ class Names:
         """The text as it must be in this run."""
         return re.sub(r"\{([^{}]+)\}", lambda found: self.values.get(found[1], found[0]), text)
 
-    def learn(self, number: int, method: str, lines: Iterable[tuple[str, str]]) -> None:
+    def learn(self, number: int, method: str, lines: list[tuple[str, str]]) -> None:
         """Remembers what the cluster made up in an answer."""
         seen = set(self.values.values())
+        hides_md5 = ("x-amz-server-side-encryption", "aws:kms") in lines or "x-amz-server-side-encryption-customer-algorithm" in dict(lines)
         for place, value in lines:
             value = value.strip('"[]')
             made = place in MADE_UP or (MADE_BY_POST if method == "POST" else MADE_BEFORE).fullmatch(place)
+            if self.since_0_3:
+                if len(value) < MADE_UP_CHARS_MIN:
+                    continue
+                if place == "x-amz-version-id" and method not in ("GET", "HEAD"):
+                    # Each shard counts its own, so a later request means the newest version with that id.
+                    self.values = {f"{number}:{place}": value} | self.values
+                made = made or MADE_UP_SINCE_0_3.fullmatch(place) or MADE_UP_FORM.fullmatch(value) or (hides_md5 and place == "etag")
             if made and value not in seen:
                 self.values[f"{number}:{place}"] = value
                 seen.add(value)
@@ -95,6 +114,8 @@ def answer_lines(number: int, method: str, status: int, headers: Iterable[tuple[
         text = names.hide(value)
         if place in generated or UNPREDICTABLE.fullmatch(place):
             text = "{any text}" if re.fullmatch(r'".+"', value) else re.sub(r"^\d+$", "{any number}", value)
+        elif names.since_0_3 and value != "null" and UNPREDICTABLE_SINCE_0_3.fullmatch(place):
+            text = "{any}"
         first_seen = text.strip('"[]') == f"{{{number}:{place}}}"
         lines.append(f"{names.hide(place)}: {'{new}' if first_seen else text}".rstrip())
     return lines

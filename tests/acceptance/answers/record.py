@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Has real clients do their errands at a cluster of a release, and writes down what they asked and what it answered.
 
-  record.py --halo PATH-OF-THAT-RELEASE --release 0.2 --out ../released/0.2-answers.txt
+  record.py --halo PATH-OF-THAT-RELEASE --release 0.3 --out ../released/0.3-answers.txt
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import hashlib
 import re
 import sys
 import tempfile
+from collections import defaultdict
 from collections.abc import Sequence
 from pathlib import Path
 from urllib.parse import parse_qsl, urlsplit
@@ -24,15 +25,14 @@ from answers.desk import Desk  # noqa: E402
 from answers.exchanges import SIGNATURE, Recorded, Request, body_text, write  # noqa: E402
 from answers.lines import Names, answer_lines  # noqa: E402
 from answers.recorder import Exchange, Recording, recorder  # noqa: E402
-from answers.replay import SERVICES, Replay  # noqa: E402
+from answers.replay import OF_AWS, SERVICES, VARIABLES, Replay, endpoints, prepared  # noqa: E402
 from answers.signing import STREAMING  # noqa: E402
-from kit.cluster import Cluster  # noqa: E402
-from released import host  # noqa: E402
+from kit.cluster import Cluster, variables  # noqa: E402
 
 #: Made anew when the request is sent, or of no meaning to the answer.
 UNRECORDED = {"accept-encoding", "authorization", "content-length", "host", "user-agent", "x-amz-date"}
 #: How many names lead to an object: bucket and key; version, account, container and object.
-NAMES = {"s3": 2, "swift": 4, "keystone": 9, "image": 9, "compute": 9}
+NAMES = defaultdict(lambda: 9, s3=2, swift=4)
 #: What is shorter was never a token.
 TOKEN_BYTES_MIN = 60
 REGION = "us-east-1"
@@ -43,9 +43,7 @@ OF_A_SIGNED_URL = re.compile(r"[?&]X-Amz-[^&]*")
 def record(halo: Path, folder: Path) -> tuple[list[Exchange], dict[str, str]]:
     """All that the clients asked, and what stands for the values of this cluster."""
     with Cluster(halo, folder / "recorded", nodes=1) as cluster:
-        endpoints = {service: cluster.info[service]["endpoints"][0] for service in ("s3", "swift", "keystone")}
-        endpoints |= {service: cluster.info[service]["endpoint"] for service in SERVICES}
-        with recorder(endpoints) as recording, host.added(cluster.info):
+        with recorder(endpoints(cluster.info)) as recording, prepared(cluster.info):
             (folder / "desk").mkdir()
             desk = Desk(recording, cluster.info, folder / "desk")
             for errand in errands.ALL:
@@ -62,7 +60,8 @@ def chosen(exchanges: Sequence[Exchange]) -> list[Exchange]:
     """Each kind of request once, and what those build on."""
     kinds: dict[tuple[object, ...], int] = {}
     for at, exchange in enumerate(exchanges):
-        kinds.setdefault(kind(exchange), at)
+        if exchange.is_kept or exchange.service != "ec2":
+            kinds.setdefault(kind(exchange), at)
     made = made_up(exchanges)
     kept: set[int] = set()
     wanted = set(kinds.values())
@@ -90,6 +89,8 @@ def made_up(exchanges: Sequence[Exchange]) -> dict[str, int]:
 def kind(exchange: Exchange) -> tuple[object, ...]:
     """Of requests with the same kind one is enough."""
     parts = urlsplit(exchange.target)
+    if exchange.is_kept:
+        return (id(exchange),)
     if exchange.service in SERVICES:
         return kind_of_a_service(exchange)
     path = re.sub(r"[0-9a-f]{32}", "ID", parts.path)
@@ -127,7 +128,7 @@ def places(exchange: Exchange) -> set[str]:
 
 def changes(before: Exchange, exchange: Exchange) -> bool:
     """Whether a request left something else where a later one looks."""
-    if before.service in ("keystone", *SERVICES) or before.method in ("GET", "HEAD") or before.status >= 300:
+    if before.service not in ("s3", "swift") or before.method in ("GET", "HEAD") or before.status >= 300:
         return False
     path = urlsplit(before.target).path.strip("/")
     # An import names its source in a bucket.
@@ -147,7 +148,7 @@ def as_request(exchange: Exchange, names: Names) -> Request:
             headers[name] = "{token}" if name == "x-auth-token" and len(value) >= TOKEN_BYTES_MIN else value
     if headers.get("x-amz-content-sha256") != STREAMING:
         headers.pop("x-amz-content-sha256", None)
-    if exchange.service == "s3" and (signature := signature_of(exchange)):
+    if exchange.service in OF_AWS and (signature := signature_of(exchange, names)):
         headers[SIGNATURE] = signature
     target = OF_A_SIGNED_URL.sub("", exchange.target)
     body, headers = body_of(exchange, headers)
@@ -156,13 +157,17 @@ def as_request(exchange: Exchange, names: Names) -> Request:
     return Request(exchange.client, exchange.service, exchange.method, names.hide_values(target), hidden, body)
 
 
-def signature_of(exchange: Exchange) -> str:
+def signature_of(exchange: Exchange, names: Names) -> str:
     """How the request was signed, if not in a header, with the cluster's key and for its region."""
     if "X-Amz-Signature=" in exchange.target:
         return "url 600"
     words = OF_A_SIGNATURE.search(" ".join(value for name, value in exchange.headers if name.lower() == "authorization"))
     if words is None:
         return "none"
+    for name, value in names.values.items():
+        # IAM or STS has issued it.
+        if value == words[1] and name.endswith("/AccessKeyId"):
+            return f"as {{{name}}} {{{name.removesuffix('AccessKeyId')}SecretAccessKey}}"
     if b"<Code>InvalidAccessKeyId<" in exchange.answer:
         return f"key {words[1]}"
     if b"<Code>SignatureDoesNotMatch<" in exchange.answer:
@@ -195,7 +200,7 @@ def is_document(exchange: Exchange) -> bool:
         return exchange.body.startswith((b"<", b"{"))
     if exchange.service in SERVICES:
         return exchange.body.startswith((b"{", b"["))
-    return exchange.service == "keystone" or "multipart-manifest=put" in exchange.target or "bulk-delete" in exchange.target
+    return exchange.service != "swift" or "multipart-manifest=put" in exchange.target or "bulk-delete" in exchange.target
 
 
 def main() -> None:
@@ -204,7 +209,7 @@ def main() -> None:
     parser.add_argument("--release", required=True, help="its name")
     parser.add_argument("--out", required=True, type=Path, help="the file to write")
     options = parser.parse_args()
-    with tempfile.TemporaryDirectory(prefix="halo-record-") as scratch:
+    with tempfile.TemporaryDirectory(prefix="halo-record-") as scratch, variables(VARIABLES):
         folder, halo = Path(scratch), options.halo.resolve()
         exchanges, here = record(halo, folder)
         names, requests = Names(here), []

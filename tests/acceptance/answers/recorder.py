@@ -28,6 +28,8 @@ class Exchange:
     status: int
     answer_headers: list[tuple[str, str]]
     answer: bytes
+    #: Recorded even if one of its kind came before.
+    is_kept: bool
 
 
 @dataclass
@@ -38,6 +40,8 @@ class Recording:
     real: dict[str, str] = field(default_factory=dict)
     shown: dict[str, str] = field(default_factory=dict)
     client: str = ""
+    #: Set while an errand sends only requests that it wants recorded.
+    keeps_all: bool = False
     exchanges: list[Exchange] = field(default_factory=list)
     lock: threading.Lock = field(default_factory=threading.Lock)
 
@@ -73,9 +77,8 @@ class Handler(BaseHTTPRequestHandler):
             answered = onward.getresponse()
             answer = answered.read()
         headers = [(name, value) for name, value in answered.getheaders() if name.lower() not in OF_THE_CONNECTION]
-        self.recording.add(
-            Exchange(self.service, self.recording.client, self.command, self.path, sent, body, answered.status, headers, answer)
-        )
+        client, is_kept = self.recording.client, self.recording.keeps_all
+        self.recording.add(Exchange(self.service, client, self.command, self.path, sent, body, answered.status, headers, answer, is_kept))
         self.answer(answered.status, headers, answer)
 
     do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = do_PATCH = do_COPY = do_OPTIONS = handle_any

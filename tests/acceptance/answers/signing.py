@@ -1,4 +1,4 @@
-"""Signature version 4 of S3, made anew for a recorded request: in headers, in a URL, and of each chunk of a body."""
+"""Signature version 4, made anew for a recorded request: in headers, in a URL, and of each chunk of a body."""
 
 from __future__ import annotations
 
@@ -18,9 +18,10 @@ class Key:
     access: str
     secret: str
     region: str
+    service: str = "s3"
 
     def scope(self, day: str) -> str:
-        return f"{day}/{self.region}/s3/aws4_request"
+        return f"{day}/{self.region}/{self.service}/aws4_request"
 
     def sign(self, day: str, text: str) -> str:
         key = ("AWS4" + self.secret).encode()

@@ -7,7 +7,7 @@ from typing import Any
 
 from answers.differences import between, complaints, read_known
 from answers.exchanges import read
-from answers.replay import Replay
+from answers.replay import VARIABLES, Replay
 from kit.cluster import variables
 from released import listed, releases
 
@@ -18,10 +18,11 @@ def run(world: Any) -> dict[str, str]:
     figures, wrong = {}, []
     for release in releases():
         recorded = read(listed(release, "answers"))
-        # Like an upgraded cluster, it has no root key. A PUT that was refused and now succeeds would shift all later version ids.
-        without_keys = variables({"HALO_ENCRYPTION__KEY_FILE": str(world.folder / "missing")})
-        with without_keys, world.cluster(f"released-answers-{release}", nodes=1) as cluster:
-            found = between(recorded, Replay(cluster.info).answers(recorded))
+        # A cluster upgraded from 0.2 has no root key. A PUT that was refused and now succeeds would shift all later version ids.
+        without_keys = {"HALO_ENCRYPTION__KEY_FILE": str(world.folder / "missing")}
+        since_0_3 = release not in ("0.1", "0.2")
+        with variables(VARIABLES if since_0_3 else without_keys), world.cluster(f"released-answers-{release}", nodes=1) as cluster:
+            found = between(recorded, Replay(cluster.info, since_0_3).answers(recorded))
         if lines := complaints(found, read_known(listed(release, "differences")), CHANGELOG.read_text()):
             wrong += [f"answers differ from those of release {release} ({release}-differences.txt):", *lines]
         figures[release] = f"{len(recorded)} requests, {len(found)} differences that the changelog explains"

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Starts today's agent on the data folder that a release's agent left, with real VMs in namespaces of their own. Needs root.
 
-  agent.py HALO RELEASE FOLDER
+agent.py HALO RELEASE FOLDER
 """
 
 from __future__ import annotations
@@ -15,7 +15,8 @@ sys.path += map(str, Path(__file__).resolve().parents[1:3])
 from kit import apart
 from kit.cluster import Cluster
 from kit.waiting import wait_for
-from released import FOLDER, folder, services
+from released import FOLDER, folder
+from released.apis import SECONDS_MAX, Apis
 
 DATA = Path("/var/lib/halo")
 #: Libvirt and the agent write here.
@@ -46,22 +47,26 @@ def records() -> str:
 
 
 def check(halo: Path, release: str, data: Path) -> None:
-    """Both servers go on with their disks and console logs, and leave nothing when they are deleted."""
+    """The servers go on with their disks and console logs, and leave nothing when they are deleted."""
     servers = folder.unpack(FOLDER / f"{release}-kinds.tar.xz", data)["services"]["servers"]
     folder.extract(FOLDER / f"{release}-agent.tar.xz", DATA, "--same-owner")
     disks = {disk: disk.stat().st_ino for disk in DATA.glob("*/machines/*/disk.qcow2")}
-    assert len(disks) == 2, disks
+    assert len(disks) == len(servers.keys() - {"failed"}), disks
     with Cluster(halo, data, nodes=1) as cluster:
-        apis = services.Apis(cluster)
+        apis = Apis(cluster)
         apis.wait_booted(servers["running"], 3)
         apis.wait_server(servers["running"], "ACTIVE")
+        if "instance" in servers:
+            # It has a volume, without which it does not start.
+            apis.wait_booted(servers["instance"], 2)
+            apis.wait_server(servers["instance"], "ACTIVE")
         apis.wait_server(servers["stopped"], "SHUTOFF")
         apis.must("POST", f"/v2.1/servers/{servers['stopped']}/action", {"os-start": None})
         apis.wait_booted(servers["stopped"], 2)
         assert disks == {disk: disk.stat().st_ino for disk in disks}, "a disk was made again"
         for server in servers.values():
             apis.must("DELETE", f"/v2.1/servers/{server}")
-        wait_for(lambda: not any(DATA.glob("*/machines/*")), services.SECONDS_MAX, "the servers' files to be gone")
+        wait_for(lambda: not any(DATA.glob("*/machines/*")), SECONDS_MAX, "the servers' files to be gone")
 
 
 if __name__ == "__main__":

@@ -128,6 +128,58 @@ POST /v1/ring/throttle {"bytes_per_second": null}
 POST /v1/ring/pause
 POST /v1/ring/resume
 POST /v1/ring/abort
+admin traffic
+admin key create --description expiring --expires 90d --root
+admin keys list
+admin keys create shown
+admin keys rotate shown
+admin keys backup --to {FOLDER}/keys
+admin keys rotate absent
+admin access explain anonymous s3:GetObject site/index.html
+admin access explain anonymous s3:PutObject site/index.html
+admin access public
+admin access remove-policy removable
+admin quota set --bucket plain --bytes 500GiB --objects 100000
+admin quota show --bucket plain
+admin quota show --project default
+admin lifecycle dry-run tiers --in-days 36500
+admin clock accept
+admin upgrade finish
+admin class set DEEP_ARCHIVE --policy fragments
+admin class list
+admin class remove DEEP_ARCHIVE
+admin metadata check
+admin device replace 99 --dry-run
+admin compute add shown
+admin compute list
+admin compute copies
+admin compute remove absent
+admin volume list
+admin audit --action quota --last 1
+GET /v1/overview?fresh=true
+GET /v1/traffic?fresh=true
+GET /v1/access/public
+POST /v1/access/public-objects {"bucket": "grants"}
+POST /v1/access/explain {"principal": "anonymous", "action": "s3:GetObject", "resource": "site/index.html"}
+POST /v1/access/remove-policy {"bucket": "absent"}
+POST /v1/quota?bucket=plain {"objects": 200000}
+GET /v1/quota?bucket=plain
+POST /v1/classes/ONEZONE_IA {"policy": "fragments", "min_size": 1}
+GET /v1/classes?bucket=tiers
+DELETE /v1/classes/ONEZONE_IA
+POST /v1/encryption/keys {"name": "posted"}
+POST /v1/encryption/keys/rotate {"name": "posted"}
+GET /v1/encryption/keys
+POST /v1/lifecycle/dry-run {"bucket": "tiers", "in_days": 36500}
+GET /v1/metadata/check
+POST /v1/metadata/lost {"bucket_id": 1}
+POST /v1/metadata/accept
+POST /v1/shards/recovery-plan {}
+POST /v1/clock/accept {}
+POST /v1/upgrade/finish
+POST /v1/compute/tokens {"name": "invited"}
+GET /v1/compute/copies
+GET /v1/volumes
 """.strip().splitlines()
 #: They take no `--data`.
 ALONE = re.compile(r"ring \S*/|.*(nonsense|server)|cluster ")

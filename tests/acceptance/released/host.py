@@ -1,4 +1,4 @@
-"""A host without VMs, root or libvirt: it speaks version 1 of the agent protocol as release 0.2's agent does, and reports success."""
+"""A host without VMs, root or libvirt: it speaks version 1 of the agent protocol as the agents of releases do, and reports success."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import time
 import urllib.error
 import urllib.request
 import uuid
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -22,6 +22,8 @@ NAME, KEY = "simulated", "5" * 64
 ROOM = {"vcpus": 8, "memory_mib": 8192, "disk_gib": 100, "virt": "qemu"}
 #: Release 0.2 lacks this feature, and new VMs are placed only on hosts that have it.
 ENFORCES_NETWORKS = "network=filtered"
+#: What a host needs for server actions and volumes, which release 0.3 added.
+SINCE_0_3 = ("server_actions", "volumes")
 CONSOLE = "first line\nlast line\n"
 #: More than a poll is held.
 RESPONSE_SECONDS_MAX = 60
@@ -29,8 +31,12 @@ RESPONSE_SECONDS_MAX = 60
 OUTCOMES = {
     "running": ({"kind": "running"}, "start"),
     "stopped": ({"kind": "stopped", "cause": "wanted"}, "stop"),
+    "paused": ({"kind": "paused"}, "suspend"),
+    "suspended": ({"kind": "suspended"}, "suspend"),
     "deleted": ({"kind": "deleted"}, "delete"),
 }
+#: The event that ends each state of a volume.
+VOLUME_OUTCOMES = {"attaching": "volume_attached", "detaching": "volume_detached"}
 
 
 def admin_api(info: Mapping[str, Any], method: str, path: str, body: object = None) -> tuple[int, Any]:
@@ -92,6 +98,11 @@ class Host:
             self.report(server, event, step)
         elif before["reboots"] != server["reboots"]:
             self.report(server, event, "reboot")
+        if (operation := server.get("operation")) and operation != before.get("operation"):
+            self.report(server, {"kind": "operation_done", "id": operation["id"], "power": server["wanted"]})
+        for volume in server.get("volumes", ()):
+            if volume["state"] in VOLUME_OUTCOMES and volume not in before.get("volumes", ()):
+                self.report(server, {"kind": VOLUME_OUTCOMES[volume["state"]], "attachment": volume["attachment"]})
 
     def serve(self) -> None:
         try:
@@ -124,12 +135,14 @@ class Host:
 
 
 @contextlib.contextmanager
-def added(info: Mapping[str, Any]) -> Iterator[Host]:
-    """A new host of this cluster, once VMs can be scheduled to it."""
+def added(info: Mapping[str, Any], features: Sequence[str] = ()) -> Iterator[Host]:
+    """A new host of this cluster, once VMs can be scheduled to it. With later `features` it is also connected to `physnet1`."""
     host = {"name": NAME, "key_sha256": hashlib.sha256(KEY.encode()).hexdigest()}
     wait_for(lambda: admin_api(info, "POST", "/v1/compute/hosts", host)[0] < 300, RESPONSE_SECONDS_MAX, "the host to be added")
     agent = Host(info, NAME, KEY)
-    agent.features = [ENFORCES_NETWORKS]
+    agent.features = [ENFORCES_NETWORKS, *features]
+    if features:
+        agent.send("network", {"physical_networks": ["physnet1"]})
     with agent.serving() as serving:
         wait_for(lambda: all(one["alive"] for one in admin_api(info, "GET", "/v1/compute/hosts")[1]), RESPONSE_SECONDS_MAX, "its poll")
         yield serving

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Has a release write down what later ones are held to: a data folder, its commands, what they answer, its metrics.
 
-  record.py --halo PATH-OF-THAT-RELEASE --source ITS-TREE --release 0.2
+  record.py --halo PATH-OF-THAT-RELEASE --source ITS-TREE --release 0.3
 
 Writes `RELEASE-kinds.tar.xz`, `-agent.tar.xz`, `-plan.tar.xz`, `-agent-records.txt`, `-commands.txt`, `-documents.txt` and `-metrics.txt`
-beside this file, and overwrites none. `ring-builder` and `halo-agent` must be beside `halo`. Two VMs run in namespaces, which needs root.
+beside this file, and overwrites none. `ring-builder` and `halo-agent` must be beside `halo`. Three VMs run in namespaces, which needs root.
 `0.1.tar.xz` is older and stays: its program was built by `cargo build` alone, so with the RocksDB that the crate compiles.
 """
 
@@ -20,7 +20,7 @@ sys.path += map(str, Path(__file__).resolve().parents[1:3])
 
 from kit.cluster import Cluster  # noqa: E402
 from kit.runner import resolved  # noqa: E402
-from released import agent, commands, contents, documents, folder, kinds, metrics, plan, services  # noqa: E402
+from released import access, agent, commands, contents, documents, folder, kinds, metrics, plan, protected, services, volumes  # noqa: E402
 
 HERE = Path(__file__).parent
 #: Enough for objects cut into fragments.
@@ -54,13 +54,14 @@ def main() -> None:
         with Cluster(options.halo, data, nodes=1, extra=DISKS) as cluster:
             contents.fill(cluster)
         for settings in data.glob("*/node.toml"):
-            settings.write_text(re.sub(r"(?m)^token_s = .*", f"token_s = {TOKEN_SECONDS}", settings.read_text()))
+            settings.write_text(re.sub(r"(?m)^token_s = .*", f"token_s = {TOKEN_SECONDS}", settings.read_text()) + protected.SETTINGS)
         (data / "agent").mkdir(mode=0o700)
         (data / "agent/agent.toml").write_text(AGENT)
         # With the second start RocksDB writes the first part into tables; the rest stays in its log.
         with Cluster(options.halo, data, nodes=1, extra=["--compute"]) as cluster:
             contents.fill_further(cluster)
             kept = kinds.fill(cluster)
+            kept |= {"protected": protected.fill(cluster), "access": access.fill(cluster)}
             kept["services"] = services.fill(cluster, kept["identity"])
             note("agent-records", agent.records())
         folder.pack(data, kept, file("kinds.tar.xz"))
@@ -74,8 +75,11 @@ def main() -> None:
             found = documents.documents(cluster)
             contents.check(cluster)
             kinds.check(cluster, kept)
+            protected.check(cluster, kept["protected"])
+            access.check(cluster, kept["access"])
             services.check(cluster, kept["services"])
             shown = metrics.shown(cluster)
+            volumes.check(cluster, kept["services"]["volumes"])
             note("documents", documents.write(found | documents.of_down(cluster)))
     names = metrics.named(options.source) & metrics.documented(options.source)
     note("metrics", metrics.write({name: set() for name in names} | shown))

@@ -1,4 +1,5 @@
 """What release 0.2 stores beside `kinds`: images, key pairs, servers with their host, limits, a trust and a reader's key.
+From 0.3 on also flavors, aggregates and server groups, and what `networks`, `volumes` and `ec2` create.
 
 `fill` needs a cluster with a real agent, and returns the documents that the release showed. `check` needs no agent: it finds every
 value of them again, and goes on with a simulated host under the real one's name.
@@ -7,21 +8,21 @@ value of them again, and goes on with a simulated host under the real one's name
 from __future__ import annotations
 
 import base64
-import json
 import re
 import urllib.request
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from botocore.exceptions import ClientError
 from kit.cluster import Cluster
 from kit.keystone import Keystone
 from kit.waiting import wait_for
+from released import ec2, networks, volumes
+from released.apis import SECONDS_MAX, Apis, lost
 from released.contents import swift_client, varied
-from released.host import ENFORCES_NETWORKS, Host
+from released.host import ENFORCES_NETWORKS, SINCE_0_3, Host
 from released.kinds import login
 
-SECONDS_MAX = 180
 #: A boot sector that prints `up` on the serial port, and powers off when the ACPI power button is pressed.
 BOOT = bytes.fromhex("baf803 b075ee b070ee b00aee ba0206 b80001 ef ba0006 fb f4 ed f6c401 74f8 ba0406 b80020 ef ebfe").ljust(510, b"\0") + b"\x55\xaa"
 DATA = {"boot": BOOT.ljust(64 << 10, b"\0"), "large": varied("large", (4 << 20) + 1000), "staged": varied("staged", 9000), "off": b"\1" * 100}
@@ -35,54 +36,11 @@ NAMESPACE = {
     "tags": [{"name": "fast"}],
 }
 #: They hold a port, or expire.
-OF_ONE_RUN = ("url", "ticket")
+OF_ONE_RUN = ("url", "ticket", "processes")
 #: Release 0.2 has no server groups, and shows 0.
 SERVER_GROUP_LIMITS = {"maxServerGroups": 10, "maxServerGroupMembers": 10}
 
 Kept = dict[str, Any]
-
-
-class Apis:
-    """The three services at today's ports: the catalog in the folder names those that the cluster had."""
-
-    def __init__(self, cluster: Cluster) -> None:
-        self.http = Keystone(cluster.info["keystone"])
-        self.token = self.http.admin()
-        info = cluster.info
-        self.urls = {"v3": info["keystone"]["endpoints"][0], "v2": info["image"]["endpoint"], "v2.1": info["compute"]["endpoint"]}
-
-    def send(self, method: str, path: str, body: object = None) -> tuple[int, bytes]:
-        self.http.url = self.urls[path.split("/")[1]]
-        headers = [("OpenStack-API-Version", "compute 2.96")] if path.startswith("/v2.1/") else []
-        if isinstance(body, bytes):
-            headers.append(("Content-Type", "application/octet-stream"))
-        data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
-        status, _, text = self.http.request(method, path, data, self.token, headers)
-        return status, text
-
-    def must(self, method: str, path: str, body: object = None) -> Any:
-        status, text = self.send(method, path, body)
-        assert status < 300, (method, path, status, text)
-        return json.loads(re.sub(rb"127\.0\.0\.1:\d+", b"HOST", text)) if text else None
-
-    def wait_server(self, server: str, status: str) -> Any:
-        def shown() -> Any:
-            return self.must("GET", f"/v2.1/servers/{server}")["server"]
-
-        wait_for(lambda: (now := shown())["status"] == status and not now["OS-EXT-STS:task_state"], SECONDS_MAX, status, shown)
-        return shown()
-
-    def wait_booted(self, server: str, times: int) -> None:
-        def console() -> bytes:
-            return self.send("POST", f"/v2.1/servers/{server}/action", {"os-getConsoleOutput": {}})[1]
-
-        wait_for(lambda: console().count(b"up\\n") >= times, SECONDS_MAX, f"boot {times}", console)
-
-    def boot(self, name: str, image: str, **more: object) -> str:
-        order = {"name": name, "imageRef": image, "flavorRef": "1", "networks": "auto", "key_name": "mine", **more}
-        server: str = self.must("POST", "/v2.1/servers", {"server": order})["server"]["id"]
-        self.wait_server(server, "ACTIVE")
-        return server
 
 
 def fill(cluster: Cluster, identity: Mapping[str, Any]) -> Kept:
@@ -93,8 +51,14 @@ def fill(cluster: Cluster, identity: Mapping[str, Any]) -> Kept:
     swift.put_object("full", "only", b"only")
     images = fill_images(apis, identity["project"])
     servers = fill_servers(apis, images["boot"])
+    instance = ec2.fill(cluster, apis, images["boot"])
+    servers["instance"] = instance["server"]
+    disks = volumes.fill(cluster, apis)
     paths = [
         *fill_identity(apis, identity["user"]),
+        *fill_placement(apis, identity["project"]),
+        *networks.fill(apis, identity["project"]),
+        *volumes.PATHS,
         *(f"/v2/images/{image}" for name, image in images.items() if name != "deleted"),
         *(f"/v2/images{query}" for query in ("", "?name=large", "?os_hidden=true", "?visibility=community", f"/{images['large']}/members")),
         "/v2/info/usage",
@@ -109,8 +73,10 @@ def fill(cluster: Cluster, identity: Mapping[str, Any]) -> Kept:
         "reader": reader_key(apis),
         "images": images,
         "servers": servers,
+        "volumes": disks,
+        "ec2": instance | {"documents": ec2.documents(cluster)},
         "documents": {path: apis.must("GET", path) for path in paths},
-        "state": lasting(host_of(cluster).poll()),
+        "state": lasting(host_of(cluster, [ENFORCES_NETWORKS, *SINCE_0_3]).poll()),
     }
 
 
@@ -127,6 +93,17 @@ def fill_identity(apis: Apis, user: str) -> list[str]:
     trust = {"trustor_user_id": admin, "trustee_user_id": user, "project_id": "default", "impersonation": False, "roles": [{"name": "reader"}]}
     made = apis.must("POST", "/v3/OS-TRUST/trusts", {"trust": trust})["trust"]
     return ["/v3/registered_limits", "/v3/limits", f"/v3/OS-TRUST/trusts/{made['id']}"]
+
+
+def fill_placement(apis: Apis, project: str) -> list[str]:
+    flavor = {"id": "private", "name": "private", "vcpus": 1, "ram": 256, "disk": 1, "swap": 64, "os-flavor-access:is_public": False}
+    apis.must("POST", "/v2.1/flavors", {"flavor": flavor})
+    apis.must("POST", "/v2.1/flavors/private/os-extra_specs", {"extra_specs": {"hw:watchdog_action": "reset"}})
+    apis.must("POST", "/v2.1/flavors/private/action", {"addTenantAccess": {"tenant": project}})
+    aggregate = apis.must("POST", "/v2.1/os-aggregates", {"aggregate": {"name": "fast"}})["aggregate"]["id"]
+    apis.must("POST", f"/v2.1/os-aggregates/{aggregate}/action", {"set_metadata": {"metadata": {"ssd": "true"}}})
+    apis.must("POST", "/v2.1/os-server-groups", {"server_group": {"name": "apart", "policy": "anti-affinity"}})
+    return [f"/v2.1/{path}" for path in ("flavors/private", "flavors/private/os-flavor-access", "os-aggregates", "os-server-groups")]
 
 
 def reader_key(apis: Apis) -> dict[str, str]:
@@ -189,40 +166,36 @@ def fill_servers(apis: Apis, image: str) -> dict[str, str]:
     return {"running": running, "stopped": stopped, "failed": failed}
 
 
-def host_of(cluster: Cluster) -> Host:
+def host_of(cluster: Cluster, features: list[str]) -> Host:
     agent = cluster.data / "agent"
     (name,) = re.findall(r'(?m)^host = "(.*)"', (agent / "agent.toml").read_text())
-    return Host(cluster.info, name, (agent / "key").read_text().strip())
+    host = Host(cluster.info, name, (agent / "key").read_text().strip())
+    host.features = features
+    return host
 
 
 def lasting(state: Mapping[str, Any]) -> Kept:
     """What a host is sent in every run."""
     servers = [server | {"image": {name: value for name, value in server["image"].items() if name not in OF_ONE_RUN}} for server in state["machines"]]
-    return {**state, "machines": servers}
-
-
-def lost(before: Any, now: Any, path: str) -> Iterator[str]:
-    """Values that are gone or differ; a later release may show more fields."""
-    if isinstance(before, dict) and isinstance(now, dict):
-        for name, value in before.items():
-            yield from lost(value, now[name], f"{path} {name}") if name in now else [f"{path} {name} is gone"]
-    elif isinstance(before, list) and isinstance(now, list) and len(before) == len(now):
-        for number, (old, new) in enumerate(zip(before, now, strict=True)):
-            yield from lost(old, new, f"{path} {number}")
-    elif before != now:
-        yield f"{path} was {before!r}, and is {now!r}"
+    return {name: value for name, value in state.items() if name not in OF_ONE_RUN} | {"machines": servers}
 
 
 def check(cluster: Cluster, kept: Mapping[str, Any]) -> int:
     """Returns how many documents were compared."""
-    apis, host = Apis(cluster), host_of(cluster)
+    since_0_3 = "ec2" in kept
+    apis, host = Apis(cluster), host_of(cluster, [ENFORCES_NETWORKS, *SINCE_0_3] if since_0_3 else [])
     state = host.poll()
     wrong = list(lost(kept["state"], lasting(state), "what the host is sent:"))
     for path, before in kept["documents"].items():
         if path == "/v2.1/limits":
             before["limits"]["absolute"] |= SERVER_GROUP_LIMITS
         wrong += lost(before, apis.must("GET", path), f"GET {path}:")
+    if since_0_3:
+        wrong += lost(kept["ec2"]["documents"], ec2.documents(cluster), "EC2:")
     assert not wrong, "\n".join(wrong)
+    if since_0_3:
+        ec2.check(cluster, kept["ec2"])
+        networks.check(apis)
     image = state["machines"][0]["image"]
     with urllib.request.urlopen(urllib.request.Request(image["url"], headers={"x-image-ticket": image["ticket"]})) as download:
         assert download.read() == DATA["boot"]
@@ -253,14 +226,16 @@ def check_servers(cluster: Cluster, apis: Apis, host: Host, kept: Mapping[str, A
     servers = kept["servers"]
     apis.must("POST", f"/v2.1/servers/{servers['stopped']}/action", {"os-start": None})
     apis.wait_server(servers["stopped"], "ACTIVE")
-    assert "host_cannot_enforce_networks" in cluster.problems()
-    host.features = [ENFORCES_NETWORKS]
-    # A question ends the held poll, and the next one has the feature.
-    apis.must("POST", f"/v2.1/servers/{servers['stopped']}/action", {"os-getConsoleOutput": {}})
+    if not host.features:
+        assert "host_cannot_enforce_networks" in cluster.problems()
+        host.features = [ENFORCES_NETWORKS]
+        # A question ends the held poll, and the next one has the feature.
+        apis.must("POST", f"/v2.1/servers/{servers['stopped']}/action", {"os-getConsoleOutput": {}})
     wait_for(lambda: "host_cannot_enforce_networks" not in cluster.problems(), SECONDS_MAX, "the agent to count as upgraded")
     new = apis.boot("new", kept["images"]["boot"])
+    # The new server has a port, and the failed one has none.
     ports = [port for server in host.servers.values() for port in server["ports"]]
-    assert len({port["network"] for port in ports}) == 1 and len({port["address"] for port in ports}) == 3, ports
+    assert len({port["network"] for port in ports}) == 1 and len({port["address"] for port in ports}) == len(ports) == len(servers), ports
     for server in (*servers.values(), new):
         apis.must("DELETE", f"/v2.1/servers/{server}")
     wait_for(lambda: not apis.must("GET", "/v2.1/servers")["servers"], SECONDS_MAX, "the servers to be gone")

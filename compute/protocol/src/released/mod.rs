@@ -20,7 +20,7 @@ fn rewritten<T: DeserializeOwned + Serialize>(message: &Value) -> Value {
 }
 
 macro_rules! constants {
-    ($($name:ident)+) => { json!({ $(stringify!($name): $name),+ }) };
+    ($($name:path)+) => { Value::from_iter([$((stringify!($name), json!($name))),+]) };
 }
 
 #[test]
@@ -30,6 +30,9 @@ fn every_message_and_bound_of_a_release_stays() {
         POLL_BYTES_MAX STATE_BYTES_MAX REPORT_BYTES_MAX ANSWER_BYTES_MAX
         MACHINES_MAX QUESTIONS_MAX PORTS_MAX NETWORKS_MAX NAME_SERVERS_MAX KEYS_MAX METADATA_MAX STEPS_MAX
         NAME_BYTES_MAX REASON_BYTES_MAX KEY_BYTES_MAX USER_DATA_BYTES_MAX URL_BYTES_MAX CONSOLE_BYTES_MAX
+        NO_WAIT VOLUMES_MAX FEATURES_MAX FEATURE_BYTES_MAX PROCESSES_MAX ACTIONS_FEATURE VOLUMES_FEATURE CDROM_BUS
+        plan::PATH plan::FEATURE plan::REQUEST_BYTES_MAX plan::RESPONSE_BYTES_MAX vnc::PATH vnc::PROTOCOL
+        join::PATH join::REQUEST_BYTES_MAX join::TOKEN_BYTES_MAX join::URLS_MAX
     };
     for (release, text) in lists::recorded("src/released/messages-{}.txt") {
         for line in text.lines() {
@@ -41,6 +44,19 @@ fn every_message_and_bound_of_a_release_stays() {
                 "Report" => rewritten::<Report>(&before),
                 "Verdict" => rewritten::<Verdict>(&before),
                 "Answer" => rewritten::<Answer>(&before),
+                "Hardware" => rewritten::<Hardware>(&before),
+                "Operation" => rewritten::<Operation>(&before),
+                "Image" => rewritten::<Image>(&before),
+                "Tuning" => rewritten::<Tuning>(&before),
+                "Wanted" => rewritten::<Wanted>(&before),
+                "plan::Request" => rewritten::<plan::Request>(&before),
+                "plan::Response" => rewritten::<plan::Response>(&before),
+                "join::Request" => rewritten::<join::Request>(&before),
+                "join::Token" => json!(
+                    join::Token::decode(before.as_str().expect("text"))
+                        .expect("read")
+                        .encode()
+                ),
                 constant => constants[constant].clone(),
             };
             values::assert_keeps(&before, &now, &format!("release {release}: {name}"));

@@ -9,6 +9,8 @@
 //! These lines were written by the code of that release, which took the same batches from [`author`]. From 0.2 on the first
 //! line names the release's apply version, to which its log rises.
 
+use std::collections::BTreeSet;
+
 use md5::{Digest, Md5};
 use recordings::lists;
 
@@ -27,6 +29,22 @@ const KEYS: &str = include_str!("release_log/outcomes-0.1-keys.txt");
 const SYSTEM: &str = include_str!("release_log/outcomes-0.1-system.txt");
 const SEED: u64 = 6;
 const VERSION: &str = "apply version ";
+/// The apply version of release 0.3.
+const OF_0_3: u32 = 3;
+/// The commands that release 0.3 added, as their debug forms begin. Its logs have each one accepted.
+const COMMANDS_OF_0_3: [(ShardKind, &str); 11] = [
+    (ShardKind::Keys, "CreateExtendedUpload"),
+    (ShardKind::Keys, "DeleteRetained"),
+    (ShardKind::Keys, "ChangeLock"),
+    (ShardKind::Keys, "AcceptClock"),
+    (ShardKind::Keys, "Expire(Expire"),
+    (ShardKind::Keys, "CommitExtendedPart"),
+    (ShardKind::Keys, "Move(Claim"),
+    (ShardKind::Keys, "Move(Swap"),
+    (ShardKind::Keys, "Move(Finish"),
+    (ShardKind::Keys, "SetObjectAccess"),
+    (ShardKind::System, "SetBucketAccess"),
+];
 
 fn digest(batch: &Batch, replies: &[Reply], changes: &[RowChange]) -> String {
     let mut digest = Md5::new();
@@ -65,14 +83,25 @@ fn replay(kind: ShardKind, outcomes: &str) -> (Author, MemoryRows) {
 fn outcomes(kind: ShardKind, version: u32, batches: usize) -> (Vec<String>, String) {
     let (mut author, mut rows) = (Author::new(kind, SEED), MemoryRows::new());
     let (mut lines, mut replied) = (vec![format!("{VERSION}{version}")], String::new());
+    let mut accepted = BTreeSet::new();
     for number in 0..batches {
-        let batch = author.batch_of_0_2(&rows, number, version);
+        let batch = match version {
+            OF_0_3.. => author.batch_of_0_3(&rows, number, version),
+            _ => author.batch_of_0_2(&rows, number, version),
+        };
         let (replies, changes) = apply_batch(&rows, &batch, kind).unwrap();
+        author.note(&replies);
+        for (envelope, _) in batch.commands.iter().zip(&replies).filter(|(_, reply)| reply.is_ok()) {
+            accepted.extend(format!("{:?}", envelope.command).split(' ').next().map(str::to_owned));
+        }
         lines.push(digest(&batch, &replies, &changes));
         replied += &format!("{replies:?}");
         rows.write(changes);
     }
     assert_eq!(read::apply_version(&rows).unwrap(), version);
+    for (_, name) in COMMANDS_OF_0_3.iter().filter(|(of, _)| *of == kind) {
+        assert_eq!(accepted.contains(*name), version >= OF_0_3, "{name} in {accepted:?}");
+    }
     (lines, replied)
 }
 

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use ids::{BucketId, DeviceId, PolicyId, RequestId, WriteId};
 
 use crate::apply::ShardKind;
+use crate::class::Claim;
 use crate::command::{Batch, Condition, Envelope, NewBody, NewObject};
 use crate::model::{
     Attributes, Checksum, ChecksumAlgorithm, ChecksumKind, ETag, Key, ShortChunks, Stored, Stream, VersionSelector,
@@ -18,6 +19,7 @@ use crate::rows::MemoryRows;
 
 mod commands;
 mod since_0_2;
+mod since_0_3;
 
 const MINUTE_MS: u64 = 60_000;
 const DAY_MS: u64 = 86_400_000;
@@ -35,6 +37,7 @@ pub(super) struct Author {
     large_ms: u64,
     sent: VecDeque<Envelope>,
     writes: VecDeque<WriteId>,
+    claims: VecDeque<Claim>,
 }
 
 impl Author {
@@ -48,6 +51,7 @@ impl Author {
             large_ms: 0,
             sent: VecDeque::new(),
             writes: VecDeque::new(),
+            claims: VecDeque::new(),
         }
     }
 
