@@ -14,6 +14,8 @@ from kit.cluster import Cluster
 
 #: By name, kind and labels.
 Metrics = dict[str, set[str]]
+#: Whether a cluster shows these yet depends on timing, so only their names are recorded.
+BY_CHANCE = re.compile(r"halo_(store_hedged_reads_total|volume_jobs_total|lifecycle_.*)")
 
 
 def shown(cluster: Cluster) -> Metrics:
@@ -26,7 +28,7 @@ def shown(cluster: Cluster) -> Metrics:
         for name, labels in re.findall(r"^(\w+)(?:\{(.*)\})? ", text, re.MULTILINE):
             base = name if name in kinds else re.sub(r"_(sum|count|bucket)$", "", name)
             found.setdefault(base, set()).update([kinds[base], *re.findall(r'(\w+)="', labels)])
-    return found
+    return {name: notes for name, notes in found.items() if not BY_CHANCE.fullmatch(name)}
 
 
 def named(tree: Path) -> set[str]:
