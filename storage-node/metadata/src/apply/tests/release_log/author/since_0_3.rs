@@ -34,8 +34,8 @@ const COLD: Tier = Tier {
 };
 
 impl Author {
-    /// Batch `number` of a log that begins at apply version 0 and rises to `version`. The first batches have the new commands
-    /// too, which shards refuse until then.
+    /// Batch `number` of a log that begins at apply version 0 and rises to `version`. The batches before that have the new
+    /// commands too.
     pub(in super::super) fn batch_of_0_3(&mut self, rows: &MemoryRows, number: usize, version: u32) -> Batch {
         let mut batch = self.batch_of_0_2(rows, number, version);
         let mut more = Vec::new();
