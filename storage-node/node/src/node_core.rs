@@ -119,8 +119,8 @@ impl NodeCore {
             core.look_after_itself(config, address, &note);
             core.devices.decided(DEVICES_WITHIN).await;
             core.tasks.extend(work::start(&context, &core.stop));
-            // A simulation has no file systems.
-            if config.shards.backends.is_none() {
+            // Simulated disks cannot hold a backup.
+            if config.shards.backends.is_none() || config.backup_dir.is_some() {
                 let WorkContext {
                     client,
                     shards,
