@@ -29,6 +29,7 @@ mod stand_in;
 mod system_copy;
 #[cfg(test)]
 mod tests;
+mod went_back;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,6 +62,7 @@ pub use rings::{
 };
 pub use stand_in::check_stand_in;
 pub use system_copy::STALENESS_MAX;
+pub use went_back::{WentBack, went_back};
 
 /// Why a plane could not answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
