@@ -53,6 +53,8 @@ pub(crate) struct ChunkWrite {
     pub(crate) laggards: BytePool,
     pub(crate) times: Times,
     pub(crate) progress: watch::Sender<Progress>,
+    /// Whether the chunk may use the reserve of full disks.
+    pub(crate) frees_space: bool,
 }
 
 /// The times of [`StoreOptions`] that a chunk's write needs.
@@ -83,7 +85,9 @@ impl ChunkWrite {
             return;
         };
         let (placement, data) = (Arc::clone(&self.placement), Arc::clone(&self.data));
-        let candidate = move |device| placement.candidate(device, data.writable(device));
+        // Full disks are otherwise asked only as far as the quorum needs them, which would leave the chunk under-replicated.
+        let frees_space = self.frees_space;
+        let candidate = move |device| placement.candidate(device, frees_space || data.writable(device));
         let slots: Vec<_> = self.placement.primaries(place).into_iter().map(&candidate).collect();
         let placement = Arc::clone(&self.placement);
         let handoffs = std::iter::once_with(move || placement.handoffs(place))
@@ -162,7 +166,8 @@ impl ChunkWrite {
         drop((memory, laggard_memory));
     }
 
-    async fn send(&self, device: DeviceId, blob: Blob) -> (DeviceId, Result<(), BlobError>) {
+    async fn send(&self, device: DeviceId, mut blob: Blob) -> (DeviceId, Result<(), BlobError>) {
+        blob.frees_space = self.frees_space;
         let result = self.data.put_blob(device, blob, self.times.deadline).await;
         let outcome = if result.is_ok() { "stored" } else { "failed" };
         metrics::counter!(REPLICA_WRITES, "outcome" => outcome).increment(1);

@@ -121,6 +121,7 @@ impl Store {
             inline_max: Some(self.inline_bytes_max()),
             taps: Vec::new(),
             noted: false,
+            frees_space: false,
             key: destination.key.as_ref().map(FrameKey::of_object),
         };
         let input = Input::Copy(source.read(0..row.size));

@@ -185,6 +185,7 @@ impl Store {
             inline_max: None,
             taps: Vec::new(),
             noted: false,
+            frees_space: false,
             key: part.frame_key(),
         };
         let written = self.write_body(cx, bucket, spec, Input::Client(body)).await?;
@@ -239,6 +240,7 @@ impl Store {
             inline_max: None,
             taps: Vec::new(),
             noted: false,
+            frees_space: false,
             key: part.frame_key(),
         };
         let written = self

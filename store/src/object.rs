@@ -122,6 +122,7 @@ impl Store {
             digests,
             taps,
             noted,
+            frees_space,
             finish,
         } = put;
         self.check_extensions(cx, bucket, &extensions).await?;
@@ -137,6 +138,7 @@ impl Store {
             inline_max: Some(self.inline_bytes_max()),
             taps,
             noted,
+            frees_space,
             key: destination.key.as_ref().map(FrameKey::of_object),
         };
         let written = self.write_body(cx, bucket, spec, Input::Client(body)).await?;

@@ -241,6 +241,7 @@ impl Store {
                         header: slice.header,
                         frame_crcs: slice.frame_crcs,
                         payload: slice.payload.into(),
+                        frees_space: false,
                     });
                 }
                 Ok(_) => why = format!("device {device} holds a corrupt copy"),

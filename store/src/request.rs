@@ -135,6 +135,8 @@ pub struct PutObject {
     /// leaves of it is then collected without an operator's word, however much it is. Whoever asks for this calls
     /// [`Store::forget_begun`](crate::Store::forget_begun) from time to time.
     pub noted: bool,
+    /// It replaces larger objects, so full disks take it into their reserve. Never set for a client's data.
+    pub frees_space: bool,
     /// Called after the last byte: it compares digests, and may refuse.
     pub finish: Finish,
 }
@@ -155,6 +157,7 @@ impl PutObject {
             digests: Vec::new(),
             taps: Vec::new(),
             noted: false,
+            frees_space: false,
             finish: Box::new(|_| Ok(Finished::default())),
         }
     }

@@ -118,6 +118,7 @@ impl Store {
             inline_max: None,
             taps: Vec::new(),
             noted: false,
+            frees_space: false,
             key: None,
         };
         let input = Input::Copy(self.read_stream(cx, bucket, stream, None));

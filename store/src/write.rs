@@ -58,6 +58,8 @@ pub(crate) struct BodySpec {
     pub(crate) taps: Vec<Box<dyn Tap>>,
     /// Whether the stream is noted before its first blob.
     pub(crate) noted: bool,
+    /// Whether it may use the reserve of full disks.
+    pub(crate) frees_space: bool,
     /// The key that encrypts it. It encrypts nothing else.
     pub(crate) key: Option<FrameKey>,
 }
@@ -128,7 +130,8 @@ impl Store {
                 let writer = match &mut writer {
                     Some(writer) => writer,
                     none => {
-                        let begun = StreamWriter::begin(self, bucket, stored_chunk_bytes, &spec.digests).await?;
+                        let mut begun = StreamWriter::begin(self, bucket, stored_chunk_bytes, &spec.digests).await?;
+                        begun.frees_space = spec.frees_space;
                         if spec.noted {
                             Box::pin(self.note_begun(cx, bucket, begun.stream.write)).await?;
                         }
@@ -231,6 +234,7 @@ struct StreamWriter {
     begun: Instant,
     /// The blob that each device took first.
     firsts: BTreeMap<DeviceId, BlobKey>,
+    frees_space: bool,
 }
 
 impl StreamWriter {
@@ -275,6 +279,7 @@ impl StreamWriter {
             short: ShortList::default(),
             begun: Instant::now(),
             firsts: BTreeMap::new(),
+            frees_space: false,
             placement,
             store: store.clone(),
         })
@@ -325,6 +330,7 @@ impl StreamWriter {
             laggards: inner.laggard_pool.clone(),
             times: (&inner.options).into(),
             progress,
+            frees_space: self.frees_space,
         };
         started.tasks.spawn(async move {
             if let Some(key) = frame_key {

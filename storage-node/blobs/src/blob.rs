@@ -209,6 +209,8 @@ pub struct Blob {
     pub frame_crcs: Vec<u32>,
     /// The bytes.
     pub payload: Pieces,
+    /// It replaces larger blobs, so a full device takes it up to [`RESERVE_PERMILLE`](crate::RESERVE_PERMILLE). Not stored.
+    pub frees_space: bool,
 }
 
 impl Blob {
@@ -229,6 +231,7 @@ impl Blob {
             header,
             payload: payload.with_crcs(key.id, frame_crcs.clone()),
             frame_crcs,
+            frees_space: false,
         }
     }
 

@@ -19,6 +19,8 @@ pub const REMOVE_BATCH: usize = 4_096;
 
 /// From this fill on, in thousandths, a device takes no new blobs, only what repair and reclaim bring.
 pub const FULL_PERMILLE: u64 = 900;
+/// Up to this fill a device still takes blobs that [free space](Blob::frees_space).
+pub const RESERVE_PERMILLE: u64 = 950;
 
 /// What a whole chunk takes at the most, with its head and the checksums of its frames.
 const CHUNK_ON_DISK_MAX: u64 = BLOB_BYTES_MAX as u64 + 64 * 1024;

@@ -19,7 +19,9 @@ pub use blob::{
     BLOB_BYTES_MAX, Blob, BlobFault, BlobHeader, BlobKey, BlobSlice, FRAME_BYTES, FRAMES_MAX, KEY_BYTES, Pieces,
     frame_span, frames_of,
 };
-pub use blob_store::{BlobStore, DeviceState, Digest, FULL_PERMILLE, LIST_MAX, Purpose, REMOVE_BATCH, Usage, permille};
+pub use blob_store::{
+    BlobStore, DeviceState, Digest, FULL_PERMILLE, LIST_MAX, Purpose, REMOVE_BATCH, RESERVE_PERMILLE, Usage, permille,
+};
 pub use device_set::DeviceSet;
 pub use error::DeviceError;
 pub use faulty_device::FaultyDevice;

@@ -19,7 +19,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use blobs::{Blob, BlobKey, DeviceError};
+use blobs::{Blob, BlobKey, DeviceError, RESERVE_PERMILLE};
 use bytes::Bytes;
 
 use super::core::{Core, count};
@@ -67,6 +67,7 @@ pub(super) enum Committed {
 #[derive(Clone, Copy)]
 enum Admission {
     Put,
+    Reserve,
     Reclaim,
     Tombstone,
 }
@@ -182,7 +183,12 @@ impl Writer {
             false => 0,
         };
         let bytes = padding + blob_disk_bytes(blob.header.len) - hole.len() as u32;
-        group.admit(&self.core, Admission::Put, bytes)?;
+        let admission = if blob.frees_space {
+            Admission::Reserve
+        } else {
+            Admission::Put
+        };
+        group.admit(&self.core, admission, bytes)?;
         if let Some(garbage) = padding.checked_sub(HEAD_BYTES as u32) {
             group.push(Kind::Void { garbage }, 0, Vec::new(), Body::None, 0..0, None);
         }
@@ -507,6 +513,7 @@ impl Group {
     fn admit(&self, core: &Core, admission: Admission, bytes: u32) -> Result<(), DeviceError> {
         let permille = match admission {
             Admission::Put => core.options.put_fill_permille,
+            Admission::Reserve => core.options.put_fill_permille.max(RESERVE_PERMILLE),
             Admission::Reclaim => core.options.reclaim_fill_permille,
             Admission::Tombstone => return Ok(()),
         };

@@ -296,7 +296,7 @@ impl DataPlane for MemoryData {
 
     async fn put_blob(&self, device: DeviceId, blob: Blob, deadline: Duration) -> Result<(), BlobError> {
         let entered = self.enter(device, deadline, blob.payload.len()).await?;
-        if *entered.slot.health.lock() == Health::Full {
+        if *entered.slot.health.lock() == Health::Full && !blob.frees_space {
             return Err(BlobError::Refused(device, "full".into()));
         }
         entered

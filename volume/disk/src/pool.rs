@@ -69,13 +69,14 @@ impl Pool {
         outcome(result.map(|done| done.version))
     }
 
-    /// Stores a new object and changes records in one entry.
+    /// Stores a new object and changes records in one entry. One that `frees_space` may use the reserve of full disks.
     pub(crate) async fn commit_object(
         &self,
         policy: PolicyId,
         key: Vec<u8>,
         body: Bytes,
         records: Vec<RecordChange>,
+        frees_space: bool,
     ) -> Result<Commit, DiskError> {
         let proposed = Arc::new(AtomicBool::new(false));
         let proposing = proposed.clone();
@@ -83,6 +84,7 @@ impl Pool {
             condition: Condition::Absent,
             length: Some(body.len() as u64),
             bytes_max: Some(body.len() as u64),
+            frees_space,
             finish: Box::new(move |_| {
                 proposing.store(true, Ordering::Relaxed);
                 Ok(Finished {

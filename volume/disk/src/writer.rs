@@ -88,7 +88,7 @@ impl OpenDisk {
             } else {
                 let key = names::object_key(map.id.family, object);
                 let outcome = pool
-                    .commit_object(self.policy, key, batch.body.clone(), changes)
+                    .commit_object(self.policy, key, batch.body.clone(), changes, false)
                     .await?;
                 metrics::counter!("halo_volume_batch_bytes_total").increment(batch.body.len() as u64);
                 outcome

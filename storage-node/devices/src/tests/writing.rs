@@ -164,6 +164,26 @@ fn a_device_that_refuses_whole_chunks_is_full() {
 }
 
 #[test]
+fn only_blobs_that_free_space_use_the_reserve() {
+    let mut world = World::new(1);
+    world.options.capacity_bytes = Some(8 << 20);
+    let (mut writer, _) = world.open().unwrap();
+    let mut numbers = 1..;
+    let mut fill = |frees_space| {
+        while writer.commit(&[Op::Put {
+            blob: Arc::new(blobs::Blob {
+                frees_space,
+                ..sample_blob(super::kit::CLUSTER, 1, numbers.next().unwrap(), 32 << 10, 1)
+            }),
+            over: None,
+        }]) != [Err(DeviceError::Full)]
+        {}
+        writer.core.usage().fill_permille().div_ceil(10)
+    };
+    assert_eq!([fill(false), fill(true), fill(false)], [90, 95, 95]);
+}
+
+#[test]
 fn group_bounds_do_not_break_long_blobs() {
     let world = World::new(1);
     let (mut writer, _) = world.open().unwrap();

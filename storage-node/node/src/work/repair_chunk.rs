@@ -195,6 +195,7 @@ impl WorkContext {
             header: slice.header,
             frame_crcs: slice.frame_crcs,
             payload: slice.payload.into(),
+            frees_space: false,
         })
     }
 }

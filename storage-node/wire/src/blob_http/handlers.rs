@@ -24,7 +24,7 @@ use super::codec::{
 use super::connection::Connection;
 use super::fault::Fault;
 use super::server::Admission;
-use super::{FAULT_HEADER, HEAD_HEADER, PURPOSE_HEADER, UPKEEP, WHY_HEADER};
+use super::{FAULT_HEADER, FREE_SPACE, HEAD_HEADER, PURPOSE_HEADER, UPKEEP, WHY_HEADER};
 
 /// How long a request may wait for room in its pool.
 const ADMISSION_WAIT: Duration = Duration::from_secs(3);
@@ -142,7 +142,11 @@ impl Handlers {
         let work = match (request.method(), key.transpose()?) {
             (&Method::PUT, Some(key)) => {
                 let room = admit(&self.writes, body_length(from, BODY_BYTES_MAX)?).await?;
-                Work::Put(Box::new(read_blob(key, from).await?), room)
+                let frees_space = request
+                    .headers()
+                    .get(PURPOSE_HEADER)
+                    .is_some_and(|what| what == FREE_SPACE);
+                Work::Put(Box::new(read_blob(key, frees_space, from).await?), room)
             }
             (&Method::GET, Some(key)) => Work::Get(key, range_of(request)?, purpose_of(request)),
             (&Method::HEAD, Some(key)) => Work::Stat(key),
@@ -319,7 +323,7 @@ async fn admit(pool: &Arc<Semaphore>, bytes: usize) -> Result<OwnedSemaphorePerm
 }
 
 /// The blob that a body is.
-async fn read_blob(key: BlobKey, from: &mut Connection) -> Result<Blob, Failure> {
+async fn read_blob(key: BlobKey, frees_space: bool, from: &mut Connection) -> Result<Blob, Failure> {
     let head = read_blob_head(from).await?;
     let len = head.header.len;
     // MEM-1: memory is taken for bytes that were admitted only, whatever the head says.
@@ -336,6 +340,7 @@ async fn read_blob(key: BlobKey, from: &mut Connection) -> Result<Blob, Failure>
         header: head.header,
         frame_crcs: head.frame_crcs,
         payload: payload.finish(),
+        frees_space,
     })
 }
 

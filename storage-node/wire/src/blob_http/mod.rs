@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! PUT  /v1/devices/{id}/blobs/{key}     head | payload  -> 204, after the sync (DUR-1)
+//!                                       x-halo-purpose: free-space  it may use the reserve; releases up to 0.3 ignore this
 //! GET  /v1/devices/{id}/blobs/{key}     range: bytes=a-b -> 200  head | whole frames that cover the range
 //!                                       x-halo-purpose: upkeep  a hint: nobody is about to read it again
 //! HEAD /v1/devices/{id}/blobs/{key}     -> 200 with the head in `x-halo-head`, hex
@@ -43,6 +44,8 @@ pub use server::{Admission, BlobServer, BoundBlobs};
 const PURPOSE_HEADER: &str = "x-halo-purpose";
 /// The value for repair and moves.
 const UPKEEP: &str = "upkeep";
+/// The value for a PUT of a blob that frees space.
+const FREE_SPACE: &str = "free-space";
 /// The header that carries a fault's code.
 const FAULT_HEADER: &str = "x-halo-fault";
 /// The header that carries a fault's sentence, for people.

@@ -16,7 +16,7 @@ use super::codec::{
 };
 use super::fault::{BlobClientError, Fault};
 use super::pool::Pool;
-use super::{FAULT_HEADER, HEAD_HEADER, PURPOSE_HEADER, UPKEEP, WHY_HEADER};
+use super::{FAULT_HEADER, FREE_SPACE, HEAD_HEADER, PURPOSE_HEADER, UPKEEP, WHY_HEADER};
 use crate::{AddressBook, Credentials};
 
 /// The devices of other nodes. The caller sets deadlines by dropping futures: every request may be repeated.
@@ -118,7 +118,12 @@ impl RemoteBlobs for BlobClient {
         .encode();
         let path = blob_path(device, &blob.key);
         let body = std::iter::once(head).chain(blob.payload.iter().cloned()).collect();
-        self.ask(node, 0, request(Method::PUT, &path, body)).await?;
+        let mut request = request(Method::PUT, &path, body);
+        if blob.frees_space {
+            let purpose = header::HeaderValue::from_static(FREE_SPACE);
+            request.headers_mut().insert(PURPOSE_HEADER, purpose);
+        }
+        self.ask(node, 0, request).await?;
         Ok(())
     }
 

@@ -2,6 +2,9 @@
 //!
 //! Repacking at a live share of `u` writes `1 / (1 - u)` bytes for each byte of random writes. So a busy family waits for
 //! 50 %, which costs 2 bytes. An idle one is packed to 70 %, and then takes at most 1.43 times its data.
+//!
+//! Repacking must store before it can free, so full disks have a reserve for it. Merging small objects frees nothing there, and
+//! waits: single blocks, which lie on the metadata disks, would otherwise fill the reserve.
 
 use futures::{StreamExt, TryStreamExt};
 use store::Record;
@@ -74,7 +77,7 @@ impl Pass {
             more |= self.queue_for_review(DEFERRED).await?;
         }
         let (mut group, mut blocks, mut after) = (Vec::new(), 0, None);
-        // Repacking fails in a full cluster, where deleting must go on.
+        // Deleting must go on when repacking fails.
         let mut repacked = Ok(());
         loop {
             let (ids, continues) = self.queue(REVIEW, after).await?;
@@ -83,7 +86,7 @@ impl Pass {
                 group.push(object);
                 if blocks >= REPACK_BLOCKS {
                     if repacked.is_ok() {
-                        repacked = self.replace(&group).await;
+                        repacked = self.replace(std::mem::take(&mut group)).await;
                     }
                     (group, blocks, more) = (Vec::new(), 0, true);
                 }
@@ -95,7 +98,7 @@ impl Pass {
         }
         repacked?;
         if blocks >= MERGE_BLOCKS_MIN || group.iter().any(Object::is_sparse) {
-            self.replace(&group).await?;
+            self.replace(group).await?;
             more = true;
         }
         Ok(if more { Progress::More } else { Progress::Done })
@@ -142,8 +145,18 @@ impl Pass {
     }
 
     /// Repacks and deletes objects. One that could not be emptied is left alone until it changes.
-    async fn replace(&mut self, group: &[Object]) -> Result<(), DiskError> {
-        self.repack(group).await?;
+    async fn replace(&mut self, mut group: Vec<Object>) -> Result<(), DiskError> {
+        if !self.uses_reserve {
+            match self.repack(&group).await {
+                // With one node down and the other disks full, the error may name either.
+                Err(DiskError::Unavailable(_)) => self.uses_reserve = true,
+                result => result?,
+            }
+        }
+        if self.uses_reserve {
+            group.retain(Object::is_sparse);
+            self.repack(&group).await?;
+        }
         let ids: Vec<u64> = group.iter().map(|object| object.id).collect();
         for ids in ids.chunks(super::SCAN) {
             let (dead, left): (Vec<_>, Vec<_>) = self

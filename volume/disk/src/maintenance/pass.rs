@@ -32,6 +32,8 @@ pub(super) struct Pass {
     lease: Lease,
     /// The version of the work record before any queue was read.
     work: u64,
+    /// A write was refused. From then on the pass repacks only what frees space, and uses the disks' reserve.
+    pub(super) uses_reserve: bool,
 }
 
 struct Lease {
@@ -89,6 +91,7 @@ impl Pass {
             pool,
             lease,
             work: work.version,
+            uses_reserve: false,
         }))
     }
 
@@ -210,6 +213,8 @@ impl Pass {
         };
         metrics::counter!("halo_volume_repacked_bytes_total").increment(body.len() as u64);
         let (policy, key) = (self.family.record.value.policy, names::object_key(id, object));
-        self.pool.commit_object(policy, key, body, changes).await
+        self.pool
+            .commit_object(policy, key, body, changes, self.uses_reserve)
+            .await
     }
 }

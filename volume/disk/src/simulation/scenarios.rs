@@ -139,12 +139,39 @@ async fn a_deletion_that_frees_more_objects_than_an_entry_can_count_takes_severa
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_cluster_still_frees_dead_objects() {
+async fn a_full_cluster_frees_dead_objects_and_repacks_into_its_reserve() {
     let (world, disk) = World::with_disk().await;
     write(&disk, 0, &[1; 16]).await;
     write(&disk, 16, &[2; 16]).await;
     let data = &world.cluster.data;
     data.set_health(data.devices()[0], Health::Full);
+    disk.zero(0, 28 * BLOCK_BYTES).await.unwrap();
+    world.settle().await;
+    assert_eq!(world.stored_blocks().await, 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn single_blocks_are_not_merged_into_the_reserve() {
+    let (world, disk) = World::with_disk().await;
+    let data = &world.cluster.data;
+    data.set_health(data.devices()[0], Health::Full);
+    for block in 0..40 {
+        write(&disk, block, &[1]).await;
+    }
+    world.disks.pass(FIRST.family, true).await.unwrap();
+    assert_eq!(world.objects().await, 40);
+    data.set_health(data.devices()[0], Health::Good);
+    world.settle().await;
+    assert_eq!(world.objects().await, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn dead_objects_are_freed_while_repacking_fails() {
+    let (world, disk) = World::with_disk().await;
+    write(&disk, 0, &[1; 16]).await;
+    write(&disk, 16, &[2; 16]).await;
+    let data = &world.cluster.data;
+    data.set_health(data.devices()[0], Health::Down);
     disk.zero(0, 28 * BLOCK_BYTES).await.unwrap();
     assert!(world.disks.settle().await.is_err());
     assert_eq!(world.stored_blocks().await, 16);
