@@ -75,7 +75,15 @@ groups:
           severity: warning
         annotations:
           summary: The newest metadata backup is {{ $value | humanizeDuration }} old
-          description: Run "halo admin status" to see why backups fail. A restore would lose objects that were overwritten or moved to another class since. See docs/disaster-recovery.md#backups
+          description: Run "halo admin status" to see why backups fail. A restore would lose all changes since, and the data that it names takes space. See docs/disaster-recovery.md#backups
+
+      - alert: HaloMetadataBackupUnprotected
+        expr: max by (job) (halo_metadata_backup_unprotected) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: Filling disks force reclaim of data that the newest metadata backup needs
+          description: A restore would damage volumes. Run "halo admin status" to see why new backups fail, and fix that or add disks. See docs/disaster-recovery.md#backups
 
       - alert: HaloMetadataBackupMissing
         expr: max by (job) (halo_metadata_backup_nodes) == 0 unless max by (job) (halo_metadata_backup_age_seconds) < 86400

@@ -29,10 +29,10 @@ def run(*words):
 class Tmpfs:
     """A file system in memory."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, mib=TMPFS_MIB):
         self.folder = folder
         folder.mkdir(parents=True)
-        self.mount("-t", "tmpfs", "-o", f"size={TMPFS_MIB}m", "halo-fault")
+        self.mount("-t", "tmpfs", "-o", f"size={mib}m", "halo-fault")
 
     def mount(self, *words):
         run("mount", *words, self.folder)

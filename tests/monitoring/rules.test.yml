@@ -20,6 +20,7 @@ tests:
       - { series: 'halo_metadata_disk_full{job="halo", instance="a"}', values: "1x60" }
       - { series: 'halo_metadata_backup_age_seconds{job="halo", instance="a"}', values: "90000+60x60" }
       - { series: 'halo_metadata_backup_age_limit_seconds{job="halo", instance="a"}', values: "3600x60" }
+      - { series: 'halo_metadata_backup_unprotected{job="halo", instance="a"}', values: "1x60" }
       - { series: 'halo_metadata_backup_nodes{job="halo-b", instance="x"}', values: "0x60" }
       - { series: 'halo_metadata_backup_nodes{job="halo-c", instance="y"}', values: "0x60" }
       - { series: 'halo_metadata_backup_age_seconds{job="halo-c", instance="y"}', values: "0+60x60" }
@@ -49,6 +50,7 @@ tests:
           - { labels: '{alertname="HaloMetadataDiskFull"}', value: 1 }
           - { labels: '{alertname="HaloMetadataBackupOld"}', value: 1 }
           - { labels: '{alertname="HaloMetadataBackupMissing"}', value: 1 }
+          - { labels: '{alertname="HaloMetadataBackupUnprotected"}', value: 1 }
           - { labels: '{alertname="HaloDiskFailed"}', value: 2 }
           - { labels: '{alertname="HaloDiskFillsUp"}', value: 1 }
           - { labels: '{alertname="HaloDiskFull"}', value: 1 }

@@ -1,6 +1,6 @@
 //! [`NodeCore`]: everything of a node but its sockets, so that a simulation can join nodes by other means.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use blobs::{DeviceError, DeviceSet};
@@ -27,7 +27,7 @@ use super::storage_node::{STOP_EACH, StartError};
 use super::watchers::Watchers;
 use super::work::{self, Approvals, WorkBoard, WorkContext};
 use super::{device_care, first_start, node_names};
-use crate::backups::Scheduler;
+use crate::backups::{Holds, Scheduler};
 use crate::shard::{RocksMemory, ShardOptions, Shards};
 
 /// How long a start waits for the devices, so that a node that says it has started serves them. What takes longer goes
@@ -91,6 +91,7 @@ impl NodeCore {
                 approvals: Approvals::default(),
                 shared_cache: SharedCache::default(),
                 note: Arc::clone(&note),
+                holds: OnceLock::new(),
                 clock: Arc::clone(&clock),
             });
             serve(Arc::<NodeService>::clone(&service), devices.set().clone());
@@ -98,6 +99,8 @@ impl NodeCore {
                 bootstrap(&shards, founders).await?;
             }
             let client = client(config, &service, links, Arc::clone(&clock), dice);
+            let holds = Arc::new(Holds::new(client.clone(), config.work.settings.reclaim_delay_s));
+            service.holds.get_or_init(|| Arc::downgrade(&holds));
             let mut core = Self {
                 node: config.node,
                 service,
@@ -107,7 +110,7 @@ impl NodeCore {
                 stop: CancellationToken::new(),
                 tasks: Vec::new(),
             };
-            let context = core.context(config, clock);
+            let context = core.context(config, holds, clock);
             let rejoining = rejoin::run(
                 context.clone(),
                 folder,
@@ -122,20 +125,20 @@ impl NodeCore {
             // Simulated disks cannot hold a backup.
             if config.shards.backends.is_none() || config.backup_dir.is_some() {
                 let WorkContext {
-                    client,
+                    holds,
                     shards,
                     devices,
                     clock,
                     ..
                 } = context;
-                let scheduler = Scheduler::new(config, client, shards, devices, clock);
+                let scheduler = Scheduler::new(config, holds, shards, devices, clock);
                 core.tasks.push(tokio::spawn(scheduler.run(core.stop.clone())));
             }
             Ok(core)
         })
     }
 
-    fn context(&self, config: &NodeConfig, clock: Arc<dyn WallClock>) -> WorkContext {
+    fn context(&self, config: &NodeConfig, holds: Arc<Holds>, clock: Arc<dyn WallClock>) -> WorkContext {
         WorkContext {
             node: self.node,
             client: self.client.clone(),
@@ -143,6 +146,7 @@ impl NodeCore {
             devices: Arc::clone(&self.devices),
             board: self.service.board.clone(),
             approvals: self.service.approvals.clone(),
+            holds,
             clock,
             options: config.work,
         }

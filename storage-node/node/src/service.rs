@@ -1,7 +1,7 @@
 //! Everything others may call on this node: its shards, its status, its administration.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -20,6 +20,7 @@ use super::recover::Coordinator;
 use super::shared_cache::SharedCache;
 use super::watchers::Watchers;
 use super::work::{Approvals, WorkBoard};
+use crate::backups::Holds;
 use crate::shard::Shards;
 
 /// Answers what other processes ask of this node.
@@ -35,6 +36,8 @@ pub(crate) struct NodeService {
     pub(crate) approvals: Approvals,
     pub(crate) shared_cache: SharedCache,
     pub(super) note: Arc<NoteFile>,
+    /// Weak, because their client refers to this service.
+    pub(crate) holds: OnceLock<Weak<Holds>>,
     pub(crate) clock: Arc<dyn WallClock>,
 }
 
@@ -126,7 +129,11 @@ impl NodeService {
                 Err(error) => AdminAnswer::Failed(error.to_string()),
             },
             Ok(AdminCall::BackupMetadata { folder }) => {
-                let backup = self.shards.backup(Path::new(&folder), &self.recovery.others()).await;
+                let Some(holds) = self.holds() else {
+                    return AdminAnswer::Failed("the node is starting or stopping; try again".to_owned());
+                };
+                let (folder, others) = (Path::new(&folder), self.recovery.others());
+                let backup = holds.manual_backup(&self.shards, self.node, folder, &others).await;
                 told(backup, |done| done.to_string())
             }
             Ok(AdminCall::PutCached { name, json, keep_ms }) => {
@@ -139,6 +146,10 @@ impl NodeService {
         }
     }
 
+    fn holds(&self) -> Option<Arc<Holds>> {
+        self.holds.get()?.upgrade()
+    }
+
     fn details(&self) -> NodeDetails {
         let open = self.devices.set().all().into_iter();
         let devices = open.map(|(device, store)| DeviceDetails {
@@ -148,6 +159,7 @@ impl NodeService {
         NodeDetails {
             devices: devices.collect(),
             metadata_beside_disk: self.note.metadata_is_beside_its_disk(),
+            backup_held_bytes: self.holds().map_or(0, |holds| holds.held_bytes()),
         }
     }
 }

@@ -73,9 +73,12 @@ function backupAge({ metadata_backup: backup }: FullStatus): string {
 
 function backupNote({ metadata_backup: backup }: FullStatus): string {
   if (!backup) return "The metadata is unavailable";
+  if (backup.protection === "released") return "Its data was reclaimed: the disks were full";
+  if (backup.protection === "at_risk") return "At risk: the disks are filling";
   const [failure] = Object.entries(backup.errors);
   if (failure) return `The last attempt on node ${failure[0]} failed`;
   if (backup.scheduled_on.length === 0) return "Manual: halo admin metadata backup";
   if (!backup.newest) return `Scheduled on ${plural(backup.scheduled_on.length, "node")}`;
-  return `On node ${backup.newest.node}${backup.newest.on_metadata_disk ? ", same disk as the metadata" : ""}`;
+  const held = backup.held_bytes > 0 ? `, keeps ${formatBytes(backup.held_bytes)} of deleted data` : "";
+  return `On node ${backup.newest.node}${backup.newest.on_metadata_disk ? ", same disk as the metadata" : held}`;
 }

@@ -11,7 +11,7 @@ use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use ids::ShardId;
 use metadata::query::Summary;
-use node::backups::backup_state;
+use node::backups::{BackupState, backup_state};
 use node::work::passes;
 use wire::status::NodeStatus;
 
@@ -53,7 +53,7 @@ pub(super) async fn metrics(State(parts): State<Arc<AdminParts>>) -> impl IntoRe
         volumes.for_metrics(SUMMARY_MAX).await
     };
     let (volumes, backups, passes) = match parts.operator.cluster().filter(|_| leads_system) {
-        Some(cluster) => tokio::join!(volumes, backup_state(cluster, now_ms), async {
+        Some(cluster) => tokio::join!(volumes, backups(cluster, now_ms), async {
             passes::read(cluster, SUMMARY_MAX).await.ok()
         }),
         None => (None, None, None),
@@ -71,6 +71,11 @@ pub(super) async fn metrics(State(parts): State<Arc<AdminParts>>) -> impl IntoRe
         Some(text) => Ok(([(CONTENT_TYPE, PROMETHEUS)], text)),
         None => Err(StatusCode::INTERNAL_SERVER_ERROR),
     }
+}
+
+async fn backups(cluster: &client::ClusterClient, now_ms: u64) -> Option<BackupState> {
+    let (state, details) = tokio::join!(backup_state(cluster, now_ms), cluster.node_details(SUMMARY_MAX / 3));
+    Some(state?.with_held_bytes(&details))
 }
 
 /// `None` while a shard has no leader: the scrape that reports it must not wait for records.

@@ -150,6 +150,12 @@ fn backups(status: &Status, state: &BackupState) -> String {
     if state.newest.as_ref().is_some_and(|backup| backup.on_metadata_disk) {
         text += "; it shares a disk with the metadata, so check `metadata_backup_dir`";
     }
+    if state.held_bytes > 0 {
+        text += &format!(
+            "; it keeps {} of deleted data until the next",
+            terminal::bytes(state.held_bytes)
+        );
+    }
     if state.scheduled_on.is_empty() {
         text += "; none is scheduled, see docs/disaster-recovery.md";
     }
@@ -186,7 +192,7 @@ fn deleted(status: &Status) -> Option<String> {
         None => "the bytes".to_owned(),
     };
     Some(format!(
-        "; {bytes} of {count} deleted bodies wait for `reclaim_delay_s`"
+        "; {bytes} of {count} deleted bodies wait for `reclaim_delay_s` or the next metadata backup"
     ))
 }
 

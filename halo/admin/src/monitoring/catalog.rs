@@ -72,10 +72,12 @@ catalog! {
     Counter "halo_log_syncs_total" () "Syncs of the metadata log";
     Counter "halo_log_synced_jobs_total" () "Appends, votes and other writes covered by syncs of the metadata log";
 
-    Gauge "halo_metadata_backup_age_seconds" () "Age of the newest complete metadata backup; before the first, of the schedule. Only the system shard's leader reports this and the next five metrics";
+    Gauge "halo_metadata_backup_age_seconds" () "Age of the newest complete metadata backup; before the first, of the schedule. Only the system shard's leader reports this and the next seven metrics";
     Gauge "halo_metadata_backup_age_limit_seconds" () "reclaim_delay_s, if backups are scheduled";
     Gauge "halo_metadata_backup_nodes" () "Nodes that make scheduled backups";
     Gauge "halo_metadata_backup_failing_nodes" () "Nodes whose last scheduled backup failed";
+    Gauge "halo_metadata_backup_held_bytes" () "Disk space of deleted data that only scheduled backups need, with all copies";
+    Gauge "halo_metadata_backup_unprotected" () "1 while filling disks are about to force reclaim of the newest backup's data, or have done so";
     Gauge "halo_restore_check_running" () "1 until restored metadata has been checked against the disks";
     Gauge "halo_check_pass_age_seconds" (check) "Time since scrub, or the search for missing copies, last completed a pass on all disks or shards";
 

@@ -4,7 +4,7 @@ use blobs::DeviceState;
 use ids::ShardId;
 use metadata::query::Summary;
 use metrics::{counter, gauge};
-use node::backups::BackupState;
+use node::backups::{BackupState, Protection};
 use node::health::{LastPasses, metadata_disk_hangs, metadata_disk_is_full};
 use node::work::passes::{Passes, RestoreCheck};
 use wire::status::{DeviceStatus, NodeStatus, ShardRole, ShardStatus};
@@ -41,6 +41,8 @@ pub(super) fn record_led(led: &[(ShardId, Summary)]) {
 pub(super) fn record_backups(state: &BackupState) {
     gauge!("halo_metadata_backup_nodes").set(state.scheduled_on.len() as f64);
     gauge!("halo_metadata_backup_failing_nodes").set(state.errors.len() as f64);
+    gauge!("halo_metadata_backup_held_bytes").set(state.held_bytes as f64);
+    gauge!("halo_metadata_backup_unprotected").set(f64::from(u8::from(state.protection != Protection::Held)));
     if let Some(age_s) = state.age_s {
         gauge!("halo_metadata_backup_age_seconds").set(age_s as f64);
     }

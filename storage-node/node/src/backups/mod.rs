@@ -3,20 +3,26 @@
 //! Each node keeps a record of its attempts in the system shard (`record`), and decides from all records whether it is next
 //! (`turn`). It writes to the configured folder, or else to an object disk that does not hold its metadata (`folder`).
 //!
-//! A backup refers to data that is reclaimed `reclaim_delay_s` after its deletion, so backups start at least three times in
-//! that delay. Reclaim never waits for them.
+//! A backup refers to data that may be deleted afterwards. Reclaim keeps what the newest complete one and the running one name
+//! (`holds`, `holder`), unless the disks are full and no new backup succeeds (`space`). Older backups rely on `reclaim_delay_s`,
+//! so backups start at least three times in that delay.
 
 mod folder;
+mod holder;
+mod holds;
 mod record;
 mod scheduler;
+mod space;
 mod turn;
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::record::{Backup, BackupState, backup_state, note_manual_backup};
+pub(crate) use self::holds::{Holds, ShardHolds};
+pub use self::record::{Backup, BackupState, Protection, backup_state, note_manual_backup};
 pub(crate) use self::scheduler::Scheduler;
+pub(crate) use self::space::watch_space;
 
 /// The shortest interval, however short `reclaim_delay_s` is.
 const INTERVAL_MIN_S: u64 = 5;

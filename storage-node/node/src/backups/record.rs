@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! table "metadata_backups", key = id of a node that makes scheduled backups, or "manual"; JSON, version 1:
-//! {"version": 1, "limit_s": 3600, "since_ms": 1, "attempt_ms": 2, "running_ms": null, "error": null,
+//! {"version": 1, "limit_s": 3600, "since_ms": 1, "attempt_ms": 2, "running_ms": null, "error": null, "failed_request": null,
 //!  "newest": {"node": 3, "path": "/disk/...", "taken_ms": 2, "on_metadata_disk": false}}
 //! ```
 
@@ -14,6 +14,9 @@ use ids::NodeId;
 use metadata::command::RecordCondition;
 use serde::{Deserialize, Deserializer, Serialize};
 use ts_rs::TS;
+use wire::status::NodeDetails;
+
+use super::holds;
 
 const TABLE: &str = "metadata_backups";
 const MANUAL: &str = "manual";
@@ -47,6 +50,8 @@ pub(super) struct Attempts {
     pub(super) running_ms: Option<u64>,
     /// Why it failed.
     pub(super) error: Option<String>,
+    /// The last request for a backup at which it failed.
+    pub(super) failed_request: Option<u64>,
     pub(super) newest: Option<Backup>,
 }
 
@@ -64,6 +69,19 @@ pub(super) struct Records {
     manual: Option<Backup>,
 }
 
+/// Whether reclaim keeps the data of the newest scheduled backup.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, TS)]
+#[serde(rename_all = "snake_case")]
+pub enum Protection {
+    /// It does, if there is one.
+    #[default]
+    Held,
+    /// Until a disk is full: the disks are filling, and no new backup succeeds.
+    AtRisk,
+    /// It does not, because the disks were full.
+    Released,
+}
+
 /// The cluster's backups, as the status shows them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, TS)]
 pub struct BackupState {
@@ -71,13 +89,28 @@ pub struct BackupState {
     pub newest: Option<Backup>,
     /// Its age in seconds. Before the first backup, the time since the schedule began; null without a schedule.
     pub age_s: Option<u64>,
-    /// The age from which a backup may refer to reclaimed data; null without a schedule.
+    /// The age from which a backup is overdue; null without a schedule.
     pub limit_s: Option<u64>,
     /// The nodes that make scheduled backups.
     pub scheduled_on: Vec<u64>,
     /// The nodes whose last attempt failed, and why.
     #[serde(deserialize_with = "by_node")]
     pub errors: BTreeMap<u64, String>,
+    /// Whether reclaim keeps the data of the newest scheduled backup.
+    #[serde(default)]
+    pub protection: Protection,
+    /// The disk space that reclaim would free without scheduled backups, with all copies.
+    #[serde(default)]
+    pub held_bytes: u64,
+}
+
+impl BackupState {
+    /// Adds what the nodes report.
+    #[must_use]
+    pub fn with_held_bytes(self, details: &BTreeMap<NodeId, Option<NodeDetails>>) -> Self {
+        let held_bytes = holds::held_bytes(details);
+        Self { held_bytes, ..self }
+    }
 }
 
 /// The status response flattens this, and serde then no longer turns the keys of a JSON object into numbers.
@@ -124,13 +157,25 @@ impl Records {
             limit_s: attempts.map(|one| one.limit_s).min(),
             scheduled_on: self.nodes.keys().map(|node| node.0).collect(),
             errors: self.nodes.iter().filter_map(failed).collect(),
+            ..BackupState::default()
         }
     }
 }
 
 /// The state of the backups; `None` when the system shard does not respond.
 pub async fn backup_state(client: &ClusterClient, now_ms: u64) -> Option<BackupState> {
-    Some(Records::read(client).await.ok()?.state(now_ms))
+    let holds = tokio::time::timeout(RESPONSE_WITHIN, holds::scheduled(client));
+    let (records, holds) = tokio::join!(Records::read(client), holds);
+    let (holds, _) = holds.ok()?.ok()?;
+    let protection = match (holds.released, holds.at_risk) {
+        (true, _) => Protection::Released,
+        (false, true) => Protection::AtRisk,
+        (false, false) => Protection::Held,
+    };
+    Some(BackupState {
+        protection,
+        ..records.ok()?.state(now_ms)
+    })
 }
 
 pub(super) async fn write(client: &ClusterClient, key: &str, attempts: Attempts) -> Result<(), String> {

@@ -15,14 +15,15 @@ use tokio_util::sync::CancellationToken;
 use wire::AddressBook;
 
 use super::folder::{self, Candidate};
+use super::holder::ScheduledHolder;
+use super::holds::{self, Hold, Holds};
 use super::record::{self, Attempts, Backup, Records};
-use super::turn::{STEPS, steps_to_wait};
+use super::turn::{Reason, STEP_MAX, STEPS, steps_to_wait};
 use crate::config::NodeConfig;
 use crate::open_devices::OpenDevices;
-use crate::shard::{RESTORED_KEY, RESTORED_TABLE, Shards};
+use crate::shard::{DataHolder, RESTORED_KEY, RESTORED_TABLE, Shards};
 
 const STEP_MIN: Duration = Duration::from_secs(1);
-const STEP_MAX: Duration = Duration::from_secs(20);
 /// How long a disk may take to list a folder or delete a file.
 const DISK_WITHIN: Duration = Duration::from_secs(30);
 const RECORD_WITHIN: Duration = Duration::from_secs(5);
@@ -37,6 +38,7 @@ pub(crate) struct Scheduler {
     configured: Option<PathBuf>,
     book: AddressBook,
     client: ClusterClient,
+    holds: Arc<Holds>,
     shards: Shards,
     devices: Arc<OpenDevices>,
     clock: Arc<dyn WallClock>,
@@ -47,7 +49,7 @@ pub(crate) struct Scheduler {
 impl Scheduler {
     pub(crate) fn new(
         config: &NodeConfig,
-        client: ClusterClient,
+        holds: Arc<Holds>,
         shards: Shards,
         devices: Arc<OpenDevices>,
         clock: Arc<dyn WallClock>,
@@ -62,7 +64,8 @@ impl Scheduler {
             metadata_dir: config.shards.dir.clone(),
             configured: config.backup_dir.clone(),
             book: config.book.clone(),
-            client,
+            client: holds.client.clone(),
+            holds,
             shards,
             devices,
             clock,
@@ -82,10 +85,22 @@ impl Scheduler {
                 let failed = self.step(step, &mut waited).await.inspect_err(|error| {
                     tracing::debug!(error, "the backup schedule is not known");
                 });
-                tokio::time::sleep(if failed.is_ok() { step } else { STEP_MIN }).await;
+                self.pause(if failed.is_ok() { step } else { STEP_MIN }, waited > 0)
+                    .await;
             }
         };
         let _: Option<()> = stop.run_until_cancelled(looping).await;
+    }
+
+    /// Ends early for a new request, and for an open one while this node `is_in_line`.
+    async fn pause(&self, time: Duration, is_in_line: bool) {
+        let known = self.holds.request().filter(|_| !is_in_line);
+        for _ in 0..time.as_secs() / STEP_MIN.as_secs() {
+            tokio::time::sleep(STEP_MIN).await;
+            if self.holds.request().is_some_and(|request| Some(request) != known) {
+                return;
+            }
+        }
     }
 
     async fn step(&self, step: Duration, waited: &mut u64) -> Result<(), String> {
@@ -113,15 +128,50 @@ impl Scheduler {
             }
         };
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        match steps_to_wait(self.node, &records, now_ms, ms(interval), ms(step)) {
+        let restored = self.client.record(RESTORED_TABLE, RESTORED_KEY, RECORD_WITHIN).await;
+        let accepted = restored.map_err(|e| e.to_string())?.is_none();
+        // Nothing is reclaimed until a restore is accepted, and the holds of the backups from before it stay.
+        let reason = match accepted {
+            true => self.reason(&records, now_ms).await?,
+            false => Reason::Interval,
+        };
+        match steps_to_wait(self.node, &records, now_ms, ms(interval), ms(step), reason) {
             Some(wait) if *waited < wait => *waited += 1,
             Some(_) => {
                 *waited = 0;
-                self.attempt(own, folders, step).await?;
+                self.attempt(own, folders, step, accepted, reason).await?;
             }
             None => *waited = 0,
         }
         Ok(())
+    }
+
+    async fn reason(&self, records: &BTreeMap<NodeId, Attempts>, now_ms: u64) -> Result<Reason, String> {
+        let (mut holds, _) = holds::scheduled(&self.client).await?;
+        if let Some(left) = holds.running.iter().find(|hold| hold.node == self.node.0) {
+            self.settle(left).await?;
+            (holds, _) = holds::scheduled(&self.client).await?;
+        }
+        let backups = records.values().filter_map(|one| one.newest.as_ref());
+        let newest = backups.min_by_key(|backup| backup.taken_ms.abs_diff(now_ms));
+        let is_held = newest.map(|backup| &backup.path) == holds.newest.as_ref().map(|hold| &hold.path);
+        Ok(match holds.request {
+            Some(request) => Reason::Request(request),
+            None if is_held => Reason::Interval,
+            None => Reason::NotHeld,
+        })
+    }
+
+    /// Ends the hold of an attempt that failed or was killed. Its file may have been completed all the same.
+    async fn settle(&self, hold: &Hold) -> Result<(), String> {
+        let file = PathBuf::from(&hold.path);
+        let folder = file.parent().unwrap_or(&file).to_owned();
+        match self.on_disk(&folder, move |_| file.try_exists()).await {
+            Ok(true) => self.holds.update(|all| all.complete(hold)).await.map(drop),
+            Ok(false) => self.holds.update(|all| all.running.retain(|other| other != hold)).await,
+            // The next backup ends it.
+            Err(_) => Ok(()),
+        }
     }
 
     /// The folders that can take a backup, or why there is none. `None`: all disks share the metadata's file system.
@@ -161,9 +211,9 @@ impl Scheduler {
         mut own: Attempts,
         folders: Result<Vec<Candidate>, String>,
         step: Duration,
+        accepted: bool,
+        reason: Reason,
     ) -> Result<(), String> {
-        let restored = self.client.record(RESTORED_TABLE, RESTORED_KEY, RECORD_WITHIN).await;
-        let accepted = restored.map_err(|e| e.to_string())?.is_none();
         own.attempt_ms = self.clock.now_ms();
         let outcome = match &folders {
             Ok(folders) => tokio::select! {
@@ -183,6 +233,9 @@ impl Scheduler {
             }
             Err(error) => {
                 tracing::warn!(error, "the scheduled backup of the metadata failed");
+                if let Reason::Request(request) = reason {
+                    own.failed_request = Some(request);
+                }
                 // A lower `metadata_backups_kept` may make room.
                 if let Some(newest) = &own.newest {
                     self.prune(&folders.unwrap_or_default(), accepted, newest.taken_ms, false)
@@ -211,7 +264,24 @@ impl Scheduler {
         let mut others = self.book.nodes();
         others.retain(|node| *node != self.node);
         let (ending, in_use) = (folder::ending(self.node, accepted), self.claim(&to.path)?);
-        let done = self.shards.scheduled_backup(&to.path, &ending, in_use, &others).await?;
+        let holder = accepted.then(|| ScheduledHolder {
+            holds: &self.holds,
+            node: self.node,
+            hold: parking_lot::Mutex::default(),
+        });
+        let holding = holder.as_ref().map(|holder| holder as &dyn DataHolder);
+        let done = self
+            .shards
+            .scheduled_backup(&to.path, &ending, in_use, &others, holding)
+            .await?;
+        if let Some(hold) = holder.map(|holder| holder.hold.into_inner())
+            && !self.holds.update(|all| all.complete(&hold)).await?
+        {
+            // As the newest file it would be restored.
+            let file = done.file;
+            self.on_disk(&to.path, move |_| std::fs::remove_file(file)).await?;
+            return Err("the backup was deleted, because a later one was faster or the disks were full".to_owned());
+        }
         Ok(Backup {
             node: self.node.0,
             path: done.file.display().to_string(),

@@ -5,6 +5,7 @@
 //! clocks may be wrong.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use ids::NodeId;
 
@@ -17,6 +18,21 @@ const WAIT_STEPS_MAX: u64 = 15;
 /// A backup that has not renewed its record for this many steps has died.
 const LEASE_STEPS: u64 = 5;
 
+/// The same with the longest step.
+pub(super) const RUNNING_MS_MAX: u64 = LEASE_STEPS * STEP_MAX.as_secs() * 1000;
+pub(super) const STEP_MAX: Duration = Duration::from_secs(20);
+
+/// Why a backup may be due.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reason {
+    /// When the interval has passed.
+    Interval,
+    /// Now: reclaim does not keep the data of the newest one, as after an upgrade or a restore.
+    NotHeld,
+    /// Now: the disks are filling. Each node tries once without resting.
+    Request(u64),
+}
+
 /// For how many steps a backup must have been due before `node` makes it; `None` when none is due.
 pub(super) fn steps_to_wait(
     node: NodeId,
@@ -24,16 +40,20 @@ pub(super) fn steps_to_wait(
     now_ms: u64,
     interval_ms: u64,
     step_ms: u64,
+    reason: Reason,
 ) -> Option<u64> {
     let age = |ms: u64| ms.abs_diff(now_ms);
     let own = records.get(&node)?;
     let others = records.iter().filter(|(other, _)| **other != node);
     let mut running = others.clone().filter_map(|(_, one)| one.running_ms);
     let mut backups = records.values().filter_map(|one| one.newest.as_ref());
-    if running.any(|ms| age(ms) < LEASE_STEPS * step_ms)
-        || backups.any(|backup| age(backup.taken_ms) < interval_ms)
-        || age(own.attempt_ms) < interval_ms.min(WAIT_STEPS_MAX * step_ms)
-    {
+    let has_rested = age(own.attempt_ms) >= interval_ms.min(WAIT_STEPS_MAX * step_ms);
+    let is_due = match reason {
+        Reason::Interval => has_rested && !backups.any(|backup| age(backup.taken_ms) < interval_ms),
+        Reason::NotHeld => has_rested,
+        Reason::Request(request) => has_rested || own.failed_request != Some(request),
+    };
+    if !is_due || running.any(|ms| age(ms) < LEASE_STEPS * step_ms) {
         return None;
     }
     let ahead = others.filter(|(other, one)| (one.attempt_ms, **other) < (own.attempt_ms, node));
@@ -65,7 +85,7 @@ mod tests {
         for now_ms in (0..72 * STEPS).map(|step| START_MS + step * STEP_MS) {
             highest_ms = highest_ms.max(now_ms - newest_ms);
             for ((node, kind), waited) in ids.clone().zip(nodes).zip(&mut waited) {
-                let wait = steps_to_wait(node, &records, now_ms, INTERVAL_MS, STEP_MS);
+                let wait = steps_to_wait(node, &records, now_ms, INTERVAL_MS, STEP_MS, Reason::Interval);
                 *waited = if wait.is_some() { *waited + 1 } else { 0 };
                 if *kind == Node::Down || wait.is_none_or(|wait| *waited <= wait) {
                     continue;
@@ -111,10 +131,32 @@ mod tests {
     }
 
     #[test]
+    fn a_request_is_tried_at_once_but_only_once_without_a_rest() {
+        let own = Attempts {
+            attempt_ms: START_MS - 1,
+            newest: Some(backup(START_MS - 2)),
+            failed_request: Some(7),
+            ..Attempts::default()
+        };
+        let records = BTreeMap::from([(NodeId(1), own)]);
+        let reasons = [
+            Reason::Interval,
+            Reason::NotHeld,
+            Reason::Request(7),
+            Reason::Request(8),
+        ];
+        let due = |now_ms| {
+            reasons.map(|reason| steps_to_wait(NodeId(1), &records, now_ms, INTERVAL_MS, STEP_MS, reason).is_some())
+        };
+        assert_eq!(due(START_MS), [false, false, false, true]);
+        assert_eq!(due(START_MS + WAIT_STEPS_MAX * STEP_MS), [false, true, true, true]);
+    }
+
+    #[test]
     fn a_running_backup_holds_the_others_back_and_a_dead_one_or_a_wrong_clock_does_not() {
         let wait = |other: Attempts| {
             let records = BTreeMap::from([(NodeId(1), Attempts::default()), (NodeId(2), other)]);
-            steps_to_wait(NodeId(1), &records, START_MS, INTERVAL_MS, STEP_MS)
+            steps_to_wait(NodeId(1), &records, START_MS, INTERVAL_MS, STEP_MS, Reason::Interval)
         };
         let running = |ms| Attempts {
             running_ms: Some(ms),

@@ -65,7 +65,7 @@ pub async fn ask(
         drained: cluster
             .map(|cluster| drained(cluster, nodes.keys()))
             .unwrap_or_default(),
-        backups: backups.flatten(),
+        backups: backups.flatten().map(|backups| backups.with_held_bytes(&details)),
         passes: passes.and_then(Result::ok),
         concentrated: concentrated.unwrap_or_default(),
         cluster: String::new(),

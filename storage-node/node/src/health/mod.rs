@@ -2,6 +2,7 @@
 //!
 //! Silence is never taken for health. Knows: what nodes and shards say of themselves. Must not know: how it is shown.
 
+mod backups;
 mod evidence;
 mod lines;
 mod problems;

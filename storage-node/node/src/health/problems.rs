@@ -18,8 +18,6 @@ use crate::work::passes::RestoreCheck;
 /// A leader that no majority has answered for longer than this is a problem to tell of, in milliseconds. It decides nothing
 /// after less ([`ShardStatus::decides`](wire::status::ShardStatus::decides)), but a short gap passes by itself.
 const SILENCE_TOLD_MS: u64 = 5_000;
-/// A younger backup is no problem, however short `reclaim_delay_s` is.
-const BACKUP_AGE_TOLD_S: u64 = 600;
 /// Numbers named in one sentence.
 const NAMED_MAX: usize = 6;
 
@@ -51,6 +49,8 @@ pub(super) enum Kind {
     ClockJump,
     ShardFault,
     ShardBehind,
+    BackupReleased,
+    BackupAtRisk,
     BackupOld,
     VotersInOneZone,
     NotCompared,
@@ -86,6 +86,8 @@ impl Kind {
             Self::ClockJump => "clock_jump",
             Self::ShardFault => "shard_fault",
             Self::ShardBehind => "shard_behind",
+            Self::BackupReleased => "backup_released",
+            Self::BackupAtRisk => "backup_at_risk",
             Self::BackupOld => "backup_old",
             Self::NotCompared => "not_compared",
             Self::ShortChunks => "short_chunks",
@@ -155,7 +157,7 @@ pub(super) fn problems(answers: &Answers, shards: &[ShardLine]) -> Vec<ProblemLi
     found.extend(members(answers, shards));
     found.extend(restore_check(answers));
     found.extend(concentrated(answers));
-    found.extend(old_backup(answers));
+    found.extend(super::backups::problems(answers));
     let obstacle = found.iter().find_map(|(kind, _)| kind.repair_waits_for());
     found.extend(chunks(answers, shards, obstacle));
     found.sort_by_key(|(kind, _)| *kind);
@@ -571,21 +573,6 @@ fn keeps_up(shard: &ShardLine) -> bool {
     // A leader that does not say how old its majority's word is has just answered with a majority.
     let confirmed = shard.quorum_age_ms.is_none_or(|age| age <= SILENCE_TOLD_MS);
     shard.health == ShardHealth::Ok && shard.leader.is_some() && confirmed
-}
-
-fn old_backup(answers: &Answers) -> Option<Problem> {
-    let backups = answers.backups.as_ref()?;
-    let (age_s, limit_s) = (backups.age_s?, backups.limit_s?);
-    let what = match backups.newest {
-        Some(_) => format!("the newest backup of the metadata is {} min old", age_s / 60),
-        None => format!("no backup of the metadata has succeeded in {} min", age_s / 60),
-    };
-    let fix = match backups.errors.first_key_value() {
-        Some((node, why)) => format!("on node {}, {why}", answers.label(NodeId(*node))),
-        None => "if a backup takes that long, raise the delay; otherwise the next one starts shortly".to_owned(),
-    };
-    let sentence = format!("{what}, which is more than `reclaim_delay_s`: {fix}");
-    (age_s > limit_s.max(BACKUP_AGE_TOLD_S)).then_some((Kind::BackupOld, sentence))
 }
 
 fn chunks(answers: &Answers, shards: &[ShardLine], obstacle: Option<&str>) -> Vec<Problem> {

@@ -7,12 +7,14 @@
 //!
 //! Knows: views, frames. Must not know: who asked.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use clock::threads;
 use futures::future::{join_all, try_join_all};
 use ids::{NodeId, ShardId};
@@ -22,6 +24,7 @@ use wire::calls::ShardFault;
 
 use super::backup_file::Frame;
 use super::backup_output::{NotWritten, Output};
+use super::coverage::Coverage;
 use super::envelope::{RaftFault, UpkeepAnswer, UpkeepMessage};
 use super::export::ExportStep;
 use super::shards::Shards;
@@ -56,6 +59,18 @@ pub struct BackedUp {
     pub shards: u64,
     /// Whether it shares a file system with this node's store.
     pub on_metadata_disk: bool,
+    /// Why reclaim could not be told to keep its volumes' blocks.
+    pub not_held: Option<String>,
+}
+
+/// Keeps reclaim away from the data that a backup names.
+#[async_trait]
+pub(crate) trait DataHolder: Sync {
+    /// Called before the views of `file` are opened. An error ends the backup.
+    async fn hold_all(&self, file: &Path) -> Result<(), String>;
+
+    /// Called once the key shards' views are open. A shard that a node of release 0.3 exports is missing.
+    async fn hold_only(&self, shards: BTreeMap<u64, Coverage>);
 }
 
 impl fmt::Display for BackedUp {
@@ -64,9 +79,13 @@ impl fmt::Display for BackedUp {
             file, bytes, shards, ..
         } = self;
         let warning = if self.on_metadata_disk { ON_METADATA_DISK } else { "" };
+        let not_held = self.not_held.as_ref();
+        let not_held = not_held
+            .map(|why| format!("; it does not protect volumes, so repeat it when the cluster is healthy ({why})"));
+        let not_held = not_held.unwrap_or_default();
         write!(
             f,
-            "{} holds the metadata of {shards} shards in {bytes} bytes{warning}",
+            "{} holds the metadata of {shards} shards in {bytes} bytes{not_held}{warning}",
             file.display()
         )
     }
@@ -98,7 +117,17 @@ impl Shards {
     /// # Errors
     /// When a shard has no majority, or the folder cannot be written.
     pub async fn backup(&self, folder: &Path, others: &[NodeId]) -> Result<BackedUp, ShardFault> {
-        self.backup_as(folder, ".halo", None, others).await
+        self.backup_as(folder, ".halo", None, others, None).await
+    }
+
+    /// The same, and `holder` protects its data.
+    pub(crate) async fn manual_backup(
+        &self,
+        folder: &Path,
+        others: &[NodeId],
+        holder: &dyn DataHolder,
+    ) -> Result<BackedUp, ShardFault> {
+        self.backup_as(folder, ".halo", None, others, Some(holder)).await
     }
 
     /// The same for the schedule: the file's name has this `ending`, the disk's reserve stays free, and `in_use` is held while
@@ -109,8 +138,9 @@ impl Shards {
         ending: &str,
         in_use: Arc<()>,
         others: &[NodeId],
+        holder: Option<&dyn DataHolder>,
     ) -> Result<BackedUp, String> {
-        let done = self.backup_as(folder, ending, Some(in_use), others).await;
+        let done = self.backup_as(folder, ending, Some(in_use), others, holder).await;
         done.map_err(|fault| match fault {
             // The reason may be the backup's disk, and not a shard.
             ShardFault::Unavailable(why) => why,
@@ -124,6 +154,7 @@ impl Shards {
         ending: &str,
         scheduled: Option<Arc<()>>,
         others: &[NodeId],
+        holder: Option<&dyn DataHolder>,
     ) -> Result<BackedUp, ShardFault> {
         let identity = self.running()?.node.identity;
         let nodes: Vec<NodeId> = [identity.node].into_iter().chain(others.iter().copied()).collect();
@@ -140,7 +171,11 @@ impl Shards {
             let views = parking_lot::Mutex::default();
             let written = async {
                 let output = Output::create(file.clone(), scheduled.clone()).await?;
-                self.attempt(output.write(head).await?, &nodes, id, &views).await
+                let output = output.write(head).await?;
+                if let Some(holder) = holder {
+                    holder.hold_all(&file).await.map_err(Failure::Final)?;
+                }
+                self.attempt(output, &nodes, id, &views, holder).await
             };
             let failure = match written.await {
                 Ok((bytes, shards)) => {
@@ -152,6 +187,7 @@ impl Shards {
                         taken_ms,
                         bytes,
                         shards,
+                        not_held: None,
                     });
                 }
                 Err(failure) => failure,
@@ -174,6 +210,7 @@ impl Shards {
         nodes: &[NodeId],
         id: u128,
         open: &parking_lot::Mutex<Vec<View>>,
+        holder: Option<&dyn DataHolder>,
     ) -> Result<(u64, u64), Failure> {
         let begin = |shard| async move {
             let (view, first) = self.open_view(shard, nodes, id).await?;
@@ -181,6 +218,11 @@ impl Shards {
             Ok::<_, Failure>((view, first))
         };
         let mut views = try_join_all((1..=self.inner.options.key_shards).map(ShardId).map(begin)).await?;
+        // Before the system shard's view, so that restored metadata has the exact hold of its own backup.
+        if let Some(holder) = holder {
+            let coverages = join_all(views.iter().map(|(view, _)| self.coverage(*view))).await;
+            holder.hold_only(coverages.into_iter().flatten().collect()).await;
+        }
         views.insert(0, begin(ShardId::SYSTEM).await?);
         let shards = views.len() as u64;
         let mut kept_open = Instant::now();
@@ -227,6 +269,18 @@ impl Shards {
                 )));
             }
             tokio::time::sleep(LEADER_PAUSE).await;
+        }
+    }
+
+    async fn coverage(&self, View { shard, node, id }: View) -> Option<(u64, Coverage)> {
+        let group = self.group(shard).ok()?;
+        if node == group.node.identity.node {
+            return Some((shard.0, group.exports.coverage(id)?));
+        }
+        let (kind, message) = (CallKind::RaftUpkeep, UpkeepMessage::Coverage { id });
+        match group.node.call_peer(node, shard, kind, &message, STEP_WITHIN).await {
+            Ok(UpkeepAnswer::Coverage(coverage)) => Some((shard.0, coverage?)),
+            _ => None,
         }
     }
 

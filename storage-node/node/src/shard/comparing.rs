@@ -220,6 +220,7 @@ impl ShardGroup {
                 let exported = self.export(id, step).await;
                 exported.map(UpkeepAnswer::Export).map_err(RaftFault::Stopped)
             }
+            UpkeepMessage::Coverage { id } => Ok(UpkeepAnswer::Coverage(self.exports.coverage(id))),
         }
     }
 

@@ -22,6 +22,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use wire::calls::BadBody;
 
+use super::coverage::Coverage;
 use super::departure::Members;
 use super::divergence::Mark;
 use super::export::ExportStep;
@@ -140,6 +141,8 @@ pub(crate) enum UpkeepMessage {
     Members,
     /// A step of a backup (see `export`).
     Export { id: u128, step: ExportStep },
+    /// Which streams can the open view of this export name?
+    Coverage { id: u128 },
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -154,6 +157,8 @@ pub(crate) enum UpkeepAnswer {
     Members(Option<Members>),
     /// What a step of a backup returns.
     Export(Option<Part>),
+    /// None if the view is not open.
+    Coverage(Option<Coverage>),
 }
 
 /// Writes a message or an answer behind its header.

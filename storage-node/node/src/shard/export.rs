@@ -9,7 +9,7 @@
 //! Knows: one replica. Must not know: files.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clock::threads;
@@ -18,7 +18,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use super::coverage::Coverage;
 use super::group::ShardGroup;
+use super::shard_rows::ShardRows;
 use super::snapshot::{Part, read_view};
 use super::types::Vote;
 use crate::shard::ReadPurpose;
@@ -36,9 +38,16 @@ pub(crate) enum ExportStep {
     Abort,
 }
 
-/// The open views of one replica, each with the time of its last request. Dropping a receiver ends its thread.
+/// Dropping it ends its thread.
+struct OpenView {
+    parts: mpsc::Receiver<Part>,
+    /// Set before the first part.
+    coverage: Arc<OnceLock<Coverage>>,
+}
+
+/// The open views of one replica, each with the time of its last request.
 #[derive(Default)]
-pub(crate) struct Exports(Mutex<BTreeMap<u128, (mpsc::Receiver<Part>, Instant)>>);
+pub(crate) struct Exports(Mutex<BTreeMap<u128, (OpenView, Instant)>>);
 
 impl Exports {
     pub(super) fn close_idle(&self) {
@@ -49,8 +58,12 @@ impl Exports {
         self.0.lock().clear();
     }
 
-    fn take(&self, id: u128) -> Result<mpsc::Receiver<Part>, String> {
-        let taken = self.0.lock().remove(&id).map(|(parts, _)| parts);
+    pub(super) fn coverage(&self, id: u128) -> Option<Coverage> {
+        self.0.lock().get(&id)?.0.coverage.get().copied()
+    }
+
+    fn take(&self, id: u128) -> Result<OpenView, String> {
+        let taken = self.0.lock().remove(&id).map(|(view, _)| view);
         taken.ok_or_else(|| "the node has restarted, or waited too long".to_owned())
     }
 }
@@ -58,22 +71,22 @@ impl Exports {
 impl ShardGroup {
     /// One step of the export `id`; `Begin` and `Next` return a part.
     pub(super) async fn export(&self, id: u128, step: ExportStep) -> Result<Option<Part>, String> {
-        let mut parts = match step {
+        let mut view = match step {
             ExportStep::Begin => self.open_view().await?,
             ExportStep::Wait | ExportStep::Next | ExportStep::Abort => self.exports.take(id)?,
         };
         let part = match step {
-            ExportStep::Begin | ExportStep::Next => Some(parts.recv().await.ok_or("its rows cannot be read")?),
+            ExportStep::Begin | ExportStep::Next => Some(view.parts.recv().await.ok_or("its rows cannot be read")?),
             ExportStep::Wait => None,
             ExportStep::Abort => return Ok(None),
         };
         if !matches!(part, Some(Part::End { .. })) {
-            self.exports.0.lock().insert(id, (parts, Instant::now()));
+            self.exports.0.lock().insert(id, (view, Instant::now()));
         }
         Ok(part)
     }
 
-    async fn open_view(&self) -> Result<mpsc::Receiver<Part>, String> {
+    async fn open_view(&self) -> Result<OpenView, String> {
         let votes = self.voters().contains(&self.node.identity.node);
         if !votes || self.node.departures.of(self.shard).is_some() {
             return Err("the node is not a voter".to_owned());
@@ -83,16 +96,21 @@ impl ShardGroup {
             return Err(format!("{OPEN_MAX} other backups are in progress"));
         }
         let (sender, parts) = mpsc::channel(threads::queue_bound(1));
-        let state = Arc::clone(&self.state);
+        let (state, coverage) = (Arc::clone(&self.state), Arc::new(OnceLock::new()));
+        let found = Arc::clone(&coverage);
         // Not in the pool for snapshots: a view may wait for hours, and would block those.
         drop(threads::blocking(move || {
             state.store.with_view(ReadPurpose::Bulk, &mut |view| {
+                let rows = ShardRows::live(view, state.shard).ok();
+                if let Some(coverage) = rows.and_then(|rows| Coverage::of_view(&rows)) {
+                    found.get_or_init(|| coverage);
+                }
                 let read = read_view(&state, view, Vote::default(), &mut |part| threads::send(&sender, part));
                 if let Err(error) = read {
                     tracing::warn!(shard = %state.shard, %error, "the rows cannot be read for a backup");
                 }
             });
         }));
-        Ok(parts)
+        Ok(OpenView { parts, coverage })
     }
 }

@@ -51,6 +51,7 @@ mod backup_output;
 mod balance;
 mod commit_notice;
 mod comparing;
+mod coverage;
 mod damage;
 mod departure;
 mod divergence;
@@ -109,7 +110,9 @@ mod upkeep;
 mod watch;
 mod writer;
 
+pub(crate) use backup::DataHolder;
 pub use backup::{BackedUp, ON_METADATA_DISK};
+pub(crate) use coverage::Coverage;
 pub use faulty::{FaultyStore, StoreFaults};
 pub(crate) use late_store::holds_store;
 pub use memory::MemoryStore;

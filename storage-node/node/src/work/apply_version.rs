@@ -311,6 +311,7 @@ mod tests {
             devices: OpenDevices::new(&config, BTreeSet::new(), clock.clone(), dice),
             board: WorkBoard::default(),
             approvals: Approvals::default(),
+            holds: Arc::new(crate::backups::Holds::new(node.client().clone(), 0)),
             clock: clock.clone(),
             options: WorkOptions::default(),
         };

@@ -8,6 +8,8 @@
 pub mod apply_version;
 #[cfg(test)]
 mod backlog_tests;
+#[cfg(test)]
+mod backup_tests;
 mod bookmark;
 mod buckets;
 #[cfg(test)]
@@ -29,6 +31,7 @@ mod orphans;
 mod pass_pace;
 pub mod passes;
 mod reclaim;
+mod reclaim_held;
 mod repair_chunk;
 mod repaired;
 pub mod restore_check;
@@ -64,6 +67,7 @@ use self::comparisons::Comparisons;
 use self::short_queue::Part;
 use super::config::WorkOptions;
 use super::open_devices::OpenDevices;
+use crate::backups::{self, Holds};
 use crate::shard::Shards;
 
 /// How long a shard may take for one step of background work.
@@ -84,6 +88,7 @@ pub(crate) struct WorkContext {
     pub(crate) devices: Arc<OpenDevices>,
     pub(crate) board: WorkBoard,
     pub(crate) approvals: Approvals,
+    pub(crate) holds: Arc<Holds>,
     pub(crate) clock: Arc<dyn WallClock>,
     pub(crate) options: WorkOptions,
 }
@@ -100,6 +105,7 @@ pub(crate) fn start(context: &WorkContext, stop: &CancellationToken) -> Vec<Join
         run(stop, short_queue::run(context.clone(), Part::Held)),
         run(stop, short_queue::run(context.clone(), Part::Lost)),
         run(stop, reclaim::run(context.clone())),
+        run(stop, backups::watch_space(context.clone())),
         run(stop, orphans::run(context.clone())),
         run(stop, missing::run(context.clone())),
         run(stop, missing::run_suspects(context.clone())),

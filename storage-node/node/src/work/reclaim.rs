@@ -11,6 +11,8 @@
 //!
 //! A guest can rewrite its volume many times within the reclaim delay. So a second walk runs ahead of the first, and removes only
 //! the blobs of volume buckets, after a few seconds. A slower reader of a volume looks its blocks up again.
+//!
+//! Both walks leave the entries that a [backup](crate::backups) names, and return to them when its hold has ended.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,7 +28,9 @@ use metadata::{PAGE_MAX, VOLUME_PROJECT};
 use ring::Ring;
 use tokio::time::Instant;
 
+use super::reclaim_held::{Held, HeldBytes, hold_of};
 use super::{BLOB_DEADLINE, WorkContext, handoffs};
+use crate::backups::ShardHolds;
 
 const NAME: &str = "reclaim";
 /// Entries looked at in one turn.
@@ -35,6 +39,8 @@ const PAGE: usize = 256;
 const DROPS_PER_COMMAND: usize = 256;
 /// How long entries that wait for a device are left alone.
 const WAITING_PAUSE: Duration = Duration::from_secs(30);
+/// A walk that has left entries for backups starts over after this time, for entries that were added behind it.
+const HELD_PAUSE: Duration = Duration::from_secs(600);
 /// A device that has not confirmed is left alone so many times as long as that took: one that hangs would hold up all others.
 const SILENT_FACTOR: u32 = 10;
 /// Handoffs that are told, for each replica.
@@ -47,11 +53,13 @@ pub(super) async fn run(context: WorkContext) {
         walks: BTreeMap::new(),
         volume_times: BTreeMap::new(),
         silent: BTreeMap::new(),
+        held_bytes: BTreeMap::new(),
     };
     loop {
         if reclaim.context.awaits_accept() {
             let state = "paused: restored metadata is not accepted yet, or the system shard does not respond";
             reclaim.context.board.state(NAME, state);
+            reclaim.context.holds.set_held_bytes(0);
             tokio::time::sleep(reclaim.context.options.idle_pause).await;
             continue;
         }
@@ -59,13 +67,16 @@ pub(super) async fn run(context: WorkContext) {
         let led = reclaim.context.led_key_shards();
         reclaim.walks.retain(|(shard, _), _| led.contains(shard));
         reclaim.volume_times.retain(|shard, _| led.contains(shard));
+        reclaim.held_bytes.retain(|(shard, _), _| led.contains(shard));
         let volume_buckets = reclaim.volume_buckets();
-        for shard in led {
+        for shard in led.iter().copied() {
             match reclaim.turns(shard, &volume_buckets).await {
                 Ok(more) => progress |= more,
                 Err(why) => reclaim.context.board.failed(NAME, why),
             }
         }
+        let held_bytes = led.iter().map(|shard| reclaim.held_bytes_in(*shard)).sum();
+        reclaim.context.holds.set_held_bytes(held_bytes);
         if !progress {
             let waiting: usize = reclaim.walks.values().map(|walk| walk.waiting).sum();
             let state = format!("idle, {waiting} entries wait for a device");
@@ -81,6 +92,8 @@ struct Reclaim {
     volume_times: BTreeMap<ShardId, PastTime>,
     /// Devices that have not confirmed a removal, and until when they are not asked.
     silent: BTreeMap<DeviceId, Instant>,
+    /// What each walk had counted when it last reached its end.
+    held_bytes: BTreeMap<(ShardId, Scope), HeldBytes>,
 }
 
 /// The entries that a walk removes.
@@ -119,6 +132,18 @@ struct Walk {
     again: Option<Instant>,
     /// The stream behind `after` whose removal takes more than one turn.
     begun: Option<Begun>,
+    held: Held,
+}
+
+/// The entries of a shard that one turn looks at.
+#[derive(Clone, Copy)]
+struct Due<'a> {
+    shard: ShardId,
+    scope: Scope,
+    until_ms: u64,
+    /// The shard's time.
+    time_ms: u64,
+    volume_buckets: &'a BTreeSet<BucketId>,
 }
 
 /// How far the removal of a long stream has come. Nobody else knows: another leader begins anew, and what is gone already costs
@@ -144,10 +169,11 @@ impl Walk {
     fn looked(&mut self, last: Option<ReclaimKey>, waiting: usize, end: bool, now: Instant) {
         self.after = last.or(self.after);
         self.waiting += waiting;
-        if end && self.waiting == 0 {
+        if end && self.waiting == 0 && self.held.is_empty() {
             *self = Self::default();
         } else if end {
-            self.again.get_or_insert(now + WAITING_PAUSE);
+            let again = now + if self.waiting > 0 { WAITING_PAUSE } else { HELD_PAUSE };
+            self.again = Some(self.again.map_or(again, |earlier| earlier.min(again)));
         }
     }
 }
@@ -193,26 +219,70 @@ impl Reclaim {
         };
         if summary.reclaim_streams == 0 {
             self.walks.retain(|(walked, _), _| *walked != shard);
+            self.held_bytes.retain(|(walked, _), _| *walked != shard);
             return Ok(false);
         }
         let options = self.context.options;
         let delay_ms = options.settings.reclaim_delay_s.saturating_mul(1000);
         let until_ms = summary.time_ms.saturating_sub(delay_ms);
-        let mut more = self.turn(shard, until_ms, None).await?;
+        let mut due = Due {
+            shard,
+            scope: Scope::All,
+            until_ms,
+            time_ms: summary.time_ms,
+            volume_buckets,
+        };
+        let mut more = self.turn(due).await?;
         let past = self.volume_times.entry(shard).or_default();
         let past_ms = past.advance(summary.time_ms, Instant::now(), options.volume_reclaim_delay);
         if past_ms > until_ms && !volume_buckets.is_empty() {
-            more |= self.turn(shard, past_ms, Some(volume_buckets)).await?;
+            (due.scope, due.until_ms) = (Scope::Volumes, past_ms);
+            more |= self.turn(due).await?;
         }
         Ok(more)
     }
 
-    /// Looks at some entries up to `until_ms`, of all buckets or `only` of these.
-    async fn turn(&mut self, shard: ShardId, until_ms: u64, only: Option<&BTreeSet<BucketId>>) -> Result<bool, String> {
-        let scope = only.map_or(Scope::All, |_| Scope::Volumes);
+    /// Both walks count the older entries of volumes.
+    fn held_bytes_in(&self, shard: ShardId) -> u64 {
+        let of = |scope| self.held_bytes.get(&(shard, scope)).copied().unwrap_or_default();
+        of(Scope::All).objects + of(Scope::All).volumes.max(of(Scope::Volumes).volumes)
+    }
+
+    /// DUR-3: to be called after a page of the queue was read, never before.
+    async fn holds(&self, due: Due<'_>) -> Result<ShardHolds, String> {
+        let delay_ms = self.context.options.settings.reclaim_delay_s.saturating_mul(1000);
+        Ok(self
+            .context
+            .holds
+            .read()
+            .await?
+            .in_shard(due.shard, due.time_ms, delay_ms))
+    }
+
+    /// The disk space of a stream, with all copies.
+    fn space_of(&self, row: &RefRow, volume_buckets: &BTreeSet<BucketId>) -> HeldBytes {
+        let bytes = self.context.rings_of(&row.stream).map_or(0, |live| match live.code {
+            Some(code) => row.stream.size * code.fragments() as u64 / code.data() as u64,
+            None => row.stream.size * live.current.ring.replicas() as u64,
+        });
+        match volume_buckets.contains(&row.bucket) {
+            true => HeldBytes {
+                volumes: bytes,
+                objects: 0,
+            },
+            false => HeldBytes {
+                volumes: 0,
+                objects: bytes,
+            },
+        }
+    }
+
+    /// Looks at one page of entries.
+    async fn turn(&mut self, which: Due<'_>) -> Result<bool, String> {
+        let (shard, scope, until_ms) = (which.shard, which.scope, which.until_ms);
         let walk = self.walks.entry((shard, scope)).or_default();
         walk.resume(Instant::now());
-        let (before, after) = (walk.begun, walk.after);
+        let (before, after, has_held) = (walk.begun, walk.after, !walk.held.is_empty());
         let query = Query::ReclaimPage {
             after,
             until_ms,
@@ -222,7 +292,17 @@ impl Reclaim {
             return Ok(false);
         };
         let (is_last_page, page_end) = (due.len() < PAGE, due.last().map(|(key, _)| *key));
-        due.retain(|(_, row)| only.is_none_or(|buckets| buckets.contains(&row.bucket)));
+        due.retain(|(_, row)| scope == Scope::All || which.volume_buckets.contains(&row.bucket));
+        let holds = match has_held || !due.is_empty() {
+            true => self.holds(which).await?,
+            false => ShardHolds::default(),
+        };
+        let walk = self.walks.entry((shard, scope)).or_default();
+        if let Some(before_held) = walk.held.rewind(&holds) {
+            (walk.after, walk.begun) = (Some(before_held), None);
+            return Ok(true);
+        }
+        let (held, due): (Vec<_>, Vec<_>) = due.into_iter().partition(|(key, _)| hold_of(&holds, *key).is_some());
         let Turn {
             looked_at,
             taken,
@@ -254,7 +334,22 @@ impl Reclaim {
         } else {
             looked_at.checked_sub(1).map(|at| due[at].0)
         };
+        let passed = held
+            .iter()
+            .filter(|(key, _)| Some(*key) <= last)
+            .filter_map(|(key, row)| {
+                let (hold, is_scheduled) = hold_of(&holds, *key)?;
+                let bytes = is_scheduled.then(|| self.space_of(row, which.volume_buckets));
+                Some((*key, hold, bytes.unwrap_or_default()))
+            });
+        let passed: Vec<_> = passed.collect();
         let walk = self.walks.entry((shard, scope)).or_default();
+        for (key, hold, bytes) in passed {
+            walk.held.add(key, hold, bytes);
+        }
+        if end {
+            self.held_bytes.insert((shard, scope), walk.held.bytes);
+        }
         walk.begun = begun;
         walk.looked(last, looked_at - gone.len(), end, Instant::now());
         if scope == Scope::Volumes {

@@ -166,6 +166,10 @@ impl Bench {
     }
 
     pub(super) async fn start_with(work: WorkOptions) -> Self {
+        Self::start_configured(work, |_| {}).await
+    }
+
+    pub(super) async fn start_configured(work: WorkOptions, configure: impl FnOnce(&mut NodeConfig)) -> Self {
         let (dir, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(1_700_000_000_000));
         let secret = Secret::new(b"the secret of a test's own cluster").unwrap();
         let mut config = NodeConfig::new(CLUSTER, NodeId(1), dir.path().join("metadata"), secret);
@@ -179,6 +183,7 @@ impl Bench {
         };
         config.devices = (0..DEVICES).map(device).collect();
         config.work = work;
+        configure(&mut config);
         let node = StorageNode::start(config, Arc::new(clock.clone()), Arc::new(SystemDice)).await;
         let node = node.unwrap();
         until("all devices are open", async || {

@@ -15,6 +15,9 @@ pub struct NodeDetails {
     /// Its metadata had a disk of its own, and is not on it, because that was not mounted.
     #[serde(default)]
     pub metadata_beside_disk: bool,
+    /// The disk space of deleted data that scheduled backups need, in the shards that it leads.
+    #[serde(default)]
+    pub backup_held_bytes: u64,
 }
 
 /// An open device.
