@@ -64,6 +64,7 @@ mod sums;
 mod suspects;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+mod timeline;
 mod transition;
 mod unfinished;
 mod verify;

@@ -3,6 +3,8 @@
 //! Taking a volume from a host has two steps in two shards: the record changes, so that the host cannot open it again, and then
 //! the disk's epoch is raised, so that its open connection cannot write. The first step records a job for the second.
 
+use std::ops::ControlFlow;
+
 use openstack::Refusal;
 use uuid::Uuid;
 use volume_disk::DiskError;
@@ -139,6 +141,18 @@ impl Volumes {
             Ok(())
         };
         self.edit_if_present(volume.id, clear).await.map(drop)
+    }
+
+    /// The attachments that the compute service has made, each with its volume.
+    pub async fn server_attachments(&self) -> Result<Vec<(Uuid, Attachment)>, Refusal> {
+        let mut found = Vec::new();
+        let collect = |volume: Volume| {
+            let attachment = volume.attachment.filter(|attachment| attachment.by_compute);
+            found.extend(attachment.map(|attachment| (volume.id, attachment)));
+            ControlFlow::Continue(())
+        };
+        self.scan(None, None, collect).await?;
+        Ok(found)
     }
 
     /// Volumes that grew while attached, each with its VM, until [`Self::acknowledge_resize`].

@@ -12,6 +12,7 @@
 
 mod api;
 mod attachments;
+mod damage;
 pub mod export;
 pub mod images;
 mod jobs;
@@ -24,9 +25,11 @@ mod records;
 mod service;
 mod snapshots;
 mod table;
+mod timeline;
 mod types;
 
 pub use api::{ROUTES, check_metadata_size, router};
+pub use damage::Damaged;
 pub use lifecycle::{Deletion, NewVolume, SIZE_GIB_MAX};
 pub use project::Position;
 pub use records::{AttachStatus, Attachment, Metadata, Snapshot, Source, State, Volume};

@@ -142,6 +142,7 @@ impl Volumes {
             source: new.source,
             state: State::Creating,
             error: None,
+            damaged: false,
             attachment: None,
             pending_fence: None,
             created_ms: now_ms,

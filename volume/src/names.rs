@@ -7,6 +7,7 @@
 //! snapshot-of/VOLUME/ID         index -> ID
 //! attachment/ID                 index -> volume
 //! resized/ID                    index -> ID    extended, and its VM does not know yet
+//! damaged/KIND/ID               index -> ID    is marked as damaged
 //! job/KIND/ID                   index -> ID    has unfinished work; whoever does it keeps rewriting this record
 //! used/PROJECT/RESOURCE         counter for the quota
 //! snapshots/VOLUME              counter
@@ -21,6 +22,7 @@ use uuid::Uuid;
 
 pub(crate) const TYPES: &[u8] = b"types";
 pub(crate) const RESIZED: &[u8] = b"resized/";
+pub(crate) const DAMAGED: &[u8] = b"damaged/";
 pub(crate) const JOBS: &[u8] = b"job/";
 pub(crate) const RECEIPTS: &[u8] = b"receipt/";
 pub(crate) const RECEIPT_CHECKS: &[u8] = b"receipt-check/";
@@ -43,6 +45,10 @@ pub(crate) fn row(kind: &str, id: Uuid) -> Vec<u8> {
 
 pub(crate) fn job(kind: &str, id: Uuid) -> Vec<u8> {
     [JOBS, &row(kind, id)].concat()
+}
+
+pub(crate) fn damaged(kind: &str, id: Uuid) -> Vec<u8> {
+    [DAMAGED, &row(kind, id)].concat()
 }
 
 pub(crate) fn project_index(project: &str, kind: &str) -> Vec<u8> {

@@ -103,7 +103,7 @@ pub struct Attachment {
     /// Made by the compute service, which alone may change it.
     pub(crate) by_compute: bool,
     /// Orders changes of the host.
-    pub(crate) generation: u64,
+    pub generation: u64,
     /// The volume grew, and the compute service has not acknowledged it.
     pub(crate) resized: bool,
     /// When it was created.
@@ -135,6 +135,9 @@ pub struct Volume {
     pub state: State,
     /// Why its last job failed.
     pub error: Option<String>,
+    /// Some of its data is lost, as of a few seconds ago.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub damaged: bool,
     /// Who may open it.
     pub attachment: Option<Attachment>,
     pub(crate) user: String,
@@ -241,11 +244,11 @@ impl Row for Volume {
     }
 
     fn indexes(&self) -> Vec<Vec<u8>> {
-        let Some(attachment) = &self.attachment else {
-            return Vec::new();
-        };
-        let mut indexes = vec![names::attachment(attachment.id)];
-        indexes.extend(attachment.resized.then(|| names::under(names::RESIZED, self.id)));
+        let mut indexes = Vec::from_iter(self.damaged.then(|| names::damaged(Self::KIND, self.id)));
+        if let Some(attachment) = &self.attachment {
+            indexes.push(names::attachment(attachment.id));
+            indexes.extend(attachment.resized.then(|| names::under(names::RESIZED, self.id)));
+        }
         indexes
     }
 
@@ -282,6 +285,9 @@ pub struct Snapshot {
     pub image_metadata: Metadata,
     /// What is being done to it.
     pub state: State,
+    /// Some of its data is lost, as of a few seconds ago.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub damaged: bool,
     pub(crate) user: String,
     /// Its name.
     pub name: Option<String>,
@@ -320,7 +326,9 @@ impl Row for Snapshot {
     }
 
     fn indexes(&self) -> Vec<Vec<u8>> {
-        vec![names::under(&names::snapshots_of(self.volume), self.id)]
+        let mut indexes = vec![names::under(&names::snapshots_of(self.volume), self.id)];
+        indexes.extend(self.damaged.then(|| names::damaged(Self::KIND, self.id)));
+        indexes
     }
 
     fn counters(&self) -> Vec<Vec<u8>> {

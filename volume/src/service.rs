@@ -88,7 +88,8 @@ impl Volumes {
         tokio::join!(
             self.clone().run_jobs(),
             self.disks.clone().maintain(),
-            self.images.run()
+            self.images.run(),
+            self.watch_damage()
         );
     }
 

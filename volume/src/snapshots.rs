@@ -36,6 +36,7 @@ impl Volumes {
                 bootable: source.row.bootable,
                 image_metadata: source.row.image_metadata.clone(),
                 state: State::Creating,
+                damaged: false,
                 user: new.user.clone(),
                 name: new.name.clone(),
                 description: new.description.clone(),

@@ -85,6 +85,7 @@ actions! {
     ReleaseAddress NetworkWrite => addresses::release,
 
     DescribeVolumes VolumeRead => volumes::describe,
+    DescribeVolumeStatus VolumeRead => volumes::status::describe,
     CreateVolume VolumeWrite => volumes::create,
     DeleteVolume VolumeWrite => volumes::delete,
     AttachVolume VolumeWrite => attachments::attach,

@@ -170,6 +170,15 @@ impl Ledger {
         Ok(self.store.bucket_record(&cx, bucket, name).await?)
     }
 
+    /// See [`Store::timeline`].
+    pub async fn timeline(&self) -> Result<u64, LedgerError> {
+        if self.is_unused().await? {
+            return Ok(0);
+        }
+        let cx = self.context();
+        Ok(self.store.timeline(&cx, self.bucket(&cx).await?).await?)
+    }
+
     /// One row.
     pub async fn get<T: DeserializeOwned>(&self, name: &[u8]) -> Result<Option<Stored<T>>, LedgerError> {
         let record = self.record(name).await?;

@@ -13,7 +13,8 @@ use std::time::Duration;
 
 use client::Planes;
 use clock::{Dice, ManualClock, SeededDice, WallClock};
-use ids::{ClusterId, DeviceId, NodeId, RequestId};
+use ids::{ClusterId, DeviceId, NodeId, RequestId, ShardId, WriteId};
+use metadata::command::Command;
 
 use crate::context::RequestContext;
 use crate::options::StoreOptions;
@@ -123,6 +124,35 @@ impl Cluster {
     pub fn request_of(&self, project: &str) -> RequestContext {
         let request = RequestId::new(self.clock.now_ms(), self.dice.u128());
         RequestContext::new(request, project.to_owned(), Duration::from_secs(5))
+    }
+
+    /// Marks a bucket's shard as a restore does. Its rows stay as they are.
+    pub async fn mark_restored(&self, project: &str, bucket: &str) {
+        let mark = client::WentBack {
+            id: self.dice.u128(),
+            ..client::WentBack::default()
+        };
+        self.execute_for(project, bucket, |shard| mark.command(shard)).await;
+    }
+
+    /// Has a bucket's shard count the first chunk of a stream as lost.
+    pub async fn mark_lost(&self, project: &str, bucket: &str, write: WriteId) {
+        let command = Command::MarkShort {
+            write,
+            first: 0,
+            count: 1,
+            devices: Vec::new(),
+        };
+        self.execute_for(project, bucket, |_| command).await;
+    }
+
+    async fn execute_for(&self, project: &str, bucket: &str, command: impl FnOnce(ShardId) -> Command) {
+        let cx = self.request_of(project);
+        let bucket = self.store.service_bucket(&cx, project, bucket).await;
+        let shard = bucket.expect("the bucket exists").info.shard;
+        let request = RequestId::new(self.clock.now_ms(), self.dice.u128());
+        let reply = self.metadata.execute(shard, request, command(shard));
+        reply.expect("the shard accepts the command");
     }
 
     /// The node a device belongs to.

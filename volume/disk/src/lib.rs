@@ -21,6 +21,7 @@ mod records;
 mod simulation;
 #[cfg(test)]
 mod tests;
+mod timeline;
 mod writer;
 
 pub use crate::disk::{Disk, Extent};

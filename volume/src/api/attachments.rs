@@ -37,13 +37,14 @@ fn document(volume: &Volume) -> Option<Value> {
 }
 
 /// The ticket is a secret, so only the request that names the host gets it.
-fn with_ticket(call: &Call, volume: &Volume) -> Reply {
+async fn with_ticket(call: &Call, volume: &Volume) -> Reply {
     let mut body = json!({ "attachment": document(volume) });
     if let Some(Attachment {
         id, host: Some(host), ..
     }) = &volume.attachment
     {
-        let ticket = call.service.ticket(volume.id, *id, host);
+        let timeline = call.service.timeline(volume).await?;
+        let ticket = call.service.ticket(volume.id, *id, host, timeline);
         body["attachment"]["connection_info"] = json!({ "driver_volume_type": "halo", "ticket": ticket });
     }
     Ok(Answer::ok(body))
@@ -127,14 +128,14 @@ pub(super) async fn create(call: &Call) -> Reply {
     if new.host.is_some() {
         new.status = AttachStatus::Attached;
     }
-    with_ticket(call, &service.add_attachment(volume.id, new).await?)
+    with_ticket(call, &service.add_attachment(volume.id, new).await?).await
 }
 
 pub(super) async fn update(call: &Call) -> Reply {
     let (volume, attachment) = changeable(call).await?;
     let host = Fields::of(&call.body, "attachment", &["connector"])?.required("connector", host)?;
     let host = host.ok_or_else(|| Refusal::invalid("connector", "it must not be empty"))?;
-    with_ticket(call, &call.service.connect(volume, attachment.id, &host, 0).await?)
+    with_ticket(call, &call.service.connect(volume, attachment.id, &host, 0).await?).await
 }
 
 pub(super) async fn complete(call: &Call) -> Reply {

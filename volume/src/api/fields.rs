@@ -9,6 +9,7 @@ use super::Call;
 use crate::Metadata;
 
 const TEXT_CHARS_MAX: usize = 255;
+const DAMAGED_KEY: &str = "halo:damaged";
 const METADATA_KIB_MAX: usize = 32;
 
 pub(super) struct Fields<'a>(&'a Document);
@@ -100,7 +101,8 @@ pub(super) fn metadata(name: &str, value: &Value) -> Result<Metadata, Refusal> {
         .as_object()
         .ok_or_else(|| Refusal::invalid(name, "it must be an object"))?;
     let mut metadata = Metadata::new();
-    for (key, value) in items {
+    // Clients send back what they were shown.
+    for (key, value) in items.iter().filter(|(key, _)| *key != DAMAGED_KEY) {
         if !(1..=TEXT_CHARS_MAX).contains(&key.chars().count()) {
             return Err(Refusal::invalid(name, "keys must have 1 to 255 characters"));
         }
@@ -108,6 +110,14 @@ pub(super) fn metadata(name: &str, value: &Value) -> Result<Metadata, Refusal> {
     }
     check_metadata_size(&metadata)?;
     Ok(metadata)
+}
+
+/// The metadata that is shown for a volume or snapshot. Damage is an item of it, because strict clients refuse new fields, and
+/// with the status `error` they would no longer attach or copy what has survived.
+pub(super) fn shown_metadata(metadata: &Metadata, damaged: bool) -> Metadata {
+    let mut shown = metadata.clone();
+    shown.extend(damaged.then(|| (DAMAGED_KEY.to_owned(), "True".to_owned())));
+    shown
 }
 
 /// Refuses more metadata than a volume or snapshot can have.

@@ -38,7 +38,7 @@ fn document(call: &Call, snapshot: &Snapshot) -> Value {
         "status": snapshot.state.status(),
         "size": snapshot.size_gib,
         "volume_id": snapshot.volume,
-        "metadata": snapshot.metadata,
+        "metadata": fields::shown_metadata(&snapshot.metadata, snapshot.damaged),
         "created_at": timestamp(snapshot.created_ms),
         "updated_at": timestamp(snapshot.updated_ms),
         "os-extended-snapshot-attributes:project_id": snapshot.project,

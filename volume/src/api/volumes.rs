@@ -55,7 +55,7 @@ pub(super) fn document(call: &Call, volume: &Volume, types: &[VolumeType]) -> Va
         })
     });
     // Cinder shows the read-only flag as a metadata item, and clients send it back with their own.
-    let mut metadata = volume.metadata.clone();
+    let mut metadata = fields::shown_metadata(&volume.metadata, volume.damaged);
     if volume.read_only || metadata.contains_key("readonly") {
         metadata.insert(
             "readonly".into(),

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 use volume_disk::{Disk, DiskError};
 
 use super::Statistics;
+use super::lease::Lease;
 use super::ticket::Ticket;
 use crate::Volume;
 
@@ -45,6 +46,7 @@ pub(super) struct Connection {
     pub(super) replaced: Notify,
     pub(super) statistics: Mutex<Statistics>,
     disk: Disk,
+    lease: Lease,
     read_only: bool,
     retry_from: Instant,
     gave_up: AtomicBool,
@@ -52,7 +54,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(ticket: Ticket, disk: Disk, volume: &Volume, retry_from: Instant) -> Self {
+    pub(super) fn new(ticket: Ticket, disk: Disk, lease: Lease, volume: &Volume, retry_from: Instant) -> Self {
         Self {
             ticket,
             size: disk.size(),
@@ -60,6 +62,7 @@ impl Connection {
             replaced: Notify::new(),
             statistics: Mutex::default(),
             disk,
+            lease,
             read_only: volume.read_only,
             retry_from,
             gave_up: AtomicBool::new(false),
@@ -79,11 +82,14 @@ impl Connection {
             .is_some_and(|at| at.elapsed() < DAMAGE_REPORTED_FOR)
     }
 
-    /// Returns once the volume is opened again, detached or deleted.
+    /// Returns once the volume is opened again, detached, deleted or restored.
     pub(super) async fn fenced(&self) {
         let polling = async {
             sleep(FENCE_CHECK_INTERVAL).await;
-            while !matches!(self.disk.refresh().await, Err(DiskError::Fenced | DiskError::NotFound)) {
+            while !matches!(
+                self.lease.run(self.disk.refresh()).await,
+                Err(DiskError::Fenced | DiskError::NotFound)
+            ) {
                 sleep(FENCE_CHECK_INTERVAL).await;
             }
         };
@@ -119,7 +125,7 @@ impl Connection {
     {
         let mut waited = false;
         loop {
-            let mut reason = match attempt().await {
+            let mut reason = match self.lease.run(attempt()).await {
                 Err(DiskError::Unavailable(reason)) => reason,
                 result => {
                     if waited {

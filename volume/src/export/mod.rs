@@ -5,13 +5,14 @@
 //!   101    opened, which fences earlier connections; x-volume-size has the size in bytes, and NBD follows
 //!   204    without Upgrade: it could be opened
 //!   507    without Upgrade: requests for it have just failed, so let the guest wait
-//!   403    the ticket is not that of the current attachment
+//!   403    the ticket is not that of the current attachment, or is from before a restore
 //!   503    try another server, or later
 //! ```
 //! The body of an error is a sentence for the VM's owner.
 
 mod connections;
 mod device;
+mod lease;
 mod statistics;
 #[cfg(test)]
 mod tests;
@@ -33,9 +34,11 @@ use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 use volume_disk::DiskError;
 
+use crate::timeline::combined;
 use crate::{Volume, Volumes};
 use connections::Connections;
 use device::Connection;
+use lease::Lease;
 pub use statistics::{Requests, Statistics};
 use ticket::Ticket;
 
@@ -57,6 +60,11 @@ enum Refused {
     Ticket,
     #[error("the volume is no longer attached to this host")]
     Detached,
+    #[error(
+        "it was restored to an earlier state, so the guest must not continue. A server restarts by itself once all \
+         hosts have reported or are forced down; other clients need a new ticket"
+    )]
+    Restored,
     #[error("the storage cluster is unavailable")]
     Unavailable,
     #[error("the storage cluster is full, or too few of its disks are available")]
@@ -72,7 +80,7 @@ enum Refused {
 impl Refused {
     fn status(self) -> StatusCode {
         match self {
-            Self::Ticket | Self::Detached => StatusCode::FORBIDDEN,
+            Self::Ticket | Self::Detached | Self::Restored => StatusCode::FORBIDDEN,
             Self::Failing => StatusCode::INSUFFICIENT_STORAGE,
             Self::Unavailable | Self::Damaged | Self::Raced | Self::Busy => StatusCode::SERVICE_UNAVAILABLE,
         }
@@ -134,8 +142,19 @@ impl Exports {
         volume.filter(|volume| ticket.opens(volume)).ok_or(Refused::Detached)
     }
 
+    /// The timeline of the volume's disk, unless the ticket is of another.
+    async fn timeline(&self, ticket: &Ticket, volume: &Volume) -> Result<u64, Refused> {
+        let volumes = &self.volumes;
+        let (of_records, of_disk) = tokio::join!(volumes.ledger.timeline(), volumes.disks.timeline(volume.disk));
+        let (of_records, of_disk) = (of_records.map_err(|_| Refused::Unavailable)?, of_disk?);
+        let is_current = combined(of_records, of_disk) == ticket.timeline;
+        is_current.then_some(of_disk).ok_or(Refused::Restored)
+    }
+
     async fn check(&self, ticket: &Ticket) -> Result<(), Refused> {
-        self.volumes.disks.info(self.attached(ticket).await?.disk).await?;
+        let volume = self.attached(ticket).await?;
+        self.timeline(ticket, &volume).await?;
+        self.volumes.disks.info(volume.disk).await?;
         let connections = self.connections.lock();
         connections.check_room(ticket.volume)?;
         connections.check_backoff(ticket.volume, Instant::now())
@@ -148,13 +167,14 @@ impl Exports {
         // Ending an attachment changes its record and then raises the epoch. So if the record is unchanged after the epoch
         // was read, this open either fails or is fenced in time, however late it arrives.
         let volume = self.attached(&ticket).await?;
+        let lease = Lease::new(disks.clone(), volume.disk, self.timeline(&ticket, &volume).await?);
         let disk = disks.open(volume.disk, epoch).await.inspect_err(|error| {
             if error.is_full() {
                 self.connections.lock().note_failure(ticket.volume, Instant::now());
             }
         })?;
         let retry_from = self.connections.lock().retry_from(ticket.volume, Instant::now());
-        Ok(Connection::new(ticket, disk, &volume, retry_from))
+        Ok(Connection::new(ticket, disk, lease, &volume, retry_from))
     }
 
     async fn serve(&self, connection: Connection, socket: impl AsyncRead + AsyncWrite) {
@@ -188,7 +208,7 @@ async fn handle(State(exports): State<Arc<Exports>>, Path(volume): Path<Uuid>, h
     if opens {
         let outcome = match result {
             Ok(_) => "ok",
-            Err(Refused::Ticket | Refused::Detached) => "refused",
+            Err(Refused::Ticket | Refused::Detached | Refused::Restored) => "refused",
             Err(_) => "failed",
         };
         metrics::counter!("halo_volume_opens_total", "outcome" => outcome).increment(1);

@@ -23,7 +23,9 @@ async fn attached() -> (World, Arc<Exports>, Ticket) {
     volumes.settle().await.unwrap();
     volumes.reserve(id, ATTACHMENT, Uuid::nil(), None).await.unwrap();
     volumes.connect(id, ATTACHMENT, "a", 1).await.unwrap();
-    let ticket = volumes.verify_ticket(id, &volumes.ticket(id, ATTACHMENT, "a")).unwrap();
+    let ticket = volumes
+        .verify_ticket(id, &volumes.ticket(id, ATTACHMENT, "a", 0))
+        .unwrap();
     (world, Exports::new(volumes, "https://one".into(), MEMORY_BYTES), ticket)
 }
 
@@ -60,16 +62,16 @@ async fn sec_1_only_the_ticket_of_the_current_attachment_and_host_is_accepted() 
     for wrong in [
         String::new(),
         format!("{ATTACHMENT}:{for_image}"),
-        volumes.ticket(other, ATTACHMENT, "a"),
-        volumes.ticket(volume, ATTACHMENT, "b"),
-        volumes.ticket(volume, other, "a"),
+        volumes.ticket(other, ATTACHMENT, "a", 0),
+        volumes.ticket(volume, ATTACHMENT, "b", 0),
+        volumes.ticket(volume, other, "a", 0),
         volumes
-            .ticket(volume, other, "a")
+            .ticket(volume, other, "a", 0)
             .replace(&other.to_string(), &ATTACHMENT.to_string()),
     ] {
         assert_eq!(status(&wrong).await, 403, "{wrong}");
     }
-    let ticket = volumes.ticket(volume, ATTACHMENT, "a");
+    let ticket = volumes.ticket(volume, ATTACHMENT, "a", 0);
     assert_eq!(status(&ticket).await, 204);
     volumes.release(volume, ATTACHMENT).await.unwrap();
     assert_eq!(status(&ticket).await, 403);
@@ -172,4 +174,55 @@ async fn damage_is_published_while_requests_fail_for_it() {
         );
         tokio::time::advance(Duration::from_secs(16)).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_restore_of_a_volumes_blocks_or_record_voids_its_ticket() {
+    let (world, exports, mut ticket) = attached().await;
+    let (volumes, volume) = (&world.service, world.volume("$v").await);
+    let disks = (store::VOLUME_PROJECT, format!("disks-{}", volume.disk.family % 16));
+    for (project, bucket) in [&disks, &disks, &(":volume", "volumes".into())] {
+        assert_eq!(exports.check(&ticket).await, Ok(()));
+        world.cluster.mark_restored(project, bucket).await;
+        assert_eq!(exports.check(&ticket).await, Err(Refused::Restored));
+        assert_eq!(exports.open(ticket.clone()).await.err(), Some(Refused::Restored));
+
+        let timeline = volumes.timeline(&volume).await.unwrap();
+        let old = volumes.ticket(volume.id, ATTACHMENT, "a", ticket.timeline);
+        let edited = format!("{ATTACHMENT}/{timeline}:{}", old.split_once(':').unwrap().1);
+        assert!(volumes.verify_ticket(volume.id, &edited).is_none());
+        let new = volumes.ticket(volume.id, ATTACHMENT, "a", timeline);
+        ticket = volumes.verify_ticket(volume.id, &new).unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ticket_of_release_0_3_works_until_the_first_restore() {
+    let (world, _, Ticket { volume, .. }) = attached().await;
+    let tickets = world.service.identity.image_tickets().for_volumes();
+    let signed = tickets.make("a", &format!("{volume}/{ATTACHMENT}"), u64::MAX);
+    assert_eq!(
+        world.service.ticket(volume, ATTACHMENT, "a", 0),
+        format!("{ATTACHMENT}:{signed}")
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_that_outlasts_a_restore_neither_reads_nor_writes() {
+    let (world, exports, ticket) = attached().await;
+    let disk = world.volume("$v").await.disk;
+    let connection = exports.open(ticket).await.unwrap();
+    connection.write(0, block(1)).await.unwrap();
+    let outage = async || {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        let bucket = format!("disks-{}", disk.family % 16);
+        world.cluster.mark_restored(store::VOLUME_PROJECT, &bucket).await;
+        Ok(())
+    };
+    let is_ended = |result| matches!(result, Err(DeviceError::Disconnect(_)));
+    assert!(is_ended(connection.run(Operation::Status, || outage()).await));
+    assert!(is_ended(connection.read(0, 4096).await.map(drop)));
+    assert!(is_ended(connection.write(0, block(2)).await));
+    assert!(is_closed(&mut serve(&exports, connection).await).await);
+    assert_eq!(world.open("$v").await.read(0, 4096).await.unwrap(), block(1));
 }

@@ -1,7 +1,9 @@
-//! Tickets, which let one host open one volume during one attachment.
+//! Tickets, which let one host open one volume during one attachment, until the volume is restored.
 //!
 //! ```text
-//! ticket = ATTACHMENT:SIGNED     SIGNED: a version 1 ticket of `identity::ticket` for the host and "VOLUME/ATTACHMENT"
+//! ticket = SCOPE:SIGNED     SIGNED: a version 1 ticket of `identity::ticket` for the host and "VOLUME/SCOPE"
+//! SCOPE  = ATTACHMENT               for timeline 0, as in release 0.3
+//!        | ATTACHMENT/TIMELINE      see `Volumes::timeline`; in decimal
 //! ```
 //! A ticket has no expiry time, because a relay must be able to reconnect while its agent is down.
 
@@ -15,6 +17,7 @@ pub(super) struct Ticket {
     pub(super) volume: Uuid,
     attachment: Uuid,
     pub(super) host: String,
+    pub(super) timeline: u64,
 }
 
 impl Ticket {
@@ -25,23 +28,28 @@ impl Ticket {
 }
 
 impl Volumes {
-    /// The secret with which `host` opens the volume while it has this attachment.
+    /// The secret with which `host` opens the volume while it has this attachment and [timeline](Self::timeline). A client that
+    /// has cached data of another timeline must not get it.
     #[must_use]
-    pub fn ticket(&self, volume: Uuid, attachment: Uuid, host: &str) -> String {
+    pub fn ticket(&self, volume: Uuid, attachment: Uuid, host: &str, timeline: u64) -> String {
+        let scope = match timeline {
+            0 => attachment.to_string(),
+            _ => format!("{attachment}/{timeline}"),
+        };
         let tickets = self.identity.image_tickets().for_volumes();
-        let signed = tickets.make(host, &format!("{volume}/{attachment}"), u64::MAX);
-        format!("{attachment}:{signed}")
+        let signed = tickets.make(host, &format!("{volume}/{scope}"), u64::MAX);
+        format!("{scope}:{signed}")
     }
 
     pub(super) fn verify_ticket(&self, volume: Uuid, text: &str) -> Option<Ticket> {
-        let (attachment, signed) = text.split_once(':')?;
-        let attachment = attachment.parse().ok()?;
+        let (scope, signed) = text.split_once(':')?;
+        let (attachment, timeline) = scope.split_once('/').unwrap_or((scope, "0"));
         let tickets = self.identity.image_tickets().for_volumes();
-        let host = tickets.check(signed, &format!("{volume}/{attachment}"), self.ledger.now_ms())?;
         Some(Ticket {
             volume,
-            attachment,
-            host,
+            attachment: attachment.parse().ok()?,
+            host: tickets.check(signed, &format!("{volume}/{scope}"), self.ledger.now_ms())?,
+            timeline: timeline.parse().ok()?,
         })
     }
 }

@@ -1,6 +1,7 @@
 //! The service over a cluster in memory.
 
 mod api;
+mod damage;
 mod lists;
 mod races;
 mod remedies;
@@ -137,11 +138,11 @@ impl World {
         }
     }
 
-    async fn volume(&self, name: &str) -> Volume {
+    pub(crate) async fn volume(&self, name: &str) -> Volume {
         self.service.volume(self.id(name)).await.unwrap().unwrap()
     }
 
-    async fn open(&self, name: &str) -> Disk {
+    pub(crate) async fn open(&self, name: &str) -> Disk {
         let (disks, id) = (&self.service.disks, self.volume(name).await.disk);
         disks.open(id, disks.info(id).await.unwrap().epoch).await.unwrap()
     }

@@ -37,7 +37,7 @@ fn parameters(action: &str) -> String {
         "DescribeAddresses" | "DescribeAddressesAttribute" => "AllocationId.1=$ip",
         "AssociateAddress" => "AllocationId=$ip NetworkInterfaceId=$eni",
         "DisassociateAddress" | "ReleaseAddress" => "AllocationId=$ip",
-        "DescribeVolumes" | "DescribeVolumesModifications" => "VolumeId.1=$vol",
+        "DescribeVolumes" | "DescribeVolumeStatus" | "DescribeVolumesModifications" => "VolumeId.1=$vol",
         "CreateVolume" => "SnapshotId=$snap AvailabilityZone=nova",
         "DeleteVolume" | "CreateSnapshot" | "DetachVolume" => "VolumeId=$vol",
         "AttachVolume" => "VolumeId=$vol InstanceId=$vm Device=/dev/sdf",

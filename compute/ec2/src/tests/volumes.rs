@@ -49,6 +49,7 @@ async fn a_volume_grows_keeps_its_types_name_and_outlives_no_snapshot() {
         RunInstances ImageId=$ami MinCount=1 MaxCount=1 BlockDeviceMapping.1.DeviceName=/dev/sdf BlockDeviceMapping.1.Ebs.VolumeSize=1000 -> VolumeLimitExceeded
         ModifyVolume VolumeId=$vol Size=3 VolumeType=gp2
         DescribeVolumesModifications -> originalSize=2 -> targetSize=3 -> originalVolumeType=gp3 -> modificationState=completed
+        DescribeVolumeStatus Filter.1.Name=volume-status.status Filter.1.Value.1=ok -> volumeId=$vol
         CreateSnapshot VolumeId=$vol -> $snap=snapshotId
         CreateVolume SnapshotId=$snap AvailabilityZone=nova -> $copy=volumeId -> size=3 -> snapshotId=$snap
         DeleteVolume VolumeId=$vol -> IncorrectState

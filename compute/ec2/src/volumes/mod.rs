@@ -3,6 +3,7 @@
 pub(crate) mod attachments;
 pub(crate) mod modifications;
 pub(crate) mod snapshots;
+pub(crate) mod status;
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -179,6 +180,7 @@ async fn items(call: &Call<'_>, volumes: &[Volume]) -> Result<Vec<Item>> {
                 _ => "available",
             },
             "attachmentSet": attachment.as_slice(),
+            "_isDamaged": volume.damaged,
             "_modification": modifications::document(volume, type_name(volume, &types)),
         });
         Item::new(id, shown_tags(volume.name.as_ref(), &volume.metadata), document)

@@ -47,6 +47,7 @@ fn item(call: &Call<'_>, snapshot: &Snapshot) -> Item {
         "volumeId": VOLUME.id(snapshot.volume),
         "volumeSize": snapshot.size_gib,
         "status": status,
+        "statusMessage": snapshot.damaged.then_some("Some of the snapshot's data is lost."),
         "progress": progress,
         "description": snapshot.description.as_deref().unwrap_or_default(),
         "startTime": timestamp(snapshot.created_ms),

@@ -120,6 +120,7 @@ routes! {
     post "/v1/compute/tokens" ClusterWrite => hosts::token;
     post "/v1/compute/public-network" ClusterWrite => public_network::ensure;
     get "/v1/volumes" ClusterRead => volumes::list;
+    get "/v1/volumes/damaged" ClusterRead => volumes::damaged; // volumes and snapshots
     get "/v1/repair" ClusterRead => repairs::status; // what lacks copies, from the log (HEAL-1)
     post "/v1/verify" ClusterWrite => repairs::verify; // one page of a count of everything
 }

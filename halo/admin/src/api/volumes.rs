@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
-use volume::Volumes;
 use volume::export::Statistics;
+use volume::{Damaged, Volumes};
 
 use super::handlers::{Answer, Parts};
 use super::refusal::ApiError;
@@ -125,8 +125,18 @@ pub(super) async fn list(State(parts): Parts) -> Answer<Vec<VolumeView>> {
     let Some(volumes) = &parts.volumes else {
         return Ok(Json(Vec::new()));
     };
-    let refused = |refusal: Refusal| ApiError::new(refusal.status(), refusal.to_string());
     volumes.list().await.map(Json).map_err(refused)
+}
+
+pub(super) async fn damaged(State(parts): Parts) -> Answer<Vec<Damaged>> {
+    let Some(volumes) = &parts.volumes else {
+        return Ok(Json(Vec::new()));
+    };
+    volumes.service.damaged().await.map(Json).map_err(refused)
+}
+
+fn refused(refusal: Refusal) -> ApiError {
+    ApiError::new(refusal.status(), refusal.to_string())
 }
 
 #[cfg(test)]

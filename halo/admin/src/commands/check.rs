@@ -1,4 +1,5 @@
-//! `halo admin metadata check`: waits for the check of restored metadata, then lists the objects whose data is gone.
+//! `halo admin metadata check`: waits for the check of restored metadata, then lists the objects, volumes and snapshots whose
+//! data is gone.
 
 use std::time::{Duration, Instant};
 
@@ -7,8 +8,11 @@ use halo_cli::admin_client::{AdminClient, AdminError};
 use halo_cli::terminal;
 use http::StatusCode;
 use serde::Serialize;
+use store::VOLUME_PROJECT;
+use volume::Damaged;
 
 use super::Shown;
+use super::disks::is_unsupported;
 use super::repair::{printable, progress_bar};
 use crate::api::model::{Buckets, CheckState, LostCall, LostObject, LostPage, MetadataCheck};
 
@@ -20,6 +24,8 @@ const UNAVAILABLE_MAX: Duration = Duration::from_secs(60);
 const HELD_UP_AFTER: Duration = Duration::from_secs(5);
 /// How long one page of the list may take.
 const PAGE_MAX: Duration = Duration::from_secs(120);
+/// How long the search for damaged volumes may take.
+const VOLUMES_MAX: Duration = Duration::from_secs(1800);
 /// Objects named by `--json`, which holds them in memory. The text output names all.
 const NAMED_MAX: usize = 100_000;
 
@@ -27,27 +33,31 @@ const NAMED_MAX: usize = 100_000;
 #[derive(Serialize)]
 struct Report {
     check: MetadataCheck,
-    /// How many object versions and incomplete uploads have a lost chunk.
+    /// How many object versions and incomplete uploads have a lost chunk, including the objects that hold volumes' blocks.
     lost: u64,
     objects: Vec<LostObject>,
     /// True when `objects` names only the first of them.
     truncated: bool,
+    /// The damaged volumes and snapshots.
+    volumes: Vec<Damaged>,
 }
 
 /// False when data is lost, or the check has not ended.
 pub(super) async fn run(client: &AdminClient, wait: bool, shown: &Shown) -> anyhow::Result<bool> {
     let check = await_check(client, wait).await?;
-    let (mut lost, mut objects) = (0, Vec::new());
+    let volumes = damaged_volumes(client).await?;
+    let (mut lost, mut named, mut objects) = (0, 0, Vec::new());
     each_lost(client, &check.shards, |object| {
-        if !shown.json {
-            if lost == 0 {
+        lost += 1;
+        if shown.json {
+            objects.extend((objects.len() < NAMED_MAX).then_some(object));
+        } else if volumes.is_none() || object.project != VOLUME_PROJECT {
+            if named == 0 {
                 terminal::line("project\tbucket\tkey\tversion");
             }
             terminal::line(row(&object));
-        } else if objects.len() < NAMED_MAX {
-            objects.push(object);
+            named += 1;
         }
-        lost += 1;
     })
     .await?;
     let report = Report {
@@ -55,9 +65,48 @@ pub(super) async fn run(client: &AdminClient, wait: bool, shown: &Shown) -> anyh
         check,
         lost,
         objects,
+        volumes: volumes.unwrap_or_default(),
     };
-    shown.show(&report, || terminal::line(conclusion(&report.check, lost)))?;
-    Ok(lost == 0 && report.check.state != CheckState::Running)
+    shown.show(&report, || {
+        if !report.volumes.is_empty() {
+            terminal::line("project\tvolume\tsnapshot\tname");
+        }
+        for damaged in &report.volumes {
+            terminal::line(volume_row(damaged));
+        }
+        terminal::line(conclusion(&report.check, named));
+        if let Some(line) = volume_conclusion(report.volumes.len(), lost - named) {
+            terminal::line(line);
+        }
+    })?;
+    Ok(lost == 0 && report.volumes.is_empty() && report.check.state != CheckState::Running)
+}
+
+/// `None` from a process of release 0.3, which cannot name them.
+async fn damaged_volumes(client: &AdminClient) -> anyhow::Result<Option<Vec<Damaged>>> {
+    match client.get_within("/v1/volumes/damaged", VOLUMES_MAX).await {
+        Err(error) if is_unsupported(&error) => Ok(None),
+        response => Ok(Some(response?)),
+    }
+}
+
+fn volume_row(damaged: &Damaged) -> String {
+    let snapshot = damaged.snapshot.map(|id| id.to_string()).unwrap_or_default();
+    let fields = [&damaged.project, &damaged.volume.to_string(), &snapshot, &damaged.name];
+    fields.map(|field| printable(field.as_bytes())).join("\t")
+}
+
+fn volume_conclusion(damaged: usize, lost_objects: u64) -> Option<String> {
+    match (damaged, lost_objects) {
+        (0, 0) => None,
+        (0, _) => Some(format!(
+            "{lost_objects} objects of the volume service have lost data, but no volume or snapshot reads it"
+        )),
+        _ => Some(format!(
+            "{damaged} volumes or snapshots have lost data: replace or delete them, unless a disk that is not in the \
+             cluster now may hold it; see docs/disaster-recovery.md#volumes"
+        )),
+    }
 }
 
 /// The state once every shard has responded and, with `wait`, the check has ended.
@@ -152,7 +201,7 @@ fn conclusion(check: &MetadataCheck, lost: u64) -> String {
     let backup = terminal::date(check.backup_ms.unwrap_or_default());
     match (check.state, &check.waits_for) {
         (CheckState::None, _) => format!("{found}; `halo admin verify` checks the disks"),
-        (CheckState::Ended, _) => format!("the metadata restored from {backup} was checked against the disks; {found}"),
+        (CheckState::Ended, _) => format!("the metadata as of {backup} was checked against the disks; {found}"),
         (CheckState::Running, None) => format!("the check has not finished; so far {found}"),
         (CheckState::Running, Some(what)) => format!("the check waits for {what}\nso far {found}"),
     }

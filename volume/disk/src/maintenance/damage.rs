@@ -1,4 +1,4 @@
-//! Finds the disks that refer to lost objects. Restored metadata does if blocks were overwritten or repacked after the backup.
+//! Finds the disks that refer to lost objects. Restored metadata does if it is older than the data that was reclaimed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -32,6 +32,12 @@ impl Damage {
     #[must_use]
     pub fn contains(&self, id: &DiskId) -> bool {
         self.disks.contains(id)
+    }
+
+    /// Whether no disk is known to be damaged.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.disks.is_empty()
     }
 
     /// Whether the disk's shard responded.
@@ -73,6 +79,19 @@ impl Disks {
         let (pool, mut damaged) = (self.pool(id.family).await?, BTreeSet::new());
         add_damaged(&pool, &names::object_prefix(id.family), &mut damaged).await?;
         Ok(damaged.contains(&id))
+    }
+
+    /// Whether the disk or its base does not exist, as after the restore of a shard to a time before their creation.
+    pub async fn is_missing(&self, id: DiskId) -> Result<bool, DiskError> {
+        let pool = self.pool(id.family).await?;
+        let [Some(_), Some(family)] = pool.get([names::disk(id), names::family(id.family)]).await? else {
+            return Ok(true);
+        };
+        let Some(base) = decode::<FamilyRecord>(&family.value)?.base else {
+            return Ok(false);
+        };
+        let [found] = self.pool(base.family).await?.get([names::disk(base)]).await?;
+        Ok(found.is_none())
     }
 }
 
