@@ -197,6 +197,21 @@ impl Entry {
         }
     }
 
+    /// Has a host power off what it has of a server that is elsewhere, and keep the disks.
+    pub(crate) fn keep_copy(&mut self, host: &str, server: &Server) {
+        if let Some(assignment) = Assignment::of(server) {
+            let evacuated = true;
+            self.leave(
+                host,
+                server.id,
+                Assignment {
+                    evacuated,
+                    ..assignment
+                },
+            );
+        }
+    }
+
     fn leave(&mut self, host: &str, server: Uuid, assignment: Assignment) {
         let left = Assignment {
             left: true,

@@ -4,6 +4,7 @@
 use compute_protocol::{Event, Power, Report, StopCause};
 use uuid::Uuid;
 
+use crate::hosts::AWAITS_SURVEY;
 use crate::operations::finish;
 use crate::rows::{Fault, Placement, Server, Wish};
 use crate::state::{PowerState, TaskState, VmState};
@@ -61,6 +62,8 @@ pub(crate) fn reported(server: &Server, host: &str, report: &Report, now_ms: u64
         | Event::AttachFailed { .. }
         | Event::DetachFailed { .. }
         | Event::Waiting { .. } => volumes::host::apply(&mut after, &report.event),
+        // A host that has no files of the VM reports it deleted.
+        Event::Evacuated | Event::Deleted if server.awaits_power_off() => volumes::restore::powered_off(&mut after),
         Event::Evacuated => return Outcome::Refused("the VM belongs to this host"),
         Event::Stopped { cause } => stopped(&mut after, *cause),
         Event::Failed { reason, again } => {
@@ -126,7 +129,7 @@ pub(crate) fn fail(server: &mut Server, message: String, now_ms: u64) {
 
 /// Only what is accepted here is ever started. From then on the machine may run, so it stays on this host.
 fn starting(server: &Server, mut placement: Placement, mut after: Box<Server>) -> Outcome {
-    if server.wish != Wish::Run {
+    if server.wish != Wish::Run || server.awaits_power_off() {
         return Outcome::Refused("the VM's desired state is not running");
     }
     // After a state reset or a failed rebuild, the VM itself is sound.
@@ -146,6 +149,7 @@ pub(crate) fn mark_running(server: &mut Server) {
     if let Some(placement) = &mut server.placement {
         (placement.has_run, placement.started, placement.failures) = (true, true, 0);
     }
+    server.waiting.take_if(|fault| fault.message == AWAITS_SURVEY);
     if server.launched_ms.is_none() {
         server.launched_ms = Some(server.updated_ms);
         volumes::host::mark_attached(server);

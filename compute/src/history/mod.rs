@@ -75,6 +75,7 @@ impl Entry {
             tags: Vec::new(),
             volumes: Vec::new(),
             waiting: None,
+            has_stale_caches: false,
             ..server.clone()
         };
         self.put(deleted(row.id), Any, &row);

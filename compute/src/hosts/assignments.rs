@@ -80,6 +80,9 @@ impl Compute {
         if Assignment::of(&server) != Some(assignment.row) {
             return Ok(None);
         }
+        if server.awaits_power_off() {
+            return Ok(Some(leaving(id, assignment, Wanted::Evacuated)));
+        }
         let Some(volumes) = self.volumes_for_host(&server, host) else {
             return Ok(None);
         };
@@ -199,7 +202,7 @@ fn machine(server: Server, revision: u64, image: Image, user_data: Option<String
     }
 }
 
-/// A server that is on another host by now, or deleted.
+/// A server that is on another host by now, is deleted, or must be powered off.
 fn leaving(id: Uuid, assignment: &Stored<Assignment>, wanted: Wanted) -> Machine {
     Machine {
         id,

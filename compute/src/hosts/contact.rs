@@ -41,6 +41,8 @@ struct Contact {
     /// Those of `agent`. The host's row may still have those of the agent before it.
     features: Vec<String>,
     live: Option<Live>,
+    /// That of its last poll.
+    timeline: u64,
 }
 
 impl Contact {
@@ -94,6 +96,13 @@ impl Contacts {
             contact.features.clone_from(&poll.features);
             contact.live = Live::of(poll);
         }
+    }
+
+    /// Returns whether the host's previous poll was in another timeline.
+    pub(crate) fn enter_timeline(&self, host: &str, timeline: u64) -> bool {
+        let mut hosts = self.hosts.lock();
+        let contact = hosts.get_mut(host);
+        contact.is_some_and(|contact| std::mem::replace(&mut contact.timeline, timeline) != timeline)
     }
 
     /// The features that the agent which polled last lacks.

@@ -11,6 +11,7 @@ mod live;
 mod poll;
 mod processes;
 mod report;
+mod survey;
 mod sweep;
 
 pub use admin::{HostError, HostInfo, Invitation};
@@ -18,6 +19,7 @@ pub(crate) use contact::Contacts;
 pub(crate) use http::router;
 pub(crate) use inventory::Inventory;
 pub use live::Live;
+pub(crate) use survey::AWAITS_SURVEY;
 
 #[cfg(test)]
 mod hardware_tests;

@@ -32,6 +32,12 @@ impl Compute {
         }
         self.contacts.keep(name, poll);
         self.note(host, poll).await?;
+        let timeline = self.ledger.timeline().await?;
+        if timeline != host.row.surveyed_in {
+            self.survey(name, &poll.machines, timeline).await?;
+        }
+        // A change since the restore can have raised the revision above the agent's.
+        let mut was_restored = self.contacts.enter_timeline(name, timeline) && poll.revision > 0;
         let ends = Instant::now() + Duration::from_secs(POLL_WAIT_SECONDS);
         self.queue.polled(name, poll);
         let mut messages = self.queue.polls.subscribe(name);
@@ -40,7 +46,8 @@ impl Compute {
             let revision = news.map_or(0, |news| news.version);
             let mut questions = self.queue.polls.calls.waiting(name);
             questions.retain(|question| !poll.heard.contains(&question.id));
-            if revision < poll.revision {
+            was_restored |= revision < poll.revision;
+            if was_restored {
                 tracing::info!(host = %name, "the metadata was restored: resending all VM assignments to the host");
                 return Ok(State {
                     more: true,

@@ -18,6 +18,11 @@ impl Compute {
         if report.event == Event::Starting && !self.contacts.is_current(host, report.agent) {
             return Ok(refused("another agent of this host polled more recently; poll first"));
         }
+        if report.event == Event::Starting && self.delays_start(host, report.machine).await? {
+            return Ok(refused(
+                "the metadata was restored, and some hosts have not reported their VMs yet",
+            ));
+        }
         for _ in 0..ATTEMPTS_MAX {
             let Some(server) = self.server(report.machine).await? else {
                 return self.left(host, report).await;

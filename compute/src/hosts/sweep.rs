@@ -38,6 +38,7 @@ impl Compute {
                 sweeping,
                 self.watch_snapshots(),
                 self.watch_volumes(),
+                self.watch_restores(),
                 self.maintain_history(),
                 self.network.follow()
             );

@@ -4,7 +4,7 @@
 use compute_protocol::{Reboots, Room};
 use serde::{Deserialize, Serialize};
 
-use super::{Server, Wish};
+use super::{Server, Wish, is_zero};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Host {
@@ -26,6 +26,12 @@ pub(crate) struct Host {
     /// An operator has declared it off, so its servers can be evacuated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) forced_down: bool,
+    /// The timeline in which it was last forced down. An earlier declaration may have been withdrawn in the lost changes.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) forced_down_in: u64,
+    /// The timeline in which its VMs were last compared with the rows.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) surveyed_in: u64,
 }
 
 /// What a host should do with a machine. It is written when it changes, and only then the host hears of the machine:

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Server, Wish};
+use super::{Server, Wish, is_zero};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Mapping {
@@ -20,6 +20,9 @@ pub(crate) struct Mapping {
     pub(crate) request: String,
     /// The host that the volume service lets open it.
     pub(crate) host: Option<String>,
+    /// The volume's timeline when the guest got it. The ticket is for this one, so a restore voids it until the VM was off.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) timeline: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +52,11 @@ impl Server {
     pub(crate) fn awaited_volume(&self) -> Option<&Mapping> {
         let awaited = self.volumes.iter().find(|mapping| !self.is_connected(mapping));
         awaited.filter(|_| self.wish != Wish::Delete)
+    }
+
+    /// Whether its host must power it off, whatever its user wants.
+    pub(crate) fn awaits_power_off(&self) -> bool {
+        self.has_stale_caches && self.wish != Wish::Delete
     }
 
     /// Whether it loses no data by moving to another host. A swap disk has none while the VM is off.

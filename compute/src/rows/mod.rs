@@ -24,6 +24,7 @@
 //! room/NAME/memory_mib           counter
 //! room/NAME/disk_gib             counter
 //! here/NAME/ID                   Assignment  what the host should do with a machine
+//! surveyed                       number      the timeline for which all hosts have reported their VMs; see `hosts::survey`
 //! news/NAME                      -           written with every assignment: its version is the host's revision
 //! ```
 //!
@@ -55,6 +56,10 @@ pub(crate) use mapping::{Mapping, MappingState};
 pub(crate) use operation::{MIGRATIONS_MAX, Migration, MigrationStatus, Move, Operation, OperationKind, Resize};
 pub(crate) use scheduling::{Aggregate, DEFAULT_ZONE, GroupPolicy, Scheduling, ServerGroup};
 pub(crate) use server::{Fault, Key, Lock, Placement, Server, Wish};
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
+}
 
 #[cfg(test)]
 mod tests;

@@ -7,6 +7,7 @@ use uuid::Uuid;
 
 use super::Server;
 
+pub(crate) const SERVERS: &[u8] = b"server/";
 /// Bits of a place in a list that count the machines of one request.
 const INDEX_BITS: u32 = 12;
 

@@ -49,9 +49,12 @@ pub(crate) struct Server {
     pub(crate) image: Image,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) volumes: Vec<Mapping>,
-    /// Why its guest waits for a volume, as its host reported.
+    /// Why its guest waits for a volume, as its host reported, or why it may not start yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) waiting: Option<Fault>,
+    /// A volume went back under its guest, and its host has not confirmed the power-off yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_stale_caches: bool,
     #[serde(default)]
     pub(crate) key: Option<Key>,
     #[serde(default)]

@@ -340,6 +340,7 @@ impl Batch<'_> {
             copies: Vec::new(),
             volumes: Vec::new(),
             waiting: None,
+            has_stale_caches: false,
             lock: None,
             access_ipv4: order.access_ipv4,
             access_ipv6: order.access_ipv6,

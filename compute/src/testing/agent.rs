@@ -28,6 +28,8 @@ pub(crate) struct Agent {
     pub(crate) statistics: Option<compute_protocol::HostStatistics>,
     /// What it has and knows nothing of.
     pub(crate) unknown: Vec<Uuid>,
+    /// What its polls say that it has.
+    pub(crate) observed: Vec<compute_protocol::Observed>,
     /// What it was told last of each machine that it has.
     pub(crate) machines: BTreeMap<Uuid, Machine>,
     /// What runs, and in which generation.
@@ -59,6 +61,7 @@ impl World {
             ],
             statistics: None,
             unknown: Vec::new(),
+            observed: Vec::new(),
             machines: BTreeMap::new(),
             running: BTreeMap::new(),
             router: self.router.clone(),
@@ -110,7 +113,7 @@ impl Agent {
             revision: self.revision,
             room: self.room,
             features: self.features.clone(),
-            machines: Vec::new(),
+            machines: self.observed.clone(),
             unknown: self.unknown.clone(),
             statistics: self.statistics.clone(),
             heard: Vec::new(),

@@ -126,6 +126,7 @@ pub(crate) async fn audit(world: &World) -> Vec<Server> {
             "flavor",
             "sort-complete",
             "snapshot/",
+            "surveyed",
         ]
         .iter()
         .any(|prefix| text.starts_with(prefix));

@@ -69,6 +69,7 @@ pub(crate) fn server(name: &str) -> Server {
         copies: Vec::new(),
         volumes: Vec::new(),
         waiting: None,
+        has_stale_caches: false,
     }
 }
 
@@ -95,5 +96,6 @@ pub(crate) fn mapping(volume: Uuid) -> Mapping {
         state: MappingState::Attached,
         request: "req-1".into(),
         host: None,
+        timeline: 0,
     }
 }

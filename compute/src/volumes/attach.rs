@@ -133,6 +133,7 @@ impl Compute {
                     state: MappingState::Attaching,
                     request: request.to_owned(),
                     host: placement.map(|placement| placement.host.clone()),
+                    timeline: 0,
                 };
                 let release = self.prepare_release(server, &mapping, device.is_new).await?;
                 reserved.volumes.push((mapping, release));
@@ -143,9 +144,13 @@ impl Compute {
                     .reserve(volume.id, attachment, server, Some(&device.device))
                     .await?;
                 if let Some(placement) = placement {
-                    volumes
+                    let volume = volumes
                         .connect(volume.id, attachment, &placement.host, placement.generation)
                         .await?;
+                    let timeline = volumes.timeline(&volume).await?;
+                    if let Some((mapping, _)) = reserved.volumes.last_mut() {
+                        mapping.timeline = timeline;
+                    }
                 }
             }
             Ok(())

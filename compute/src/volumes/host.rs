@@ -37,7 +37,10 @@ impl Compute {
             Some(Volume {
                 id: mapping.volume,
                 attachment: mapping.attachment,
-                ticket: self.volumes.as_ref()?.ticket(mapping.volume, mapping.attachment, host),
+                ticket: self
+                    .volumes
+                    .as_ref()?
+                    .ticket(mapping.volume, mapping.attachment, host, mapping.timeline),
                 size_bytes: mapping.size_bytes,
                 boot: mapping.boot,
                 read_only: mapping.read_only,
@@ -93,7 +96,7 @@ pub(crate) fn mark_attached(server: &mut Server) {
     }
 }
 
-fn wait(message: String, at_ms: u64) -> Fault {
+pub(crate) fn wait(message: String, at_ms: u64) -> Fault {
     Fault {
         code: 503,
         message,
@@ -106,6 +109,10 @@ impl Server {
     /// Why a server that should run waits for a volume.
     pub(crate) fn volume_wait(&self) -> Option<Fault> {
         match self.awaited_volume() {
+            _ if self.awaits_power_off() => Some(wait(
+                "A volume was restored to an earlier state. The server waits for its host to power it off.".into(),
+                self.updated_ms,
+            )),
             Some(mapping) => Some(wait(
                 format!("The server waits for volume {} to be prepared.", mapping.volume),
                 self.updated_ms,

@@ -17,6 +17,7 @@ mod claim;
 mod devices;
 pub(crate) mod host;
 mod release;
+pub(crate) mod restore;
 mod sync;
 
 use std::sync::Arc;

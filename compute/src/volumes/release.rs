@@ -41,8 +41,12 @@ impl Release {
     }
 
     pub(super) fn name(&self) -> Vec<u8> {
-        format!("{PREFIX}{}", self.attachment).into_bytes()
+        record_name(self.attachment)
     }
+}
+
+pub(super) fn record_name(attachment: Uuid) -> Vec<u8> {
+    format!("{PREFIX}{attachment}").into_bytes()
 }
 
 /// The mappings that a change removes; all of them without `after`.

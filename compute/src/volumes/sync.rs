@@ -86,12 +86,18 @@ impl Compute {
     }
 
     async fn next_step(&self, server: &Stored<Server>) -> Result<Option<Entry>, Refusal> {
+        if server.row.awaits_power_off() {
+            return Ok(None);
+        }
         if server.row.is_ready_to_move() {
             return Ok(Some(self.move_stopped(server).await?));
         }
         let Some(placement) = &server.row.placement else {
             return Ok(None);
         };
+        if self.has_restored_volume(&server.row, placement).await? {
+            return self.request_power_off(server).await;
+        }
         let (mut after, mut entry, mut failure) = (server.row.clone(), Entry::default(), None);
         for mapping in &mut after.volumes {
             let problem = self.sync_mapping(mapping, placement).await?;
@@ -139,6 +145,10 @@ impl Compute {
             volumes
                 .connect(volume.id, attachment.id, &placement.host, placement.generation)
                 .await?;
+        }
+        // No guest has the volume, or it would have to be powered off first.
+        if mapping.host.is_none() {
+            mapping.timeline = volumes.timeline(&volume).await?;
         }
         (mapping.host, mapping.size_bytes, mapping.read_only) = (host, volume.size_bytes(), volume.read_only);
         let status = match mapping.state {

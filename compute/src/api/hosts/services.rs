@@ -24,11 +24,18 @@ struct Change {
 }
 
 impl Change {
-    fn apply(&self, host: &mut Host) {
+    async fn commit(&self, call: &Call, host: &str) -> Result<(), Refusal> {
+        let timeline = call.service.ledger.timeline().await?;
+        call.service.update_host(host, |host| self.apply(host, timeline)).await
+    }
+
+    fn apply(&self, host: &mut Host, timeline: u64) {
         if let Some(disabled) = self.disabled {
             (host.disabled, host.disabled_reason) = (disabled, self.reason.clone());
         }
-        host.forced_down = self.forced_down.unwrap_or(host.forced_down);
+        if let Some(down) = self.forced_down {
+            (host.forced_down, host.forced_down_in) = (down, timeline);
+        }
     }
 }
 
@@ -107,7 +114,7 @@ pub(crate) async fn update(call: Arc<Call>) -> Result<Answer, Refusal> {
     if fields.is_empty() {
         return Err(Refusal::BadRequest("Set 'status' or 'forced_down'.".into()));
     }
-    call.service.update_host(&host.name, |host| change.apply(host)).await?;
+    change.commit(&call, &host.name).await?;
     Ok(Answer::ok(json!({ "service": service(&call, &named(&call).await?) })))
 }
 
@@ -136,7 +143,7 @@ async fn act(call: &Call) -> Result<Answer, Refusal> {
         }
         other => return Err(Refusal::no_such("action", other)),
     }
-    call.service.update_host(&host, |host| change.apply(host)).await?;
+    change.commit(call, &host).await?;
     Ok(Answer::ok(json!({ "service": shown })))
 }
 

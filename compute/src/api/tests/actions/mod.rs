@@ -5,6 +5,7 @@ mod evacuate;
 mod random;
 mod rebuild;
 mod resize;
+mod restore;
 mod states;
 mod volume_clients;
 mod volume_moves;

@@ -6,7 +6,7 @@ use super::*;
 
 impl Cloud {
     /// Asserts the server's status, and that only `host` has the VM and may open the volume.
-    async fn assert_on(&mut self, id: Uuid, volume: Uuid, host: &str, status: &str) {
+    pub(super) async fn assert_on(&mut self, id: Uuid, volume: Uuid, host: &str, status: &str) {
         self.converge().await;
         self.settle().await;
         let having = self.hosts.iter().filter(|agent| agent.machines.contains_key(&id));

@@ -1,0 +1,207 @@
+//! Servers after their rows, their attachments or their volumes' blocks went back.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use compute_protocol::{Observed, Reboots, Wanted};
+use store::{RecordChange, RecordCondition};
+
+use super::*;
+use crate::testing::audit;
+
+type Bucket = (&'static str, &'static str);
+const SERVERS: Bucket = (":compute", "machines");
+const VOLUMES: Bucket = (":volume", "volumes");
+
+struct Backup(Bucket, BTreeMap<Vec<u8>, Bytes>);
+
+impl Cloud {
+    async fn back_up(&self, (project, name): Bucket) -> Backup {
+        let (store, cx) = (&self.world.cluster.store, self.world.cluster.request_of(project));
+        let bucket = store.service_bucket(&cx, project, name).await.unwrap();
+        let (records, more) = store.bucket_records(&cx, &bucket, b"", None, 1000).await.unwrap();
+        assert!(!more);
+        let records = records.into_iter().map(|(name, record)| (name, record.value));
+        Backup((project, name), records.collect())
+    }
+
+    async fn restore(&self, backup: &Backup) {
+        let ((project, name), records) = (backup.0, &backup.1);
+        let Backup(_, mut lost) = self.back_up((project, name)).await;
+        lost.retain(|name, _| !records.contains_key(name));
+        let expect = RecordCondition::Any;
+        let removals = lost.into_keys().map(|name| RecordChange::Remove { name, expect });
+        let puts = records.clone().into_iter();
+        let changes = removals.chain(puts.map(|(name, value)| RecordChange::Put { name, expect, value }));
+        let (cluster, cx) = (&self.world.cluster, self.world.cluster.request_of(project));
+        let bucket = cluster.store.service_bucket(&cx, project, name).await.unwrap();
+        let changed = cluster.store.change_records(&cx, &bucket, changes.collect(), None);
+        changed.await.unwrap();
+        cluster.mark_restored(project, name).await;
+    }
+
+    async fn restore_blocks(&self, volume: Uuid) {
+        let disk = self.cinder().volume(volume).await.unwrap().unwrap().disk;
+        let bucket = format!("disks-{}", disk.family % 16);
+        self.world.cluster.mark_restored(store::VOLUME_PROJECT, &bucket).await;
+    }
+
+    /// The host says what it has of the VM, and gets all its assignments again.
+    async fn survey(&mut self, host: usize, id: Uuid, has: Option<(u64, Power)>) {
+        let observed = has.map(|(generation, power)| Observed {
+            id,
+            generation,
+            power,
+            reboots: Reboots::default(),
+        });
+        self.hosts[host].observed = Vec::from_iter(observed);
+        self.hosts[host].machines.clear();
+        self.hosts[host].revision = 0;
+        self.poll(host).await;
+    }
+
+    async fn may_start(&mut self, host: usize, id: Uuid) -> bool {
+        let machine = self.desired(host, id).await;
+        self.hosts[host].report(&machine, Event::Starting).await.accepted
+    }
+
+    async fn sweep_restored(&self) {
+        self.world.compute.sweep_restored(&mut Vec::new()).await.unwrap();
+    }
+
+    /// A server with a local disk that was evacuated from `a` to `b` after the backup, which is restored.
+    async fn with_lost_evacuation() -> (Self, Uuid, Backup) {
+        let (mut cloud, id) = Self::with_server().await;
+        cloud.add_host("b", 16).await;
+        let backup = cloud.back_up(SERVERS).await;
+        cloud.force_down("a", true).await;
+        cloud.run(id, "evacuate .").await;
+        assert_eq!(cloud.hosts[1].running[&id], 2);
+        cloud.restore(&backup).await;
+        (cloud, id, backup)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_host_gets_a_new_ticket_only_after_it_has_powered_the_vm_off() {
+    let (mut cloud, id, volume) = Cloud::with_root_volume().await;
+    let mut tickets = Vec::new();
+    for (before, after) in [("", "ACTIVE"), ("", "ACTIVE"), ("suspend .", "SHUTOFF")] {
+        cloud.run(id, before).await;
+        let old = cloud.desired(0, id).await;
+        tickets.push(old.volumes[0].ticket.clone());
+        cloud.restore_blocks(volume).await;
+        cloud.world.compute.sync_volumes(id).await.unwrap();
+        cloud.survey(0, id, Some((old.generation, Power::Paused))).await;
+        cloud.sweep_restored().await;
+        assert!(!cloud.hosts[0].report(&old, Event::Evacuated).await.accepted);
+        let machine = cloud.desired(0, id).await;
+        assert_eq!((machine.wanted, machine.volumes.len()), (Wanted::Evacuated, 0));
+        assert!(!cloud.may_start(0, id).await);
+        assert!(cloud.show(id).await["fault"].to_string().contains("restored"));
+
+        cloud.assert_on(id, volume, "a", after).await;
+        assert!(!tickets.contains(&cloud.desired(0, id).await.volumes[0].ticket));
+        assert!(cloud.last_action(id).await["message"].to_string().contains("restored"));
+        let row = cloud.row(id).await;
+        cloud.sweep_restored().await;
+        assert_eq!(cloud.row(id).await, row);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_vm_that_moved_after_the_backup_stays_on_its_new_host_in_any_order_of_polls() {
+    for order in [[0, 1], [1, 0]] {
+        let (mut cloud, id, backup) = Cloud::with_lost_evacuation().await;
+        for _ in 0..2 {
+            for host in order {
+                let has = [(1, Power::Stopped), (2, Power::Running)][host];
+                cloud.survey(host, id, Some(has)).await;
+                assert!(!cloud.may_start(host, id).await, "{order:?}");
+            }
+            cloud.poll(0).await;
+            assert_eq!(cloud.desired(0, id).await.wanted, Wanted::Evacuated);
+            assert!(!cloud.may_start(0, id).await && cloud.may_start(1, id).await);
+            cloud.settle().await;
+            let (row, shown) = (cloud.row(id).await, cloud.show(id).await);
+            assert!(row.is_on("b") && row.copies == ["a"], "{row:?}");
+            assert_eq!((&shown["status"], &shown["fault"]), (&json!("ACTIVE"), &Value::Null));
+            audit(&cloud.world).await;
+            cloud.restore(&backup).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_vm_starts_until_a_silent_host_is_forced_down_and_its_copy_then_loses() {
+    let (mut cloud, id, _) = Cloud::with_lost_evacuation().await;
+    cloud.force_down("b", true).await;
+    // A declaration that is in the backup does not count.
+    cloud.restore(&cloud.back_up(SERVERS).await).await;
+    cloud.survey(0, id, Some((1, Power::Stopped))).await;
+    assert!(!cloud.may_start(0, id).await);
+    let fault = &cloud.world.get(ADMIN, &format!("/servers/{id}")).await.body["server"]["fault"];
+    assert!(fault["details"].to_string().contains("Waiting for b."), "{fault}");
+
+    cloud.force_down("b", true).await;
+    assert!(cloud.may_start(0, id).await);
+    cloud.survey(1, id, Some((2, Power::Running))).await;
+    assert_eq!(cloud.desired(1, id).await.wanted, Wanted::Evacuated);
+    assert!(cloud.row(id).await.is_on("a"));
+    audit(&cloud.world).await;
+    assert!(cloud.world.compute.remove_copy("b", id).await.unwrap());
+    assert!(cloud.desired(1, id).await.generation >= 2, "the host would ignore it");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hard_reboot_works_although_the_host_has_done_more_than_the_row_knows() {
+    let (mut cloud, id) = Cloud::with_server().await;
+    cloud.restore(&cloud.back_up(SERVERS).await).await;
+    cloud.hosts[0].observed = vec![Observed {
+        id,
+        generation: 1,
+        power: Power::Running,
+        reboots: Reboots { soft: 0, hard: 5 },
+    }];
+    assert_eq!(
+        cloud.hosts[0].poll().await.revision,
+        0,
+        "the host must ask for everything"
+    );
+    cloud.run(id, "hard").await;
+    assert_eq!(cloud.desired(0, id).await.reboots.hard, 6);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_follows_its_server_when_only_one_service_has_lost_a_migration() {
+    for (bucket, host, status) in [(SERVERS, "a", "ACTIVE"), (VOLUMES, "b", "VERIFY_RESIZE")] {
+        let (mut cloud, id, volume) = Cloud::with_root_volume().await;
+        cloud.add_host("b", 16).await;
+        let backup = cloud.back_up(bucket).await;
+        cloud.run(id, "migrate").await;
+        cloud.assert_on(id, volume, "b", "VERIFY_RESIZE").await;
+        cloud.restore(&backup).await;
+        cloud.survey(0, id, None).await;
+        cloud.survey(1, id, None).await;
+        cloud.sweep_restored().await;
+        assert!(cloud.row(id).await.awaits_power_off());
+        cloud.assert_on(id, volume, host, status).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn attachments_that_the_volume_service_has_lost_or_regained_follow_the_servers() {
+    let (mut cloud, id) = Cloud::with_server().await;
+    let (detached, attached) = (cloud.new_volume("p").await, cloud.new_volume("p").await);
+    cloud.attach(id, json!({ "volumeId": detached })).await;
+    cloud.converge().await;
+    let backup = cloud.back_up(VOLUMES).await;
+    cloud.detach(id, detached).await;
+    cloud.attach(id, json!({ "volumeId": attached })).await;
+    cloud.converge().await;
+    cloud.restore(&backup).await;
+    cloud.survey(0, id, None).await;
+    cloud.sweep_restored().await;
+    cloud.assert_on(id, attached, "a", "ACTIVE").await;
+    assert_eq!(cloud.status(detached).await, "available");
+}
