@@ -18,12 +18,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use wire::calls::WatchRow;
 
+use super::limits::Limits;
 use super::types::LogId;
-
-/// Bytes of keys and values kept in the ring.
-const RING_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// Bytes of rows in one answer.
-pub(crate) const PAGE_BYTES_MAX: usize = 512 * 1024;
 
 /// The families a copy needs: all but the replies kept for repeats.
 pub(crate) const FAMILIES: [Family; 4] = [Family::Meta, Family::Buckets, Family::Names, Family::Records];
@@ -38,6 +34,8 @@ pub(super) fn in_new_history(last: LogId) -> LogId {
 
 /// A ring of changes.
 pub(crate) struct SystemFeed {
+    bytes_max: usize,
+    pub(super) page_bytes_max: usize,
     ring: Mutex<Ring>,
     last: watch::Sender<Option<u64>>,
 }
@@ -62,8 +60,10 @@ pub(crate) enum Since {
 }
 
 impl SystemFeed {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(limits: &Limits) -> Self {
         Self {
+            bytes_max: limits.feed_bytes_max,
+            page_bytes_max: limits.feed_page_bytes_max,
             ring: Mutex::default(),
             last: watch::Sender::new(None),
         }
@@ -87,7 +87,7 @@ impl SystemFeed {
             ring.bytes += rows.iter().map(bytes_of).sum::<usize>();
             ring.changes.push_back((index, rows));
         }
-        while ring.bytes > RING_BYTES_MAX {
+        while ring.bytes > self.bytes_max {
             let Some((index, rows)) = ring.changes.pop_front() else {
                 break;
             };
@@ -103,7 +103,7 @@ impl SystemFeed {
         self.last.subscribe()
     }
 
-    /// Changes after `index`, at most about [`PAGE_BYTES_MAX`] of them.
+    /// Changes after `index`, at most about a page of them.
     pub(crate) fn since(&self, index: u64) -> Since {
         let ring = self.ring.lock();
         if ring.floor.is_some_and(|floor| index < floor) {
@@ -114,7 +114,7 @@ impl SystemFeed {
         let mut bytes = 0;
         let mut upto = index;
         for (at, changed) in ring.changes.iter().filter(|(at, _)| *at > index) {
-            if bytes >= PAGE_BYTES_MAX {
+            if bytes >= self.page_bytes_max {
                 break;
             }
             bytes += changed.iter().map(bytes_of).sum::<usize>();

@@ -10,7 +10,7 @@ fn change(family: Family, key: &str) -> RowChange {
 
 #[test]
 fn a_reader_gets_what_it_has_not_seen() {
-    let feed = SystemFeed::new();
+    let feed = SystemFeed::new(&Limits::DEFAULT);
     feed.restart_at(Some(4));
     assert_eq!(feed.since(4), Since::Nothing);
     assert_eq!(feed.since(3), Since::TooOld);
@@ -25,9 +25,9 @@ fn a_reader_gets_what_it_has_not_seen() {
 
 #[test]
 fn mem_1_the_ring_is_bounded_and_says_who_is_too_late() {
-    let feed = SystemFeed::new();
+    let feed = SystemFeed::new(&Limits::DEFAULT);
     for index in 0..10 {
-        let value = Some(Bytes::from(vec![0; RING_BYTES_MAX / 4]));
+        let value = Some(Bytes::from(vec![0; Limits::DEFAULT.feed_bytes_max / 4]));
         feed.push(
             index,
             vec![RowChange {
@@ -37,7 +37,7 @@ fn mem_1_the_ring_is_bounded_and_says_who_is_too_late() {
             }],
         );
     }
-    assert!(feed.ring.lock().bytes <= RING_BYTES_MAX);
+    assert!(feed.ring.lock().bytes <= Limits::DEFAULT.feed_bytes_max);
     assert_eq!(feed.since(2), Since::TooOld);
     let Since::Changes { rows, upto, all } = feed.since(7) else {
         panic!("there is news")

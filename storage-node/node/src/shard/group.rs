@@ -50,8 +50,6 @@ pub(crate) const LIVE_WITHIN: Duration = Duration::from_secs(2);
 const LEARNER_SILENCE_MAX: Duration = Duration::from_secs(30);
 /// The pause between two looks at how far it has come.
 const LEARNER_LOOK: Duration = Duration::from_millis(20);
-/// How far a follower's log may be behind and still count as up to date, in entries.
-pub(super) const WELL_BEHIND_MAX: u64 = 64;
 
 /// One replica.
 pub(crate) struct ShardGroup {
@@ -215,8 +213,15 @@ impl ShardGroup {
     fn answer_from_memory(&self, query: &Query) -> Option<Answer> {
         static LOOKING: Mutex<()> = Mutex::new(());
         let is_lookup = matches!(query, Query::GetObject { .. } | Query::BucketRecord { .. });
-        // A simulation runs all nodes in one process, and several simulations at once.
-        let _alone = (is_lookup && !threads::simulated()).then(|| LOOKING.try_lock())??;
+        if !is_lookup {
+            return None;
+        }
+        // Simulations run side by side in one process and must not affect each other.
+        let _alone = if threads::simulated() {
+            None
+        } else {
+            Some(LOOKING.try_lock()?)
+        };
         answer_from(&self.state, self.shard, query, ReadPurpose::Cached).ok()
     }
 
@@ -349,7 +354,7 @@ impl ShardGroup {
                 .as_ref()
                 .and_then(|all| all.get(&node.0).copied().flatten());
             let has = matched.map_or(0, |matched| matched.index + 1);
-            if has + WELL_BEHIND_MAX > metrics.last_log_index.unwrap_or(0) {
+            if has + self.node.options.limits.well_behind_max > metrics.last_log_index.unwrap_or(0) {
                 return Ok(());
             }
             if self.contacts.is_live(node, LIVE_WITHIN) {
@@ -448,7 +453,8 @@ async fn open_store(
 ) -> Result<OpenedShard, StoreFailed> {
     let node = Arc::clone(node);
     let opened = threads::blocking(move || {
-        let state = ShardState::open(shard, Arc::clone(&node.store), node.writer.clone(), feed)?;
+        let mut state = ShardState::open(shard, Arc::clone(&node.store), node.writer.clone(), feed)?;
+        state.limits = node.options.limits;
         let log = ShardLog::open(LogParts {
             node: node.identity.node,
             shard,
@@ -456,6 +462,7 @@ async fn open_store(
             writer: node.writer.clone(),
             reads: node.pools.logs.clone(),
             cache_bytes_max: node.options.log_cache_bytes,
+            limits: node.options.limits,
             applied_next: state.applied_next(),
         })?;
         Ok(OpenedShard {
@@ -485,7 +492,8 @@ fn raft_config(node: &Node, shard: ShardId) -> Result<Arc<Config>, StoreFailed> 
         // Snapshots and purges are driven by `upkeep`, from bytes and age.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
-        replication_lag_threshold: WELL_BEHIND_MAX,
+        replication_lag_threshold: node.options.limits.well_behind_max,
+        max_payload_entries: node.options.limits.append_entries_max,
         ..Config::default()
     };
     let valid = config.validate().map_err(|e| StoreFailed {

@@ -1,7 +1,6 @@
 //! Raft's messages as they arrive at a replica.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use openraft::error::RaftError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
@@ -15,14 +14,6 @@ use super::opening;
 use super::room::{DiskSpace, is_spent};
 use super::snapshot::{Part, ReceiveFault, Receiving};
 use super::types::{Applied, ShardTypes, Vote};
-
-/// Committed entries that may wait to be applied, in bytes of the log; roughly, because entries come in groups. openraft
-/// keeps them in memory in a queue without a bound, and a node that catches up receives faster than it applies.
-pub(crate) const UNAPPLIED_BYTES_MAX: u64 = 16 * 1024 * 1024;
-/// How long an append waits for room; well below the sender's deadline.
-const UNAPPLIED_WAIT_MAX: Duration = Duration::from_millis(50);
-/// A sender of a snapshot that has said nothing for this long has gone: it repeats a part much sooner.
-const SENDER_SILENCE_MAX: Duration = Duration::from_secs(120);
 
 /// A snapshot that is being received.
 pub(crate) struct Transfer {
@@ -76,8 +67,9 @@ impl ShardGroup {
     async fn has_room_for(&self, request: &AppendEntriesRequest<ShardTypes>) -> Result<bool, RaftFault> {
         let committed_next = request.leader_commit.next_index().min(request.prev_log_id.next_index());
         let mut applied = self.state.applied_next();
-        let near = |next: &u64| self.log.bytes_between(*next, committed_next) <= UNAPPLIED_BYTES_MAX;
-        match tokio::time::timeout(UNAPPLIED_WAIT_MAX, applied.wait_for(near)).await {
+        let limits = &self.node.options.limits;
+        let near = |next: &u64| self.log.bytes_between(*next, committed_next) <= limits.unapplied_bytes_max;
+        match tokio::time::timeout(limits.unapplied_wait_max, applied.wait_for(near)).await {
             Ok(Ok(_)) => Ok(true),
             Ok(Err(_)) => Err(RaftFault::Stopped("the replica no longer applies entries".into())),
             Err(_) => Ok(false),
@@ -215,7 +207,8 @@ impl ShardGroup {
         let Ok(mut slot) = self.receiving.try_lock() else {
             return;
         };
-        let Some(abandoned) = slot.take_if(|transfer| transfer.heard.elapsed() > SENDER_SILENCE_MAX) else {
+        let silence_max = self.node.options.limits.snapshot_silence_max;
+        let Some(abandoned) = slot.take_if(|transfer| transfer.heard.elapsed() > silence_max) else {
             return;
         };
         let (shard, bulk) = (self.shard, self.node.pools.bulk.clone());

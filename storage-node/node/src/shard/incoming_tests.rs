@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use clock::{SeededDice, SystemClock};
@@ -227,7 +229,7 @@ async fn a_replica_that_refuses_entries_still_applies_those_it_has() {
         };
         receiver.group.on_append(AppendMessage { digest: None, request }).await
     };
-    let last = UNAPPLIED_BYTES_MAX / VALUE_BYTES + 12;
+    let last = crate::shard::Limits::DEFAULT.unapplied_bytes_max / VALUE_BYTES + 12;
     for index in 0..=last {
         assert!(append(index, None).await.unwrap().is_success());
     }

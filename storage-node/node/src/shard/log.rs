@@ -30,6 +30,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::layout;
+use super::limits::Limits;
 use super::own_sync::OwnSync;
 use super::pool::Pool;
 use super::retention::{LogLimits, LogSizes};
@@ -37,12 +38,10 @@ use super::types::{Entry, LogId, ShardTypes, StorageError, Vote, from_value, mak
 use super::writer::{Durability, Writer};
 use crate::shard::{RowStore, Space, StoreFailed, WriteSet};
 
-/// One read for replication returns at most about this many bytes (and at least one entry).
-pub(super) const READ_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// One read of a recovery returns at most about this many bytes (and at least one entry).
+pub(super) const READ_BYTES_MAX: usize = Limits::DEFAULT.log_read_bytes_max;
 /// How long an append waits for a snapshot's rows to be switched.
 const INSTALL_WAIT_MAX: Duration = Duration::from_secs(60);
-/// Rows removed from the log in one batch.
-const REMOVE_ROWS_MAX: u64 = 4096;
 
 /// What a shard's log works with.
 pub(crate) struct LogParts {
@@ -53,6 +52,7 @@ pub(crate) struct LogParts {
     /// Threads for logs alone.
     pub(crate) reads: Pool,
     pub(crate) cache_bytes_max: usize,
+    pub(crate) limits: Limits,
     /// The index after the last applied entry.
     pub(crate) applied_next: watch::Receiver<u64>,
 }
@@ -142,7 +142,7 @@ impl ShardLog {
             .map(|v| from_value(&v))
             .transpose()?;
         let first = purged.map_or(0, |purged| purged.index + 1);
-        remove_below(store, shard, first)?;
+        remove_below(store, shard, first, parts.limits.log_remove_rows_max)?;
         let (from, until) = (layout::log(shard, first), layout::log(shard, u64::MAX));
         let last = match store.last(Space::Log, &from, &until)? {
             Some((_, value)) => Some(from_value::<Entry>(&value)?.log_id),
@@ -221,7 +221,13 @@ impl ShardLog {
     /// Removes rows of a purged log that are still in the store.
     pub(crate) fn remove_purged_rows(&self) -> Result<(), StoreFailed> {
         let first = self.inner.tail.lock().purged.map_or(0, |purged| purged.index + 1);
-        remove_below(self.inner.parts.store.as_ref(), self.inner.parts.shard, first)
+        let parts = &self.inner.parts;
+        remove_below(
+            parts.store.as_ref(),
+            parts.shard,
+            first,
+            parts.limits.log_remove_rows_max,
+        )
     }
 
     /// Waits until the snapshot that is being installed is in the store.
@@ -305,9 +311,10 @@ impl Tail {
         Some(wanted.map(|(entry, _)| entry.clone()).collect())
     }
 
-    fn push(&mut self, entry: Entry, bytes: usize, now_ms: u64) {
+    fn push(&mut self, entry: Entry, bytes: usize, now_ms: u64, mark_bytes: u64) {
         self.last = Some(entry.log_id);
-        self.sizes.appended(entry.log_id.index, bytes as u64, now_ms);
+        self.sizes
+            .appended(entry.log_id.index, bytes as u64, now_ms, mark_bytes);
         self.recent_bytes += bytes;
         self.recent.push_back((entry, bytes));
     }
@@ -347,8 +354,8 @@ impl Tail {
     }
 }
 
-/// Removes the entries below `first`, a bounded number per batch.
-pub(super) fn remove_below(store: &dyn RowStore, shard: ShardId, first: u64) -> Result<(), StoreFailed> {
+/// Removes the entries below `first`, `rows_max` per batch.
+pub(super) fn remove_below(store: &dyn RowStore, shard: ShardId, first: u64, rows_max: u64) -> Result<(), StoreFailed> {
     let (from, until) = (layout::log(shard, 0), layout::log(shard, first));
     let mut next = from;
     loop {
@@ -357,11 +364,7 @@ pub(super) fn remove_below(store: &dyn RowStore, shard: ShardId, first: u64) -> 
         store.scan(Space::Log, &next, &until, &mut |key, _| {
             set.remove(Space::Log, key.to_vec());
             rows += 1;
-            if rows < REMOVE_ROWS_MAX {
-                Visit::Next
-            } else {
-                Visit::Stop
-            }
+            if rows < rows_max { Visit::Next } else { Visit::Stop }
         })?;
         let Some(last) = set.rows().last().map(|row| row.key.clone()) else {
             return Ok(());
@@ -397,7 +400,7 @@ impl RaftLogReader<ShardTypes> for ShardLog {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, StorageError> {
-        self.read(start, end, READ_BYTES_MAX).await
+        self.read(start, end, self.inner.parts.limits.log_read_bytes_max).await
     }
 }
 
@@ -449,7 +452,7 @@ impl RaftLogStorage<ShardTypes> for ShardLog {
                 let value = to_value(&entry);
                 let size = value.len();
                 set.put(Space::Log, layout::log(parts.shard, entry.log_id.index), value);
-                tail.push(entry, size, now_ms);
+                tail.push(entry, size, now_ms, parts.limits.log_mark_bytes);
             }
             (early_from, tail.last)
         };

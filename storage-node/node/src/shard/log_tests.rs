@@ -40,6 +40,7 @@ fn open_with(
         writer,
         reads,
         cache_bytes_max,
+        limits: Limits::DEFAULT,
         applied_next,
     };
     ShardLog::open(parts).unwrap()

@@ -11,6 +11,9 @@ use parking_lot::RwLock;
 
 use crate::shard::{ReadPurpose, ReadSpaces, RowStore, Space, SpaceRow, StoreFailed, WriteSet};
 
+/// One in so many reads with [`ReadPurpose::Cached`] misses.
+const MISS_ONE_IN: u8 = 4;
+
 /// Shared with the views that are being read; a write copies only the maps it changes while somebody reads them.
 type Maps = [Arc<BTreeMap<Vec<u8>, Bytes>>; Space::ALL.len()];
 
@@ -168,6 +171,40 @@ impl ReadSpaces for View {
     }
 }
 
+/// Behaves like a block cache: no scans, and some rows are missing. Which ones changes with every write.
+struct CachedView {
+    view: View,
+    sequence: u64,
+}
+
+fn not_cached<T>() -> Result<T, StoreFailed> {
+    Err(StoreFailed {
+        doing: "reading from memory",
+        reason: "it needs the disk".into(),
+    })
+}
+
+impl ReadSpaces for CachedView {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreFailed> {
+        let hash = blake3::Hasher::new()
+            .update(&self.sequence.to_le_bytes())
+            .update(key)
+            .finalize();
+        if hash.as_bytes()[0].is_multiple_of(MISS_ONE_IN) {
+            return not_cached();
+        }
+        self.view.get(space, key)
+    }
+
+    fn scan(&self, _: Space, _: &[u8], _: &[u8], _: &mut dyn FnMut(&[u8], &[u8]) -> Visit) -> Result<(), StoreFailed> {
+        not_cached()
+    }
+
+    fn last(&self, _: Space, _: &[u8], _: &[u8]) -> Result<Option<(Vec<u8>, Bytes)>, StoreFailed> {
+        not_cached()
+    }
+}
+
 impl ReadSpaces for MemoryStore {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreFailed> {
         Ok(self.state.read().rows[space as usize].get(key).cloned())
@@ -205,9 +242,14 @@ impl RowStore for MemoryStore {
         self.state.read().sequence
     }
 
-    fn with_view(&self, _purpose: ReadPurpose, read: &mut dyn FnMut(&dyn ReadSpaces)) {
-        let view = View(self.state.read().rows.clone());
-        read(&view);
+    fn with_view(&self, purpose: ReadPurpose, read: &mut dyn FnMut(&dyn ReadSpaces)) {
+        let state = self.state.read();
+        let (view, sequence) = (View(state.rows.clone()), state.sequence);
+        drop(state);
+        match purpose {
+            ReadPurpose::Cached => read(&CachedView { view, sequence }),
+            ReadPurpose::Serve | ReadPurpose::Bulk => read(&view),
+        }
     }
 
     fn drop_range(&self, space: Space, from: &[u8], until: &[u8]) -> Result<(), StoreFailed> {

@@ -25,10 +25,6 @@ use super::state::ShardState;
 use super::types::{LogId, ShardTypes, StorageError, Vote};
 use crate::shard::node_parts::{Node, PeerFault};
 
-/// How long one part of a snapshot may take.
-const PART_DEADLINE: Duration = Duration::from_secs(10);
-/// How long the last part may take, which verifies and switches.
-const INSTALL_DEADLINE: Duration = Duration::from_secs(60);
 /// Parts read ahead of the network.
 const PARTS_AHEAD: usize = 2;
 /// How often one part is sent before the transfer is given up.
@@ -252,10 +248,11 @@ impl Link {
     }
 
     async fn send_part(&self, message: &SnapshotMessage) -> Result<SnapshotAnswer, SnapshotError> {
+        let limits = &self.network.node.options.limits;
         let (deadline, attempts) = match message.part {
-            Part::End { .. } => (INSTALL_DEADLINE, 1),
+            Part::End { .. } => (limits.snapshot_install_deadline, 1),
             Part::NotFor0_1 | Part::NotFor0_2 | Part::Begin { .. } | Part::Rows { .. } => {
-                (PART_DEADLINE, PART_ATTEMPTS)
+                (limits.snapshot_part_deadline, PART_ATTEMPTS)
             }
         };
         let mut attempt = 1;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use ids::{ClusterId, NodeId};
 
 use super::faulty::StoreFaults;
+use super::limits::Limits;
 use super::retention::LogLimits;
 use super::rocks::RocksMemory;
 use crate::backends::{Backends, OwnFileSystem};
@@ -29,6 +30,8 @@ pub struct ShardOptions {
     pub log_limits: LogLimits,
     /// Recent log entries kept in memory per shard, in bytes.
     pub log_cache_bytes: usize,
+    /// The limits that guard rare paths.
+    pub limits: Limits,
     /// Raft's timers.
     pub timers: RaftTimers,
     /// How packing is bounded.
@@ -161,6 +164,7 @@ impl ShardOptions {
             memory: RocksMemory::default(),
             log_limits: LogLimits::default(),
             log_cache_bytes: 4 * 1024 * 1024,
+            limits: Limits::DEFAULT,
             timers: RaftTimers::default(),
             packing: Packing::default(),
             upkeep: Upkeep::default(),

@@ -20,6 +20,7 @@ use metadata::rows::Visit;
 
 use super::departure::{Members, reaches};
 use super::group::ShardGroup;
+use super::limits::Limits;
 use super::log::remove_below;
 use super::renewal::VOTERS_WANTED;
 use super::shard_rows::{applied, generations};
@@ -149,7 +150,7 @@ fn erase(store: &dyn RowStore, shard: ShardId) -> Result<(), StoreFailed> {
         set.put(Space::State, layout::purged(shard), to_value(last));
     }
     store.write(&set)?;
-    remove_below(store, shard, next)?;
+    remove_below(store, shard, next, Limits::DEFAULT.log_remove_rows_max)?;
     let mut generations = generations(store, shard)?;
     let empty = generations.unused();
     generations.dead.push(std::mem::replace(&mut generations.live, empty));

@@ -10,8 +10,6 @@ use std::time::Duration;
 
 use clock::milliseconds;
 
-/// Bytes counted under one mark; a coarser ledger than one line per entry.
-const MARK_BYTES: u64 = 1024 * 1024;
 /// Age spread under one mark in milliseconds.
 const MARK_MS: u64 = 5_000;
 
@@ -84,10 +82,11 @@ impl LogSizes {
         }
     }
 
-    pub(crate) fn appended(&mut self, index: u64, bytes: u64, now_ms: u64) {
+    /// Counts an entry under the last mark, or under a new one if that has `mark_bytes`.
+    pub(crate) fn appended(&mut self, index: u64, bytes: u64, now_ms: u64, mark_bytes: u64) {
         self.bytes += bytes;
         match self.marks.back_mut() {
-            Some(mark) if mark.bytes < MARK_BYTES && now_ms.saturating_sub(mark.began_ms) < MARK_MS => {
+            Some(mark) if mark.bytes < mark_bytes && now_ms.saturating_sub(mark.began_ms) < MARK_MS => {
                 mark.bytes += bytes;
                 mark.last = index;
             }

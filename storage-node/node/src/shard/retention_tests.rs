@@ -1,5 +1,6 @@
 use super::*;
 
+const MARK_BYTES: u64 = 1024 * 1024;
 const LIMITS: LogLimits = LogLimits {
     bytes_max: 3 * MARK_BYTES,
     age_min: Duration::ZERO,
@@ -10,7 +11,7 @@ const LIMITS: LogLimits = LogLimits {
 fn log_of(marks: u64) -> LogSizes {
     let mut sizes = LogSizes::default();
     for index in 0..marks {
-        sizes.appended(index, MARK_BYTES, 0);
+        sizes.appended(index, MARK_BYTES, 0, MARK_BYTES);
     }
     sizes
 }
@@ -47,7 +48,7 @@ fn on_a_full_disk_only_the_latest_entries_stay() {
 #[test]
 fn old_entries_go() {
     let mut sizes = log_of(2);
-    sizes.appended(2, 10, 70_000);
+    sizes.appended(2, 10, 70_000, MARK_BYTES);
     assert_eq!(sizes.purge_upto(LIMITS, 70_000, 2, None), Some(1));
 }
 

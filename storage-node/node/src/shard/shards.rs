@@ -178,7 +178,7 @@ impl Shards {
             }
         };
         let thread = |e: std::io::Error| unusable(e.to_string());
-        let writer = Writer::start(store, note).map_err(thread)?;
+        let writer = Writer::start_with(store, note, &options.limits).map_err(thread)?;
         let store = writer.store();
         let pools = Pools {
             reads: Pool::start("shard-read", READ_THREADS, POOL_QUEUE_MAX).map_err(thread)?,
@@ -451,7 +451,7 @@ impl Running {
     }
 
     pub(super) async fn start(node: Arc<Node>) -> Result<Self, OpenError> {
-        let feed = Arc::new(SystemFeed::new());
+        let feed = Arc::new(SystemFeed::new(&node.options.limits));
         let groups = Arc::new(Groups::default());
         for shard in (0..=node.options.key_shards).map(ShardId) {
             let feed = (shard == ShardId::SYSTEM).then(|| Arc::clone(&feed));

@@ -25,9 +25,6 @@ use super::types::{Applied, Vote};
 use super::{identity_row, layout, shard_rows};
 use crate::shard::{ReadPurpose, ReadSpaces, Space, SpaceRow, StoreFailed};
 
-/// Rows of one part, in bytes of keys and values (and at least one row).
-pub(crate) const PART_BYTES: usize = 512 * 1024;
-
 /// What openraft passes around as a snapshot.
 #[derive(Debug, Default)]
 pub(crate) struct SnapshotData(pub(crate) Source);
@@ -143,6 +140,7 @@ pub(crate) fn read_view(
         number: 0,
         rows: Vec::new(),
         bytes: 0,
+        bytes_max: state.limits.snapshot_part_bytes,
         open: true,
     };
     for space in layout::ROW_SPACES {
@@ -168,6 +166,7 @@ struct Parts<'a> {
     number: u32,
     rows: Vec<PartRow>,
     bytes: usize,
+    bytes_max: usize,
     open: bool,
 }
 
@@ -181,7 +180,7 @@ impl Parts<'_> {
         self.hasher.row(&row);
         self.bytes += key.len() + value.len();
         self.rows.push(row);
-        if self.bytes >= PART_BYTES {
+        if self.bytes >= self.bytes_max {
             self.flush();
         }
         if self.open { Visit::Next } else { Visit::Stop }
@@ -284,7 +283,7 @@ impl Receiving {
 
     /// How much has come, roughly.
     pub(crate) fn brought_bytes(&self) -> u64 {
-        u64::from(self.parts) * PART_BYTES as u64
+        u64::from(self.parts) * self.state.limits.snapshot_part_bytes as u64
     }
 
     /// Verifies that all is there; the generation is then ready to be switched to.

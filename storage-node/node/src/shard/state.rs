@@ -21,15 +21,14 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::feed::SystemFeed;
+use super::limits::Limits;
 use super::shard_rows::{ShardRows, applied, generations, space_row};
 use super::types::{Applied, Entry, Generations, LogId, Membership, Replies, to_value};
 use super::writer::Writer;
 use super::{identity_row, layout};
 use crate::shard::{RowStore, Space, SpaceRow, StoreFailed, WriteSet};
 
-/// The digest is kept at every log index that this divides, for comparison with other replicas.
-pub(crate) const DIGEST_EVERY: u64 = 256;
-/// How many of them are kept.
+/// How many digests are kept.
 const DIGESTS_MAX: usize = 16;
 
 /// One shard's applied state, shared by its state machine, its readers and its snapshots.
@@ -38,6 +37,7 @@ pub(crate) struct ShardState {
     pub(crate) store: Arc<dyn RowStore>,
     pub(crate) writer: Writer,
     pub(crate) feed: Option<Arc<SystemFeed>>,
+    pub(crate) limits: Limits,
     applied: Mutex<Applied>,
     book: Mutex<Book>,
     digests: Mutex<VecDeque<(u64, [u8; 32])>>,
@@ -73,6 +73,7 @@ impl ShardState {
             store,
             writer,
             feed,
+            limits: Limits::DEFAULT,
             applied_next: watch::Sender::new(applied.next_index()),
             applied: Mutex::new(applied),
             book: Mutex::new(Book {
@@ -98,7 +99,7 @@ impl ShardState {
         self.applied.lock().clone()
     }
 
-    /// The last digest taken at a multiple of [`DIGEST_EVERY`].
+    /// The last digest taken at a multiple of [`Limits::digest_every`].
     pub(crate) fn last_digest(&self) -> Option<(u64, [u8; 32])> {
         self.digests.lock().back().copied()
     }
@@ -133,7 +134,7 @@ impl ShardState {
             let (answer, changes) = decide(&overlay, self.kind(), entry, &mut applied.membership)?;
             applied.digest = digest(applied.digest, log_id.index, &changes);
             applied.last = Some(log_id);
-            if log_id.index.is_multiple_of(DIGEST_EVERY) {
+            if log_id.index.is_multiple_of(self.limits.digest_every) {
                 digests.push((log_id.index, applied.digest));
             }
             if self.feed.is_some() {

@@ -16,6 +16,7 @@ use super::super::types::{Packed, from_value};
 use super::*;
 use crate::shard::{ReadPurpose, ReadSpaces};
 
+const DIGEST_EVERY: u64 = Limits::DEFAULT.digest_every;
 const SYSTEM: ShardId = ShardId::SYSTEM;
 const IDENTITY: StoreIdentity = StoreIdentity {
     cluster: ClusterId(1),

@@ -40,6 +40,7 @@ fn replica(store: Arc<dyn RowStore>) -> (ShardLog, ShardMachine) {
         writer,
         reads: pool.clone(),
         cache_bytes_max: 64,
+        limits: super::Limits::DEFAULT,
         applied_next: state.applied_next(),
     })
     .unwrap();

@@ -12,7 +12,7 @@ use wire::calls::ReadFrom;
 
 use super::balance::Led;
 use super::freshness::followed_since;
-use super::group::{LIVE_WITHIN, ShardGroup, WELL_BEHIND_MAX};
+use super::group::{LIVE_WITHIN, ShardGroup};
 use super::room::Room;
 use super::types::RaftMetrics;
 
@@ -102,7 +102,7 @@ impl ShardGroup {
                 .flatten()
                 .map_or(0, |matched| matched.index);
             self.contacts.is_live(*node, LIVE_WITHIN)
-                && has + WELL_BEHIND_MAX >= last
+                && has + self.node.options.limits.well_behind_max >= last
                 && shown.get(node).is_none_or(|clock| !clocks.contradict(*clock))
                 && !self.node.rooms.is_short(*node)
         };

@@ -7,7 +7,7 @@ use ids::ShardId;
 use metadata::rows::{Family, ReadRows, Visit};
 use wire::calls::{ShardFault, WatchCall, WatchFrom, WatchPage, WatchRow};
 
-use super::feed::{FAMILIES, PAGE_BYTES_MAX, Since, SystemFeed, bytes_of};
+use super::feed::{FAMILIES, Since, SystemFeed, bytes_of};
 use super::group::ShardGroup;
 use super::shard_rows::{ShardRows, applied};
 use crate::shard::{ReadPurpose, ReadSpaces};
@@ -72,10 +72,11 @@ fn changed(group: &ShardGroup, rows: Vec<WatchRow>, upto: u64, all: bool) -> Wat
 /// dump never end before it.
 async fn dump(group: &ShardGroup, feed: &SystemFeed, after: Option<(u64, u8, Bytes)>) -> Result<WatchPage, ShardFault> {
     let state = std::sync::Arc::clone(&group.state);
+    let bytes_max = feed.page_bytes_max;
     let read = group.node.pools.reads.run(move || {
         let mut page = Err("the store returned no read view".to_owned());
         state.store.with_view(ReadPurpose::Bulk, &mut |view| {
-            page = dump_page(view, state.shard, after.clone())
+            page = dump_page(view, state.shard, after.clone(), bytes_max)
         });
         page
     });
@@ -94,6 +95,7 @@ fn dump_page(
     view: &dyn ReadSpaces,
     shard: ShardId,
     after: Option<(u64, u8, Bytes)>,
+    bytes_max: usize,
 ) -> Result<(WatchPage, u64), String> {
     let restart = after.is_none();
     let begun = applied(view, shard)
@@ -111,18 +113,14 @@ fn dump_page(
             let row = to_row(family, key, value);
             bytes += bytes_of(&row);
             page.push(row);
-            if bytes < PAGE_BYTES_MAX {
-                Visit::Next
-            } else {
-                Visit::Stop
-            }
+            if bytes < bytes_max { Visit::Next } else { Visit::Stop }
         });
         scanned.map_err(|e| e.to_string())?;
-        if bytes >= PAGE_BYTES_MAX {
+        if bytes >= bytes_max {
             break;
         }
     }
-    let more = page.last().filter(|_| bytes >= PAGE_BYTES_MAX);
+    let more = page.last().filter(|_| bytes >= bytes_max);
     let next = more.map_or(WatchFrom::Index(index), |row| WatchFrom::Dump {
         index,
         family: row.family,

@@ -15,13 +15,9 @@ use clock::threads::{self, BlockingWork};
 use tokio::sync::{mpsc, oneshot};
 
 use super::fail_stop::FailStopStore;
+use super::limits::Limits;
 use super::synced_note::SyncedNote;
 use crate::shard::{RowStore, StoreFailed, WriteSet};
-
-/// Jobs that may wait; beyond it appends wait for room (openraft has one append in flight per shard).
-const QUEUE_MAX: usize = 1024;
-/// Bytes of one batch; a larger job goes alone.
-const BATCH_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 type Done = Box<dyn FnOnce(Result<(), StoreFailed>) + Send>;
 
@@ -60,9 +56,14 @@ struct Counts {
 }
 
 impl Writer {
-    /// Starts the thread. `note` is told the sequence number each sync has covered.
+    /// Starts the thread with the default limits.
     pub(crate) fn start(store: Arc<dyn RowStore>, note: SyncedNote) -> std::io::Result<Self> {
-        let (jobs, queue) = mpsc::channel(QUEUE_MAX);
+        Self::start_with(store, note, &Limits::DEFAULT)
+    }
+
+    /// Starts the thread. `note` is told the sequence number each sync has covered.
+    pub(crate) fn start_with(store: Arc<dyn RowStore>, note: SyncedNote, limits: &Limits) -> std::io::Result<Self> {
+        let (jobs, queue) = mpsc::channel(limits.writer_queue_max);
         let counts = Arc::new(Counts::default());
         let store = Arc::new(FailStopStore::new(store));
         let thread = WriterThread {
@@ -70,6 +71,7 @@ impl Writer {
             note,
             queue,
             counts: Arc::clone(&counts),
+            batch_bytes_max: limits.writer_batch_bytes_max,
             carried: None,
         };
         let thread = threads::start("shard-writer", thread.run())?;
@@ -156,6 +158,7 @@ struct WriterThread {
     note: SyncedNote,
     queue: mpsc::Receiver<Job>,
     counts: Arc<Counts>,
+    batch_bytes_max: usize,
     /// Taken from the queue, but too large for the batch before it.
     carried: Option<Job>,
 }
@@ -186,7 +189,7 @@ impl WriterThread {
             done: vec![first.done],
         };
         while let Ok(job) = self.queue.try_recv() {
-            if batch.set.bytes() + job.set.bytes() > BATCH_BYTES_MAX {
+            if batch.set.bytes() + job.set.bytes() > self.batch_bytes_max {
                 self.carried = Some(job);
                 break;
             }
