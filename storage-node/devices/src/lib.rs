@@ -42,6 +42,7 @@ mod segment;
 mod status;
 mod unopened;
 mod voids;
+mod wal_order;
 mod writer;
 
 #[cfg(test)]
@@ -61,3 +62,4 @@ pub use record::{Identity, fuzz as fuzz_record};
 pub use recovery::OpenReport;
 pub use rocks_index::RocksIndex;
 pub use scrub::ScrubReport;
+pub use wal_order::{ordered_wal_options, wal_check_misjudges};

@@ -22,6 +22,7 @@ use rocksdb::{
 
 use super::index::{Entry, Index, IndexBatch, IndexError, Kill, SegmentRow};
 use crate::block_cache::tables;
+use crate::wal_order::ordered_wal_options;
 
 /// A row's key and value as RocksDB gives them.
 type RawRow = (Box<[u8]>, Box<[u8]>);
@@ -242,7 +243,7 @@ fn open_db(dir: &Path, cache: Option<&Cache>) -> Result<DB, rocksdb::Error> {
 }
 
 fn database() -> Options {
-    let mut options = Options::default();
+    let mut options = ordered_wal_options();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_max_open_files(FILES_OPEN_MAX);
@@ -280,6 +281,48 @@ fn unknown_format() -> IndexError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A segment's row says how far it is indexed, so a batch that is skipped before a later one would never be indexed again.
+    #[test]
+    fn no_batch_is_recovered_after_one_that_a_power_cut_lost() {
+        let (dir, image) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let index = RocksIndex::open(dir.path(), ClusterId(1), None).unwrap();
+        let write = |killed| {
+            let batch = IndexBatch {
+                kills: [(
+                    Kill {
+                        killed,
+                        tombstones_in: 9,
+                    },
+                    1,
+                )]
+                .into_iter()
+                .collect(),
+                ..IndexBatch::default()
+            };
+            index.apply(batch, false).unwrap();
+        };
+        let copy = |wanted: &dyn Fn(&Path) -> bool| {
+            for entry in std::fs::read_dir(dir.path()).unwrap() {
+                let (from, to) = entry
+                    .map(|entry| (entry.path(), image.path().join(entry.file_name())))
+                    .unwrap();
+                if wanted(&to) {
+                    std::fs::copy(from, to).unwrap();
+                }
+            }
+        };
+        index.db.put("starts a new WAL file when flushed", "").unwrap();
+        write(1);
+        copy(&|_| true);
+        write(2);
+        index.db.flush().unwrap();
+        write(3);
+        copy(&|to| to.extension().is_some_and(|end| end == "log") && !to.exists());
+        let recovered = RocksIndex::open(image.path(), ClusterId(1), None).unwrap();
+        let killed: Vec<u64> = recovered.kills().unwrap().keys().map(|kill| kill.killed).collect();
+        assert_eq!(killed, [1]);
+    }
 
     #[test]
     fn mem_1_the_small_families_keep_little_in_memory() {

@@ -3,7 +3,7 @@
 //! Memory is bounded (MEM-1): one block cache that also holds index and filter blocks, one write-buffer manager, a
 //! bounded number of open files. A sync is `flush_wal(true)` after plain writes, so that unsynced writes of applied
 //! state never wait behind somebody else's sync. RocksDB syncs closed WAL files before it flushes a family, so a
-//! family never gets ahead of the others across a crash (STORE-2).
+//! family never gets ahead of the others across a crash, and a WAL file is replayed only if the one before it is complete (STORE-2).
 //!
 //! Knows: RocksDB. Must not know: what the rows mean.
 
@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use devices::{block_cache, tables};
+use devices::{block_cache, ordered_wal_options, tables, wal_check_misjudges};
 use metadata::rows::Visit;
 use parking_lot::Mutex;
 use rocksdb::{
@@ -93,16 +93,28 @@ impl RocksStore {
     /// [`OpenFailed`].
     pub fn open(dir: &Path, memory: RocksMemory) -> Result<Self, OpenFailed> {
         let cache = block_cache(memory.cache_bytes);
-        let families = Space::ALL.map(|space| ColumnFamilyDescriptor::new(name(space), family_options(space, &cache)));
-        let opened = DB::open_cf_descriptors(&database_options(memory), dir, families);
-        let db = opened.map_err(|e| why_not_open(&e))?;
-        let db = Arc::new(db);
+        let open = |base: Options| {
+            let families =
+                Space::ALL.map(|space| ColumnFamilyDescriptor::new(name(space), family_options(space, &cache)));
+            DB::open_cf_descriptors(&database_options(base, memory), dir, families).map_err(|e| why_not_open(&e))
+        };
+        // RocksDB reports a folder that cannot be read.
+        if wal_check_misjudges(dir).unwrap_or(false) {
+            drop(open(Options::default())?);
+        }
+        let db = Arc::new(open(ordered_wal_options())?);
         let tidier = Tidier::start(&db).map_err(|e| OpenFailed::Other(e.to_string()))?;
         Ok(Self {
             tidier,
             blob_files_copied: Mutex::new(BLOB_FILES_COPIED.to_string()),
             db,
         })
+    }
+
+    /// Starts a new WAL file, as a full memtable does.
+    #[cfg(test)]
+    pub(super) fn flush(&self, space: Space) {
+        self.db.flush_cf(&self.family(space)).unwrap();
     }
 
     fn family(&self, space: Space) -> Arc<BoundColumnFamily<'_>> {
@@ -339,8 +351,7 @@ pub(super) fn name(space: Space) -> &'static str {
     }
 }
 
-fn database_options(memory: RocksMemory) -> Options {
-    let mut options = Options::default();
+fn database_options(mut options: Options, memory: RocksMemory) -> Options {
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_write_buffer_manager(&WriteBufferManager::new_write_buffer_manager(
