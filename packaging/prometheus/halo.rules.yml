@@ -58,6 +58,24 @@ groups:
           summary: The metadata disk of the node at {{ $labels.instance }} has failed or is unresponsive
           description: Check the disk and its cable. "halo admin status" shows whether the node needs a restart. See docs/operations.md#reading-the-status
 
+      - alert: HaloMetadataSyncsSlow
+        expr: halo_metadata_sync_seconds >= 0.25
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Syncs of the metadata disk of the node at {{ $labels.instance }} are slow
+          description: Check the disk, take other load off it, or move the metadata to an SSD. See docs/operations.md#reading-the-status
+
+      - alert: HaloFollowerRefusesAppends
+        expr: max by (job) (halo_followers_refusing_appends) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A node refuses new metadata, so some shards have one replica less
+          description: Run "halo admin status", which names the node. Check its log and its metadata disk, then restart it. See docs/operations.md#reading-the-status
+
       - alert: HaloMetadataDiskFull
         expr: halo_metadata_disk_full == 1
         for: 1m

@@ -17,6 +17,9 @@ tests:
       - { series: 'halo_node_quarantined{job="halo", instance="a"}', values: "1x60" }
       - { series: 'halo_node_store_failed{job="halo", instance="a"}', values: "1x60" }
       - { series: 'halo_metadata_disk_hangs{job="halo", instance="b"}', values: "1x60" }
+      - { series: 'halo_metadata_sync_seconds{job="halo", instance="a"}', values: "1x60" }
+      - { series: 'halo_followers_refusing_appends{job="halo", instance="a"}', values: "1x60" }
+      - { series: 'halo_followers_refusing_appends{job="halo", instance="b"}', values: "1x60" }
       - { series: 'halo_metadata_disk_full{job="halo", instance="a"}', values: "1x60" }
       - { series: 'halo_metadata_backup_age_seconds{job="halo", instance="a"}', values: "90000+60x60" }
       - { series: 'halo_metadata_backup_age_limit_seconds{job="halo", instance="a"}', values: "3600x60" }
@@ -47,6 +50,8 @@ tests:
           - { labels: '{alertname="HaloCopiesMissing"}', value: 1 }
           - { labels: '{alertname="HaloNodeQuarantined"}', value: 1 }
           - { labels: '{alertname="HaloMetadataDiskFailed"}', value: 2 }
+          - { labels: '{alertname="HaloMetadataSyncsSlow"}', value: 1 }
+          - { labels: '{alertname="HaloFollowerRefusesAppends"}', value: 1 }
           - { labels: '{alertname="HaloMetadataDiskFull"}', value: 1 }
           - { labels: '{alertname="HaloMetadataBackupOld"}', value: 1 }
           - { labels: '{alertname="HaloMetadataBackupMissing"}', value: 1 }
@@ -153,6 +158,8 @@ tests:
       - { series: 'halo_node_quarantined{job="halo", instance="a"}', values: "0x60" }
       - { series: 'halo_node_store_failed{job="halo", instance="a"}', values: "0x60" }
       - { series: 'halo_metadata_disk_hangs{job="halo", instance="a"}', values: "0x60" }
+      - { series: 'halo_metadata_sync_seconds{job="halo", instance="a"}', values: "0.2x60" }
+      - { series: 'halo_followers_refusing_appends{job="halo", instance="a"}', values: "0x60" }
       - { series: 'halo_metadata_disk_full{job="halo", instance="a"}', values: "0x60" }
       - { series: 'halo_device_state{job="halo", instance="a", device="0"}', values: "2x60" }
       - { series: 'halo_device_full{job="halo", instance="a", device="0"}', values: "0x60" }

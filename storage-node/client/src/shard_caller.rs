@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clock::Dice;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use ids::{NodeId, ShardId};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
@@ -17,8 +19,10 @@ use super::PlaneError;
 use super::hints::Hints;
 use super::route::{Next, NodeReply, Route};
 
-/// How long one node may take before the next is asked: below a client's patience, above a slow sync.
+/// How long one node may take before the next is asked: about as long as an election.
 const ATTEMPT_MAX: Duration = Duration::from_millis(1500);
+/// How long its response is still accepted. With slow disks every attempt takes longer than [`ATTEMPT_MAX`].
+const RESPONSE_MAX: Duration = Duration::from_secs(6);
 /// How often `busy` is met with another try before the caller is told.
 const BUSY_TRIES: u32 = 3;
 
@@ -40,6 +44,28 @@ enum Verdict<A> {
     Full(String),
     /// A repeat will not help.
     Hopeless(String),
+}
+
+/// How one attempt ended.
+struct Call<A> {
+    attempt: u32,
+    node: NodeId,
+    /// Whether the request may have reached the node.
+    arrived: bool,
+    verdict: Verdict<A>,
+}
+
+impl<A> Call<A> {
+    fn late(attempt: u32, node: NodeId) -> Self {
+        let reason = "no response before the deadline".to_owned();
+        let verdict = Verdict::Ask(NodeReply::Failed, WireError::NoAnswer { node, reason }.to_string());
+        Self {
+            attempt,
+            node,
+            arrived: true,
+            verdict,
+        }
+    }
 }
 
 impl ShardCaller {
@@ -71,6 +97,7 @@ impl ShardCaller {
         let mut reason = "no node is known".to_owned();
         let mut busy = 0;
         let mut perhaps_done = false;
+        let (mut calls, mut attempt) = (FuturesUnordered::new(), 0_u32);
         loop {
             let left = until.saturating_duration_since(Instant::now());
             if left.is_zero() {
@@ -84,15 +111,21 @@ impl ShardCaller {
                 }
                 Next::Ask(node) => node,
             };
-            let answered = self
-                .caller
-                .call(node, Channel::Metadata, kind, body.clone(), left.min(ATTEMPT_MAX))
-                .await;
-            let arrived = !answered.as_ref().is_err_and(WireError::is_unsent);
-            if !arrived {
-                self.hints.node_failed(node);
-            }
-            match judge::<A>(answered) {
+            attempt += 1;
+            calls.push(self.call::<A>(attempt, node, kind, body.clone(), left.min(RESPONSE_MAX)));
+            let ended = async {
+                loop {
+                    let call = calls.next().await?;
+                    if call.attempt == attempt || matches!(call.verdict, Verdict::Answer(_)) {
+                        return Some(call);
+                    }
+                }
+            };
+            let ended = tokio::time::timeout(ATTEMPT_MAX, ended).await.ok().flatten();
+            let Call {
+                node, arrived, verdict, ..
+            } = ended.unwrap_or_else(|| Call::late(attempt, node));
+            match verdict {
                 Verdict::Answer(answer) => {
                     self.leaders.lock().insert(shard, node);
                     self.hints.node_answered(node);
@@ -124,6 +157,27 @@ impl ShardCaller {
             }
             // A call of several commands may have been executed in part, whatever was answered for the whole.
             perhaps_done |= arrived;
+        }
+    }
+
+    async fn call<A: DeserializeOwned>(
+        &self,
+        attempt: u32,
+        node: NodeId,
+        kind: CallKind,
+        body: Bytes,
+        deadline: Duration,
+    ) -> Call<A> {
+        let answered = self.caller.call(node, Channel::Metadata, kind, body, deadline).await;
+        let arrived = !answered.as_ref().is_err_and(WireError::is_unsent);
+        if !arrived {
+            self.hints.node_failed(node);
+        }
+        Call {
+            attempt,
+            node,
+            arrived,
+            verdict: judge(answered),
         }
     }
 

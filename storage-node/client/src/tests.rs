@@ -41,6 +41,8 @@ const VERSIONED: BucketId = BucketId(2);
 #[derive(Clone, Debug)]
 enum Act {
     Lead,
+    /// Leads, and takes this long, as with slow syncs.
+    Slow(Duration),
     /// Leads, without room for new data.
     Full,
     /// Leads, as a release that cannot decode a follower's vote.
@@ -165,6 +167,12 @@ impl Caller for Play {
         self.gate.add_permits(1);
         match self.next(node) {
             Act::Lead => Ok(self.execute(kind, &body)),
+            Act::Slow(takes) => {
+                let responded = tokio::time::timeout(deadline, tokio::time::sleep(takes)).await;
+                responded
+                    .map(|()| self.execute(kind, &body))
+                    .map_err(|_| lost("too late"))
+            }
             Act::Full => {
                 let call: ProposeCall = decode(&body).unwrap();
                 let adds = |growth| matches!(growth, Growth::Data | Growth::Marker(VERSIONED));
@@ -268,6 +276,13 @@ async fn the_leader_is_found_by_hint_and_asked_directly_from_then_on() {
         assert_eq!(propose(&client, id).await, version(id as u64));
     }
     assert_eq!(play.calls.load(Ordering::SeqCst), calls + 8);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_response_of_a_leader_with_slow_syncs_is_accepted_after_others_were_asked() {
+    let leader = Act::Slow(Duration::from_secs(4));
+    let play = Play::new([not_leader(Some(NODES[2])), not_leader(Some(NODES[2])), leader]);
+    assert_eq!(propose(&client(&play), 1).await, version(1));
 }
 
 /// The client's own node, which follows the first one. It counts how often its vote is taken.

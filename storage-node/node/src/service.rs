@@ -160,6 +160,8 @@ impl NodeService {
             devices: devices.collect(),
             metadata_beside_disk: self.note.metadata_is_beside_its_disk(),
             backup_held_bytes: self.holds().map_or(0, |holds| holds.held_bytes()),
+            metadata_sync_ms: self.shards.sync_time().map(clock::milliseconds),
+            refused_appends: self.shards.refused_appends(),
         }
     }
 }

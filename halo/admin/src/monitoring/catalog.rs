@@ -68,6 +68,8 @@ catalog! {
     Gauge "halo_node_store_failed" () "1 after the node's metadata store has failed";
     Gauge "halo_metadata_disk_full" () "1 while the node's metadata disk has no space for new data";
     Gauge "halo_metadata_disk_hangs" () "1 while the node's metadata disk is unresponsive";
+    Gauge "halo_metadata_sync_seconds" () "Median duration of the node's last nine metadata syncs, or the age of a write that has been pending for over 3 s";
+    Gauge "halo_followers_refusing_appends" () "Nodes that have refused this leader's log entries for at least 10 s";
     Gauge "halo_clock_offset_seconds" (peer) "How far the peer's clock is ahead of this node's";
     Counter "halo_log_syncs_total" () "Syncs of the metadata log";
     Counter "halo_log_synced_jobs_total" () "Appends, votes and other writes covered by syncs of the metadata log";

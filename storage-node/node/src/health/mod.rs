@@ -6,6 +6,7 @@ mod backups;
 mod evidence;
 mod lines;
 mod problems;
+mod replication;
 mod stopping;
 mod summary;
 

@@ -34,6 +34,7 @@ pub(super) enum Kind {
     NoRoom,
     NodeAway,
     ClockOff,
+    AppendsRefused,
     DiskNotMounted,
     MetadataBesideDisk,
     DeviceOut,
@@ -42,6 +43,7 @@ pub(super) enum Kind {
     DeviceElsewhere,
     DeviceMissing,
     DeviceFull,
+    SlowSyncs,
     Unknown,
     Directory,
     RestoreCheck,
@@ -70,6 +72,8 @@ impl Kind {
             Self::NoRoom => "no_room",
             Self::NodeAway => "node_away",
             Self::ClockOff => "clock_off",
+            Self::AppendsRefused => "appends_refused",
+            Self::SlowSyncs => "slow_syncs",
             Self::DiskNotMounted => "disk_not_mounted",
             Self::MetadataBesideDisk => "metadata_beside_disk",
             Self::DeviceOut => "device_out",
@@ -105,6 +109,8 @@ impl Kind {
                 | Self::AnotherSecret
                 | Self::NodeAway
                 | Self::ClockOff
+                | Self::AppendsRefused
+                | Self::SlowSyncs
         )
     }
 
@@ -143,6 +149,7 @@ pub(super) fn problems(answers: &Answers, shards: &[ShardLine]) -> Vec<ProblemLi
     let agree = odd_clocks.is_empty();
     found.extend(odd_clocks);
     found.extend(another_time(answers).filter(|_| agree));
+    found.extend(super::replication::problems(answers));
     found.sort_by_key(|(kind, _)| *kind);
     let cause = found.iter().find(|(kind, _)| kind.stops_shards());
     let stopped = no_majority(shards, cause);

@@ -11,6 +11,7 @@ use ids::{DeviceId, NodeId, ShardId};
 
 use super::lines::{MemberLine, ShardHealth, ShardLine};
 use super::problems::{made_anew, named, of_node, unknown};
+use super::replication::refuses;
 use super::summary::{Answers, keeps_up, status};
 
 /// What stands in the way of stopping a node, in sentences; nothing where the others take every write meanwhile.
@@ -59,6 +60,7 @@ fn majorities(node: NodeId, answers: &Answers, shards: &[ShardLine]) -> Option<S
     let goes_on = |shard: &ShardLine| {
         let others = shard.members.iter().filter(|member| member.node != node.0);
         let able = others.filter(|member| keeps_up(member) && !has_fault(member, shard.shard));
+        let able = able.filter(|member| !refuses(answers, member.node, shard.shard));
         shard.health != ShardHealth::Down && able.count() * 2 > shard.members.len()
     };
     let stuck = shards.iter().filter(|shard| !goes_on(shard));

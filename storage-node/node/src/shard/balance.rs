@@ -6,6 +6,9 @@
 //!
 //! A leader whose clock is off hands over to another voter that is well, and leads on while there is none: shard time does
 //! not hang on its clock. Whose clock is off is judged by all voters' clocks, so nobody hands back to it.
+//!
+//! A home with slow syncs gets no shard, because every write waits for the leader's sync. A leader with slow syncs hands over to a
+//! voter with fast ones.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,15 +33,30 @@ pub(crate) struct Led {
     pub(crate) well: Vec<NodeId>,
     /// This node's clock is off.
     pub(crate) clock_off: bool,
+    pub(crate) disks: Disks,
+}
+
+/// The voters by the speed of their syncs. Those in between, or not measured, are in neither list.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Disks {
+    pub(crate) slow: Vec<NodeId>,
+    pub(crate) fast: Vec<NodeId>,
 }
 
 impl Led {
     /// Who should lead instead of `me`.
     fn successor(&self, me: NodeId) -> Option<NodeId> {
         let well: Vec<NodeId> = self.well.iter().copied().filter(|node| *node != me).collect();
-        let at_home = home(self.shard, &self.voters).filter(|home| well.contains(home));
+        let at_home =
+            home(self.shard, &self.voters).filter(|home| well.contains(home) && !self.disks.slow.contains(home));
         let stands_in = || home(self.shard, &well).filter(|_| self.clock_off);
-        at_home.or_else(stands_in)
+        let fast: Vec<NodeId> = well
+            .iter()
+            .copied()
+            .filter(|node| self.disks.fast.contains(node))
+            .collect();
+        let faster = || home(self.shard, &fast).filter(|_| self.disks.slow.contains(&me));
+        at_home.or_else(faster).or_else(stands_in)
     }
 }
 

@@ -12,6 +12,7 @@ fn led(shard: u64, well: &[u64]) -> Led {
         voters: nodes(&[3, 1, 2]),
         well: nodes(well),
         clock_off: false,
+        disks: Disks::default(),
     }
 }
 
@@ -84,4 +85,24 @@ fn a_leader_whose_clock_is_off_hands_over_to_whoever_is_well_and_leads_on_withou
     // Who leads then sees that the clock of the shard's home is off, and keeps the shard.
     assert_eq!(balance.look(NodeId(3), &[led(1, &[1])], at(111), SETTLE), None);
     assert_eq!(balance.look(NodeId(3), &[led(1, &[1])], at(199), SETTLE), None);
+}
+
+#[test]
+fn a_voter_with_slow_syncs_leads_only_if_no_fast_one_can() {
+    let successor = |me, slow: &[u64], fast: &[u64]| {
+        let disks = Disks {
+            slow: nodes(slow),
+            fast: nodes(fast),
+        };
+        Led {
+            disks,
+            ..led(1, &[1, 2, 3])
+        }
+        .successor(NodeId(me))
+    };
+    assert_eq!(successor(2, &[2], &[3]), Some(NodeId(3)));
+    assert_eq!(successor(3, &[2], &[1, 3]), None);
+    assert_eq!(successor(3, &[], &[1, 3]), Some(NodeId(2)));
+    assert_eq!(successor(2, &[1, 2, 3], &[]), None);
+    assert_eq!(successor(3, &[1, 2, 3], &[]), None);
 }

@@ -78,7 +78,7 @@ impl ShardGroup {
         if before.is_none() {
             let index = shown.0;
             tracing::error!(shard = %self.shard, leader = %node, index, "this replica's rows differ from the leader's");
-            self.raft.runtime_config().elect(false);
+            self.allow_elections(false);
         }
         *difference = Some(Difference {
             leader: node,

@@ -158,7 +158,7 @@ impl ShardGroup {
         if counted || leads || self.log.last() >= Some(now.at) {
             return Ok(false);
         }
-        self.raft.runtime_config().elect(false);
+        self.allow_elections(false);
         self.node.departures.note(self.shard, now).await?;
         Ok(true)
     }
@@ -174,7 +174,7 @@ impl ShardGroup {
             return Ok(());
         }
         tracing::error!(shard = %self.shard, %confirmed, "this replica has lost acknowledged entries and will not vote");
-        self.raft.runtime_config().elect(false);
+        self.allow_elections(false);
         let nodes = self.voters();
         departures.note(self.shard, Members { at: confirmed, nodes }).await
     }

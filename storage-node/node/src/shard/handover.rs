@@ -13,7 +13,7 @@ use super::envelope::{VoteAnswer, VoteMessage};
 use super::group::ShardGroup;
 use super::types::LogId;
 
-/// How long each step may take.
+/// How long each step may take with fast disks.
 const STEP_MAX: Duration = Duration::from_secs(1);
 /// With this many voters the leader's own vote and the candidate's make a majority.
 const VOTERS_OF_TWO: usize = 3;
@@ -78,6 +78,8 @@ impl ShardGroup {
     }
 
     async fn take_over_by(&self, target: NodeId) -> bool {
+        let step_max =
+            STEP_MAX + self.node.writer.sync_times().allowance() + self.node.peer_syncs.of(target).allowance();
         let holds_all = |metrics: &super::types::RaftMetrics| {
             let matched = metrics
                 .replication
@@ -88,7 +90,7 @@ impl ShardGroup {
         };
         if self
             .raft
-            .wait(Some(STEP_MAX))
+            .wait(Some(step_max))
             .metrics(holds_all, "the target holds the whole log")
             .await
             .is_err()
@@ -98,14 +100,14 @@ impl ShardGroup {
         let message = VoteMessage::TakeOver { last: self.log.last() };
         let asked = self
             .node
-            .call_peer(target, self.shard, CallKind::RaftVote, &message, STEP_MAX)
+            .call_peer(target, self.shard, CallKind::RaftVote, &message, step_max)
             .await;
         if !matches!(asked, Ok(VoteAnswer::TakingOver(true))) {
             return false;
         }
         let leads = |metrics: &super::types::RaftMetrics| metrics.current_leader == Some(target.0);
         self.raft
-            .wait(Some(STEP_MAX))
+            .wait(Some(step_max))
             .metrics(leads, "the target leads")
             .await
             .is_ok()

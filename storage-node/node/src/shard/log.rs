@@ -29,6 +29,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::disk_waits::DiskWaits;
 use super::layout;
 use super::limits::Limits;
 use super::own_sync::OwnSync;
@@ -83,6 +84,7 @@ struct Inner {
     /// Whether a snapshot is given to openraft to be installed.
     installing: AtomicBool,
     own_sync: OwnSync,
+    disk_waits: DiskWaits,
     /// The newest entry that was appended since the start.
     appended: watch::Sender<Option<LogId>>,
 }
@@ -91,6 +93,8 @@ struct Inner {
 #[derive(Default)]
 struct Tail {
     vote: Option<Vote>,
+    /// The last vote that was given to be stored since the start.
+    newest_vote: Option<Vote>,
     purged: Option<LogId>,
     last: Option<LogId>,
     /// The latest entries without gaps, ending with `last`, and their encoded sizes.
@@ -137,10 +141,7 @@ impl ShardLog {
             .map(|v| from_value(&v))
             .transpose()?
             .map(to_be_elected_anew);
-        let purged: Option<LogId> = store
-            .get(Space::State, &layout::purged(shard))?
-            .map(|v| from_value(&v))
-            .transpose()?;
+        let purged = stored_purged(store, shard)?;
         let first = purged.map_or(0, |purged| purged.index + 1);
         remove_below(store, shard, first, parts.limits.log_remove_rows_max)?;
         let (from, until) = (layout::log(shard, first), layout::log(shard, u64::MAX));
@@ -165,6 +166,7 @@ impl ShardLog {
                 tail: Mutex::new(tail),
                 installing: AtomicBool::new(false),
                 own_sync: OwnSync::default(),
+                disk_waits: DiskWaits::default(),
                 appended: watch::Sender::default(),
             }),
         })
@@ -193,6 +195,15 @@ impl ShardLog {
         &self.inner.own_sync
     }
 
+    pub(super) fn disk_waits(&self) -> &DiskWaits {
+        &self.inner.disk_waits
+    }
+
+    /// The vote that openraft last changed to, which may not be synced yet.
+    pub(super) fn newest_vote(&self) -> Option<Vote> {
+        self.inner.tail.lock().newest_vote
+    }
+
     pub(super) fn appended(&self) -> watch::Receiver<Option<LogId>> {
         self.inner.appended.subscribe()
     }
@@ -218,16 +229,22 @@ impl ShardLog {
         self.inner.tail.lock().purged.map_or(0, |purged| purged.index + 1)
     }
 
-    /// Removes rows of a purged log that are still in the store.
+    /// Removes rows of a purged log that are still in the store. The purge point in memory is ahead of the stored one while a
+    /// snapshot is being installed, and a crash would then leave a hole.
     pub(crate) fn remove_purged_rows(&self) -> Result<(), StoreFailed> {
-        let first = self.inner.tail.lock().purged.map_or(0, |purged| purged.index + 1);
         let parts = &self.inner.parts;
+        let first = stored_purged(parts.store.as_ref(), parts.shard)?.map_or(0, |purged| purged.index + 1);
         remove_below(
             parts.store.as_ref(),
             parts.shard,
             first,
             parts.limits.log_remove_rows_max,
         )
+    }
+
+    async fn write(&self, set: WriteSet, durability: Durability) -> Result<(), StoreFailed> {
+        let _wait = self.inner.disk_waits.begin();
+        self.inner.parts.writer.write(set, durability).await
     }
 
     /// Waits until the snapshot that is being installed is in the store.
@@ -269,6 +286,11 @@ impl ShardLog {
             Err(fault) => Err(StorageIOError::read_logs(AnyError::error(format!("{fault:?}"))).into()),
         }
     }
+}
+
+fn stored_purged(store: &dyn RowStore, shard: ShardId) -> Result<Option<LogId>, StoreFailed> {
+    let value = store.get(Space::State, &layout::purged(shard))?;
+    value.map(|value| from_value(&value)).transpose()
 }
 
 /// Reads the entries `from..until`, at most about `bytes_max` bytes of them, and at least one.
@@ -420,9 +442,10 @@ impl RaftLogStorage<ShardTypes> for ShardLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
+        self.inner.tail.lock().newest_vote = Some(*vote);
         let mut set = WriteSet::new();
         set.put(Space::State, layout::vote(self.inner.parts.shard), to_value(vote));
-        let written = self.inner.parts.writer.write(set, Durability::Synced).await;
+        let written = self.write(set, Durability::Synced).await;
         written.map_err(|e| StorageIOError::write_vote(AnyError::new(&e)))?;
         self.inner.tail.lock().vote = Some(*vote);
         Ok(())
@@ -457,14 +480,24 @@ impl RaftLogStorage<ShardTypes> for ShardLog {
             (early_from, tail.last)
         };
         let report = |outcome: Result<(), StoreFailed>| callback.log_io_completed(outcome.map_err(io::Error::other));
+        let wait = self.inner.disk_waits.begin();
         match early_from {
             Some(first) => {
                 let pending = own_sync.begin(first);
-                let synced = |outcome| pending.end(outcome);
+                let synced = |outcome| {
+                    drop(wait);
+                    pending.end(outcome);
+                };
                 parts.writer.submit(set, Durability::Synced, synced).await;
                 report(Ok(()));
             }
-            None => parts.writer.submit(set, Durability::Synced, report).await,
+            None => {
+                let synced = |outcome| {
+                    drop(wait);
+                    report(outcome);
+                };
+                parts.writer.submit(set, Durability::Synced, synced).await;
+            }
         }
         self.inner.appended.send_replace(last);
         Ok(())
@@ -485,7 +518,7 @@ impl RaftLogStorage<ShardTypes> for ShardLog {
         for index in log_id.index..=last {
             set.remove(Space::Log, layout::log(self.inner.parts.shard, index));
         }
-        let written = self.inner.parts.writer.write(set, Durability::Synced).await;
+        let written = self.write(set, Durability::Synced).await;
         written.map_err(|e| StorageIOError::write_logs(AnyError::new(&e)))?;
         self.inner.tail.lock().truncate(log_id.index, before);
         Ok(())
@@ -501,7 +534,7 @@ impl RaftLogStorage<ShardTypes> for ShardLog {
         }
         let mut set = WriteSet::new();
         set.put(Space::State, layout::purged(self.inner.parts.shard), to_value(&log_id));
-        let written = self.inner.parts.writer.write(set, Durability::Unsynced).await;
+        let written = self.write(set, Durability::Unsynced).await;
         written.map_err(|e| StorageIOError::write_logs(AnyError::new(&e)))?;
         self.inner.tail.lock().purge(log_id);
         // The rows themselves may go later: reads begin at the purge point, and the next start finishes the job.

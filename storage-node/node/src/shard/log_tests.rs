@@ -117,7 +117,8 @@ async fn dur_4_a_purge_for_a_snapshot_that_is_not_yet_in_place_leaves_no_hole() 
         futures::poll!(&mut append).is_pending(),
         "an append waits for the snapshot"
     );
-    // A crash now leaves the log as it was, without a hole.
+    // The cleanup of an earlier purge runs, and a crash still leaves the log as it was, without a hole.
+    log.remove_purged_rows().unwrap();
     let mut crashed = open(&Arc::new(store.crash(usize::MAX)), applied.subscribe(), 1024);
     assert_eq!(indexes(&mut crashed).await, [0, 1, 2, 3, 4]);
     applied.send_replace(10);

@@ -38,6 +38,7 @@
 //! - It sends a message for each commit: `commit_notice` leaves out those that the next entry replaces.
 //! - Its snapshots and purges go by counts: `upkeep` drives them from bytes and age ([`LogLimits`]).
 //! - It purges the log while a snapshot is still being installed: `log` makes that purge durable only with the install.
+//! - Its timers are fixed, and shorter than a slow sync: `runtime` lifts its deadlines, and `elections` postpones its elections.
 //! - It has no leadership transfer: `handover` builds one from an election that the leader itself asks for.
 //!
 //! Knows: Raft, RocksDB, the trait of the wire. Must not know: sockets, objects, what commands mean.
@@ -54,7 +55,9 @@ mod comparing;
 mod coverage;
 mod damage;
 mod departure;
+mod disk_waits;
 mod divergence;
+mod elections;
 mod envelope;
 mod export;
 mod fail_stop;
@@ -88,6 +91,7 @@ mod recovery_plan;
 mod removal;
 mod renewal;
 mod reopening;
+mod replication_report;
 mod restore;
 mod retention;
 mod rocks;
@@ -95,6 +99,7 @@ mod rocks_shrinking;
 mod room;
 mod rounds;
 mod row_store;
+mod runtime;
 mod serve;
 mod shard_rows;
 mod shards;
@@ -103,6 +108,7 @@ mod snapshot;
 mod stamp;
 mod state;
 mod store_identity;
+mod sync_times;
 mod synced_note;
 mod tidier;
 mod types;
@@ -133,6 +139,7 @@ pub use row_store::{ReadPurpose, ReadSpaces, RowStore, Space, SpaceRow, StoreFai
 pub use shards::Shards;
 pub use stamp::CLOCK_SKEW_MAX_MS;
 pub use store_identity::StoreIdentity;
+pub use sync_times::SLOW_SYNC;
 
 #[cfg(test)]
 mod conformance_tests;
@@ -140,6 +147,8 @@ mod conformance_tests;
 mod released;
 #[cfg(test)]
 mod rocks_tests;
+#[cfg(test)]
+mod rocks_wal_tests;
 #[cfg(test)]
 mod suite_tests;
 

@@ -14,9 +14,11 @@ use openraft::{AnyError, EmptyNode, OptionalSend, RaftNetwork, RaftNetworkFactor
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use wire::{CallKind, WireError};
 
 use super::commit_notice::CommitNotice;
+use super::elections::Elections;
 use super::envelope::{AppendMessage, SnapshotAnswer, SnapshotMessage, VoteAnswer, VoteMessage};
 use super::log::ShardLog;
 use super::own_sync::OwnSync;
@@ -25,6 +27,8 @@ use super::state::ShardState;
 use super::types::{LogId, ShardTypes, StorageError, Vote};
 use crate::shard::node_parts::{Node, PeerFault};
 
+/// How long a voter may take. It syncs its vote first, and a late response does no harm.
+const VOTE_DEADLINE: Duration = Duration::from_secs(10);
 /// Parts read ahead of the network.
 const PARTS_AHEAD: usize = 2;
 /// How often one part is sent before the transfer is given up.
@@ -44,6 +48,14 @@ pub(crate) struct ShardNetwork {
     own_sync: OwnSync,
     /// The newest entry of the own log.
     appended: watch::Receiver<Option<LogId>>,
+    /// Ends the calls in progress, so that they do not keep a stopped replica open.
+    stop: CancellationToken,
+}
+
+/// The network as openraft owns it. Its calls end when openraft stops.
+pub(crate) struct RaftLinks {
+    network: ShardNetwork,
+    _stop_on_drop: DropGuard,
 }
 
 /// When each peer last answered for one shard, and from which index on transfers in progress will need the log.
@@ -55,6 +67,7 @@ pub(crate) struct Contacts {
     /// The last entry that each peer has confirmed.
     confirmed: Mutex<BTreeMap<NodeId, (Witness, Option<LogId>)>>,
     transfers: Mutex<Vec<u64>>,
+    pub(super) elections: Elections,
 }
 
 /// To the leader of which vote something was confirmed, and by which store: the next one of that node owes nothing.
@@ -134,7 +147,35 @@ impl ShardNetwork {
             contacts: Arc::clone(contacts),
             own_sync: log.own_sync().clone(),
             appended: log.appended(),
+            stop: CancellationToken::new(),
         }
+    }
+
+    pub(crate) fn for_raft(&self) -> RaftLinks {
+        RaftLinks {
+            network: self.clone(),
+            _stop_on_drop: self.stop.clone().drop_guard(),
+        }
+    }
+
+    /// Sends a heartbeat beside openraft, which sends none while it waits for a sync or a response. It names no entry of the log,
+    /// and as committed only what is applied, and so synced, here (DUR-1).
+    pub(super) fn send_heartbeat(&self, target: NodeId, vote: Vote) {
+        let link = Link::new(self, target);
+        let request = AppendEntriesRequest {
+            vote,
+            prev_log_id: None,
+            entries: Vec::new(),
+            leader_commit: self.state.applied().last,
+        };
+        let digest = self.state.last_digest();
+        tokio::spawn(async move {
+            let (message, sent) = (AppendMessage { digest, request }, Instant::now());
+            let response = link.call(CallKind::RaftAppend, &message, link.append_deadline()).await;
+            if matches!(response, Ok(AppendEntriesResponse::<u64>::Success)) {
+                link.network.contacts.note_followed(target, vote, sent);
+            }
+        });
     }
 
     /// Sends a member everything the shard has, as a snapshot; the node sends one at a time.
@@ -145,11 +186,11 @@ impl ShardNetwork {
     }
 }
 
-impl RaftNetworkFactory<ShardTypes> for ShardNetwork {
+impl RaftNetworkFactory<ShardTypes> for RaftLinks {
     type Network = Link;
 
     async fn new_client(&mut self, target: u64, _node: &EmptyNode) -> Link {
-        Link::new(self, NodeId(target))
+        Link::new(&self.network, NodeId(target))
     }
 }
 
@@ -157,9 +198,11 @@ impl RaftNetworkFactory<ShardTypes> for ShardNetwork {
 pub(crate) struct Link {
     network: ShardNetwork,
     target: NodeId,
-    /// An append has one heartbeat interval, and openraft repeats it unchanged. Over a slow link, or to a busy node, a large
+    /// An append has a short deadline, and openraft repeats it unchanged. Over a slow link, or to a busy node, a large
     /// one would time out for ever. So a timeout halves the number of entries, and any other outcome doubles it.
     entries_max: usize,
+    /// When entries were first sent to which the peer has not responded yet.
+    unanswered_since: Option<Instant>,
     commit_notice: CommitNotice,
 }
 
@@ -169,6 +212,7 @@ impl Link {
             network: network.clone(),
             target,
             entries_max: usize::MAX,
+            unanswered_since: None,
             commit_notice: CommitNotice::new(network.appended.clone()),
         }
     }
@@ -183,11 +227,9 @@ impl Link {
         message: &M,
         deadline: Duration,
     ) -> Result<A, PeerFault> {
-        let answer = self
-            .network
-            .node
-            .call_peer(self.target, self.shard(), kind, message, deadline)
-            .await;
+        let ShardNetwork { node, stop, .. } = &self.network;
+        let call = node.call_peer(self.target, self.shard(), kind, message, deadline);
+        let answer = stop.run_until_cancelled(call).await.unwrap_or(Err(PeerFault::Stopped));
         if answer.is_ok() {
             self.network
                 .contacts
@@ -196,6 +238,43 @@ impl Link {
                 .insert(self.target, Instant::now());
         }
         answer
+    }
+
+    fn heartbeat_interval(&self) -> Duration {
+        Duration::from_millis(self.network.node.options.timers.heartbeat_ms)
+    }
+
+    fn append_deadline(&self) -> Duration {
+        self.heartbeat_interval() + self.network.node.peer_syncs.of(self.target).allowance()
+    }
+
+    /// Sends an append, and heartbeats while a slow peer works on it. Without them the peer would find its election timer expired
+    /// after its sync.
+    async fn send_append(&self, message: &AppendMessage) -> Result<AppendEntriesResponse<u64>, PeerFault> {
+        let (interval, deadline) = (self.heartbeat_interval(), self.append_deadline());
+        let mut call = std::pin::pin!(self.call(CallKind::RaftAppend, message, deadline));
+        for _ in 1..deadline.as_millis() / interval.as_millis().max(1) {
+            match tokio::time::timeout(interval, &mut call).await {
+                Ok(response) => return response,
+                Err(_) => self.network.send_heartbeat(self.target, message.request.vote),
+            }
+        }
+        call.await
+    }
+
+    /// Notes how long the peer took for an append with entries, or that it refused them.
+    fn note_outcome(&mut self, sent: Instant, outcome: &Result<AppendEntriesResponse<u64>, PeerFault>) {
+        let since = self.unanswered_since.take().unwrap_or(sent);
+        let node = &self.network.node;
+        match outcome {
+            Ok(AppendEntriesResponse::Success) => {
+                node.peer_syncs.note(self.target, since.elapsed());
+                node.refusals.accepted(self.target, self.shard());
+            }
+            Err(PeerFault::Wire(WireError::NoAnswer { .. })) => self.unanswered_since = Some(since),
+            Err(PeerFault::Refused(fault)) => node.refusals.refused(self.target, self.shard(), fault),
+            _ => {}
+        }
     }
 
     /// A peer that lacks what it has confirmed gives no vote once a heartbeat names that (see `departure`). openraft begins
@@ -284,24 +363,28 @@ impl RaftNetwork<ShardTypes> for Link {
             return Ok(AppendEntriesResponse::Success);
         }
         if let Some(committed) = request.leader_commit {
-            let synced = self.network.own_sync.wait_for(committed.index).await;
-            synced.map_err(|e| Unreachable::new(&e))?;
+            let synced = self.network.own_sync.wait_for(committed.index);
+            let within = option.hard_ttl() + self.network.node.writer.sync_times().allowance();
+            let synced = tokio::time::timeout(within, synced).await;
+            synced
+                .map_err(|e| NetworkError::new(&e))?
+                .map_err(|e| Unreachable::new(&e))?;
         }
         let (limit, offered) = (self.entries_max, request.entries.len());
         request.entries.truncate(limit);
-        if offered > 0 {
-            // In advance, because openraft drops this future at the timeout.
-            self.entries_max = request.entries.len().div_ceil(2);
-        }
         let (vote, sent, before) = (request.vote, Instant::now(), request.prev_log_id);
         let last = request.entries.last().map(|entry| entry.log_id).or(before);
         let message = AppendMessage {
             digest: self.network.state.last_digest(),
             request,
         };
-        let answered = self.call(CallKind::RaftAppend, &message, option.hard_ttl()).await;
-        if offered > 0 && !matches!(answered, Err(PeerFault::Wire(WireError::NoAnswer { .. }))) {
-            self.entries_max = limit.saturating_mul(2);
+        let answered = self.send_append(&message).await;
+        if offered > 0 {
+            self.entries_max = match answered {
+                Err(PeerFault::Wire(WireError::NoAnswer { .. })) => offered.min(limit).div_ceil(2),
+                _ => limit.saturating_mul(2),
+            };
+            self.note_outcome(sent, &answered);
         }
         let response = answered.map_err(call_error)?;
         let contacts = &self.network.contacts;
@@ -316,7 +399,7 @@ impl RaftNetwork<ShardTypes> for Link {
             (AppendEntriesResponse::Conflict, Some(before))
                 if last > Some(before) && contacts.has_confirmed(self.target, witness, before) =>
             {
-                self.name_confirmed(vote, before, option.hard_ttl());
+                self.name_confirmed(vote, before, self.append_deadline());
             }
             _ => {}
         }
@@ -329,13 +412,16 @@ impl RaftNetwork<ShardTypes> for Link {
         Ok(response)
     }
 
-    async fn vote(&mut self, request: VoteRequest<u64>, option: RPCOption) -> Result<VoteResponse<u64>, CallError> {
-        let message = VoteMessage::Vote(request);
-        match self
-            .call(CallKind::RaftVote, &message, option.hard_ttl())
-            .await
-            .map_err(call_error)?
-        {
+    async fn vote(&mut self, request: VoteRequest<u64>, _option: RPCOption) -> Result<VoteResponse<u64>, CallError> {
+        let (vote, last) = (request.vote, request.last_log_id);
+        let elections = &self.network.contacts.elections;
+        elections.ask(vote, self.target);
+        let answer = self
+            .call(CallKind::RaftVote, &VoteMessage::Vote(request), VOTE_DEADLINE)
+            .await;
+        let has_longer_log = matches!(&answer, Ok(VoteAnswer::Vote(response)) if response.last_log_id > last);
+        elections.end(vote, self.target, has_longer_log);
+        match answer.map_err(call_error)? {
             VoteAnswer::Vote(response) => Ok(response),
             VoteAnswer::TakingOver(_) | VoteAnswer::Room(_) => {
                 Err(NetworkError::new(&AnyError::error("unexpected response to a vote request")).into())

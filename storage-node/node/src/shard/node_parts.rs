@@ -17,8 +17,10 @@ use super::options::ShardOptions;
 use super::peers::Peers;
 use super::pool::Pool;
 use super::renewal::Newcomer;
+use super::replication_report::Refusals;
 use super::room::Rooms;
 use super::store_identity::{self, StoreIdentity};
+use super::sync_times::PeerSyncTimes;
 use super::writer::Writer;
 use crate::backends::FolderMark;
 use crate::shard::RowStore;
@@ -36,6 +38,8 @@ pub(crate) struct Node {
     pub(crate) writer: Writer,
     pub(crate) pools: Pools,
     pub(crate) peers: Peers,
+    pub(crate) peer_syncs: PeerSyncTimes,
+    pub(crate) refusals: Refusals,
     pub(crate) departures: Departures,
     pub(crate) rooms: Rooms,
     pub(crate) clock: Arc<dyn WallClock>,
@@ -76,6 +80,9 @@ pub(crate) enum PeerFault {
     /// Not sent: this node has nothing to say in the shard (see `departure`).
     #[error("the shard has continued without this node")]
     LeftBehind,
+    /// The replica that called has stopped meanwhile.
+    #[error("the replica has stopped")]
+    Stopped,
 }
 
 impl Node {

@@ -81,9 +81,10 @@ pub enum Damage {
 
 /// Raft's timers in milliseconds. openraft ticks at 1.5 times the heartbeat and elects only after a
 /// lease of `election_max_ms` and then one election timeout: a lost leader is replaced after 1.3 to 1.8 seconds.
+/// Slow disks get more time (see `elections`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftTimers {
-    /// Between heartbeats; also the deadline of one append.
+    /// Between heartbeats; also the deadline of one append to a follower with a fast disk.
     pub heartbeat_ms: u64,
     /// The shortest election timeout.
     pub election_min_ms: u64,

@@ -398,6 +398,7 @@ mod tests {
             shard: ShardId(shard),
             voters: [1, 2, 3].map(NodeId).to_vec(),
             clock_off: false,
+            disks: Default::default(),
             well: well.iter().copied().map(NodeId).collect(),
         };
         let (rooms, settle) = (Rooms::default(), Duration::from_secs(10));

@@ -86,10 +86,11 @@ impl Round for AnyRound {
             return Err(ShardFault::NotLeader { leader: None });
         };
         let body = calls::encode(&ReadIndexCall { shard: self.shard });
+        let deadline = LEADER_DEADLINE + self.node.writer.sync_times().allowance();
         let asked = self
             .node
             .caller
-            .call(leader, Channel::Raft, CallKind::RaftReadIndex, body, LEADER_DEADLINE)
+            .call(leader, Channel::Raft, CallKind::RaftReadIndex, body, deadline)
             .await;
         let answer = asked.map_err(|e| ShardFault::Unavailable(e.to_string()))?;
         let answer: ReadIndexAnswer =

@@ -33,11 +33,13 @@ use super::peers::Peers;
 use super::pool::Pool;
 use super::renewal::{self, Newcomer};
 use super::reopening::{self, Reopening};
+use super::replication_report::Refusals;
 use super::room::{self, Rooms};
 use super::store_identity::StoreIdentity;
+use super::sync_times::PeerSyncTimes;
 use super::types::{RaftMetrics, known_leader};
 use super::writer::Writer;
-use super::{damage, late_store, watch as watching};
+use super::{damage, elections, late_store, replication_report, watch as watching};
 use crate::open_files::wait_until_closed;
 use crate::shard::StoreFailed;
 use crate::shard::node_parts::{Node, Pools};
@@ -191,6 +193,8 @@ impl Shards {
             peers: Peers::load(&store, writer.clone())?,
             departures: Departures::load(store.as_ref(), writer.clone(), options.key_shards)?,
             newcomer: watch::Sender::new(renewal::newcomer(store.as_ref())?),
+            peer_syncs: PeerSyncTimes::default(),
+            refusals: Refusals::default(),
             rooms: Rooms::default(),
             folder,
             options,
@@ -257,9 +261,10 @@ impl Shards {
             return Ok(());
         }
         let all: Vec<NodeId> = members.iter().copied().collect();
+        let mut at_home = Vec::new();
         for group in running.groups.iter() {
             if home(group.shard, &all) == Some(running.node.identity.node) {
-                group.initialize(members).await?;
+                at_home.push(async move { group.initialize(members).await });
                 continue;
             }
             let (members, stop) = (members.clone(), running.stop.clone());
@@ -270,7 +275,8 @@ impl Shards {
                 }
             });
         }
-        Ok(())
+        // Together, so that they share their syncs.
+        futures::future::join_all(at_home).await.into_iter().collect()
     }
 
     /// Has commands decided by the shard this node leads, each exactly once by its request id. A reply means that the
@@ -458,12 +464,15 @@ impl Running {
             groups.insert(Arc::new(ShardGroup::open(Arc::clone(&node), shard, feed).await?));
         }
         for group in groups.iter() {
-            group.raft.runtime_config().elect(node.quarantined().is_none());
+            group.allow_elections(node.quarantined().is_none());
         }
         let stop = CancellationToken::new();
         // One that is examined takes no part that could be looked after.
         if node.quarantined().is_none() {
             tokio::spawn(look_after(Arc::clone(&node), Arc::clone(&groups), stop.clone()));
+            let heartbeat = Duration::from_millis(node.options.timers.heartbeat_ms);
+            tokio::spawn(elections::look_after(Arc::clone(&groups), heartbeat, stop.clone()));
+            tokio::spawn(replication_report::look_after(Arc::clone(&node), stop.clone()));
             let options = node.options.clone();
             let space = Arc::new(move || opening::space(&options));
             tokio::spawn(room::look_after(
@@ -512,6 +521,8 @@ impl Running {
 /// Initializes a shard whose home did not, as a member that is up when the home is not.
 async fn initialize_late(group: &ShardGroup, members: &BTreeSet<NodeId>) {
     tokio::time::sleep(HOME_INITIALIZES_WITHIN).await;
+    // The home syncs several times before its vote request arrives.
+    tokio::time::sleep(2 * group.node.writer.sync_times().allowance()).await;
     if group.is_initialized() {
         return;
     }

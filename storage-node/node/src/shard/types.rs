@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::layout::VALUE_FORMAT;
+use super::runtime::RaftRuntime;
 use super::snapshot::SnapshotData;
 use crate::shard::StoreFailed;
 
@@ -26,7 +27,7 @@ openraft::declare_raft_types!(
         Entry = openraft::Entry<ShardTypes>,
         SnapshotData = SnapshotData,
         Responder = openraft::impls::OneshotResponder<ShardTypes>,
-        AsyncRuntime = openraft::TokioRuntime,
+        AsyncRuntime = RaftRuntime,
 );
 
 pub(crate) type Raft = openraft::Raft<ShardTypes>;

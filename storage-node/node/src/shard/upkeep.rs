@@ -10,7 +10,7 @@ use openraft::ServerState;
 use tokio::time::Instant;
 use wire::calls::ReadFrom;
 
-use super::balance::Led;
+use super::balance::{Disks, Led};
 use super::freshness::followed_since;
 use super::group::{LIVE_WITHIN, ShardGroup};
 use super::room::Room;
@@ -32,9 +32,8 @@ impl ShardGroup {
             self.time.look(summary.time_ms, leads);
         }
         let left_behind = self.is_left_behind().await;
-        let config = self.raft.runtime_config();
-        config.elect(!left_behind && self.may_stand());
-        config.heartbeat(!self.handover.is_quiet());
+        self.allow_elections(!left_behind && self.may_stand());
+        self.raft.runtime_config().heartbeat(!self.handover.is_quiet());
         let idle = self.proposed.lock().elapsed() >= self.node.options.upkeep.tick;
         if idle && leads {
             let request = RequestId::new(self.node.clock.now_ms(), self.node.dice.u128());
@@ -108,7 +107,16 @@ impl ShardGroup {
         };
         let voters: Vec<NodeId> = metrics.membership_config.voter_ids().map(NodeId).collect();
         let well = voters.iter().copied().filter(is_well).collect();
+        let syncs = |node: &NodeId| match *node == self.node.identity.node {
+            true => self.node.writer.sync_times(),
+            false => self.node.peer_syncs.of(*node),
+        };
+        let disks = Disks {
+            slow: voters.iter().copied().filter(|node| syncs(node).is_slow()).collect(),
+            fast: voters.iter().copied().filter(|node| syncs(node).is_fast()).collect(),
+        };
         Some(Led {
+            disks,
             shard: self.shard,
             voters,
             well,

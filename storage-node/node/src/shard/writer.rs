@@ -12,10 +12,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use clock::threads::{self, BlockingWork};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 use super::fail_stop::FailStopStore;
 use super::limits::Limits;
+use super::sync_times::SyncTimes;
 use super::synced_note::SyncedNote;
 use crate::shard::{RowStore, StoreFailed, WriteSet};
 
@@ -43,7 +46,7 @@ pub(crate) struct Writer {
     store: Arc<FailStopStore>,
     counts: Arc<Counts>,
     /// Held while a shard raises the version of the store's identity.
-    pub(super) identity_lock: Arc<parking_lot::Mutex<()>>,
+    pub(super) identity_lock: Arc<Mutex<()>>,
     /// Last, because the thread ends when `jobs` is gone.
     _thread: Arc<threads::Running>,
 }
@@ -53,6 +56,7 @@ pub(crate) struct Writer {
 struct Counts {
     syncs: AtomicU64,
     jobs: AtomicU64,
+    sync_times: Mutex<SyncTimes>,
 }
 
 impl Writer {
@@ -122,6 +126,11 @@ impl Writer {
     /// Syncs done so far.
     pub(crate) fn syncs(&self) -> u64 {
         self.counts.syncs.load(Ordering::Relaxed)
+    }
+
+    /// How long the latest syncs took.
+    pub(crate) fn sync_times(&self) -> SyncTimes {
+        self.counts.sync_times.lock().clone()
     }
 
     /// Jobs written so far; with [`Self::syncs`] it shows how many share one.
@@ -207,11 +216,12 @@ impl WriterThread {
         self.counts.jobs.fetch_add(jobs as u64, Ordering::Relaxed);
         if synced {
             let _sync = self.store.under_way.begin();
-            let covered = self.store.sequence();
+            let (begun, covered) = (Instant::now(), self.store.sequence());
             threads::simulated_time(BlockingWork::StoreSync).await;
             self.store.sync()?;
             self.counts.syncs.fetch_add(1, Ordering::Relaxed);
             self.note.synced(covered);
+            self.counts.sync_times.lock().note(begun.elapsed());
         }
         Ok(())
     }

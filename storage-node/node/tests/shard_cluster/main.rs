@@ -15,5 +15,6 @@ mod quarantine;
 mod recovery;
 mod removal;
 mod renewal;
+mod slow_syncs;
 mod speed;
 mod writes;

@@ -18,6 +18,25 @@ pub struct NodeDetails {
     /// The disk space of deleted data that scheduled backups need, in the shards that it leads.
     #[serde(default)]
     pub backup_held_bytes: u64,
+    /// How long a sync of its metadata typically takes now, in milliseconds.
+    #[serde(default)]
+    pub metadata_sync_ms: Option<u64>,
+    /// The followers that keep refusing its log entries.
+    #[serde(default)]
+    pub refused_appends: Vec<RefusedAppends>,
+}
+
+/// A follower that keeps refusing its leader's log entries.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RefusedAppends {
+    /// The follower.
+    pub node: u64,
+    /// The shard.
+    pub shard: u64,
+    /// For how long, in seconds.
+    pub for_s: u64,
+    /// The follower's last response.
+    pub reason: String,
 }
 
 /// An open device.

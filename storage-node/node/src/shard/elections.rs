@@ -1,0 +1,156 @@
+//! Keeps slow syncs from causing elections, and from making them fail.
+//!
+//! An election takes four syncs in a row: the candidate's vote, the voter's, the committed vote and the first entry. openraft's
+//! timers are fixed and shorter than one slow sync. So its elections are switched off for a replica
+//! ```text
+//! that waits for its own disk, or just has   its timer expired while it could not read messages (`disk_waits`)
+//! whose vote request a live peer still has   the peer is syncing the vote, and a new term would discard that
+//! that was twice refused for a shorter log   its new terms would keep defeating the slower replica that can win
+//! ```
+//! and a leader that waits for a slow disk sends heartbeats from here. A wait far above the disk's recent syncs gets none, so a
+//! leader whose disk hangs is replaced. With fast disks none of this applies. The messages are ordinary ones, which every
+//! release reads.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ids::NodeId;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::group::ShardGroup;
+use super::groups::Groups;
+use super::types::{Vote, makes_leader};
+
+/// A peer that has sent nothing for this long is not waited for.
+const HEARD_WITHIN: Duration = Duration::from_secs(5);
+/// How long a candidate with a shorter log leaves the elections to others: two attempts with syncs of one second.
+const SHORTER_LOG_PAUSE: Duration = Duration::from_secs(12);
+
+/// Whether a replica starts elections, and how its last one went.
+#[derive(Default)]
+pub(crate) struct Elections(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// The replica may lead at all.
+    allowed: bool,
+    postponed: bool,
+    /// The vote that it last asked for, and who has not responded yet.
+    asked: Option<Vote>,
+    pending: BTreeSet<NodeId>,
+    /// The last vote that a peer with a longer log refused, since there was a leader.
+    outdone: Option<Vote>,
+    paused_until: Option<Instant>,
+}
+
+impl Elections {
+    /// A vote request is sent to `peer`.
+    pub(super) fn ask(&self, vote: Vote, peer: NodeId) {
+        let mut state = self.0.lock();
+        if state.asked.replace(vote) != Some(vote) {
+            state.pending.clear();
+        }
+        state.pending.insert(peer);
+    }
+
+    /// The request has ended, with or without a response.
+    pub(super) fn end(&self, vote: Vote, peer: NodeId, has_longer_log: bool) {
+        let mut state = self.0.lock();
+        if state.asked != Some(vote) {
+            return;
+        }
+        state.pending.remove(&peer);
+        if has_longer_log && state.outdone.replace(vote).is_some_and(|before| before != vote) {
+            state.paused_until = Some(Instant::now() + SHORTER_LOG_PAUSE);
+        }
+    }
+
+    /// Whether the last election is a reason not to start another, for a replica whose vote is `current`.
+    fn should_wait(&self, current: Option<Vote>, is_live: impl Fn(NodeId) -> bool) -> bool {
+        let mut state = self.0.lock();
+        if current.is_some_and(|vote| vote.is_committed()) {
+            (state.outdone, state.paused_until) = (None, None);
+        }
+        let undecided = state.asked == current && state.pending.iter().copied().any(is_live);
+        undecided || state.paused_until.is_some_and(|until| Instant::now() < until)
+    }
+}
+
+impl ShardGroup {
+    /// Lets this replica start elections, or forbids it.
+    pub(super) fn allow_elections(&self, allowed: bool) {
+        self.switch_elections(|state| state.allowed = allowed);
+    }
+
+    fn switch_elections(&self, change: impl FnOnce(&mut State)) {
+        let mut state = self.contacts.elections.0.lock();
+        change(&mut state);
+        self.raft.runtime_config().elect(state.allowed && !state.postponed);
+    }
+
+    fn allow_for_slow_syncs(&self) {
+        let (waits, vote) = (self.log.disk_waits(), self.log.newest_vote());
+        let timeout = Duration::from_millis(self.node.options.timers.election_max_ms);
+        let is_live = |peer| self.node.peers.heard_within(peer, HEARD_WITHIN);
+        let postponed = self.contacts.elections.should_wait(vote, is_live) || waits.explain_silence(timeout);
+        self.switch_elections(|state| state.postponed = postponed);
+
+        let me = self.node.identity.node;
+        let (Some(vote), Some(waiting)) = (vote.filter(|vote| makes_leader(*vote, me)), waits.waiting()) else {
+            return;
+        };
+        if waiting < self.node.writer.sync_times().allowance() && self.check_runs().is_ok() {
+            let members = self.metrics().membership_config;
+            for peer in members.nodes().map(|(id, _)| NodeId(*id)).filter(|peer| *peer != me) {
+                self.network.send_heartbeat(peer, vote);
+            }
+        }
+    }
+}
+
+/// Looks at every replica once per heartbeat interval, which is well within an election timeout.
+pub(super) async fn look_after(groups: Arc<Groups>, interval: Duration, stop: CancellationToken) {
+    while stop.run_until_cancelled(tokio::time::sleep(interval)).await.is_some() {
+        groups.iter().for_each(|group| group.allow_for_slow_syncs());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PEER: NodeId = NodeId(2);
+
+    #[test]
+    fn a_candidate_waits_for_the_response_of_a_live_peer() {
+        let (elections, vote) = (Elections::default(), Vote::new(4, 1));
+        elections.ask(vote, PEER);
+        assert!(elections.should_wait(Some(vote), |_| true));
+        assert!(!elections.should_wait(Some(vote), |_| false));
+        assert!(!elections.should_wait(Some(Vote::new(4, 3)), |_| true));
+        elections.end(Vote::new(3, 1), PEER, false);
+        assert!(elections.should_wait(Some(vote), |_| true));
+        elections.end(vote, PEER, false);
+        assert!(!elections.should_wait(Some(vote), |_| true));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_candidate_with_a_shorter_log_pauses_after_its_second_election_until_there_is_a_leader() {
+        let elections = Elections::default();
+        let lose = |term| {
+            let vote = Vote::new(term, 1);
+            elections.ask(vote, PEER);
+            elections.end(vote, PEER, true);
+            elections.should_wait(Some(vote), |_| true)
+        };
+        assert_eq!([lose(1), lose(1), lose(2)], [false, false, true]);
+        tokio::time::advance(SHORTER_LOG_PAUSE).await;
+        assert!(!elections.should_wait(Some(Vote::new(2, 1)), |_| true));
+        assert!(lose(3));
+        assert!(!elections.should_wait(Some(Vote::new_committed(4, 2)), |_| true));
+        assert!(!lose(5));
+    }
+}
