@@ -29,7 +29,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} chunks have no known copy"
-          description: Bring offline disks and nodes back, because one of them may hold a copy. See docs/operations.md#a-disk-fails
+          description: Run "halo admin status" for the cause. Bring offline disks and nodes back, because one of them may hold a copy; after a restore or a recovery, overwrite or delete the lost objects. See docs/operations.md#a-disk-fails
 
       - alert: HaloCopiesMissing
         expr: sum by (job) (halo_shard_short_chunks) > 0

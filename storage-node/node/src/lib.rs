@@ -37,7 +37,7 @@ pub mod work;
 pub use before_start::{DiskOutlook, disk_outlook};
 pub use config::{CacheSettings, DeviceConfig, FolderRule, NodeConfig, WorkOptions, WorkSettings};
 pub use node_core::{Links, NodeCore, Serve};
-pub use recover::{RECOVERY_WITHIN, Recovery};
+pub use recover::{RECOVERY_WITHIN, Recovery, recovery_call};
 pub use storage_node::{BoundNode, StartError, StorageNode};
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
 //! Recovery of the shards that have lost their majority, across nodes: survey all stores, plan, and have each source
-//! continue with its shards (`shard::recovery`).
+//! continue with its shards (`shard::recovery`), from its own replicas or from a backup on its computer.
 //!
 //! The running node with the lowest id does it, and the others forward to it, so two recoveries never run at once. Nothing
 //! is stored in between: after an interruption the next plan has the shards that are left.
@@ -11,15 +11,16 @@ use ids::NodeId;
 use serde::{Deserialize, Serialize};
 use wire::admin::{AdminAnswer, AdminCall};
 use wire::calls::{decode, encode};
+use wire::status::NodeStatus;
 use wire::{AddressBook, CallKind, Channel, SharedCaller, WireError};
 
-use crate::shard::{NoPlan, RecoveryPlan, Shards, StoreReport, plan_recovery};
+use crate::shard::{BackupSurvey, NoPlan, RecoveryPlan, Shards, StoreReport, plan_with_backup};
 
 /// How long a node may take to show that it runs.
 const STATUS_WITHIN: Duration = Duration::from_secs(3);
-/// How long a node may take to open a quarantined store and read it.
+/// How long a node may take to read a quarantined store or a backup.
 const SURVEY_WITHIN: Duration = Duration::from_secs(1200);
-/// How long one source may take.
+/// How long one source may take, unless it loads a backup.
 const SOURCE_WITHIN: Duration = Duration::from_secs(600);
 /// How long a whole recovery may take.
 pub const RECOVERY_WITHIN: Duration = Duration::from_secs(3600);
@@ -64,36 +65,42 @@ impl Coordinator {
         from: Option<NodeId>,
         accept_data_loss: bool,
         only: Option<BTreeSet<NodeId>>,
+        backup: Option<String>,
     ) -> Result<Recovery, String> {
         if let Some(node) = from.filter(|node| *node != self.node && !self.book.nodes().contains(node)) {
             return Err(format!("no node {node} is known"));
         }
         let lower = self.others().into_iter().filter(|node| *node < self.node);
-        let running = lower.map(|node| async move { self.status(node).await.ok().map(|()| node) });
+        let running = lower.map(|node| async move { self.status(node).await.ok().map(|_| node) });
         if let Some(lowest) = futures::future::join_all(running).await.into_iter().flatten().min() {
-            let call = AdminCall::Recover {
-                from,
-                accept_data_loss,
-                only,
-            };
+            let call = recovery_call(from, accept_data_loss, only, backup);
             return self.ask(lowest, &call, RECOVERY_WITHIN).await;
         }
         let busy = |_| "another recovery is in progress: wait for it, then run `halo admin status`".to_owned();
         let _turn = self.turn.try_acquire().map_err(busy)?;
-        let plan = self.plan(from).await.map_err(|why| why.to_string())?;
+        let backup = match backup {
+            Some(file) => Some(self.find_backup(file, from).await?),
+            None => None,
+        };
+        let plan = self.plan(from, backup.as_ref()).await.map_err(|why| why.to_string())?;
         if let Some(only) = &only {
             plan.stays_within(only)
                 .map_err(|why| format!("{why}; nothing was changed: run the command again"))?;
         }
         if accept_data_loss {
-            return self.carry_out(plan, from).await;
+            return self.carry_out(plan, from, backup.as_ref()).await;
         }
         let unconfirmed = BTreeSet::new();
         Ok(Recovery { plan, unconfirmed })
     }
 
     /// One source at a time, sound stores first. Each restarts its shards, so the rest is planned again once that has settled.
-    async fn carry_out(&self, mut plan: RecoveryPlan, from: Option<NodeId>) -> Result<Recovery, String> {
+    async fn carry_out(
+        &self,
+        mut plan: RecoveryPlan,
+        from: Option<NodeId>,
+        backup: Option<&BackupSurvey>,
+    ) -> Result<Recovery, String> {
         let (mut done, accepted) = (Recovery::default(), plan.given_up.keys().copied().collect());
         for _ in 0..=self.key_shards {
             let first = plan.shards.iter().min_by_key(|one| (one.damaged, one.source));
@@ -104,11 +111,13 @@ impl Coordinator {
             done.unconfirmed
                 .extend(self.recover_at(source, &plan).await.map_err(stopped)?);
             done.plan.given_up.append(&mut plan.given_up);
-            done.plan
+            // A damaged store loads a backup only in its next turn.
+            let recovered = plan
                 .shards
-                .extend(plan.shards.extract_if(.., |one| one.source == source));
+                .extract_if(.., |one| one.source == source && !(one.damaged && one.backup.is_some()));
+            done.plan.shards.extend(recovered);
             if !plan.shards.is_empty() {
-                plan = match self.plan(from).await {
+                plan = match self.plan(from, backup).await {
                     Err(NoPlan::NotNeeded) => break,
                     next => next.map_err(|why| stopped(why.to_string()))?,
                 };
@@ -123,19 +132,55 @@ impl Coordinator {
         if source == self.node {
             return self.shards.recover(plan.clone()).await.map_err(|e| e.to_string());
         }
+        let loads = plan
+            .shards
+            .iter()
+            .any(|one| one.source == source && one.backup.is_some());
+        let deadline = if loads { RECOVERY_WITHIN } else { SOURCE_WITHIN };
         let plan = serde_json::to_string(plan).map_err(|e| e.to_string())?;
-        self.ask(source, &AdminCall::RecoverPlanned { plan }, SOURCE_WITHIN)
-            .await
+        self.ask(source, &AdminCall::RecoverPlanned { plan }, deadline).await
     }
 
-    async fn plan(&self, from: Option<NodeId>) -> Result<RecoveryPlan, NoPlan> {
+    /// The backup as the first node finds it that can read all of it. Nodes with a sound store are asked first.
+    async fn find_backup(&self, file: String, from: Option<NodeId>) -> Result<BackupSurvey, String> {
+        let running = self.others().into_iter().map(|node| async move {
+            let status = decode::<NodeStatus>(&self.status(node).await.ok()?).ok()?;
+            Some((node, status.shards.takes_part()))
+        });
+        let running = futures::future::join_all(running).await.into_iter().flatten();
+        let mut nodes: Vec<_> = running
+            .chain([(self.node, self.shards.status().takes_part())])
+            .collect();
+        nodes.sort_by_key(|(node, is_sound)| (!is_sound, Some(*node) != from, *node));
+        let mut refusals: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for (node, _) in nodes {
+            let file = file.clone();
+            let surveyed = if node == self.node {
+                self.shards.survey_backup(file).await
+            } else {
+                self.ask(node, &AdminCall::SurveyBackup { file }, SURVEY_WITHIN).await
+            };
+            match surveyed {
+                Ok(backup) => return Ok(backup),
+                Err(why) => refusals.entry(why).or_default().push(node.to_string()),
+            }
+        }
+        let refusal = |(why, nodes): (_, Vec<_>)| format!("on node {}: {why}", nodes.join(", "));
+        let refusals: Vec<String> = refusals.into_iter().map(refusal).collect();
+        Err(format!(
+            "no running node can use {file}, so nothing was changed; {}",
+            refusals.join("; ")
+        ))
+    }
+
+    async fn plan(&self, from: Option<NodeId>, backup: Option<&BackupSurvey>) -> Result<RecoveryPlan, NoPlan> {
         let mut surveys = 1;
         loop {
             let others = self.others().into_iter();
             let others = others.map(|node| async move { (node, self.survey(node).await) });
             let (others, own) = futures::join!(futures::future::join_all(others), self.shards.survey());
             let reports: BTreeMap<_, _> = others.into_iter().chain([(self.node, own)]).collect();
-            match plan_recovery(self.key_shards, &reports, from) {
+            match plan_with_backup(self.key_shards, &reports, from, backup) {
                 Err(NoPlan::Leaderless(_)) if surveys < SURVEYS_MAX => tokio::time::sleep(SURVEY_PAUSE).await,
                 planned => return planned,
             }
@@ -155,10 +200,10 @@ impl Coordinator {
         })
     }
 
-    async fn status(&self, node: NodeId) -> Result<(), WireError> {
+    async fn status(&self, node: NodeId) -> Result<bytes::Bytes, WireError> {
         let (kind, body) = (CallKind::NodeStatus, bytes::Bytes::new());
         let called = self.caller.call(node, Channel::Metadata, kind, body, STATUS_WITHIN);
-        called.await.map(drop)
+        called.await
     }
 
     async fn ask<T>(&self, node: NodeId, call: &AdminCall, deadline: Duration) -> Result<T, String>
@@ -174,6 +219,29 @@ impl Coordinator {
     /// All other nodes that this one knows.
     pub(crate) fn others(&self) -> Vec<NodeId> {
         others(&self.book, self.node)
+    }
+}
+
+/// The request for a recovery. Without a backup it is one that release 0.3 knows.
+#[must_use]
+pub fn recovery_call(
+    from: Option<NodeId>,
+    accept_data_loss: bool,
+    only: Option<BTreeSet<NodeId>>,
+    backup: Option<String>,
+) -> AdminCall {
+    match backup {
+        Some(file) => AdminCall::RecoverWithBackup {
+            from,
+            accept_data_loss,
+            only,
+            file,
+        },
+        None => AdminCall::Recover {
+            from,
+            accept_data_loss,
+            only,
+        },
     }
 }
 
@@ -204,7 +272,7 @@ impl std::fmt::Display for Recovery {
                 "; node {node} has not confirmed that: start the lost nodes only while the sources run"
             )?;
         }
-        Ok(())
+        write!(f, "; `halo admin metadata check` lists the objects whose data is gone")
     }
 }
 

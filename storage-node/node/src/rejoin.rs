@@ -23,7 +23,7 @@ use wire::status::{NodeStatus, ShardStatus};
 
 use super::node_note::NoteFile;
 use super::recover::others;
-use super::work::WorkContext;
+use super::work::{WorkContext, passes};
 use crate::backends::Folders;
 use crate::shard::{Newcomer, RESTORED_KEY, RESTORED_TABLE, VOTERS_WANTED, holds_store};
 
@@ -115,11 +115,16 @@ pub(super) async fn run(
     stop.run_until_cancelled(looking).await;
 }
 
-/// Whether the store that this node had before is worth nothing any more. Where the metadata was restored, what turns up
+/// Whether the store that this node had before is worth nothing any more. Where the metadata was restored or recovered, what turns up
 /// with a disk may be newer than the backup, and an operator has the last word.
 async fn may_forget(context: &WorkContext) -> bool {
     let restored = || context.client.record(RESTORED_TABLE, RESTORED_KEY, ANSWER_WITHIN);
-    context.shards.newcomer() == Newcomer::Admitted && matches!(restored().await, Ok(None))
+    if context.shards.newcomer() != Newcomer::Admitted || !matches!(restored().await, Ok(None)) {
+        return false;
+    }
+    // That record comes a moment after a recovery.
+    let passes = passes::read(&context.client, ANSWER_WITHIN).await;
+    passes.is_ok_and(|passes| passes.is_checked() && !passes.went_back.is_unaccepted)
 }
 
 /// One step; says why it could not be done.

@@ -114,7 +114,7 @@ impl NodeService {
             Ok(AdminCall::Admit { node }) => told(self.shards.admit(node).await, |count| {
                 format!("{count} shards led by this node have added node {node}")
             }),
-            Ok(AdminCall::RecoverShards) => match self.recovery.recover(Some(self.node), true, None).await {
+            Ok(AdminCall::RecoverShards) => match self.recovery.recover(Some(self.node), true, None, None).await {
                 Ok(done) => AdminAnswer::Done(done.to_string()),
                 Err(why) => AdminAnswer::Failed(why),
             },
@@ -122,7 +122,14 @@ impl NodeService {
                 from,
                 accept_data_loss,
                 only,
-            }) => AdminAnswer::of_document(self.recovery.recover(from, accept_data_loss, only).await),
+            }) => AdminAnswer::of_document(self.recovery.recover(from, accept_data_loss, only, None).await),
+            Ok(AdminCall::RecoverWithBackup {
+                from,
+                accept_data_loss,
+                only,
+                file,
+            }) => AdminAnswer::of_document(self.recovery.recover(from, accept_data_loss, only, Some(file)).await),
+            Ok(AdminCall::SurveyBackup { file }) => AdminAnswer::of_document(self.shards.survey_backup(file).await),
             Ok(AdminCall::SurveyStore) => AdminAnswer::of_document(Ok(self.shards.survey().await)),
             Ok(AdminCall::RecoverPlanned { plan }) => match serde_json::from_str(&plan) {
                 Ok(plan) => AdminAnswer::of_document(self.shards.recover(plan).await.map_err(|e| e.to_string())),

@@ -128,6 +128,22 @@ pub enum AdminCall {
         /// Its name.
         name: String,
     },
+    /// As [`Self::Recover`], and shards without a newer replica are taken from a backup.
+    RecoverWithBackup {
+        /// The node that is preferred among equally new replicas, and among those that have the file.
+        from: Option<NodeId>,
+        /// The operator accepts the loss.
+        accept_data_loss: bool,
+        /// The nodes whose stores may be given up; any if absent.
+        only: Option<BTreeSet<NodeId>>,
+        /// The backup's path, on the computer of any running node.
+        file: String,
+    },
+    /// Verifies a backup on the asked node's computer, and says how new its shards are.
+    SurveyBackup {
+        /// Its path.
+        file: String,
+    },
 }
 
 /// A document that processes share through a node's memory.

@@ -10,9 +10,9 @@ use axum::extract::{Path, State};
 use http::StatusCode;
 use ids::{DeviceId, NodeId};
 use node::backups::{Backup, note_manual_backup};
-use node::shard::{ON_METADATA_DISK, RESTORED_KEY, RESTORED_TABLE, RecoveryPlan};
+use node::shard::{ON_METADATA_DISK, RecoveryPlan};
 use node::work::restore_check;
-use node::{RECOVERY_WITHIN, Recovery};
+use node::{RECOVERY_WITHIN, Recovery, recovery_call};
 use serde::{Deserialize, Serialize};
 use ts_rs::TS;
 use wire::admin::{AdminAnswer, AdminCall};
@@ -26,6 +26,13 @@ use crate::join::JoinTokens;
 pub const BACKUP_MAX: Duration = Duration::from_secs(12 * 3600);
 /// How long the system shard may take to forget a restore.
 const ACCEPT_MAX: Duration = Duration::from_secs(15);
+
+/// What an operator must know before a recovery.
+pub const RECOVERY_WARNINGS: [&str; 2] = [
+    "retention, legal holds and lifecycle rules go back in time too, so repeat later changes to them at once",
+    "volumes go back in time too, and lose older blocks that were overwritten or repacked since and are reclaimed: \
+     `halo admin metadata check` lists them afterwards",
+];
 
 type Parts = State<Arc<AdminParts>>;
 type Answer = Result<Json<DoneLine>, ApiError>;
@@ -43,6 +50,17 @@ pub struct Recover {
     /// The nodes whose stores may be given up, as a plan has listed them; any if absent.
     #[serde(default)]
     pub give_up: Option<Vec<NodeId>>,
+    /// A backup for the key shards without a newer replica: its path on the computer of a running node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<String>,
+}
+
+/// The response to `POST /v1/shards/recovery-plan`.
+#[derive(Serialize)]
+pub(super) struct Planned {
+    #[serde(flatten)]
+    plan: RecoveryPlan,
+    warnings: [&'static str; 2],
 }
 
 /// The response to it.
@@ -135,8 +153,11 @@ pub(super) async fn join_token(
 pub(super) async fn recovery_plan(
     State(parts): Parts,
     Document(wanted): Document<Recover>,
-) -> Result<Json<RecoveryPlan>, ApiError> {
-    Ok(Json(recovery(&parts, &wanted, false).await?.plan))
+) -> Result<Json<Planned>, ApiError> {
+    Ok(Json(Planned {
+        plan: recovery(&parts, &wanted, false).await?.plan,
+        warnings: RECOVERY_WARNINGS,
+    }))
 }
 
 /// Without `accept_data_loss` the refusal says what would be done.
@@ -165,11 +186,7 @@ async fn recovery(parts: &AdminParts, wanted: &Recover, accept_data_loss: bool) 
     let running = reports.iter().find(|(_, report)| report.is_ok());
     let (node, _) = running.ok_or_else(|| conflict("no node is reachable: start the remaining nodes".to_owned()))?;
     let only = wanted.give_up.as_ref().map(|nodes| nodes.iter().copied().collect());
-    let call = AdminCall::Recover {
-        from,
-        accept_data_loss,
-        only,
-    };
+    let call = recovery_call(from, accept_data_loss, only, wanted.backup.clone());
     let response = super::cluster(parts)?.admin(*node, &call, RECOVERY_WITHIN).await;
     response.and_then(AdminAnswer::document).map_err(conflict)
 }
@@ -212,9 +229,7 @@ async fn whole_node(parts: &AdminParts) -> Result<NodeId, ApiError> {
 /// The operator has seen that the restored metadata is the right one: reclaim and orphan collection resume (DUR-3).
 pub(super) async fn accept_restored(State(parts): Parts) -> Result<Json<Accepted>, ApiError> {
     let client = super::cluster(&parts)?;
-    let done = if client.record(RESTORED_TABLE, RESTORED_KEY, ACCEPT_MAX).await?.is_some() {
-        restore_check::begin(client, ACCEPT_MAX).await?;
-        client.delete_record(RESTORED_TABLE, RESTORED_KEY, ACCEPT_MAX).await?;
+    let done = if restore_check::accept(client, ACCEPT_MAX).await? {
         "the restored metadata is accepted: the data of objects written after the backup will be deleted"
     } else {
         "there is nothing to accept: no metadata was restored, or the restore was already accepted"

@@ -9,7 +9,7 @@ use http::StatusCode;
 use ids::PolicyId;
 use node::health::unproven;
 use node::work::compare_partitions::{OpenJobs, REPAIR_JOBS_TABLE};
-use node::work::passes::{self, RestoreCheck};
+use node::work::passes;
 use node::work::scrub::{SCRUB_TABLE, ScrubNote};
 use store::{LocateDepth, Seq, VerifyAfter};
 use wire::status::ClusterStatus;
@@ -51,11 +51,10 @@ pub(super) async fn status(State(parts): Parts) -> Answer<RepairStatus> {
     let scrubs = records
         .iter()
         .filter_map(|(_, record)| ScrubNote::decode(&record.value));
-    let restore = passes::read(client, STATUS_MAX).await?.restore;
+    // Restored metadata may name lost chunks that are in no queue yet.
+    let is_checked = passes::read(client, STATUS_MAX).await?.is_checked();
     let (cluster, answers) = tokio::join!(client.cluster_status(STATUS_MAX), evidence::gather(&parts));
     let status = repair_status(&cluster, &jobs, &rings, unproven(&answers));
-    // Restored metadata may name lost chunks that are in no queue yet.
-    let is_checked = !matches!(restore, RestoreCheck::Running { .. });
     Ok(Json(RepairStatus {
         healed: status.healed.map(|healed| healed && is_checked),
         scrubs: scrubs.map(|note| scrub_line(&note)).collect(),

@@ -20,18 +20,22 @@ use serde::Serialize;
 use super::Shown;
 use crate::address_note::AddressNote;
 use crate::api::model::{Accepted, DoneLine};
-use crate::api::recovery::{BACKUP_MAX, BackUp, JoinToken, NewToken, Recover, Recovered};
+use crate::api::recovery::{BACKUP_MAX, BackUp, JoinToken, NewToken, RECOVERY_WARNINGS, Recover, Recovered};
 
-const LOCKS_GO_BACK: &str = "warning: retention, legal holds and lifecycle rules go back in time too, so repeat \
-     later changes to them at once";
+const LOCKS_GO_BACK: &str = RECOVERY_WARNINGS[0];
 
 #[derive(Subcommand, Debug)]
 pub(super) enum ShardAction {
-    /// Recover each shard that has lost its majority from its newest surviving replica. Prints the plan first.
+    /// Recover each shard that has lost its majority from its newest surviving replica, or from a backup. Prints the plan
+    /// first. The recovered metadata is then checked against the disks.
     Recover {
         /// Prefer this node among equally new replicas, and over the damaged stores of other nodes.
         #[arg(long, value_name = "NODE")]
         from: Option<u64>,
+        /// Take the key shards that have no newer replica from this backup. The file must keep its name, and be on the
+        /// computer of a running node that still has a metadata store.
+        #[arg(long, value_name = "FILE")]
+        backup: Option<PathBuf>,
         /// Carry out the plan. Changes that only the lost stores held are gone for good.
         #[arg(long)]
         accept_data_loss: bool,
@@ -102,35 +106,42 @@ pub(super) enum MetadataAction {
         #[arg(long, value_name = "NODE.TOML")]
         config: PathBuf,
     },
-    /// List the objects whose data is gone. After a restore, first waits until the metadata has been checked against the
+    /// List the objects whose data is gone. After a restore or a recovery, first waits until the metadata has been checked against the
     /// disks. Exits with 1 if objects are lost.
     Check {
         /// List what is known so far, and exit with 1 if the check has not ended.
         #[arg(long)]
         no_wait: bool,
     },
-    /// Keep the restored metadata for good. The data of objects written after the backup is then deleted, and reclaim resumes.
+    /// Keep the restored or recovered metadata for good. The data of objects that it does not know is then deleted, and reclaim resumes.
     Accept,
 }
 
 pub(super) async fn shard(client: &AdminClient, action: ShardAction, shown: &Shown) -> anyhow::Result<()> {
-    let ShardAction::Recover { from, accept_data_loss } = action;
+    let ShardAction::Recover {
+        from,
+        backup,
+        accept_data_loss,
+    } = action;
+    let backup = backup.map(std::path::absolute).transpose().context("--backup")?;
     let mut wanted = Recover {
         node: from,
         give_up: None,
+        backup: backup.map(|file| file.display().to_string()),
         accept_data_loss,
     };
     let plan: RecoveryPlan = client
         .post_within("/v1/shards/recovery-plan", &wanted, RECOVERY_WITHIN)
         .await?;
     let described = describe(&plan, SystemClock.now_ms());
+    let warn = || terminal::note(format!("warning: {}", RECOVERY_WARNINGS.join("\nwarning: ")));
     if !accept_data_loss {
         shown.show(&plan, || terminal::line(&described))?;
-        terminal::note(LOCKS_GO_BACK);
+        warn();
         bail!("nothing was changed: bring the lost nodes back if you can, or else add --accept-data-loss");
     }
     terminal::note(described);
-    terminal::note(LOCKS_GO_BACK);
+    warn();
     wanted.give_up = Some(plan.given_up.into_keys().collect());
     let done: Recovered = client
         .post_within("/v1/shards/recover", &wanted, RECOVERY_WITHIN)
@@ -142,12 +153,19 @@ fn describe(plan: &RecoveryPlan, now_ms: u64) -> String {
     let mut table = terminal::table(&["shard", "source", "as of", "age", "loss"]);
     for one in &plan.shards {
         let age = super::tables::age(now_ms.saturating_sub(one.as_of_ms) / 1000);
-        let loss = if one.outdated {
+        let loss = if one.backup.is_some() {
+            "every change since the backup"
+        } else if one.outdated {
             "later changes ARE lost: the shard continued without this replica"
         } else {
             "later changes, if there were any"
         };
-        let source = format!("node {}{}", one.source, if one.damaged { " (damaged)" } else { "" });
+        let backup = if one.backup.is_some() { "backup on " } else { "" };
+        let source = format!(
+            "{backup}node {}{}",
+            one.source,
+            if one.damaged { " (damaged)" } else { "" }
+        );
         table.add_row([
             one.shard.to_string(),
             source,
@@ -200,7 +218,7 @@ pub(super) fn restored(from: &Path, config: &Path) -> anyhow::Result<DoneLine> {
     Ok(DoneLine {
         done: format!(
             "node {} has the metadata of {} shards as of {}; start the cluster, run `halo admin metadata check` to \
-             list the objects whose data is gone, then run `halo admin metadata accept`\n{LOCKS_GO_BACK}",
+             list the objects whose data is gone, then run `halo admin metadata accept`\nwarning: {LOCKS_GO_BACK}",
             section.node,
             restored.shards,
             terminal::date(restored.taken_ms)

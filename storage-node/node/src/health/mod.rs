@@ -9,6 +9,7 @@ mod problems;
 mod replication;
 mod stopping;
 mod summary;
+mod went_back;
 
 pub use evidence::ask;
 pub use lines::{

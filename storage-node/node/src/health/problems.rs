@@ -13,7 +13,6 @@ use wire::status::{DISK_FULL, DISK_HANGS, DeviceStatus, NOT_MOUNTED, NodeDetails
 use super::lines::{ProblemLine, ShardHealth, ShardLine};
 use super::summary::{Answers, MadeAnew};
 use crate::shard::CLOCK_SKEW_MAX_MS;
-use crate::work::passes::RestoreCheck;
 
 /// A leader that no majority has answered for longer than this is a problem to tell of, in milliseconds. It decides nothing
 /// after less ([`ShardStatus::decides`](wire::status::ShardStatus::decides)), but a short gap passes by itself.
@@ -157,12 +156,11 @@ pub(super) fn problems(answers: &Answers, shards: &[ShardLine]) -> Vec<ProblemLi
     found.extend(unknown(answers));
     let directories = answers.directories.iter();
     found.extend(directories.map(|sentence| (Kind::Directory, sentence.clone())));
-    found.extend(answers.restored.as_deref().map(restored));
     found.extend(answers.clock_jump.as_deref().map(clock_jump));
     found.extend(devices(answers));
     found.extend(metadata_beside_disks(answers));
     found.extend(members(answers, shards));
-    found.extend(restore_check(answers));
+    found.extend(super::went_back::problems(answers, shards));
     found.extend(concentrated(answers));
     found.extend(super::backups::problems(answers));
     let obstacle = found.iter().find_map(|(kind, _)| kind.repair_waits_for());
@@ -412,40 +410,6 @@ fn missing(answers: &Answers, device: DeviceId) -> Problem {
     }
 }
 
-fn restored(taken: &str) -> Problem {
-    let sentence = format!(
-        "the metadata was restored from a backup of {taken}: list the lost objects with `halo admin metadata check`, then \
-         run `halo admin metadata accept`; until then no space is reclaimed"
-    );
-    (Kind::Restored, sentence)
-}
-
-fn restore_check(answers: &Answers) -> Option<Problem> {
-    let Some(passes) = &answers.passes else {
-        let sentence =
-            "the state of the background checks is not known, because the system shard did not respond: retry";
-        return answers.open_partitions.map(|_| (Kind::Unknown, sentence.to_owned()));
-    };
-    let RestoreCheck::Running {
-        checked,
-        streams,
-        waits_for,
-        ..
-    } = &passes.restore
-    else {
-        return None;
-    };
-    let then = waits_for.as_ref().map_or_else(
-        || "`halo admin metadata check` waits for the result".to_owned(),
-        |what| format!("the check waits for {what}"),
-    );
-    let sentence = format!(
-        "the restored metadata is being checked against the disks ({checked} of {streams} streams), so more objects may be \
-         lost than is known: {then}"
-    );
-    Some((Kind::RestoreCheck, sentence))
-}
-
 fn concentrated(answers: &Answers) -> Option<Problem> {
     let which = named("shard", "shards", answers.concentrated.iter());
     let sentence = format!("one zone holds the majority of {which}: voters move automatically while all nodes are up");
@@ -586,12 +550,6 @@ fn chunks(answers: &Answers, shards: &[ShardLine], obstacle: Option<&str>) -> Ve
     let sum = |count: fn(&ShardLine) -> Option<u64>| shards.iter().filter_map(count).sum::<u64>();
     let (short, lost) = (sum(|shard| shard.short_chunks), sum(|shard| shard.lost_chunks));
     let mut found = Vec::new();
-    if lost > 0 {
-        let sentence = format!(
-            "{lost} chunks have no known copy: bring back the disks that had them; `halo admin metadata check` lists their objects"
-        );
-        found.push((Kind::LostChunks, sentence));
-    }
     found.extend(made_anew(&answers.made_anew));
     if short > lost || answers.open_partitions.is_some_and(|open| open > 0) {
         let sentence = match obstacle {

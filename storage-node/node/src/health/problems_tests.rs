@@ -397,7 +397,7 @@ fn a_backup_older_than_the_reclaim_delay_is_a_problem_with_its_cause() {
 #[test]
 fn a_restore_that_was_accepted_is_not_healthy_until_it_is_checked() {
     let mut asked = whole();
-    asked.passes.as_mut().unwrap().restore = RestoreCheck::Running {
+    asked.passes.as_mut().unwrap().restore = crate::work::passes::RestoreCheck::Running {
         backup_ms: 1,
         checked: 3,
         streams: 9,
@@ -406,4 +406,29 @@ fn a_restore_that_was_accepted_is_not_healthy_until_it_is_checked() {
     assert!(sentences(&asked)[0].contains("3 of 9 streams"));
     asked.passes = None;
     assert!(!status(&asked).healthy, "the check may be running");
+}
+
+#[test]
+fn chunks_that_a_recovery_has_lost_are_not_sought_on_disks() {
+    let lost = Summary {
+        short_chunks: 2,
+        lost_chunks: 2,
+        ..Summary::default()
+    };
+    let mut asked = answers(three(), Ok(lost));
+    assert!(sentences(&asked)[0].contains("bring back the disks"));
+    let went_back = &mut asked.passes.as_mut().unwrap().went_back;
+    went_back.with_loss = asked.shards.iter().map(|(shard, _)| *shard).collect();
+    let said = sentences(&asked).join("; ");
+    assert!(
+        said.contains("overwrite or delete") && !said.contains("disks"),
+        "{said}"
+    );
+}
+
+#[test]
+fn heal_1_a_recovery_is_not_healthy_while_it_is_unaccepted_or_unknown() {
+    let unaccepted = after(|a| a.passes.as_mut().unwrap().went_back.is_unaccepted = true);
+    let unknown = after(|a| a.passes.as_mut().unwrap().went_back.unknown = vec![a.shards[0].0]);
+    assert!(!unaccepted.healthy && !unknown.healthy);
 }

@@ -49,6 +49,7 @@
 mod backup;
 mod backup_file;
 mod backup_output;
+mod backup_reader;
 mod balance;
 mod commit_notice;
 mod comparing;
@@ -57,6 +58,7 @@ mod damage;
 mod departure;
 mod disk_waits;
 mod divergence;
+mod earlier_state;
 mod elections;
 mod envelope;
 mod export;
@@ -87,6 +89,7 @@ mod peers;
 mod pool;
 mod read_index;
 mod recovery;
+mod recovery_backup;
 mod recovery_plan;
 mod removal;
 mod renewal;
@@ -128,7 +131,8 @@ pub use opening::OpenError;
 pub(crate) use opening::space as metadata_space;
 pub use options::{Damage, OwnDisk, Packing, RaftTimers, ShardOptions, Upkeep};
 pub use recovery_plan::{
-    LogPosition, NoPlan, RecoveryPlan, Replica, ShardRecovery, StoreReport, StoreSurvey, plan_recovery,
+    BackupSurvey, LogPosition, NoPlan, RecoveryPlan, Replica, ShardRecovery, StoreReport, StoreSurvey, plan_recovery,
+    plan_with_backup,
 };
 pub use renewal::{Newcomer, VOTERS_WANTED};
 pub use restore::{RESTORED_KEY, RESTORED_TABLE, Restored, restore};

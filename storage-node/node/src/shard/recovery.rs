@@ -2,7 +2,7 @@
 //!
 //! Each shard that the plan (`recovery_plan`) takes from this node applies everything its log holds, and then has this node
 //! as its only voter. What was acknowledged and is in that log stays; what was only in the lost stores is gone, and
-//! processes reload their copies (`feed`).
+//! processes reload their copies (`feed`). A shard may also come from a backup on this node (`recovery_backup`).
 //!
 //! The lost may come back with sound stores, and among themselves they are a majority still. So their stores are
 //! *given up* before the shards start again:
@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use client::WentBack;
 use clock::threads;
 use ids::{NodeId, ShardId};
 use metadata::query::Query;
@@ -29,23 +30,23 @@ use wire::CallKind;
 use wire::calls::{ReadFrom, ShardFault};
 
 use super::departure::Members;
+use super::earlier_state::EarlierState;
 use super::envelope::{UpkeepAnswer, UpkeepMessage, VoteAnswer, VoteMessage};
 use super::feed::in_new_history;
 use super::group::{ShardGroup, time_of};
-use super::layout;
 use super::log::{READ_BYTES_MAX, read_entries};
 use super::options::Damage;
-use super::recovery_plan::{LogPosition, RecoveryPlan, Replica, StoreReport, StoreSurvey};
+use super::recovery_backup::{self, Loaded};
+use super::recovery_plan::{LogPosition, RecoveryPlan, Replica, ShardRecovery, StoreReport, StoreSurvey};
 use super::renewal::{ALIVE_WITHIN, fatal, refuse_living};
-use super::restore::sole_member;
-use super::shard_rows::skip_lost_ids;
+use super::shard_rows::generations;
 use super::shards::{Life, Running, Shards};
 use super::snapshot::read_parts;
 use super::state::ShardState;
-use super::types::{LogId, Vote, from_value, to_value};
+use super::types::{LogId, Vote};
 use super::writer::Durability;
 use crate::shard::node_parts::Node;
-use crate::shard::{Space, StoreFailed, WriteSet};
+use crate::shard::{StoreFailed, WriteSet};
 
 /// How long a shard gets to prove that it has a majority.
 const MAJORITY_WITHIN: Duration = Duration::from_secs(3);
@@ -78,6 +79,8 @@ impl Shards {
             Err(why) => return StoreReport::Hidden(format!("node {me}: {why}")),
         };
         let groups: Vec<_> = running.groups.iter().collect();
+        let left = |group: &Arc<ShardGroup>| Some((group.shard, position(group.node.departures.of(group.shard)?.at)));
+        let left = groups.iter().filter_map(left).collect();
         let read = threads::blocking(move || groups.iter().filter_map(|group| replica(group)).collect()).await;
         let report = match read {
             Ok(replicas) => StoreReport::Read(StoreSurvey {
@@ -85,6 +88,8 @@ impl Shards {
                 doubt: quarantine.or_else(|| running.node.quarantined()),
                 former_stores: running.node.peers.former_stores(),
                 replicas,
+                left,
+                marks_shards: true,
             }),
             Err(why) => StoreReport::Hidden(format!("node {me}: {why}")),
         };
@@ -107,15 +112,22 @@ impl Shards {
     async fn carry_out(&self, plan: &RecoveryPlan) -> Result<BTreeSet<NodeId>, ShardFault> {
         let _turn = self.inner.renewing.lock().await;
         let running = self.examined().await?;
-        let notes = match check(&running, plan).await {
-            Ok(notes) => notes,
+        let own = own_part(&running, plan);
+        let prepared = async {
+            Ok((
+                check(&running, plan, &own).await?,
+                recovery_backup::load(&running, &own).await?,
+            ))
+        };
+        let prepared: Result<_, ShardFault> = prepared.await;
+        let (notes, mut loaded) = match prepared {
+            Ok(prepared) => prepared,
             Err(why) => {
                 self.end_examination(running).await;
                 return Err(why);
             }
         };
-        let own = plan.shards.iter().filter(|one| one.source == self.inner.options.node);
-        let shards: Vec<_> = own.map(|one| one.shard).collect();
+        let shards: Vec<_> = own.iter().map(|one| one.shard).collect();
         let given_up: BTreeSet<NodeId> = plan.given_up.keys().copied().collect();
         tracing::error!(
             ?shards,
@@ -133,11 +145,12 @@ impl Shards {
         for (shard, members) in notes {
             node.departures.note(shard, members).await.map_err(fatal)?;
         }
-        for shard in &shards {
-            let (reader, shard) = (Arc::clone(&node), *shard);
-            let set = threads::blocking(move || sole_voter(&reader, shard)).await;
-            let set = set.map_err(|e| ShardFault::Fatal(e.to_string()))?.map_err(fatal)?;
-            node.writer.write(set, Durability::Synced).await.map_err(fatal)?;
+        for one in own {
+            let (source, loaded) = (Arc::clone(&node), loaded.remove(&one.shard));
+            let written = threads::blocking(move || sole_voter(&source, &one, loaded)).await;
+            written.map_err(|e| ShardFault::Fatal(e.to_string()))?.map_err(fatal)?;
+            let synced = node.writer.write(WriteSet::new(), Durability::Synced).await;
+            synced.map_err(fatal)?;
         }
         drop(node);
         if !self.is_closed().await {
@@ -195,7 +208,11 @@ impl Node {
     }
 }
 
-fn position(entry: LogId) -> LogPosition {
+fn log_id(at: LogPosition) -> LogId {
+    LogId::new(CommittedLeaderId::new(at.term, at.leader), at.index)
+}
+
+pub(super) fn position(entry: LogId) -> LogPosition {
     LogPosition {
         term: entry.leader_id.term,
         leader: entry.leader_id.node_id,
@@ -230,28 +247,43 @@ fn replica(group: &ShardGroup) -> Option<(ShardId, Replica)> {
     Some((group.shard, replica))
 }
 
+/// The shards that this node recovers now. A quarantined store loads no backup: so many writes could hide its damage from
+/// the next start. It is sound after its own replicas' turn.
+fn own_part(running: &Running, plan: &RecoveryPlan) -> Vec<ShardRecovery> {
+    let (me, in_doubt) = (running.node.identity.node, running.node.quarantined().is_some());
+    let own = plan.shards.iter().filter(|one| one.source == me);
+    own.filter(|one| !in_doubt || one.backup.is_none()).cloned().collect()
+}
+
 /// Checks that the plan holds for this node. Returns the notes that keep a quarantined store from voting in the other
 /// shards until it has caught up: it may lack what they have decided with it.
-async fn check(running: &Running, plan: &RecoveryPlan) -> Result<BTreeMap<ShardId, Members>, ShardFault> {
+async fn check(
+    running: &Running,
+    plan: &RecoveryPlan,
+    own: &[ShardRecovery],
+) -> Result<BTreeMap<ShardId, Members>, ShardFault> {
     let (me, in_doubt) = (running.node.identity.node, running.node.quarantined().is_some());
-    if !plan.shards.iter().any(|one| one.source == me) || plan.given_up.contains_key(&me) {
+    if own.is_empty() || plan.given_up.contains_key(&me) {
         return Err(ShardFault::BadCall(format!("the plan takes no shard from node {me}")));
     }
     let checks = running.groups.iter().map(|group| async move {
         let (shard, last) = (group.shard, group.last_entry());
         let changed = || ShardFault::Unavailable(format!("shard {shard} has changed since the recovery was planned"));
         match plan.shards.iter().find(|one| one.shard == shard) {
-            Some(one) if one.source == me => {
+            Some(one) if own.contains(one) => {
                 let has_majority = answers(&group).await || group.members_as_told().await.is_some();
-                if has_majority || last.map(position) != Some(one.last) {
+                let is_as_planned = match one.backup {
+                    Some(_) => last.is_none_or(|last| last.index <= one.last.index),
+                    None => last.map(position) == Some(one.last),
+                };
+                if has_majority || !is_as_planned {
                     return Err(changed());
                 }
                 Ok(None)
             }
             _ if !in_doubt || last.is_none() => Ok(None),
             Some(one) => {
-                let at = LogId::new(CommittedLeaderId::new(one.last.term, one.last.leader), one.last.index);
-                let (at, nodes) = (in_new_history(at), BTreeSet::from([one.source]));
+                let (at, nodes) = (in_new_history(log_id(one.last)), BTreeSet::from([one.source]));
                 Ok(Some((shard, Members { at, nodes })))
             }
             None => Ok(Some((shard, group.members_as_told().await.ok_or_else(changed)?))),
@@ -311,31 +343,40 @@ fn still_in_use() -> ShardFault {
     ShardFault::Fatal("the stopped shards are still in use: restart this process and retry".into())
 }
 
-/// Applies all that a shard's log holds; returns the rows that make this node its only voter from then on.
-fn sole_voter(node: &Node, shard: ShardId) -> Result<WriteSet, StoreFailed> {
-    let store = node.store.as_ref();
-    let state = ShardState::open(shard, Arc::clone(&node.store), node.writer.clone(), None)?;
-    loop {
-        let entries = read_entries(store, shard, state.next_index(), u64::MAX, READ_BYTES_MAX)?;
-        if entries.is_empty() {
-            break;
+/// Makes this node the only voter of a shard, with the rows `loaded` from a backup, or else with all that its log holds.
+/// Blocks on the store.
+fn sole_voter(node: &Node, planned: &ShardRecovery, loaded: Option<Loaded>) -> Result<(), StoreFailed> {
+    let (store, shard) = (node.store.as_ref(), planned.shard);
+    let (generation, last, digest) = if let Some(Loaded { generation, digest }) = loaded {
+        (generation, log_id(planned.last), digest)
+    } else {
+        let state = ShardState::open(shard, Arc::clone(&node.store), node.writer.clone(), None)?;
+        loop {
+            let entries = read_entries(store, shard, state.next_index(), u64::MAX, READ_BYTES_MAX)?;
+            if entries.is_empty() {
+                break;
+            }
+            state.apply(entries)?;
         }
-        state.apply(entries)?;
-    }
-    let vote: Option<Vote> = match store.get(Space::State, &layout::vote(shard))? {
-        Some(value) => Some(from_value(&value)?),
-        None => None,
+        let applied = state.applied();
+        (
+            generations(store, shard)?.live,
+            applied.last.unwrap_or_default(),
+            applied.digest,
+        )
     };
-    let (me, mut applied) = (node.identity.node, state.applied());
-    let last = applied.last.map(in_new_history).unwrap_or_default();
-    let term = vote.map_or(0, |vote| vote.leader_id().term).max(last.leader_id.term) + 1;
-    applied.last = Some(last);
-    applied.membership = sole_member(me, last);
-    let mut set = WriteSet::new();
-    set.put(Space::State, layout::vote(shard), to_value(&Vote::new(term, me.0)));
-    set.put(Space::State, layout::applied(shard), to_value(&applied));
-    set.put(Space::State, layout::purged(shard), to_value(&last));
-    set.remove(Space::State, layout::departure(shard));
-    set.push(skip_lost_ids(store, shard)?);
-    Ok(set)
+    let mark = WentBack {
+        id: node.dice.u128(),
+        at_ms: node.clock.now_ms(),
+        as_of_ms: planned.as_of_ms,
+        from_backup: planned.backup.is_some(),
+    };
+    let earlier = EarlierState {
+        shard,
+        generation,
+        last,
+        digest,
+        mark,
+    };
+    earlier.write(&node.writer, node.identity.node, None)
 }

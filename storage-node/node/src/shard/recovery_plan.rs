@@ -3,10 +3,13 @@
 //! The newest log wins, by Raft's own order, so it has every committed entry that another survivor has. A replica that its
 //! node left earlier loses to every member that has heard of the shard since.
 //!
+//! A key shard comes from a backup, if one is given, when no readable replica is as new. The system shard never does: the
+//! key shards would keep buckets, storage policies and ring fences that it does not know.
+//!
 //! All stores that cannot be used are given up, not only those of known voters: the survivors may have missed a change of
 //! members, and voters they never heard of could return as a majority.
 //!
-//! [`StoreSurvey`] and [`RecoveryPlan`] travel as JSON. Fields may be added, with defaults.
+//! [`StoreSurvey`], [`BackupSurvey`] and [`RecoveryPlan`] travel as JSON. Fields may be added, with defaults.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,6 +58,25 @@ pub struct StoreSurvey {
     pub former_stores: Vec<(NodeId, u128)>,
     /// Its replicas that are not empty.
     pub replicas: BTreeMap<ShardId, Replica>,
+    /// As [`Replica::behind`], also for replicas that were erased.
+    #[serde(default)]
+    pub left: BTreeMap<ShardId, LogPosition>,
+    /// The node marks the shards that it recovers, which starts the check against the disks. Release 0.3 does not.
+    #[serde(default)]
+    pub marks_shards: bool,
+}
+
+/// A complete backup on a node's computer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupSurvey {
+    /// The node.
+    pub node: NodeId,
+    /// The file's path.
+    pub file: String,
+    /// When it was taken, in milliseconds since the Unix epoch.
+    pub taken_ms: u64,
+    /// The last entry that each shard had applied.
+    pub shards: BTreeMap<ShardId, LogPosition>,
 }
 
 /// What is known of one node's store.
@@ -73,9 +95,9 @@ pub enum StoreReport {
 pub struct ShardRecovery {
     /// The shard.
     pub shard: ShardId,
-    /// The node whose replica it continues from.
+    /// The node whose replica or backup it continues from.
     pub source: NodeId,
-    /// The end of that replica's log.
+    /// The end of that replica's log. For a backup, the latest entry that it or any running node knows of.
     pub last: LogPosition,
     /// Changes after this time may be lost, in milliseconds since the Unix epoch.
     pub as_of_ms: u64,
@@ -83,6 +105,9 @@ pub struct ShardRecovery {
     pub outdated: bool,
     /// The source's store is quarantined.
     pub damaged: bool,
+    /// The backup that it is taken from, on the source's computer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<String>,
 }
 
 /// What a recovery does.
@@ -112,12 +137,15 @@ impl RecoveryPlan {
     /// The plan in one sentence.
     #[must_use]
     pub fn summary(&self) -> String {
-        let mut by_source: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
+        let mut by_source: BTreeMap<_, Vec<String>> = BTreeMap::new();
         for one in &self.shards {
-            by_source.entry(one.source).or_default().push(one.shard.to_string());
+            let source = (one.source, one.backup.is_some());
+            by_source.entry(source).or_default().push(one.shard.to_string());
         }
-        let clause =
-            |(source, shards): (_, Vec<_>)| format!("shards {} continue from node {source}", shards.join(", "));
+        let clause = |((source, is_backup), shards): (_, Vec<_>)| {
+            let backup = if is_backup { "the backup on " } else { "" };
+            format!("shards {} continue from {backup}node {source}", shards.join(", "))
+        };
         let mut clauses: Vec<String> = by_source.into_iter().map(clause).collect();
         let nodes: Vec<String> = self.given_up.keys().map(ToString::to_string).collect();
         if !nodes.is_empty() {
@@ -154,11 +182,31 @@ pub enum NoPlan {
         why: String,
     },
     /// Only a backup helps.
-    #[error(
-        "no running node has a replica of shard {0}, so nothing was changed: start a node that has one, or restore a \
-         backup with `halo admin metadata restore`"
-    )]
+    #[error("{}", no_replica(*.0))]
     NoReplica(ShardId),
+    /// Rows need a store to go into.
+    #[error(
+        "the backup is on node {0}, whose metadata store is abandoned, so nothing was changed: copy the file to a node \
+         that still has a store"
+    )]
+    BackupWithoutStore(NodeId),
+    /// The cluster could call itself healthy over lost data.
+    #[error(
+        "node {0} has the newest replica of a shard, but its release would not check the recovered shard against the \
+         disks, so nothing was changed: upgrade that node, then run the command again"
+    )]
+    EarlierRelease(NodeId),
+}
+
+fn no_replica(shard: ShardId) -> String {
+    let remedy = if shard == ShardId::SYSTEM {
+        "restore all shards with `halo admin metadata restore`, because the system shard cannot go back alone"
+    } else {
+        "take the shard from a backup with `halo admin shard recover --backup FILE`"
+    };
+    format!(
+        "no running node has a replica of shard {shard}, so nothing was changed: start a node that has one, or {remedy}"
+    )
 }
 
 struct Candidate<'a> {
@@ -183,10 +231,25 @@ pub fn plan_recovery(
     reports: &BTreeMap<NodeId, StoreReport>,
     from: Option<NodeId>,
 ) -> Result<RecoveryPlan, NoPlan> {
+    plan_with_backup(key_shards, reports, from, None)
+}
+
+/// As [`plan_recovery`], and key shards without a readable replica that is as new come from the `backup`.
+///
+/// # Errors
+/// [`NoPlan`].
+pub fn plan_with_backup(
+    key_shards: u64,
+    reports: &BTreeMap<NodeId, StoreReport>,
+    from: Option<NodeId>,
+    backup: Option<&BackupSurvey>,
+) -> Result<RecoveryPlan, NoPlan> {
     let stores = usable_stores(reports);
     let (mut plan, mut obstacle) = (RecoveryPlan::default(), None);
     for shard in (0..=key_shards).map(ShardId) {
-        match plan_shard(shard, &stores, from) {
+        let planned = plan_shard(shard, &stores, from);
+        let taken = backup.and_then(|backup| take_from(backup, shard, &planned, &stores));
+        match taken.map_or(planned, |taken| Ok(Some(taken))) {
             Ok(recovery) => plan.shards.extend(recovery),
             Err(why) => obstacle = obstacle.or(Some(why)),
         }
@@ -195,7 +258,10 @@ pub fn plan_recovery(
         return Err(NoPlan::NotNeeded);
     }
     for (node, report) in reports {
-        let is_source = plan.shards.iter().any(|recovery| recovery.source == *node);
+        let is_source = plan
+            .shards
+            .iter()
+            .any(|one| one.source == *node && one.backup.is_none());
         let why = match report {
             StoreReport::Hidden(why) => {
                 let (node, why) = (*node, why.clone());
@@ -208,6 +274,15 @@ pub fn plan_recovery(
         plan.given_up.extend(why.map(|why| (*node, why)));
     }
     for recovery in &plan.shards {
+        if recovery.backup.is_some() {
+            if !stores.contains_key(&recovery.source) || plan.given_up.contains_key(&recovery.source) {
+                obstacle = obstacle.or(Some(NoPlan::BackupWithoutStore(recovery.source)));
+            }
+            continue;
+        }
+        if !stores[&recovery.source].marks_shards {
+            obstacle = obstacle.or(Some(NoPlan::EarlierRelease(recovery.source)));
+        }
         let voters = stores[&recovery.source].replicas[&recovery.shard]
             .voters
             .iter()
@@ -250,8 +325,6 @@ fn plan_shard(
     if candidates.iter().any(|one| one.replica.leads) {
         return Ok(None);
     }
-    // A log from before a recovery or restore may have a higher term than the one that replaced it.
-    let rank = |last: LogPosition| (last.index / HISTORY_APART, last);
     let reached = candidates
         .iter()
         .flat_map(|one| one.replica.behind.into_iter().chain([one.replica.last]));
@@ -281,7 +354,50 @@ fn plan_shard(
         as_of_ms: best.replica.time_ms,
         outdated: reached > Some(rank(last)),
         damaged: best.damaged,
+        backup: None,
     }))
+}
+
+/// A log from before a recovery or restore may have a higher term than the one that replaced it.
+fn rank(last: LogPosition) -> (u64, LogPosition) {
+    (last.index / HISTORY_APART, last)
+}
+
+/// The shard's recovery from the backup, if that is better than what is `planned`.
+fn take_from(
+    backup: &BackupSurvey,
+    shard: ShardId,
+    planned: &Result<Option<ShardRecovery>, NoPlan>,
+    stores: &BTreeMap<NodeId, &StoreSurvey>,
+) -> Option<ShardRecovery> {
+    let saved = *backup.shards.get(&shard).filter(|_| shard != ShardId::SYSTEM)?;
+    let is_better = match planned {
+        Ok(Some(best)) => {
+            // Two restores of one backup give two logs with the same positions, so the time must agree.
+            let is_newer = rank(saved) > rank(best.last) && backup.taken_ms > best.as_of_ms;
+            is_newer || stores[&best.source].replicas[&shard].unreadable
+        }
+        Ok(None) => false,
+        Err(why) => matches!(why, NoPlan::NoReplica(_)),
+    };
+    // The remaining nodes take the new log only if it is past all that they have or have noted, in term and index.
+    let known = stores.values().flat_map(|store| {
+        let own = store.replicas.get(&shard).map(|replica| replica.last);
+        own.into_iter().chain(store.left.get(&shard).copied())
+    });
+    let last = known.fold(saved, |last, other| LogPosition {
+        index: last.index.max(other.index),
+        ..last.max(other)
+    });
+    is_better.then(|| ShardRecovery {
+        shard,
+        source: backup.node,
+        last,
+        as_of_ms: backup.taken_ms,
+        outdated: last != saved,
+        damaged: stores.get(&backup.node).is_some_and(|store| store.doubt.is_some()),
+        backup: Some(backup.file.clone()),
+    })
 }
 
 #[cfg(test)]

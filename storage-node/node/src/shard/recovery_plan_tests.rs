@@ -27,6 +27,7 @@ fn left(index: u64, voters: [u64; 3]) -> Replica {
 fn store<const N: usize>(replicas: [Replica; N]) -> StoreSurvey {
     StoreSurvey {
         replicas: (0..).map(ShardId).zip(replicas).collect(),
+        marks_shards: true,
         ..StoreSurvey::default()
     }
 }
@@ -155,4 +156,71 @@ fn dur_5_a_plan_that_gives_up_more_than_was_accepted_is_refused() {
     let plan = plan_recovery(0, &reports, None).unwrap();
     assert_eq!(plan.stays_within(&[2, 3, 4].map(NodeId).into()), Ok(()));
     assert!(plan.stays_within(&[NodeId(2)].into()).unwrap_err().contains("node 3"));
+}
+
+#[test]
+fn heal_1_a_source_that_would_start_no_check_must_be_upgraded_first() {
+    let earlier = StoreReport::Read(StoreSurvey {
+        marks_shards: false,
+        ..store([replica(9, [1, 2, 3])])
+    });
+    let plan = planned(0, [earlier, down(), down()], None);
+    assert_eq!(plan, Err(NoPlan::EarlierRelease(NodeId(1))));
+}
+
+/// The plan for two key shards with a backup of entry 50 on node 1, when nodes 2 and 3 are down.
+fn with_backup(first: StoreReport) -> Result<Vec<ShardRecovery>, NoPlan> {
+    let backup = BackupSurvey {
+        node: NodeId(1),
+        file: "file".into(),
+        taken_ms: 50,
+        shards: (0..3).map(|shard| (ShardId(shard), at(1, 50))).collect(),
+    };
+    let reports = (1..).map(NodeId).zip([first, down(), down()]).collect();
+    Ok(plan_with_backup(2, &reports, None, Some(&backup))?.shards)
+}
+
+#[test]
+fn a_backup_replaces_only_key_shards_without_a_readable_replica_that_is_as_new() {
+    let own = |index| replica(index, [1, 2, 3]);
+    let taken = |report| {
+        let taken = with_backup(report)
+            .unwrap()
+            .into_iter()
+            .filter(|one| one.backup.is_some());
+        taken.map(|one| one.shard.0).collect::<Vec<_>>()
+    };
+    assert_eq!(taken(sound([own(9), own(50)])), [2]);
+    assert_eq!(taken(sound([own(9), own(49), own(51)])), [1]);
+    let (mut leader, mut unreadable) = (own(9), own(60));
+    (leader.leads, unreadable.unreadable) = (true, true);
+    assert_eq!(taken(sound([own(9), leader, unreadable])), [2]);
+    assert_eq!(with_backup(sound([])), Err(NoPlan::NoReplica(ShardId::SYSTEM)));
+}
+
+#[test]
+fn dur_5_a_shard_from_a_backup_continues_past_all_that_the_remaining_nodes_know() {
+    let noted = [(1, at(7, 20)), (2, at(1, HISTORY_APART))];
+    let report = StoreReport::Read(StoreSurvey {
+        left: noted.map(|(shard, at)| (ShardId(shard), at)).into(),
+        ..store([replica(9, [1, 2, 3])])
+    });
+    let plan = with_backup(report).unwrap();
+    assert_eq!((plan[1].last, plan[2].last), (at(7, 50), at(1, HISTORY_APART)));
+}
+
+#[test]
+fn a_backup_on_a_node_whose_store_is_given_up_is_refused() {
+    let backup = BackupSurvey {
+        node: NodeId(2),
+        file: "file".into(),
+        taken_ms: 50,
+        shards: [(ShardId(1), at(1, 50))].into(),
+    };
+    let own = || replica(9, [1, 2, 3]);
+    for second in [down(), damaged(own())] {
+        let reports = (1..).map(NodeId).zip([sound([own()]), second]).collect();
+        let plan = plan_with_backup(1, &reports, None, Some(&backup));
+        assert_eq!(plan, Err(NoPlan::BackupWithoutStore(NodeId(2))));
+    }
 }

@@ -41,16 +41,6 @@ pub(crate) fn applied(spaces: &dyn ReadSpaces, shard: ShardId) -> Result<Applied
     found.map_or_else(|| Ok(Applied::default()), |bytes| from_value(&bytes))
 }
 
-/// The row that a shard needs when it continues without its latest changes: [`metadata::skip_lost_ids`].
-pub(crate) fn skip_lost_ids(spaces: &dyn ReadSpaces, shard: ShardId) -> Result<SpaceRow, StoreFailed> {
-    let rows = ShardRows::live(spaces, shard)?;
-    let change = metadata::skip_lost_ids(&rows).map_err(|error| StoreFailed {
-        doing: "reading the counters",
-        reason: error.to_string(),
-    })?;
-    Ok(space_row(&rows.prefix, change))
-}
-
 /// A change of a family's row, as a change of the store's.
 pub(crate) fn space_row(prefix: &[u8; 12], change: RowChange) -> SpaceRow {
     let RowChange { family, key, value } = change;

@@ -1,18 +1,20 @@
-//! The walks over the metadata, on a whole node: after a restore, and after disks came back empty.
+//! The walks over the metadata, on a whole node: after a restore or a recovery, and after disks came back empty.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{DataPlane, ReportedBy};
+use client::{DataPlane, MetadataPlane, ReportedBy, WentBack};
+use clock::{Dice, SystemDice, WallClock};
 use futures::StreamExt;
-use ids::{DeviceId, PolicyId, WriteId};
-use metadata::command::RecordCondition;
-use metadata::model::{ShortChunks, Stored, Stream};
+use ids::{DeviceId, PolicyId, ShardId, WriteId};
+use metadata::command::{Command, Condition, RecordCondition};
+use metadata::model::{ShortChunks, Stored, Stream, VersionSelector};
+use metadata::query::{Found, Query};
 
 use super::lost_streams::lost_among;
 use super::passes::{self, RestoreCheck};
-use super::test_bench::{Bench, CHUNK, DEADLINE, DEVICES, Fragile};
+use super::test_bench::{Bench, CHUNK, DEADLINE, DEVICES, Fragile, tell};
 use super::{emptied, restore_check};
 use crate::WorkOptions;
 use crate::shard::{RESTORED_KEY, RESTORED_TABLE};
@@ -54,6 +56,30 @@ impl Bench {
         let (client, expect) = (self.client(), RecordCondition::Any);
         let put = client.put_record(RESTORED_TABLE, RESTORED_KEY, expect, "77".into(), DEADLINE);
         put.await.unwrap();
+    }
+
+    /// Writes what a recovery writes into a shard.
+    async fn recover(&self, shard: ShardId, from_backup: bool) {
+        let mark = WentBack {
+            id: SystemDice.u128(),
+            at_ms: self.clock.now_ms() + 1,
+            as_of_ms: 77,
+            from_backup,
+        };
+        tell(self.client(), shard, mark.command(shard)).await;
+    }
+
+    async fn is_unaccepted(&self) -> bool {
+        let passes = passes::read(self.client(), DEADLINE).await.unwrap();
+        passes.went_back.is_unaccepted
+    }
+
+    async fn fence(&self) -> u64 {
+        let query = Query::Fence { policy: PolicyId(0) };
+        match self.client().query(self.bucket.shard, query, DEADLINE).await {
+            Ok(Ok(Found::Fence(fence))) => fence,
+            other => panic!("{other:?}"),
+        }
     }
 
     async fn check(&self) -> RestoreCheck {
@@ -105,6 +131,65 @@ async fn heal_1_every_restore_is_checked_also_when_it_is_accepted_at_once() {
     bench.commit_gone().await;
     bench.restore().await;
     assert_eq!(bench.lost_after_check().await, 3);
+    bench.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn heal_1_every_recovery_is_checked_and_accepts_itself_once_nothing_is_lost() {
+    let bench = Bench::at_rest().await;
+    for shard in [bench.bucket.shard, ShardId::SYSTEM, bench.bucket.shard] {
+        let (stream, _) = bench.stream_of(PolicyId(0));
+        bench.commit(&stream, &[], true).await;
+        bench.recover(shard, false).await;
+        // From the mark on, the check of the recovery before must not count.
+        assert_eq!(bench.lost_after_check().await, 1);
+        assert!(bench.is_unaccepted().await);
+        let delete = Command::DeleteObject {
+            bucket: bench.bucket.id,
+            key: stream.write.to_string().into(),
+            version: VersionSelector::Latest,
+            condition: Condition::Always,
+            owner: String::new(),
+        };
+        tell(bench.client(), bench.bucket.shard, delete).await;
+        until("it is accepted", async || !bench.is_unaccepted().await).await;
+    }
+    bench.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_key_shard_from_a_backup_gets_the_fence_and_loses_the_buckets_deleted_since() {
+    let bench = Bench::at_rest().await;
+    let (client, id) = (bench.client(), bench.bucket.id);
+    bench.commit_gone().await;
+    tell(client, ShardId::SYSTEM, Command::BeginDeleteBucket { id }).await;
+    tell(client, ShardId::SYSTEM, Command::FinishDeleteBucket { id }).await;
+    until("the copy knows of the deletion", async || {
+        client.query_system_copy(&Query::BucketById { id }) == Some(Ok(Found::Bucket(None)))
+    })
+    .await;
+    assert_eq!(bench.fence().await, 0);
+    bench.recover(bench.bucket.shard, true).await;
+    assert_eq!(bench.lost_after_check().await, 0);
+    assert_eq!(bench.summary().await.streams, 0);
+    assert_eq!(bench.fence().await, client.rings(PolicyId(0)).unwrap().current.epoch);
+    assert_eq!(restore_check::accept(client, DEADLINE).await, Ok(true));
+    bench.end().await;
+}
+
+/// A node was down while its disks failed over, and the system shard was recovered from it: every write was refused.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_ring_that_went_back_behind_a_fence_places_writes_again() {
+    let bench = Bench::at_rest().await;
+    let (client, policy) = (bench.client(), PolicyId(0));
+    let ring_version = client.rings(policy).unwrap().current.epoch + 2;
+    tell(client, bench.bucket.shard, Command::RaiseFence { policy, ring_version }).await;
+    bench.recover(ShardId::SYSTEM, false).await;
+    until("the ring has passed the fence", async || {
+        client.rings(policy).unwrap().current.epoch == ring_version
+    })
+    .await;
+    bench.commit_gone().await;
     bench.end().await;
 }
 

@@ -12,6 +12,7 @@ mod backlog_tests;
 mod backup_tests;
 mod bookmark;
 mod buckets;
+mod catch_up;
 #[cfg(test)]
 mod check_tests;
 pub mod compare_partitions;
@@ -22,6 +23,7 @@ mod damage_tests;
 mod departed;
 mod emptied;
 mod fragments;
+mod going_back;
 mod locate;
 mod lost_devices;
 pub mod lost_streams;

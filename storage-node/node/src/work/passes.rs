@@ -1,5 +1,5 @@
-//! How far the background checks are, for the status: read from the system shard with five requests, whatever the number
-//! of objects.
+//! How far the background checks are, for the status: read with a few requests to the system shard and one to each key
+//! shard, whatever the number of objects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,6 +9,7 @@ use ids::{DeviceId, ShardId};
 use metadata::model::Record;
 
 use super::bookmark::{decode, key_of};
+use super::going_back::Marks;
 use super::missing::{SEARCH_TABLE, SearchNote};
 use super::restore_check::{CHECK_KEY, CHECK_TABLE, Check, ShardCheck, due};
 use super::scrub::{SCRUB_TABLE, ScrubNote};
@@ -22,16 +23,29 @@ const NAMED_MAX: usize = 20;
 pub struct Passes {
     /// The check of restored metadata against the disks.
     pub restore: RestoreCheck,
+    /// What else follows from restores and recoveries.
+    pub went_back: AfterGoingBack,
     /// The oldest end of a shard's last whole search for missing copies; `None` while a shard has had none.
     pub search_ended_ms: Option<u64>,
     /// The end of the last whole scrub of each disk that a node has; `None` for a disk that has had none.
     pub scrub_ended_ms: BTreeMap<DeviceId, Option<u64>>,
 }
 
-/// The check after the latest restore. It does not depend on `metadata accept`.
+/// What is known of restores and recoveries, beside their check.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AfterGoingBack {
+    /// One is not accepted yet, so nothing is reclaimed.
+    pub is_unaccepted: bool,
+    /// The key shards that did not say whether they went back, so a check may be due.
+    pub unknown: Vec<ShardId>,
+    /// The key shards that have not been free of lost chunks since their check, or whose check has not ended.
+    pub with_loss: Vec<ShardId>,
+}
+
+/// The check after the latest restore or recovery. It does not depend on `metadata accept`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoreCheck {
-    /// The metadata was never restored.
+    /// The metadata was never restored or recovered.
     None,
     /// More chunks may be lost than the shards have counted.
     Running {
@@ -53,13 +67,22 @@ pub enum RestoreCheck {
     },
 }
 
-/// Reads the state, in two round trips that may each take `deadline`.
+impl Passes {
+    /// Whether the shards have counted all chunks that a restore or a recovery has lost.
+    #[must_use]
+    pub fn is_checked(&self) -> bool {
+        !matches!(self.restore, RestoreCheck::Running { .. }) && self.went_back.unknown.is_empty()
+    }
+}
+
+/// Reads the state, in up to three round trips that may each take `deadline`.
 ///
 /// # Errors
 /// When the system shard does not respond: the state is then not known.
 pub async fn read(client: &ClusterClient, deadline: Duration) -> Result<Passes, RecordError> {
     // In this order: accepting a restore records its check, then deletes the restore's record.
-    let restored = client.record(RESTORED_TABLE, RESTORED_KEY, deadline).await?;
+    let restored = || client.record(RESTORED_TABLE, RESTORED_KEY, deadline);
+    let (before, marks) = futures::try_join!(restored(), Marks::read(client, deadline))?;
     let (checks, searches, scrubs, nodes) = futures::try_join!(
         client.records(CHECK_TABLE, "", deadline),
         client.records(SEARCH_TABLE, "", deadline),
@@ -73,47 +96,64 @@ pub async fn read(client: &ClusterClient, deadline: Duration) -> Result<Passes, 
     let scrubs = scrubs.filter_map(|note| Some((DeviceId(note.device), note.last?.ended_ms?)));
     let scrubs: BTreeMap<DeviceId, u64> = scrubs.collect();
     let devices = nodes.iter().flat_map(|node| &node.devices);
+    let (restore, with_loss) = restore_check(before.as_ref(), &marks, &checks.into_iter().collect(), &nodes, &shards);
+    // A whole check may have run since the first read, and found losses that the caller's counts do not have yet.
+    let is_unaccepted = before.is_some() || restore != RestoreCheck::None && restored().await?.is_some();
     Ok(Passes {
-        restore: restore_check(restored.as_ref(), &checks.into_iter().collect(), &nodes, &shards),
+        restore,
+        went_back: AfterGoingBack {
+            is_unaccepted,
+            unknown: marks.unknown(&nodes).to_vec(),
+            with_loss,
+        },
         // `None` is less than any time.
         search_ended_ms: shards.iter().map(searched).min().flatten(),
         scrub_ended_ms: devices.map(|device| (*device, scrubs.get(device).copied())).collect(),
     })
 }
 
-/// Sums up the records of the check. Plain function.
+/// Sums up the records of the check, and gives [`AfterGoingBack::with_loss`]. Plain function.
 fn restore_check(
     restored: Option<&Record>,
+    marks: &Marks,
     records: &BTreeMap<String, Record>,
     nodes: &[NodeRecord],
     shards: &[ShardId],
-) -> RestoreCheck {
+) -> (RestoreCheck, Vec<ShardId>) {
     let record = records.get(CHECK_KEY);
     let known = record.map(|record| decode::<Check>(&record.value));
     let due = restored.and_then(|restored| due(restored, known.as_ref(), nodes));
-    let version = record.filter(|_| due.is_none()).map(|record| record.version);
-    let Some(Check { backup_ms, .. }) = due.or(known) else {
-        return RestoreCheck::None;
+    let hold = marks.hold(&known.clone().unwrap_or_default().marks);
+    let due_ms = hold.map(|hold| hold.as_of_ms).or(due.map(|check| check.backup_ms));
+    let version = record.filter(|_| due_ms.is_none()).map(|record| record.version);
+    let Some(backup_ms) = due_ms.or(known.map(|check| check.backup_ms)) else {
+        return (RestoreCheck::None, Vec::new());
     };
-    let (mut notes, mut not_begun) = (Vec::new(), Vec::new());
+    let (mut notes, mut not_begun, mut with_loss) = (Vec::new(), Vec::new(), Vec::new());
     for shard in shards {
         let note = records.get(&key_of(*shard));
-        match note.map(|record| decode::<ShardCheck>(&record.value)) {
-            Some(note) if Some(note.check) == version => notes.push(note),
-            _ => not_begun.push(*shard),
+        let note = note.map(|record| decode::<ShardCheck>(&record.value));
+        let note = note.filter(|note| Some(note.check) == version);
+        if !note.as_ref().is_some_and(|note| note.was_whole) {
+            with_loss.push(*shard);
+        }
+        match note {
+            Some(note) => notes.push(note),
+            None => not_begun.push(*shard),
         }
     }
     let ends: Option<Vec<u64>> = notes.iter().map(|note| note.ended_ms).collect();
     if let Some(ends) = ends.filter(|_| not_begun.is_empty()) {
         let ended_ms = ends.into_iter().max().unwrap_or_default();
-        return RestoreCheck::Ended { backup_ms, ended_ms };
+        return (RestoreCheck::Ended { backup_ms, ended_ms }, with_loss);
     }
-    RestoreCheck::Running {
+    let running = RestoreCheck::Running {
         backup_ms,
         checked: notes.iter().map(|note| note.checked).sum(),
         streams: notes.iter().map(|note| note.streams.max(note.checked)).sum(),
         waits_for: waits_for(&notes, &not_begun),
-    }
+    };
+    (running, with_loss)
 }
 
 fn waits_for(notes: &[ShardCheck], not_begun: &[ShardId]) -> Option<String> {

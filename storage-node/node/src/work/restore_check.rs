@@ -1,5 +1,5 @@
-//! Checks restored metadata against the disks (HEAL-1). Data that was deleted or overwritten after the backup may have been
-//! reclaimed, and no comparison of disks shows what all of them lack.
+//! Checks restored or recovered metadata against the disks (HEAL-1). Data that was deleted or overwritten after the earlier
+//! state may have been reclaimed, and no comparison of disks shows what all of them lack.
 //!
 //! Each shard's leader walks its streams once, at full speed. A chunk that is not readable from its places is searched for on
 //! every disk of the cluster. If it is found, the repair queue gets its holders, which readers use too; otherwise it counts as
@@ -13,23 +13,29 @@
 //! A backup contains the records of earlier checks. Versions of records only grow, and a restore writes its record on top of
 //! the backup's, so that record's version tells this restore from all that the backup knows. The check has a record of its
 //! own because `metadata accept` deletes the restore's.
+//!
+//! A recovery leaves only a mark in each of its shards. A mark that the check's record does not name counts as a check that
+//! has not begun, and the shard's leader writes the restore's record for it (`going_back`). All key shards are then checked.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use client::{ClusterClient, LiveRings, MetadataPlane, NodeRecord, RecordError};
+use client::{ClusterClient, LiveRings, MetadataPlane, NodeRecord, RecordError, WentBack};
 use ids::{DeviceId, ShardId};
-use metadata::command::RecordCondition;
+use metadata::command::{Command, RecordCondition};
 use metadata::model::Record;
 use metadata::query::{Found, Query};
 use metadata::reply::Refusal;
 use serde::{Deserialize, Serialize};
+use wire::calls::ReadFrom;
 
 use super::bookmark::{Bookmark, decode, encode};
+use super::going_back::{Hold, Marks};
 use super::locate::Located;
 use super::lost_streams::lost_among;
+use super::passes;
 use super::walk::{Position, STREAMS_PER_PAGE};
-use super::{SHARD_DEADLINE, WorkContext, beside, queued_holders};
+use super::{SHARD_DEADLINE, WorkContext, beside, catch_up, queued_holders};
 use crate::shard::{RESTORED_KEY, RESTORED_TABLE};
 
 pub(super) const CHECK_TABLE: &str = "restore_check";
@@ -37,16 +43,21 @@ pub(super) const CHECK_KEY: &str = "check";
 const NAME: &str = "search for the data of restored metadata";
 /// How often a shard's progress is saved.
 const SAVE_EVERY: Duration = Duration::from_secs(2);
+/// How often the check's records are read again because another process has changed them.
+const ATTEMPTS_MAX: usize = 8;
 
 /// What is to be checked.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Check {
     /// The version of the restore's record.
     restore: u64,
-    /// When the backup was taken, in milliseconds since the Unix epoch.
+    /// The time of the backup or of the recovered replicas, in milliseconds since the Unix epoch.
     pub(super) backup_ms: u64,
     /// The disks that the nodes had when it began.
     devices: BTreeSet<DeviceId>,
+    /// The ids of the shards' marks that this check or an earlier one covers.
+    #[serde(default)]
+    pub(super) marks: BTreeMap<ShardId, u128>,
 }
 
 /// The check of one shard.
@@ -68,6 +79,9 @@ pub(super) struct ShardCheck {
     pub(super) error: Option<String>,
     /// In milliseconds since the Unix epoch.
     pub(super) ended_ms: Option<u64>,
+    /// The shard has been without lost chunks since then, so any later loss has another cause.
+    #[serde(default)]
+    pub(super) was_whole: bool,
 }
 
 /// The check that a restore which is not accepted yet calls for, if that is not the one on record. Disks that have joined
@@ -77,49 +91,109 @@ pub(super) fn due(restored: &Record, known: Option<&Check>, nodes: &[NodeRecord]
     if known.is_some_and(|known| known.restore == restored.version && devices.is_subset(&known.devices)) {
         return None;
     }
-    let backup_ms = str::from_utf8(&restored.value).ok().and_then(|text| text.parse().ok());
     Some(Check {
         restore: restored.version,
-        backup_ms: backup_ms.unwrap_or_default(),
+        backup_ms: Hold::decode(&restored.value).as_of_ms,
         devices,
+        marks: known.map(|known| known.marks.clone()).unwrap_or_default(),
     })
 }
 
-/// Puts the check on record if a restore calls for one. It must have succeeded before the restore's record is deleted.
+/// Puts the check on record if a restore or a new mark calls for one. It must have succeeded before the restore's record is
+/// deleted.
 ///
 /// # Errors
 /// When the system shard does not respond or refuses.
 pub async fn begin(client: &ClusterClient, deadline: Duration) -> Result<(), RecordError> {
-    let Some(restored) = client.record(RESTORED_TABLE, RESTORED_KEY, deadline).await? else {
-        return Ok(());
-    };
-    let record = client.record(CHECK_TABLE, CHECK_KEY, deadline).await?;
-    let known = record.as_ref().map(|record| decode::<Check>(&record.value));
-    let Some(check) = due(&restored, known.as_ref(), &client.node_records(deadline).await?) else {
-        return Ok(());
-    };
-    let expect = record.map_or(RecordCondition::Absent, |record| {
-        RecordCondition::Version(record.version)
-    });
-    match client
-        .put_record(CHECK_TABLE, CHECK_KEY, expect, encode(&check), deadline)
-        .await
-    {
-        // Another process was faster.
-        Ok(_) | Err(RecordError::Refused(Refusal::RecordConflict { .. })) => Ok(()),
-        Err(error) => Err(error),
+    let (marks, mut attempts) = (Marks::read(client, deadline).await?, 1);
+    loop {
+        match record_check(client, &marks, deadline).await {
+            Err(RecordError::Refused(Refusal::RecordConflict { .. })) if attempts < ATTEMPTS_MAX => attempts += 1,
+            outcome => return outcome,
+        }
     }
 }
 
-/// Begins checks while this node leads the system shard, and carries them out in the key shards that it leads.
+async fn record_check(client: &ClusterClient, marks: &Marks, deadline: Duration) -> Result<(), RecordError> {
+    let unchanged = |record: Option<&Record>| {
+        record.map_or(RecordCondition::Absent, |record| {
+            RecordCondition::Version(record.version)
+        })
+    };
+    let mut restored = client.record(RESTORED_TABLE, RESTORED_KEY, deadline).await?;
+    let record = client.record(CHECK_TABLE, CHECK_KEY, deadline).await?;
+    let known = record.as_ref().map(|record| decode::<Check>(&record.value));
+    if let Some(hold) = marks.hold(&known.clone().unwrap_or_default().marks) {
+        let earlier = restored.as_ref().map(|record| Hold::decode(&record.value));
+        let (value, expect) = (hold.and(earlier.unwrap_or(hold)).encode(), unchanged(restored.as_ref()));
+        let put = client.put_record(RESTORED_TABLE, RESTORED_KEY, expect, value.clone(), deadline);
+        let version = put.await?;
+        restored = Some(Record { version, value });
+    }
+    let Some(restored) = restored else { return Ok(()) };
+    let Some(mut check) = due(&restored, known.as_ref(), &client.node_records(deadline).await?) else {
+        return Ok(());
+    };
+    let ids = marks.found.iter().map(|(shard, mark)| (*shard, mark.id));
+    check.marks.extend(ids);
+    let expect = unchanged(record.as_ref());
+    let put = client.put_record(CHECK_TABLE, CHECK_KEY, expect, encode(&check), deadline);
+    put.await.map(drop)
+}
+
+/// Keeps the restored or recovered metadata for good, so that reclaim and orphan collection resume (DUR-3). The check goes
+/// on. False when there was nothing to accept.
+///
+/// # Errors
+/// When the system shard does not respond or refuses.
+pub async fn accept(client: &ClusterClient, deadline: Duration) -> Result<bool, RecordError> {
+    begin(client, deadline).await?;
+    if client.record(RESTORED_TABLE, RESTORED_KEY, deadline).await?.is_none() {
+        return Ok(false);
+    }
+    client.delete_record(RESTORED_TABLE, RESTORED_KEY, deadline).await?;
+    Ok(true)
+}
+
+/// Accepts a recovery from replicas once its check has ended and no chunk is lost.
+async fn accept_if_whole(context: &WorkContext, restored: &Record) -> Result<(), String> {
+    if Hold::decode(&restored.value).from_backup {
+        return Ok(());
+    }
+    let passes = passes::read(&context.client, SHARD_DEADLINE).await;
+    let passes = passes.map_err(|e| e.to_string())?;
+    if passes.is_checked() && passes.went_back.with_loss.is_empty() {
+        let delete = Command::DeleteRecord {
+            table: RESTORED_TABLE.to_owned(),
+            key: RESTORED_KEY.to_owned(),
+            expect: RecordCondition::Version(restored.version),
+        };
+        context.tell(ShardId::SYSTEM, delete).await?;
+    }
+    Ok(())
+}
+
+/// Begins checks for the marks of the shards that this node leads. The system shard's leader also begins them for a restore,
+/// and accepts recoveries.
+async fn look(context: &WorkContext) -> Result<(), String> {
+    let restored = context.copied_record(RESTORED_TABLE, RESTORED_KEY).flatten();
+    let restored = restored.filter(|_| context.leads(ShardId::SYSTEM));
+    if restored.is_some() || context.leads_unchecked_shard().await {
+        begin(&context.client, SHARD_DEADLINE)
+            .await
+            .map_err(|e| e.to_string())?;
+    }
+    match restored {
+        Some(restored) => accept_if_whole(context, &restored).await,
+        None => Ok(()),
+    }
+}
+
+/// Begins checks, and carries them out in the key shards that this node leads.
 pub(super) async fn run(context: WorkContext) {
-    let has = |table, key| matches!(context.copied_record(table, key), Some(Some(_)));
     let beginning = async {
         loop {
-            if context.leads(ShardId::SYSTEM)
-                && has(RESTORED_TABLE, RESTORED_KEY)
-                && let Err(why) = begin(&context.client, SHARD_DEADLINE).await
-            {
+            if let Err(why) = look(&context).await {
                 context.board.failed(NAME, why);
             }
             tokio::time::sleep(context.options.idle_pause).await;
@@ -127,7 +201,7 @@ pub(super) async fn run(context: WorkContext) {
     };
     let shards = || {
         let mut led = context.led_key_shards();
-        led.retain(|_| has(CHECK_TABLE, CHECK_KEY));
+        led.retain(|_| matches!(context.copied_record(CHECK_TABLE, CHECK_KEY), Some(Some(_))));
         led
     };
     futures::join!(beginning, beside(&context, shards, check_shard));
@@ -141,6 +215,30 @@ impl WorkContext {
             Ok(Found::Record(record)) => Some(record),
             _ => None,
         }
+    }
+
+    /// [`Check::marks`] by this process's copy of the system shard; none while the copy is out of date.
+    pub(super) fn checked_marks(&self) -> BTreeMap<ShardId, u128> {
+        let record = self.copied_record(CHECK_TABLE, CHECK_KEY).flatten();
+        record
+            .map(|record| decode::<Check>(&record.value).marks)
+            .unwrap_or_default()
+    }
+
+    /// Whether a shard that this node leads has a new mark. It reads the node's own replicas, so it sends no request.
+    async fn leads_unchecked_shard(&self) -> bool {
+        let checked = self.checked_marks();
+        let shards = (0..=self.client.key_shards()).map(ShardId);
+        for shard in shards {
+            if self.leads(shard)
+                && let Ok(answer) = self.shards.query(shard, WentBack::query(shard), ReadFrom::Local).await
+                && let Ok(Some(mark)) = WentBack::of_answer(answer)
+                && checked.get(&shard) != Some(&mark.id)
+            {
+                return true;
+            }
+        }
+        false
     }
 
     /// Whether a restore has not been accepted yet, or that is not known. The operator may still restore another backup, which
@@ -190,6 +288,7 @@ async fn step(context: &WorkContext, shard: ShardId, note: &mut ShardCheck) -> R
     if note.check < record.version {
         let (check, summary) = (decode::<Check>(&record.value), context.summary(shard).await?);
         let again = note.restore == check.restore;
+        catch_up::versions(context, shard).await?;
         // More disks change nothing for a shard that has lost nothing so far.
         if !again || summary.lost_chunks > 0 {
             *note = ShardCheck {
@@ -202,9 +301,11 @@ async fn step(context: &WorkContext, shard: ShardId, note: &mut ShardCheck) -> R
         note.check = record.version;
     }
     if note.ended_ms.is_some() {
+        note.was_whole = note.was_whole || context.summary(shard).await?.lost_chunks == 0;
         return Ok(false);
     }
     let page = context.page(shard, note.at, STREAMS_PER_PAGE).await?;
+    catch_up::deleted_buckets(context, shard, &page.buckets).await?;
     note.silent = judge(context, shard, context.locate(&page.chunks).await?, note.again).await?;
     if !note.silent.is_empty() {
         let state = format!("shard {shard}: waiting for disks; `halo admin metadata check` names them");

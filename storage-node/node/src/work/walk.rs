@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use blobs::BlobKey;
 use client::{DataPlane, RingChangeError, chunk_key, summary_of};
 use futures::{StreamExt, TryStreamExt};
-use ids::{DeviceId, ShardId, WriteId};
+use ids::{BucketId, DeviceId, ShardId, WriteId};
 use metadata::command::Command;
 use metadata::model::{ShortChunks, Stream};
 use metadata::query::{Found, Query, Summary};
@@ -38,6 +38,8 @@ pub(super) struct Position {
 pub(super) struct Page {
     /// In the order of the walk.
     pub(super) chunks: Vec<BlobKey>,
+    /// The buckets of its streams, each with the oldest of them.
+    pub(super) buckets: BTreeMap<BucketId, WriteId>,
     /// How many streams end in it.
     pub(super) streams: u64,
     /// `None` at the end of the shard.
@@ -73,8 +75,10 @@ impl WorkContext {
         let Found::Refs(rows) = self.ask(shard, Query::Refs { after, limit }).await? else {
             return Err(format!("shard {shard} gave an answer of another kind"));
         };
+        let buckets = rows.iter().rev().map(|row| (row.bucket, row.stream.write)).collect();
         let streams: Vec<Stream> = rows.into_iter().map(|row| row.stream).collect();
         let mut page = cut(&streams, from, streams.len() == limit);
+        page.buckets = buckets;
         let policies: BTreeSet<_> = streams.iter().map(|stream| stream.policy).collect();
         for policy in policies {
             if self.client.rings(policy).is_some() {

@@ -12,7 +12,9 @@ use ids::{ClusterId, NodeId, RequestId, ShardId};
 use metadata::command::{Command, Envelope, RecordCondition};
 use metadata::query::{Found, Query};
 use metadata::reply::{Done, Reply};
-use node::shard::{NoPlan, RecoveryPlan, ShardOptions, Shards, StoreFaults, StoreReport, plan_recovery};
+use node::shard::{
+    BackupSurvey, NoPlan, RecoveryPlan, ShardOptions, Shards, StoreFaults, StoreReport, plan_with_backup,
+};
 use parking_lot::Mutex;
 use tempfile::TempDir;
 use wire::calls::{ReadFrom, ShardFault};
@@ -232,8 +234,12 @@ impl Cluster {
         self.net.nodes.lock().keys().copied().collect()
     }
 
-    /// Plans a recovery by what the running nodes report, and has every source carry it out.
-    pub(crate) async fn recover(&self, from: Option<NodeId>) -> Result<RecoveryPlan, NoPlan> {
+    /// Plans a recovery by what the running nodes report.
+    pub(crate) async fn plan(
+        &self,
+        from: Option<NodeId>,
+        backup: Option<&BackupSurvey>,
+    ) -> Result<RecoveryPlan, NoPlan> {
         let key_shards = self.key_shards;
         let planned = || async {
             let mut reports = BTreeMap::new();
@@ -245,9 +251,15 @@ impl Cluster {
                 };
                 reports.insert(*node, report);
             }
-            Some(plan_recovery(key_shards, &reports, from)).filter(|plan| !matches!(plan, Err(NoPlan::Leaderless(_))))
+            Some(plan_with_backup(key_shards, &reports, from, backup))
+                .filter(|plan| !matches!(plan, Err(NoPlan::Leaderless(_))))
         };
-        let plan = self.until_async("the elections have ended", planned).await?;
+        self.until_async("the elections have ended", planned).await
+    }
+
+    /// Plans a recovery, and has every source carry it out.
+    pub(crate) async fn recover(&self, from: Option<NodeId>) -> Result<RecoveryPlan, NoPlan> {
+        let plan = self.plan(from, None).await?;
         let sources: BTreeSet<NodeId> = plan.shards.iter().map(|one| one.source).collect();
         for source in sources {
             assert_eq!(self.node(source).recover(plan.clone()).await, Ok(BTreeSet::new()));

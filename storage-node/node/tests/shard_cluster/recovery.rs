@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use client::WentBack;
 use ids::{NodeId, ShardId};
 use node::shard::{Newcomer, NoPlan, RecoveryPlan, ShardOptions, plan_recovery};
+use wire::calls::ReadFrom;
 use wire::status::ShardRole;
 
 use crate::kit::{Cluster, SYSTEM};
@@ -40,6 +42,12 @@ async fn quarantined(cluster: &Cluster, node: NodeId) -> String {
         .await
 }
 
+async fn mark(cluster: &Cluster, node: NodeId, shard: ShardId) -> Option<WentBack> {
+    let shards = cluster.node(node);
+    let answer = shards.query(shard, WentBack::query(shard), ReadFrom::Local).await;
+    WentBack::of_answer(answer.unwrap()).unwrap()
+}
+
 /// The lost had sound stores, a majority of them, and elected each other: all that was written since the recovery was
 /// gone.
 #[tokio::test(flavor = "multi_thread")]
@@ -51,6 +59,7 @@ async fn dur_5_nodes_given_up_by_a_recovery_come_back_and_take_nothing_away() {
     let recovered = cluster.recovered(None).await;
     assert_eq!(sources(&recovered), [(SYSTEM, KEPT)]);
     assert!(recovered.given_up.into_keys().eq(LOST));
+    assert!(mark(&cluster, KEPT, SYSTEM).await.is_some_and(|mark| !mark.from_backup));
     overwrite(&cluster, "after").await;
     for node in LOST {
         cluster.open(node).await;
@@ -226,6 +235,52 @@ async fn dur_5_a_damaged_store_is_accepted_for_the_shards_that_are_lost() {
     let last = well.map(|node| cluster.applied_index(node, SYSTEM)).into_iter().max();
     cluster.applied(damaged, SYSTEM, last.flatten().unwrap()).await;
     assert_eq!(shards.status().quarantine, None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dur_5_a_shard_without_a_replica_is_taken_from_a_backup_and_the_others_stay() {
+    let (mut cluster, gone, [source, _]) = two_shards().await;
+    // Any row of a key shard shows which state it has.
+    let fence = |ring_version| metadata::command::Command::RaiseFence {
+        policy: ids::PolicyId(0),
+        ring_version,
+    };
+    cluster.propose(APART, fence(1)).await.unwrap();
+    let (folder, shards) = (tempfile::tempdir().unwrap(), cluster.node(source));
+    let file = shards.backup(folder.path(), &gone).await.unwrap().file;
+    cluster.propose(APART, fence(2)).await.unwrap();
+    overwrite(&cluster, "after").await;
+    for node in [SURVIVOR, gone[0], gone[1]] {
+        cluster.stop(node).await;
+    }
+    let backup = shards.survey_backup(file.display().to_string()).await.unwrap();
+    let planned = || async { cluster.plan(None, Some(&backup)).await.ok() };
+    let plan = cluster.until_async("the shard is dead", planned).await;
+    assert_eq!(sources(&plan), [(APART, source)]);
+
+    let bytes = std::fs::read(&file).unwrap();
+    std::fs::write(&file, &bytes[..bytes.len() - 1]).unwrap();
+    let refused = shards.recover(plan.clone()).await.unwrap_err();
+    assert!(refused.to_string().contains("truncated"), "{refused}");
+    assert_eq!(cluster.plan(None, Some(&backup)).await.as_ref(), Ok(&plan));
+    std::fs::write(&file, bytes).unwrap();
+    shards.recover(plan.clone()).await.unwrap();
+    assert!(shards.recover(plan).await.is_err(), "it was carried out twice");
+
+    for node in gone {
+        cluster.open(node).await;
+    }
+    for node in gone {
+        quarantined(&cluster, node).await;
+    }
+    let query = metadata::query::Query::Fence {
+        policy: ids::PolicyId(0),
+    };
+    let found = shards.query(APART, query, ReadFrom::Leader).await;
+    assert_eq!(found, Ok(Ok(metadata::query::Found::Fence(1))));
+    assert!(mark(&cluster, source, APART).await.is_some_and(|mark| mark.from_backup));
+    assert_eq!(mark(&cluster, source, SYSTEM).await, None);
+    holds(&cluster, "after").await;
 }
 
 fn others(than: NodeId) -> [NodeId; 2] {

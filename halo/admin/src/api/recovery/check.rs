@@ -37,7 +37,8 @@ pub(in crate::api) async fn state(State(parts): Parts) -> Result<Json<MetadataCh
 
 pub(super) async fn read_state(parts: &AdminParts) -> Result<MetadataCheck, ApiError> {
     let client = cluster(parts)?;
-    let mut check = match passes::read(client, STATE_MAX).await?.restore {
+    let passes = passes::read(client, STATE_MAX).await?;
+    let mut check = match passes.restore {
         RestoreCheck::None => MetadataCheck::default(),
         RestoreCheck::Running {
             backup_ms,
@@ -65,7 +66,10 @@ pub(super) async fn read_state(parts: &AdminParts) -> Result<MetadataCheck, ApiE
         .clone()
         .map(|shard| summary_of(client, ShardId(shard), STATE_MAX));
     let summaries = futures::future::join_all(summaries).await.into_iter();
-    let lost: Vec<Option<u64>> = summaries.map(|summary| Some(summary.ok()?.lost_chunks)).collect();
+    let mut lost: Vec<Option<u64>> = summaries.map(|summary| Some(summary.ok()?.lost_chunks)).collect();
+    for (shard, lost) in shards.clone().zip(&mut lost) {
+        lost.take_if(|_| passes.went_back.unknown.contains(&ShardId(shard)));
+    }
     check.lost_chunks = lost.iter().copied().sum();
     let with_lost = shards.zip(lost).filter(|(_, lost)| *lost != Some(0));
     check.shards = with_lost.map(|(shard, _)| shard).collect();

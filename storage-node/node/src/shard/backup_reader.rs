@@ -1,0 +1,197 @@
+//! Reads a backup shard by shard, and refuses one that is damaged, incomplete or of another cluster. Everything blocks.
+//!
+//! Knows: frames, generations. Must not know: what becomes of a shard that was read.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, BufReader, Read};
+use std::path::Path;
+use std::sync::Arc;
+
+use ids::{ClusterId, ShardId};
+use rustix::fs::{Mode, OFlags};
+
+use super::backup_file::{Frame, damaged, read_frame, read_magic};
+use super::options::ShardOptions;
+use super::room::is_spent;
+use super::snapshot::{Receiving, Source};
+use super::state::ShardState;
+use super::types::{Applied, LogId};
+
+/// A backup whose header was read.
+pub(super) struct BackupReader<'a, R> {
+    from: R,
+    options: &'a ShardOptions,
+    seen: BTreeSet<ShardId>,
+    /// When it was taken, in milliseconds since the Unix epoch.
+    pub(super) taken_ms: u64,
+}
+
+/// A shard in a backup; its rows follow.
+pub(super) struct BackedUpShard {
+    pub(super) shard: ShardId,
+    pub(super) last: LogId,
+    pub(super) applied: Applied,
+}
+
+impl<'a> BackupReader<'a, BufReader<File>> {
+    /// Opens a file that a request names. Only a regular file with the name of one of this cluster's backups is opened, so
+    /// that a request learns nothing about other files.
+    pub(super) fn of_request(file: &str, options: &'a ShardOptions) -> io::Result<Self> {
+        let (path, cluster) = (Path::new(file), options.cluster);
+        if !has_backup_name(path, cluster) {
+            return Err(invalid(format!(
+                "it is not named like a backup of this cluster: give the full path of a file `metadata-{cluster}-….halo`"
+            )));
+        }
+        // Without NONBLOCK, opening a named pipe would never return.
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let not_regular = || invalid("it is not a regular file".to_owned());
+        let file = match rustix::fs::open(path, flags, Mode::empty()) {
+            Err(rustix::io::Errno::LOOP) => return Err(not_regular()),
+            opened => File::from(opened?),
+        };
+        if !file.metadata()?.is_file() {
+            return Err(not_regular());
+        }
+        Self::new(BufReader::new(file), options)
+    }
+}
+
+impl<'a, R: Read> BackupReader<'a, R> {
+    pub(super) fn new(mut from: R, options: &'a ShardOptions) -> io::Result<Self> {
+        read_magic(&mut from)?;
+        let Frame::Head {
+            cluster,
+            taken_ms,
+            key_shards,
+            ..
+        } = read_frame(&mut from)?
+        else {
+            return Err(damaged("it does not start with a header"));
+        };
+        if cluster != options.cluster {
+            return Err(invalid(format!(
+                "the backup is of cluster {cluster}, but the configuration is for {}: choose another file, or use \
+                 that cluster's configuration and secrets",
+                options.cluster
+            )));
+        }
+        if key_shards != options.key_shards {
+            return Err(invalid(format!(
+                "the backup has {key_shards} key shards, the configuration {}: set cluster.key_shards",
+                options.key_shards
+            )));
+        }
+        Ok(Self {
+            from,
+            options,
+            seen: BTreeSet::new(),
+            taken_ms,
+        })
+    }
+
+    /// The next shard, whose rows the caller loads or skips; `None` at the end of a complete file.
+    pub(super) fn next_shard(&mut self) -> io::Result<Option<BackedUpShard>> {
+        let key_shards = self.options.key_shards;
+        match read_frame(&mut self.from)? {
+            Frame::Shard { shard, applied } if shard.0 <= key_shards && self.seen.insert(shard) => {
+                let last = applied.last.ok_or_else(|| damaged("a shard was never initialized"))?;
+                Ok(Some(BackedUpShard { shard, last, applied }))
+            }
+            Frame::Tail { shards } if shards == self.seen.len() as u64 && shards == key_shards + 1 => Ok(None),
+            _ => Err(out_of_order()),
+        }
+    }
+
+    /// Verifies the frames of a shard's rows.
+    pub(super) fn skip_rows(&mut self) -> io::Result<()> {
+        let mut next = 0;
+        loop {
+            match read_frame(&mut self.from)? {
+                Frame::Rows { number, .. } if number == next => next += 1,
+                Frame::ShardEnd { parts, .. } if parts == next => return Ok(()),
+                _ => return Err(out_of_order()),
+            }
+        }
+    }
+
+    /// Fills a new generation with a shard's rows, and returns its number. It counts as dead until it is switched to.
+    pub(super) fn load_rows(&mut self, state: Arc<ShardState>) -> io::Result<u32> {
+        let mut receiving = Receiving::begin(state, Applied::default()).map_err(io::Error::other)?;
+        let filled = self.fill(&mut receiving);
+        filled.inspect_err(|_| drop(receiving.give_up()))
+    }
+
+    fn fill(&mut self, receiving: &mut Receiving) -> io::Result<u32> {
+        let data = loop {
+            if is_spent(self.options) {
+                let full = "the metadata disk has no space for the backup's rows: free some space";
+                return Err(io::Error::new(io::ErrorKind::StorageFull, full));
+            }
+            match read_frame(&mut self.from)? {
+                Frame::Rows { number, rows } => receiving.rows(number, rows).map_err(io::Error::other)?,
+                Frame::ShardEnd { parts, hash } => break receiving.end(parts, hash).map_err(io::Error::other)?,
+                _ => return Err(out_of_order()),
+            }
+        };
+        match data.0 {
+            Source::Received { generation, .. } => Ok(generation),
+            Source::Empty | Source::Live(_) => Err(damaged("a shard has no rows")),
+        }
+    }
+}
+
+fn has_backup_name(path: &Path, cluster: ClusterId) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let ending = path.extension().unwrap_or_default();
+    path.is_absolute()
+        && name.starts_with(&format!("metadata-{cluster}-"))
+        && (ending == "halo" || ending == "unaccepted")
+}
+
+fn invalid(sentence: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidInput, sentence)
+}
+
+fn out_of_order() -> io::Error {
+    damaged("its parts are out of order")
+}
+
+#[cfg(test)]
+mod tests {
+    use ids::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn a_request_opens_only_regular_files_that_are_named_like_backups_of_this_cluster() {
+        let folder = tempfile::tempdir().unwrap();
+        let options = ShardOptions::new(ClusterId(1), NodeId(1), folder.path().to_owned());
+        let refusal = |path: &Path| {
+            let opened = BackupReader::of_request(path.to_str().unwrap(), &options);
+            opened.err().unwrap().to_string()
+        };
+        let at = |cluster, rest: &str| folder.path().join(format!("metadata-{}-{rest}", ClusterId(cluster)));
+        let other = folder.path().join("other");
+        for file in [&other, &at(2, "1.halo"), &at(1, "1.part"), &at(1, "1.halo")] {
+            std::fs::write(file, "no rows").unwrap();
+        }
+        assert!(refusal(&at(1, "1.halo")).contains("not a metadata backup"));
+        let absent = refusal(&folder.path().join("absent"));
+        for file in [
+            other.clone(),
+            at(2, "1.halo"),
+            at(1, "1.part"),
+            at(1, "1.halo/../other"),
+        ] {
+            assert_eq!(refusal(&file), absent, "{}", file.display());
+        }
+        std::os::unix::fs::symlink(&other, at(1, "link.halo")).unwrap();
+        std::fs::create_dir(at(1, "folder.halo")).unwrap();
+        rustix::fs::mkfifoat(rustix::fs::CWD, at(1, "pipe.halo"), Mode::RUSR).unwrap();
+        for name in ["link.halo", "folder.halo", "pipe.halo"] {
+            assert_eq!(refusal(&at(1, name)), "it is not a regular file");
+        }
+    }
+}
