@@ -126,7 +126,14 @@ CASES = {
     "machine_emptied": machines.machine_emptied,
     "volume_clients": volume_clients.clients,
     "volume_restarts": volume_writes.restarts,
-    "volume_restored": volume_restore.restored,
+    "volume_restored": volume_restore.restored(3),
+    "volume_restored_of_4": volume_restore.restored(4),
+    "volume_restored_of_5": volume_restore.restored(5),
+    "volume_recovered": volume_restore.recovered(3, from_backup=False),
+    "volume_recovered_of_4": volume_restore.recovered(4, from_backup=False),
+    "volume_recovered_of_5": volume_restore.recovered(5, from_backup=False),
+    "volume_shard_from_backup_of_4": volume_restore.recovered(4, from_backup=True),
+    "volume_shard_from_backup_of_5": volume_restore.recovered(5, from_backup=True),
     "volume_waits": volume_writes.waits,
 }
 SMALL = ("kill_leader", "store_majority_lost", "cut_leader")

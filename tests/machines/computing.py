@@ -5,6 +5,7 @@ import contextlib
 import datetime
 import functools
 import http.client
+import shutil
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
@@ -65,6 +66,19 @@ class ComputingCluster(Cluster):
         command = [Path(halo or self.halo).with_name("halo-agent"), "run", "--detach", "--config", self.data / "agent/agent.toml"]
         with (self.data / "agent/halo-agent.log").open("a") as log:
             subprocess.run(command, stdout=log, stderr=log, timeout=CLIENT_SECONDS_MAX, check=True)
+
+    def destroy_metadata(self) -> None:
+        """Kills all nodes, and deletes their metadata. Agents, relays and VMs keep running."""
+        for node in self.storage_nodes():
+            self.kill(node)
+        for node in self.storage_nodes():
+            shutil.rmtree(self.data / f"node-{node}" / "metadata")
+
+    def restore(self, backup: Path) -> None:
+        """Follows docs/disaster-recovery.md up to the check, which must find no damage."""
+        self.admin("metadata", "restore", "--from", backup, "--config", self.data / "node-1" / "node.toml")
+        self.up()
+        self.admin("metadata", "check")
 
     def up_for_people(self) -> subprocess.CompletedProcess[str]:
         """Starts what is not running, as `./dev up` does; returns what people see."""
@@ -185,9 +199,9 @@ class ComputingCluster(Cluster):
         assert shown["status"] in statuses, f"not {statuses}: {shown} after {self.last_action(server)}"
         return shown
 
-    def metrics(self) -> dict[str, float]:
-        """The first compute process's, by name and labels."""
-        process = next(process for process in self.info["processes"] if "compute" in process["role"])
+    def metrics(self, node: int | None = None) -> dict[str, float]:
+        """Those of a node, or of the first compute process, by name and labels."""
+        process = next(process for process in self.info["processes"] if "compute" in process["role"] and node in (None, process["node"]))
         settings = toml.loads(Path(process["data"], "node.toml").read_text())
         with urlopen(f"http://{settings['admin']['listen']}/metrics", timeout=CLIENT_SECONDS_MAX) as response:
             samples = [line.rpartition(" ") for line in response.read().decode().splitlines() if line.startswith("halo_")]

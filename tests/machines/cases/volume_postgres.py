@@ -9,7 +9,7 @@ from pathlib import Path
 
 import host
 from computing import BOOT_SECONDS_MAX
-from guest_volumes import assert_no_io_errors, cloud_on, device
+from guest_volumes import Cloud, assert_no_io_errors, cloud_on, device
 from kit.apart import command
 from kit.runner import Skipped
 from kit.waiting import kill, wait_for
@@ -28,20 +28,10 @@ SETTINGS = "-k /tmp -c listen_addresses= -c shared_buffers=8MB -c jit=off"
 
 
 def run(world) -> dict:
-    programs = next(UNPACKED.glob("usr/lib/postgresql/*/bin"), None)
-    if programs is None:
-        raise Skipped("PostgreSQL is not unpacked; see ./dev test --full")
-    cluster = world.cluster
+    programs, cluster = unpacked(), world.cluster
     with cloud_on(world, cluster) as cloud, tempfile.TemporaryDirectory(dir=world.folder) as folder:
-        server, guest = cloud.boot("database", "--image tiny")
-        volume = cloud.create(f"--size 1 --image {cluster.upload('postgresql', file_system(programs, Path(folder)))} data")
-        database = Database(guest.wait(), programs)
-        database.mount(cloud.attach(server, guest, volume))
-        guest.run("sh -e", PREPARE.encode())
-        world.say("initdb")
-        database.run("initdb --data-checksums --no-locale --no-sync /data/db && /busybox sync")
-        database.start()
-        database.query("create table orders (id int primary key, note text)")
+        server, volume, database = create_database(world, cloud, programs, Path(folder))
+        guest = database.guest
 
         world.say("transactions")
         logs = [Path(folder, f"client-{number}") for number in range(CLIENTS)]
@@ -64,12 +54,33 @@ def run(world) -> dict:
         database.start()
         assert "automatic recovery in progress" in guest.run("cat /mnt/tmp/log")
         committed = {order for log in logs for order in commits(log)}
-        lost = committed - set(database.query("select id from orders where note = repeat(md5(id::text), 30)").split())
+        lost = committed - database.orders()
         assert not lost, f"lost {sorted(lost)}"
         database.run("pg_ctl -D /data/db stop && pg_checksums /data/db")
         cluster.up()
     cluster.remove_all()
     return {"committed transactions": len(committed)}
+
+
+def unpacked() -> Path:
+    programs = next(UNPACKED.glob("usr/lib/postgresql/*/bin"), None)
+    if programs is None:
+        raise Skipped("PostgreSQL is not unpacked; see ./dev test --full")
+    return programs
+
+
+def create_database(world, cloud: Cloud, programs: Path, folder: Path) -> tuple[str, str, "Database"]:
+    """Returns the server, the volume and the running database, which has an empty table."""
+    server, guest = cloud.boot("database", "--image tiny")
+    volume = cloud.create(f"--size 1 --image {cloud.cluster.upload('postgresql', file_system(programs, folder))} data")
+    database = Database(guest.wait(), programs)
+    database.mount(cloud.attach(server, guest, volume))
+    guest.run("sh -e", PREPARE.encode())
+    world.say("initdb")
+    database.run("initdb --data-checksums --no-locale --no-sync /data/db && /busybox sync")
+    database.start()
+    database.query("create table orders (id int primary key, note text)")
+    return server, volume, database
 
 
 def file_system(programs: Path, folder: Path) -> Path:
@@ -113,6 +124,10 @@ class Database:
 
     def query(self, sql: str) -> str:
         return self.run("psql -qAt -v ON_ERROR_STOP=1", sql)
+
+    def orders(self) -> set[str]:
+        """The ids of the intact rows."""
+        return set(self.query("select id from orders where note = repeat(md5(id::text), 30)").split())
 
     def insert(self, first: int, log: Path) -> subprocess.Popen[bytes]:
         """Starts a client that logs each row's id after its commit."""
