@@ -49,7 +49,9 @@ use http_server::{HeaderCase, Server, ServerOptions, Tls};
 use hyper_util::service::TowerToHyperService;
 use ids::ClusterId;
 use node::StorageNode;
+use proxy::swift::SwiftEdge;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tasks::{attempt, supervise, watch};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -169,7 +171,13 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
     // Bound first: a second start of the same process fails here, before it touches a disk.
     let listener = api::bind(config.admin.listen).await?;
     let token = read_secret(&config.admin.token_file)?;
-    tokio::spawn(certificates.clone().keep(signal(SignalKind::hangup())?));
+    let (renewed, mut hangup) = (certificates.clone(), signal(SignalKind::hangup())?);
+    tokio::spawn(async move {
+        while attempt("certificate reload".into(), renewed.clone().keep(&mut hangup))
+            .await
+            .is_none()
+        {}
+    });
 
     let tls = certificates.cluster();
     let mut learned = LearnedAddresses::beside(&args.config, cluster)?;
@@ -193,15 +201,24 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
             parts::remote_client(&config.cluster, cluster, WireRole::Proxy, tls, book, &clock_and_dice)?
         }
     };
-    beside.spawn(learned.keep(client.book().clone()));
+    let book = client.book().clone();
+    beside.spawn(async move {
+        while attempt("address file".into(), learned.keep(book.clone()))
+            .await
+            .is_none()
+        {}
+    });
     let planes = client.planes();
     let operator = Arc::new(WireOperator::new(client, storage.as_ref().map(StorageNode::node)));
     let waiting = Arc::new(Waiting::new(planes.clone(), operator.clone()));
-    beside.spawn(waiting.clone().run());
+    beside.spawn(supervise_with("majority check", waiting.clone(), Waiting::run));
     let kms = parts::kms(&config, cluster, &clock_and_dice)?;
     let store = parts::store_over(&config, cluster, planes.clone(), kms.clone(), &clock_and_dice);
     if let Some(kms) = kms {
-        beside.spawn(kms.watch(store.clone(), parts::process_name(&config)));
+        let with = (kms, store.clone(), parts::process_name(&config));
+        beside.spawn(supervise_with("key check", with, |(kms, store, name)| {
+            kms.watch(store, name)
+        }));
     }
     let at_rest = files::at_rest_key(&config.cluster)?;
     let identity = Arc::new(parts::identity(&config, store.clone(), &at_rest, &clock_and_dice)?);
@@ -231,6 +248,7 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
     let reloaded = certificates.clone();
     let parts_of_api = Arc::new(AdminParts {
         cluster,
+        process: parts::process_name(&config),
         token,
         planes,
         store: store.clone(),
@@ -252,17 +270,20 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
     let console = foundation.serve_console(handlers, admin_router).await?;
     // They hold the node's client, which would keep its stores open at the end.
     drop((store, identity, iam));
-    beside.spawn(halo_admin::traffic::report(
+    beside.spawn(supervise_with(
+        "traffic report",
         parts_of_api.clone(),
-        parts::process_name(&config),
+        halo_admin::traffic::report,
+    ));
+    beside.spawn(supervise_with(
+        "task report",
+        parts_of_api.clone(),
+        halo_admin::failed_tasks::publish,
     ));
     let watched = Edges::watched(&config, &parts_of_api).await?;
     let admin_ending = CancellationToken::new();
-    let admin = tokio::spawn(api::serve(
-        listener,
-        parts_of_api,
-        admin_ending.clone().cancelled_owned(),
-    ));
+    let admin = api::serve(listener, parts_of_api, admin_ending.clone().cancelled_owned());
+    let admin = tokio::spawn(watch("admin listener".into(), admin));
     let memory = MemoryBudget::here(&config);
     tracing::info!(
         roles = ?config.roles,
@@ -292,6 +313,15 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
     }
     tracing::info!("ended");
     refused.map_or(Ok(()), |wrong| Err(wrong.into()))
+}
+
+/// Supervises a task that gets a clone of `state` at each start.
+fn supervise_with<S: Clone, F: Future<Output = ()>>(
+    name: &'static str,
+    state: S,
+    task: impl Fn(S) -> F,
+) -> impl Future<Output = ()> {
+    supervise(name, move || task(state.clone()))
 }
 
 /// What monitoring tells of the certificates in use, by the name of what each is for.
@@ -351,9 +381,15 @@ async fn start_storage(
     let node = StorageNode::start(settings, clock_and_dice.clock.clone(), clock_and_dice.dice.clone()).await?;
     if let Some(file) = admission.file {
         let client = node.client().clone();
-        beside.spawn(joining::put_away(file, node.node(), client, clock_and_dice.clone()));
+        let (node, clock_and_dice) = (node.node(), clock_and_dice.clone());
+        beside.spawn(supervise("join token removal", move || {
+            joining::put_away(file.clone(), node, client.clone(), clock_and_dice.clone())
+        }));
     }
-    beside.spawn(parts::install_first_ring(node.client().clone(), ring));
+    let client = node.client().clone();
+    beside.spawn(supervise("first ring", move || {
+        parts::install_first_ring(client.clone(), ring.clone())
+    }));
     Ok(Some((node, disks)))
 }
 
@@ -420,14 +456,15 @@ impl Edges {
         let edge = parts::edge(config, section, budget, store.clone(), iam, clock_and_dice)?;
         for address in &section.listen {
             let server = edges.bind(*address, HeaderCase::Aws).await?;
-            edges
-                .servers
-                .spawn(server.run(edge.clone(), edges.ending.clone().cancelled_owned()));
+            edges.listen(
+                *address,
+                server.run(edge.clone(), edges.ending.clone().cancelled_owned()),
+            );
         }
         for address in &section.website_listen {
             let server = edges.bind(*address, HeaderCase::Aws).await?;
             let (websites, ending) = (proxy::s3::WebsitePort(edge.clone()), edges.ending.clone());
-            edges.servers.spawn(server.run(websites, ending.cancelled_owned()));
+            edges.listen(*address, server.run(websites, ending.cancelled_owned()));
         }
         let expirer = proxy::rules::Expirer {
             store: store.clone(),
@@ -435,27 +472,41 @@ impl Edges {
             dice: clock_and_dice.dice.clone(),
             unfinished_upload_days: section.s3.unfinished_upload_days,
         };
-        edges.keep_on(expirer.run());
+        edges.keep_on("lifecycle", expirer, proxy::rules::Expirer::run);
         // The console sets quotas through Swift, even if that has no port.
         let mut settings = section.swift.clone().unwrap_or_default();
         settings.options.new_buckets = section.s3.new_buckets;
         let swift = parts::swift_edge(&settings, budget, store.clone(), identity, iam, at_rest, clock_and_dice)?;
         for address in &settings.listen {
             let server = edges.bind(*address, HeaderCase::Swift).await?;
-            edges
-                .servers
-                .spawn(server.run(swift.clone(), edges.ending.clone().cancelled_owned()));
+            edges.listen(
+                *address,
+                server.run(swift.clone(), edges.ending.clone().cancelled_owned()),
+            );
         }
         if section.swift.is_some() {
-            edges.keep_on(swift.clone().migrate_quotas());
-            edges.keep_on(swift.clone().sync());
+            edges.keep_on("quota migration", swift.clone(), SwiftEdge::migrate_quotas);
+            edges.keep_on("container sync", swift.clone(), SwiftEdge::sync);
         }
         handlers.storage = Some((edge, swift));
         Ok(edges)
     }
 
+    fn listen(&mut self, address: SocketAddr, server: impl Future<Output = ()> + Send + 'static) {
+        self.servers.spawn(watch(format!("listener on {address}"), server));
+    }
+
+    /// Supervises a background task until the edges end.
+    fn keep_on<S, F>(&mut self, name: &'static str, state: S, task: impl Fn(S) -> F + Send + 'static)
+    where
+        S: Clone + Send + 'static,
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.until_end(supervise_with(name, state, task));
+    }
+
     /// Has work done until the edges end. It is left wherever it waits: a cluster that does not answer keeps no process.
-    fn keep_on(&mut self, work: impl Future<Output = ()> + Send + 'static) {
+    fn until_end(&mut self, work: impl Future<Output = ()> + Send + 'static) {
         let ending = self.ending.clone();
         self.servers.spawn(async move {
             ending.run_until_cancelled_owned(work).await;
@@ -480,7 +531,7 @@ impl Edges {
         for address in listen {
             let server = self.bind(*address, HeaderCase::OpenStack).await?;
             let ending = self.ending.clone().cancelled_owned();
-            self.servers.spawn(server.run(service.clone(), ending));
+            self.listen(*address, server.run(service.clone(), ending));
         }
         Ok(())
     }
@@ -527,9 +578,21 @@ mod tests {
     #[tokio::test]
     async fn work_that_waits_for_an_answer_does_not_keep_the_process() {
         let mut edges = Edges::none();
-        edges.keep_on(std::future::pending());
+        edges.keep_on("waiting", (), |()| std::future::pending());
         let ended = tokio::time::timeout(halo_config::DRAIN_MAX, Edges::end_all([edges])).await;
         assert!(ended.is_ok(), "it was waited for");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_service_loop_that_panics_is_restarted_and_does_not_delay_the_shutdown() {
+        let mut edges = Edges::none();
+        edges.keep_on("broken service", (), |()| async { panic!("at every start") });
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        let report = tasks::reports().into_iter().find(|one| one.task == "broken service");
+        assert_eq!(report.expect("it is reported").panics, 4);
+        let began = Instant::now();
+        Edges::end_all([edges]).await;
+        assert_eq!(began.elapsed(), Duration::ZERO);
     }
 
     #[tokio::test(start_paused = true)]

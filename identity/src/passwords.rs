@@ -156,7 +156,8 @@ impl Passwords {
         for _ in 0..(cores / 2).max(1) {
             let queue = queue.clone();
             let thread = std::thread::Builder::new().name("password-hash".to_owned());
-            if let Err(error) = thread.spawn(move || work_off(&queue, cost)) {
+            let hashing = move || tasks::watch_thread("password hashing", || work_off(&queue, cost));
+            if let Err(error) = thread.spawn(hashing) {
                 tracing::error!(%error, "no thread for password hashing");
             }
         }

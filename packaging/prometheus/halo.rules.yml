@@ -192,6 +192,14 @@ groups:
           summary: The audit log at {{ $labels.instance }} cannot be written or is dropping lines
           description: Free space on its disk or fix its folder's permissions; the process's log has the error. See docs/audit.md#when-the-log-cannot-be-written
 
+      - alert: HaloTaskFails
+        expr: halo_task_failing == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: The background task {{ $labels.task }} at {{ $labels.instance }} has panicked
+          description: halo admin status says whether the process needs a restart. See docs/troubleshooting.md#a-background-task-fails
+
       - alert: HaloKeyFileWrong
         expr: halo_encryption_key_file_wrong == 1
         for: 2m

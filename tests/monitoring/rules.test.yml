@@ -78,6 +78,21 @@ tests:
         exp_samples:
           - { labels: '{alertname="HaloClockOff", peer="3"}', value: 1 }
 
+  # A task alerts from its first panic until it has recovered.
+  - interval: 1m
+    input_series:
+      - { series: 'halo_task_failing{job="halo", instance="a", task="scrub"}', values: "_x4 1x9 0x45" }
+      - { series: 'halo_task_failing{job="halo", instance="b", task="reclaim"}', values: "1x60" }
+    promql_expr_test:
+      - eval_time: 5m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="HaloTaskFails"}', value: 2 }
+      - eval_time: 30m
+        expr: count by (alertname, task) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="HaloTaskFails", task="reclaim"}', value: 1 }
+
   # Every proxy reports the same lifecycle gauges; each alert fires once.
   - interval: 1m
     input_series:

@@ -48,7 +48,7 @@ impl Broker {
         &self,
         user: &str,
         listen: impl Fn() -> Frames,
-        mut outgoing: mpsc::Receiver<Frames>,
+        outgoing: &mut mpsc::Receiver<Frames>,
         report: impl Fn(Event),
     ) {
         let broker = format!("{}:{}", self.name.to_str(), self.port);
@@ -65,7 +65,7 @@ impl Broker {
                     let (reader, writer) = tokio::io::split(stream);
                     tokio::select! {
                         failed = receive(reader, &report) => failed,
-                        failed = transmit(writer, &mut outgoing) => failed,
+                        failed = transmit(writer, outgoing) => failed,
                     }
                 }
                 Err(error) => Err(error),

@@ -136,15 +136,18 @@ impl Compute {
     /// Uses RabbitMQ until the future is dropped. Call it once, before agents are served.
     #[must_use]
     pub fn connect(&self, broker: broker::Broker) -> BoxFuture<'static, ()> {
-        let (rabbitmq, outgoing) = RabbitMq::new(self.ledger.new_id());
+        let (rabbitmq, mut outgoing) = RabbitMq::new(self.ledger.new_id());
         self.queue.rabbitmq.get_or_init(|| rabbitmq);
         let (queue, ledger) = (self.queue.clone(), self.ledger.clone());
         Box::pin(async move {
             if let Some(rabbitmq) = queue.rabbitmq.get() {
                 let listen = || rabbitmq.declarations(ledger.new_id());
-                broker
-                    .run(broker::SERVICE_USER, listen, outgoing, |event| rabbitmq.handle(event))
-                    .await;
+                loop {
+                    let connection = broker.run(broker::SERVICE_USER, listen, &mut outgoing, |event| {
+                        rabbitmq.handle(event)
+                    });
+                    tasks::attempt("RabbitMQ connection".into(), connection).await;
+                }
             }
         })
     }

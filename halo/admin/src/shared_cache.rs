@@ -4,6 +4,7 @@
 //! cache/1/NAME                 a response of the admin API
 //! traffic/1/PROCESS/STARTED    a process's last hour
 //! hosts/1/PROCESS              the VM hosts that a compute process hears
+//! tasks/1/PROCESS              its background tasks that fail
 //! ```
 //! All are JSON, and the number is their format's version. Writers repeat them, so failures are not retried. A node of release 0.2
 //! keeps none.

@@ -238,7 +238,7 @@ impl Certificates {
     }
 
     /// Reads them again from time to time, and whenever `hangup` comes.
-    pub async fn keep(self: Arc<Self>, mut hangup: Signal) {
+    pub async fn keep(self: Arc<Self>, hangup: &mut Signal) {
         let mut said = Vec::new();
         loop {
             let certificates = Arc::clone(&self);

@@ -108,7 +108,7 @@ impl LearnedAddresses {
     }
 
     /// Keeps the file as what the nodes record in `book`, for ever.
-    pub(super) async fn keep(mut self, book: AddressBook) {
+    pub(super) async fn keep(&mut self, book: AddressBook) {
         let mut warned = false;
         loop {
             if !std::mem::take(&mut self.is_due) {
@@ -171,7 +171,8 @@ mod tests {
         std::fs::write(&file, "{damaged").expect("written");
         let learned = LearnedAddresses::beside(&configuration, CLUSTER).expect("damage is no error");
         let book = AddressBook::new([(NodeId(1), at("a"))]);
-        let keeping = tokio::spawn(learned.keep(book.clone()));
+        let (mut learned, watched) = (learned, book.clone());
+        let keeping = tokio::spawn(async move { learned.keep(watched).await });
         let wanted = BTreeMap::from([(NodeId(1), at("moved")), (NodeId(4), at("d"))]);
         for (node, address) in &wanted {
             book.record(*node, address.clone());

@@ -76,7 +76,11 @@ impl Foundation<'_> {
         let router = handlers.identity.insert(keystone::router(self.identity.clone(), kit));
         edges.serve(&section.listen, router.clone()).await?;
         let identity = self.identity.clone();
-        edges.keep_on(async move { identity.sweep().await });
+        edges.keep_on(
+            "identity upkeep",
+            identity,
+            |identity| async move { identity.sweep().await },
+        );
         Ok(edges)
     }
 
@@ -90,7 +94,7 @@ impl Foundation<'_> {
         let images = self.images(edges.running.clone())?;
         let router = handlers.image.insert(glance::router(images.clone(), kit));
         edges.serve(&service.listen, router.clone()).await?;
-        edges.keep_on(async move { images.watch().await });
+        edges.keep_on("image upkeep", images, |images| async move { images.watch().await });
         Ok(edges)
     }
 
@@ -137,10 +141,12 @@ impl Foundation<'_> {
         let service = &section.service;
         let (mut edges, kit) = self.listeners(Role::Compute, service.public_url.as_ref());
         if let Some(broker) = section.broker()? {
-            edges.keep_on(compute.connect(broker));
+            edges.until_end(compute.connect(broker));
         }
         if let Some(url) = self.config.agent_url() {
-            edges.keep_on(compute.clone().announce(url));
+            edges.keep_on("announcement to agents", compute.clone(), move |compute| {
+                compute.announce(url.clone())
+            });
         } else {
             tracing::info!("agents cannot discover this process; to use it for VMs, set compute.agent_url");
         }
@@ -180,22 +186,23 @@ impl Foundation<'_> {
             for address in &section.listen {
                 let server = edges.bind(*address, http_server::HeaderCase::Aws).await?;
                 let ending = edges.ending.clone().cancelled_owned();
-                edges.servers.spawn(server.run(edge.clone(), ending));
+                edges.listen(*address, server.run(edge.clone(), ending));
             }
         } else {
             tracing::warn!("the EC2 API is off; run halo cluster plan again, or set compute.ec2.listen");
         }
-        edges.keep_on(volumes.clone().work());
+        edges.keep_on("volume upkeep", volumes.clone(), Volumes::work);
         let name = self.config.agent_url().unwrap_or_else(|| process_name(self.config));
         let memory = section.volume.as_ref().and_then(|volume| volume.memory_bytes);
         let exports = Exports::new(volumes.clone(), name, memory.unwrap_or(export::MEMORY_BYTES));
-        edges.keep_on(exports.clone().run());
+        edges.keep_on("volume statistics", exports.clone(), Exports::run);
         let router = handlers.compute.insert(compute::router(compute.clone(), kit));
         let router = router.clone().merge(halo_console::screen_router());
         // Hosts already reach and trust this port, so their volumes need no other.
         edges.serve(&service.listen, router.merge(exports.router())).await?;
-        let working = compute.clone();
-        edges.keep_on(async move { working.work().await });
+        edges.keep_on("compute upkeep", compute.clone(), |compute| async move {
+            compute.work().await
+        });
         Ok(edges)
     }
 }

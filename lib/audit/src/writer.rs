@@ -40,7 +40,8 @@ impl Writer {
         let queue = (options.level != Level::Off).then(|| Arc::new(Queue::new(options.level, clock)));
         if let Some(queue) = queue.clone() {
             std::thread::Builder::new().name("audit".into()).spawn(move || {
-                write_until_closed(&queue, Files::new(path, options.max_bytes));
+                let files = Files::new(path, options.max_bytes);
+                tasks::watch_thread("audit log", || write_until_closed(&queue, files));
                 drop(running);
             })?;
         }

@@ -12,6 +12,7 @@ use metadata::command::Command;
 use metadata::query::{Answer, Found, Query};
 use metadata::reply::{Refusal, Reply};
 use ring::Ring;
+use tasks::supervise;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use wire::blob_http::{BlobClient, ListCall, RemoteBlobs};
@@ -124,23 +125,22 @@ impl ClusterClient {
             local: local.as_ref().map(|local| local.node),
         };
         let policies = Arc::new(KnownPolicies::default());
-        let derive = derive(
-            Arc::clone(&copy),
-            Arc::clone(&rings),
-            Arc::clone(&policies),
-            book.clone(),
-        );
+        let derive = {
+            let (copy, rings, policies, book) = (copy.clone(), rings.clone(), policies.clone(), book.clone());
+            move || derive(copy.clone(), rings.clone(), policies.clone(), book.clone())
+        };
         let health = Health {
             caller: Arc::clone(&caller),
             book: book.clone(),
             hints: Arc::clone(&hints),
             local: local.as_ref().map(|local| local.node),
         };
+        let shard_times = Arc::clone(&times);
         let tasks = vec![
-            tokio::spawn(watcher.run()).abort_handle(),
-            tokio::spawn(derive).abort_handle(),
-            tokio::spawn(health.run()).abort_handle(),
-            tokio::spawn(Arc::clone(&times).run(key_shards)).abort_handle(),
+            tokio::spawn(supervise("system shard copy", move || watcher.clone().run())).abort_handle(),
+            tokio::spawn(supervise("ring updates", derive)).abort_handle(),
+            tokio::spawn(supervise("node health checks", move || health.clone().run())).abort_handle(),
+            tokio::spawn(supervise("shard clocks", move || shard_times.clone().run(key_shards))).abort_handle(),
         ];
         let service = local.as_ref().map(|local| Arc::clone(&local.service));
         let blobs = Blobs::new(local, remote_blobs, Arc::clone(&rings), hints);

@@ -19,6 +19,7 @@ const PAUSE: Duration = Duration::from_secs(3);
 const DEADLINE: Duration = Duration::from_secs(2);
 
 /// Where it asks, and what it learns.
+#[derive(Clone)]
 pub(super) struct Health {
     pub(super) caller: SharedCaller,
     pub(super) book: AddressBook,

@@ -82,15 +82,21 @@ impl Proposals {
 
     fn queue(&self, shard: ShardId) -> mpsc::Sender<Waiting> {
         let start = || {
-            let (sender, receiver) = mpsc::channel(WAITING_MAX);
-            tokio::spawn(run(Arc::clone(&self.caller), shard, receiver));
+            let (sender, mut receiver) = mpsc::channel(WAITING_MAX);
+            let (caller, name) = (Arc::clone(&self.caller), format!("proposals to shard {shard}"));
+            tokio::spawn(async move {
+                while tasks::attempt(name.clone(), run(Arc::clone(&caller), shard, &mut receiver))
+                    .await
+                    .is_none()
+                {}
+            });
             sender
         };
         self.queues.lock().entry(shard).or_insert_with(start).clone()
     }
 }
 
-async fn run(caller: Arc<ShardCaller>, shard: ShardId, mut queue: mpsc::Receiver<Waiting>) {
+async fn run(caller: Arc<ShardCaller>, shard: ShardId, queue: &mut mpsc::Receiver<Waiting>) {
     let places = Arc::new(Semaphore::new(CALLS_MAX));
     let mut held: Option<Waiting> = None;
     loop {

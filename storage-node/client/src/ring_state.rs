@@ -124,8 +124,8 @@ pub enum Reason {
 pub enum RingRefusal {
     /// Two rings are live.
     #[error(
-        "a ring change is in progress ({phase:?}): wait until `halo ring status` says it is settled, or abort it \
-         with `halo ring abort`"
+        "a ring change is in progress ({phase:?}): wait until `halo ring status` says it is settled; that \
+         command also shows whether it is paused or blocked, and `halo ring abort` undoes an applied ring"
     )]
     Busy {
         /// How far it is.
@@ -143,7 +143,7 @@ pub enum RingRefusal {
     #[error("no ring change is in progress")]
     NothingToAbort,
     /// The change is an abort already.
-    #[error("the change is already being rolled back")]
+    #[error("the change is already being rolled back: `halo ring status` shows what it waits for")]
     AbortingAlready,
     /// The change is no new ring.
     #[error(

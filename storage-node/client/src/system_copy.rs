@@ -127,6 +127,7 @@ impl SystemCopy {
 }
 
 /// Where the watcher asks.
+#[derive(Clone)]
 pub(super) struct Watcher {
     pub(super) copy: Arc<SystemCopy>,
     pub(super) caller: SharedCaller,

@@ -151,7 +151,11 @@ impl DiskDevice {
         let core = Arc::clone(&writer.core);
         let options = core.options;
         let (jobs, queue) = mpsc::unbounded_channel();
-        let thread = threads::start(&format!("device-{}", identity.device), write_loop(writer, queue));
+        let writing = tasks::watch(
+            format!("writer of device {}", identity.device),
+            write_loop(writer, queue),
+        );
+        let thread = threads::start(&format!("device-{}", identity.device), writing);
         let thread = thread.map_err(|error| DeviceError::Out(format!("starting the writer: {error}")))?;
         let device = Self {
             core,

@@ -130,7 +130,10 @@ pub(super) async fn run(devices: Arc<OpenDevices>, register: Register, stop: Can
                     device,
                     tried: tried.get(&device).copied(),
                 };
-                looks.spawn(async move { (device, look.run().await) });
+                looks.spawn(async move {
+                    let opened = tasks::attempt(format!("check of device {device}"), look.run()).await;
+                    (device, opened.unwrap_or(false))
+                });
             }
             tokio::time::sleep(LOOK).await;
         }

@@ -25,7 +25,7 @@ use super::service::NodeService;
 use super::shared_cache::SharedCache;
 use super::storage_node::{STOP_EACH, StartError};
 use super::watchers::Watchers;
-use super::work::{self, Approvals, WorkBoard, WorkContext};
+use super::work::{self, Approvals, Runner, WorkBoard, WorkContext};
 use super::{device_care, first_start, node_names};
 use crate::backups::{Holds, Scheduler};
 use crate::shard::{RocksMemory, ShardOptions, Shards};
@@ -111,28 +111,32 @@ impl NodeCore {
                 tasks: Vec::new(),
             };
             let context = core.context(config, holds, clock);
-            let rejoining = rejoin::run(
-                context.clone(),
-                folder,
-                is_missing,
-                Arc::clone(&note),
-                core.stop.clone(),
-            );
-            core.tasks.push(tokio::spawn(rejoining));
-            core.look_after_itself(config, address, &note);
+            let stop = core.stop.clone();
+            let runner = Runner {
+                context: &context,
+                stop: &stop,
+            };
+            let rejoining = {
+                let (note, stop) = (Arc::clone(&note), stop.clone());
+                move |context| rejoin::run(context, folder.clone(), is_missing, note.clone(), stop.clone())
+            };
+            core.tasks.push(runner.start("rejoin", rejoining));
+            core.look_after_itself(&runner, config, address, note);
             core.devices.decided(DEVICES_WITHIN).await;
             core.tasks.extend(work::start(&context, &core.stop));
             // Simulated disks cannot hold a backup.
             if config.shards.backends.is_none() || config.backup_dir.is_some() {
-                let WorkContext {
-                    holds,
-                    shards,
-                    devices,
-                    clock,
-                    ..
-                } = context;
-                let scheduler = Scheduler::new(config, holds, shards, devices, clock);
-                core.tasks.push(tokio::spawn(scheduler.run(core.stop.clone())));
+                let (config, stop) = (config.clone(), stop.clone());
+                core.tasks.push(runner.start("metadata backups", move |context| {
+                    let WorkContext {
+                        holds,
+                        shards,
+                        devices,
+                        clock,
+                        ..
+                    } = context;
+                    Scheduler::new(&config, holds, shards, devices, clock).run(stop.clone())
+                }));
             }
             Ok(core)
         })
@@ -153,9 +157,13 @@ impl NodeCore {
     }
 
     /// Starts what keeps this node whole beside its membership: its devices, its record, its note.
-    fn look_after_itself(&mut self, config: &NodeConfig, address: NodeAddress, note: &Arc<NoteFile>) {
-        let (stop, devices) = (&self.stop, &self.devices);
-        let register = Register::new(self.client.clone(), self.node);
+    fn look_after_itself(
+        &mut self,
+        runner: &Runner<'_>,
+        config: &NodeConfig,
+        address: NodeAddress,
+        note: Arc<NoteFile>,
+    ) {
         let me = Entrant {
             record: NodeRecord {
                 version: 1,
@@ -167,16 +175,27 @@ impl NodeCore {
             },
             welcome: config.welcome,
         };
-        let keeping = register.clone().keep(me, Arc::clone(devices), stop.clone());
-        self.tasks.push(tokio::spawn(keeping));
+        let stop = self.stop.clone();
+        self.tasks.push(runner.start("node registration", move |context| {
+            Register::new(context.client, context.node).keep(me.clone(), context.devices, stop.clone())
+        }));
         if let Some(name) = config.name.clone() {
-            let naming = node_names::record(self.client.clone(), self.node, name);
-            self.tasks.push(tokio::spawn(naming));
+            self.tasks.push(runner.start("node name", move |context| {
+                node_names::record(context.client, context.node, name.clone())
+            }));
         }
-        let caring = device_care::run(Arc::clone(devices), register, stop.clone());
-        self.tasks.push(tokio::spawn(caring));
-        let noting = node_note::keep(Arc::clone(note), self.shards.clone(), Arc::clone(devices), stop.clone());
-        self.tasks.push(tokio::spawn(noting));
+        let stop = self.stop.clone();
+        self.tasks.push(runner.start("disk checks", move |context| {
+            device_care::run(
+                context.devices,
+                Register::new(context.client, context.node),
+                stop.clone(),
+            )
+        }));
+        let stop = self.stop.clone();
+        self.tasks.push(runner.start("membership file", move |context| {
+            node_note::keep(note.clone(), context.shards, context.devices, stop.clone())
+        }));
     }
 
     /// This node's id.

@@ -40,6 +40,7 @@ enum Registration {
 }
 
 /// What the node says of itself.
+#[derive(Clone)]
 pub(super) struct Entrant {
     /// As it shall stand, but for the devices.
     pub(super) record: NodeRecord,

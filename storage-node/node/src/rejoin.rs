@@ -42,6 +42,7 @@ const CHANGE_WITHIN: Duration = Duration::from_secs(30);
 const ADMIT_WITHIN: Duration = Duration::from_secs(3600);
 
 /// Where a node's metadata store lies.
+#[derive(Clone)]
 pub(super) struct StoreFolder {
     pub(super) folders: Arc<dyn Folders>,
     pub(super) folder: PathBuf,

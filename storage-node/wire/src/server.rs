@@ -122,7 +122,8 @@ impl BoundWire {
         let listener = self.listener;
         tasks.clone().spawn(async move {
             let accepting = accept(listener, shared, tasks, stop.clone());
-            stop.run_until_cancelled(accepting).await;
+            stop.run_until_cancelled(tasks::watch("node listener".into(), accepting))
+                .await;
         });
         server
     }

@@ -126,7 +126,9 @@ impl Volumes {
             loop {
                 while let Some(job) = self.jobs.take(&running) {
                     running.insert(job);
-                    let task = AbortOnDropHandle::new(tokio::spawn(self.clone().run_with_lease(job)));
+                    // After a panic the job's lease expires, and a process takes it over.
+                    let task = tasks::attempt("volume job".into(), self.clone().run_with_lease(job));
+                    let task = AbortOnDropHandle::new(tokio::spawn(task));
                     tasks.push(async move { (job, task.await) });
                 }
                 tokio::select! {

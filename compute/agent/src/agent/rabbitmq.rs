@@ -13,7 +13,7 @@ use super::questions::reply;
 impl Agent {
     /// Reads this host's queue until dropped.
     pub async fn listen(self: Arc<Self>, broker: Broker, host: String) {
-        let (replies, outgoing) = mpsc::channel(QUESTIONS_MAX);
+        let (replies, mut outgoing) = mpsc::channel(QUESTIONS_MAX);
         let handle = |event| {
             if let Event::Delivery(delivery) = event
                 && let Some(message) = delivery.message()
@@ -25,7 +25,7 @@ impl Agent {
             .run(
                 &broker::host_user(&host),
                 || Frames::listen_as_host(&host),
-                outgoing,
+                &mut outgoing,
                 handle,
             )
             .await;

@@ -14,6 +14,7 @@ use store::LifecycleBacklog;
 use super::handlers::context;
 use super::model::{FullStatus, Placement};
 use super::{AdminParts, encryption, hosts};
+use crate::failed_tasks;
 
 /// How long the system shard may take to say something.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
@@ -88,7 +89,7 @@ pub(super) async fn gather(parts: &AdminParts) -> Answers {
 
 async fn answers_and_moves(parts: &AdminParts) -> (Answers, Option<u64>) {
     let operator = &parts.operator;
-    let (answers, directories, restored_ms, backlog) = tokio::join!(
+    let (answers, directories, failed_tasks, restored_ms, backlog) = tokio::join!(
         health::ask(
             parts.planes.metadata.as_ref(),
             operator.cluster(),
@@ -97,6 +98,7 @@ async fn answers_and_moves(parts: &AdminParts) -> (Answers, Option<u64>) {
             parts.clock.as_ref(),
         ),
         directories(&parts.identity),
+        failed_tasks::sentences(operator.cluster(), &parts.process),
         restored_ms(operator.cluster()),
         backlog(parts),
     );
@@ -105,6 +107,7 @@ async fn answers_and_moves(parts: &AdminParts) -> (Answers, Option<u64>) {
     let answers = Answers {
         cluster: parts.cluster.to_string(),
         directories,
+        failed_tasks,
         restored: restored_ms.map(terminal::date),
         lifecycle: backlog.as_ref().and_then(lifecycle_line),
         clock_jump: backlog.and_then(|backlog| backlog.stopped_at_ms).map(terminal::date),

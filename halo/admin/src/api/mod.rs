@@ -136,6 +136,8 @@ pub trait Readiness: Send + Sync + 'static {
 pub struct AdminParts {
     /// The cluster.
     pub cluster: ClusterId,
+    /// This process, as the status names it.
+    pub process: String,
     /// The bearer token.
     pub token: Secret,
     /// Shards, for their own numbers.

@@ -175,6 +175,7 @@ pub(super) fn parts() -> AdminParts {
     let store = Store::new(planes.clone(), clock.clone(), dice.clone(), StoreOptions::new(cluster));
     AdminParts {
         cluster,
+        process: "node 1".into(),
         token: Secret::new(TOKEN.into()),
         planes,
         directory: Arc::new(Directory::new(store.clone(), clock.clone(), dice.clone(), &[7; 32])),

@@ -114,6 +114,8 @@ catalog! {
     Counter "halo_work_done_total" (work) "Items completed by a background task: repair, rebalance, scrub or reclaim";
     Counter "halo_work_failed_total" (work) "Items that a background task failed to complete and will retry";
     Gauge "halo_work_asks" (work) "1 while a background task waits for an operator; halo admin repair status shows why";
+    Gauge "halo_task_failing" (task) "1 while a background task has panicked within the last 10 minutes, or has stopped after a panic; absent before its first panic";
+    Counter "halo_task_panics_total" (task) "Panics of a background task";
 
     Counter "halo_store_written_bytes" () "Body bytes stored, counted once regardless of the number of copies";
     Counter "halo_store_read_bytes" () "Body bytes read and verified";

@@ -25,7 +25,7 @@ use halo_cli::admin_documents::HostView;
 use halo_config::Config;
 use ids::ShardId;
 use metadata::query::Summary;
-use metrics::gauge;
+use metrics::{counter, gauge};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use node::backups::BackupState;
 use node::work::passes::Passes;
@@ -95,6 +95,7 @@ impl Monitoring {
             catalog::describe();
             gauge!("halo_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
             process::record();
+            tasks::reports().iter().for_each(record_task);
             certificates::record(&self.certificates, self.ca_file.as_deref(), asked.now_ms);
             if let Some(status) = &asked.node {
                 node_metrics::record(status);
@@ -109,6 +110,12 @@ impl Monitoring {
         });
         self.counted.render() + &read.handle().render()
     }
+}
+
+fn record_task(report: &tasks::Report) {
+    let failing = report.state != tasks::State::Recovered;
+    gauge!("halo_task_failing", "task" => report.task.clone()).set(u8::from(failing));
+    counter!("halo_task_panics_total", "task" => report.task.clone()).absolute(report.panics);
 }
 
 #[cfg(test)]
@@ -134,6 +141,20 @@ pub(crate) mod tests {
         assert!(kinds.len() >= 5, "{text}");
         for at in kinds {
             assert!(at > 0 && lines[at - 1].starts_with("# HELP "), "{}", lines[at]);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_task_is_failing_from_its_panic_until_it_has_recovered() {
+        tasks::attempt("measured".into(), async { panic!("once") }).await;
+        for failing in [1, 0] {
+            let text = silent().render(&Asked::default());
+            assert!(
+                text.contains(&format!("halo_task_failing{{task=\"measured\"}} {failing}")),
+                "{text}"
+            );
+            assert!(text.contains("halo_task_panics_total{task=\"measured\"} 1"), "{text}");
+            tokio::time::sleep(tasks::RECOVERED_AFTER).await;
         }
     }
 

@@ -26,12 +26,15 @@ pub(super) fn start() -> anyhow::Result<PrometheusHandle> {
     let handle = recorder()?.install_recorder()?;
     catalog::describe();
     let upkeep = handle.clone();
-    tokio::spawn(async move {
-        loop {
-            tokio::time::sleep(UPKEEP).await;
-            upkeep.run_upkeep();
+    tokio::spawn(tasks::supervise("metrics upkeep", move || {
+        let upkeep = upkeep.clone();
+        async move {
+            loop {
+                tokio::time::sleep(UPKEEP).await;
+                upkeep.run_upkeep();
+            }
         }
-    });
+    }));
     Ok(handle)
 }
 

@@ -111,8 +111,9 @@ impl History {
 }
 
 /// Publishes this process's traffic, and the VM hosts that it hears, for as long as it runs.
-pub async fn report(parts: Arc<AdminParts>, name: String) {
-    tokio::join!(publish(&parts, &name), host_contacts::publish(&parts, &name));
+pub async fn report(parts: Arc<AdminParts>) {
+    let name = &parts.process;
+    tokio::join!(publish(&parts, name), host_contacts::publish(&parts, name));
 }
 
 async fn publish(parts: &AdminParts, name: &str) {

@@ -80,6 +80,7 @@ pub async fn ask(
         open_partitions,
         made_anew,
         directories: Vec::new(),
+        failed_tasks: Vec::new(),
         restored: None,
         lifecycle: None,
         clock_jump: None,

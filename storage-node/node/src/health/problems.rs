@@ -32,6 +32,7 @@ pub(super) enum Kind {
     AnotherSecret,
     NoRoom,
     NodeAway,
+    TaskFailed,
     ClockOff,
     AppendsRefused,
     DiskNotMounted,
@@ -70,6 +71,7 @@ impl Kind {
             Self::AnotherSecret => "another_secret",
             Self::NoRoom => "no_room",
             Self::NodeAway => "node_away",
+            Self::TaskFailed => "task_failed",
             Self::ClockOff => "clock_off",
             Self::AppendsRefused => "appends_refused",
             Self::SlowSyncs => "slow_syncs",
@@ -156,6 +158,7 @@ pub(super) fn problems(answers: &Answers, shards: &[ShardLine]) -> Vec<ProblemLi
     found.extend(unknown(answers));
     let directories = answers.directories.iter();
     found.extend(directories.map(|sentence| (Kind::Directory, sentence.clone())));
+    found.extend(answers.failed_tasks.iter().map(|one| (Kind::TaskFailed, one.clone())));
     found.extend(answers.clock_jump.as_deref().map(clock_jump));
     found.extend(devices(answers));
     found.extend(metadata_beside_disks(answers));

@@ -208,6 +208,11 @@ const CASES: &[Case] = &[
         "unknown",
         "cluster membership is unknown",
     ),
+    (
+        |a| a.failed_tasks.push("`scrub` on node 2 panicked".into()),
+        "task_failed",
+        "`scrub` on node 2",
+    ),
     (|a| a.named = None, "unknown", "has not loaded a ring yet"),
     (|a| a.open_partitions = None, "unknown", "the repair backlog is unknown"),
     (

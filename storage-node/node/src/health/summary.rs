@@ -42,6 +42,8 @@ pub struct Answers {
     pub made_anew: MadeAnew,
     /// What is wrong with the directories that the cluster's services ask, in sentences.
     pub directories: Vec<String>,
+    /// Background tasks that have panicked, in sentences.
+    pub failed_tasks: Vec<String>,
     /// The date of the backup that the metadata was restored from, until an operator has accepted that.
     pub restored: Option<String>,
     /// The backlog of lifecycle rules; unset when a shard does not respond.

@@ -85,6 +85,7 @@ pub(crate) fn answers(nodes: Vec<(NodeId, Result<NodeStatus, String>)>, summary:
         open_partitions: Some(0),
         made_anew: MadeAnew::default(),
         directories: Vec::new(),
+        failed_tasks: Vec::new(),
         restored: None,
         lifecycle: None,
         clock_jump: None,

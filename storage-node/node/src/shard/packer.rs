@@ -67,7 +67,7 @@ impl Packer {
             company: Arc::default(),
             in_flight: Arc::new(Semaphore::new(limits.in_flight_max)),
         };
-        tokio::spawn(task.run());
+        tokio::spawn(tasks::watch("metadata write batching".into(), task.run()));
         Self {
             queue,
             room: Arc::new(Semaphore::new(limits.waiting_bytes_max)),

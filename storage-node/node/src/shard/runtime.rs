@@ -32,7 +32,8 @@ impl AsyncRuntime for RaftRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        TokioRuntime::spawn(future)
+        // openraft does not notice every panic of its own tasks, and they cannot be restarted from outside.
+        TokioRuntime::spawn(tasks::watch("Raft".into(), future))
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
@@ -61,5 +62,21 @@ impl AsyncRuntime for RaftRuntime {
 
     fn oneshot<T: OptionalSend>() -> (Self::OneshotSender<T>, Self::OneshotReceiver<T>) {
         TokioRuntime::oneshot()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::RaftTypeConfig;
+
+    use super::*;
+    use crate::shard::types::ShardTypes;
+
+    #[tokio::test]
+    async fn a_panic_inside_raft_is_reported_and_still_reaches_raft() {
+        let task = <ShardTypes as RaftTypeConfig>::AsyncRuntime::spawn(async { panic!("in a replication task") });
+        assert!(task.await.is_err_and(|error| RaftRuntime::is_panic(&error)));
+        let report = tasks::reports().into_iter().find(|report| report.task == "Raft");
+        assert_eq!(report.unwrap().state, tasks::State::Stopped);
     }
 }

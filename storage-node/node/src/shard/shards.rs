@@ -15,6 +15,7 @@ use metadata::query::{Answer, Query};
 use metadata::reply::Reply;
 use openraft::ServerState;
 use parking_lot::{Mutex, RwLock};
+use tasks::supervise;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -136,7 +137,10 @@ impl Shards {
                 }
                 opened => opened?,
             });
-            tokio::spawn(reopening::look_after(Arc::downgrade(&shards.inner)));
+            let inner = Arc::downgrade(&shards.inner);
+            tokio::spawn(supervise("metadata store reopening", move || {
+                reopening::look_after(inner.clone())
+            }));
             Ok(shards)
         })
     }
@@ -469,18 +473,26 @@ impl Running {
         let stop = CancellationToken::new();
         // One that is examined takes no part that could be looked after.
         if node.quarantined().is_none() {
-            tokio::spawn(look_after(Arc::clone(&node), Arc::clone(&groups), stop.clone()));
+            let parts = (Arc::clone(&node), Arc::clone(&groups), stop.clone());
+            let (node, groups, stop) = parts.clone();
+            tokio::spawn(supervise("shard upkeep", move || {
+                look_after(node.clone(), groups.clone(), stop.clone())
+            }));
+            let (node, groups, stop) = parts.clone();
             let heartbeat = Duration::from_millis(node.options.timers.heartbeat_ms);
-            tokio::spawn(elections::look_after(Arc::clone(&groups), heartbeat, stop.clone()));
-            tokio::spawn(replication_report::look_after(Arc::clone(&node), stop.clone()));
+            tokio::spawn(supervise("elections", move || {
+                elections::look_after(groups.clone(), heartbeat, stop.clone())
+            }));
+            let (node, _, stop) = parts.clone();
+            tokio::spawn(supervise("replication report", move || {
+                replication_report::look_after(node.clone(), stop.clone())
+            }));
+            let (node, groups, stop) = parts;
             let options = node.options.clone();
             let space = Arc::new(move || opening::space(&options));
-            tokio::spawn(room::look_after(
-                Arc::clone(&node),
-                Arc::clone(&groups),
-                space,
-                stop.clone(),
-            ));
+            tokio::spawn(supervise("metadata disk space", move || {
+                room::look_after(node.clone(), groups.clone(), space.clone(), stop.clone())
+            }));
         }
         let stop_on_drop = stop.clone().drop_guard();
         Ok(Self {

@@ -78,7 +78,7 @@ impl Writer {
             batch_bytes_max: limits.writer_batch_bytes_max,
             carried: None,
         };
-        let thread = threads::start("shard-writer", thread.run())?;
+        let thread = threads::start("shard-writer", tasks::watch("metadata writer".into(), thread.run()))?;
         Ok(Self {
             jobs,
             store,

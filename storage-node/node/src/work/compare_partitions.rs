@@ -72,7 +72,7 @@ impl OpenJobs {
 
 /// Looks after this node's devices, each for each policy in a task of its own.
 pub(super) async fn run(context: WorkContext) {
-    per_device(&context, look_after).await;
+    per_device(&context, "comparison of", look_after).await;
 }
 
 /// Looks through one device for one policy whenever that is due, until the device is closed.

@@ -53,7 +53,8 @@ struct Pass {
 pub(super) async fn run(context: WorkContext) {
     let pauses = Turns::new(1, Duration::MAX);
     let search = |context, shard| search(context, shard, pauses.clone());
-    beside(&context, || context.led_key_shards(), search).await;
+    let name = |shard| format!("search in shard {shard}");
+    beside(&context, name, || context.led_key_shards(), search).await;
 }
 
 /// Makes pass after pass over a shard, for as long as this node leads it.

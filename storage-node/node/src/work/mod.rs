@@ -40,6 +40,8 @@ pub mod restore_check;
 pub mod scrub;
 mod short_queue;
 #[cfg(test)]
+mod supervision_tests;
+#[cfg(test)]
 mod test_bench;
 pub(crate) mod voters;
 mod walk;
@@ -97,37 +99,55 @@ pub(crate) struct WorkContext {
 
 /// Starts every loop; they end with `stop`.
 pub(crate) fn start(context: &WorkContext, stop: &CancellationToken) -> Vec<JoinHandle<()>> {
-    fn run(stop: &CancellationToken, work: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
-        let stop = stop.clone();
-        tokio::spawn(async move {
-            stop.run_until_cancelled(work).await;
-        })
-    }
+    let runner = Runner { context, stop };
     vec![
-        run(stop, short_queue::run(context.clone(), Part::Held)),
-        run(stop, short_queue::run(context.clone(), Part::Lost)),
-        run(stop, reclaim::run(context.clone())),
-        run(stop, backups::watch_space(context.clone())),
-        run(stop, orphans::run(context.clone())),
-        run(stop, missing::run(context.clone())),
-        run(stop, missing::run_suspects(context.clone())),
-        run(stop, buckets::run(context.clone())),
-        run(stop, apply_version::run(context.clone())),
-        run(stop, scrub::run(context.clone())),
-        run(stop, scrub::run_segments(context.clone())),
-        run(stop, moving::run(context.clone())),
-        run(stop, moving::conduct(context.clone())),
-        run(stop, compare_partitions::run(context.clone())),
-        run(stop, emptied::run(context.clone())),
-        run(stop, restore_check::run(context.clone())),
-        run(stop, voters::run(context.clone())),
-        run(stop, departed::run(context.clone())),
-        run(stop, lost_devices::run(context.clone())),
+        runner.start("repair queue", |context| short_queue::run(context, Part::Held)),
+        runner.start("lost chunk queue", |context| short_queue::run(context, Part::Lost)),
+        runner.start("reclaim", reclaim::run),
+        runner.start("backup space check", backups::watch_space),
+        runner.start("orphan scan", orphans::run),
+        runner.start("search", missing::run),
+        runner.start("check of suspect copies", missing::run_suspects),
+        runner.start("bucket deletions", buckets::run),
+        runner.start("upgrade", apply_version::run),
+        runner.start("scrub", scrub::run),
+        runner.start("segment upkeep", scrub::run_segments),
+        runner.start("rebalance", moving::run),
+        runner.start("ring change", moving::conduct),
+        runner.start("comparison", compare_partitions::run),
+        runner.start("empty-disk search", emptied::run),
+        runner.start("restore check", restore_check::run),
+        runner.start("voter placement", voters::run),
+        runner.start("replica removal", departed::run),
+        runner.start("disk failover", lost_devices::run),
     ]
 }
 
-/// Runs a task for each open device of this node and each policy.
-async fn per_device<T>(context: &WorkContext, task: impl Fn(WorkContext, DeviceId, PolicyId) -> T)
+/// Starts a node's background tasks under [`tasks::supervise`]; they end with `stop`.
+pub(crate) struct Runner<'a> {
+    pub(crate) context: &'a WorkContext,
+    pub(crate) stop: &'a CancellationToken,
+}
+
+impl Runner<'_> {
+    pub(crate) fn start<T>(
+        &self,
+        name: &'static str,
+        task: impl Fn(WorkContext) -> T + Send + 'static,
+    ) -> JoinHandle<()>
+    where
+        T: Future<Output = ()> + Send + 'static,
+    {
+        let (context, stop) = (self.context.clone(), self.stop.clone());
+        let supervised = tasks::supervise(name, move || task(context.clone()));
+        tokio::spawn(async move {
+            stop.run_until_cancelled(supervised).await;
+        })
+    }
+}
+
+/// Runs a task for each open device of this node and each policy. `what` begins its name.
+async fn per_device<T>(context: &WorkContext, what: &str, task: impl Fn(WorkContext, DeviceId, PolicyId) -> T)
 where
     T: Future<Output = ()> + Send + 'static,
 {
@@ -137,36 +157,38 @@ where
         let pairs = devices.flat_map(|(device, _)| policies.iter().map(move |policy| (device, *policy)));
         pairs.collect()
     };
-    beside(context, wanted, |context, (device, policy)| {
+    let name = |(device, policy)| moving::line_name(what, device, policy);
+    beside(context, name, wanted, |context, (device, policy)| {
         task(context, device, policy)
     })
     .await;
 }
 
 /// Runs a task for each that is `wanted`, beside each other: a disk that hangs stops nothing but its own. A task that ended
-/// is begun again: its device was closed, and may be opened anew.
-async fn beside<K, T>(context: &WorkContext, wanted: impl Fn() -> Vec<K>, task: impl Fn(WorkContext, K) -> T)
-where
+/// is begun again: its device was closed, and may be opened anew. One that panicked starts again after its backoff.
+async fn beside<K, T>(
+    context: &WorkContext,
+    name: impl Fn(K) -> String,
+    wanted: impl Fn() -> Vec<K>,
+    task: impl Fn(WorkContext, K) -> T,
+) where
     K: Copy + Ord + Send + 'static,
     T: Future<Output = ()> + Send + 'static,
 {
-    let mut tasks: JoinSet<K> = JoinSet::new();
+    let mut started: JoinSet<K> = JoinSet::new();
     let mut running: BTreeSet<K> = BTreeSet::new();
     loop {
         for which in wanted() {
             if running.insert(which) {
-                let task = task(context.clone(), which);
-                tasks.spawn(async move {
+                let task = tasks::attempt(name(which), task(context.clone(), which));
+                started.spawn(async move {
                     task.await;
                     which
                 });
             }
         }
-        while let Some(ended) = tasks.try_join_next() {
-            // A task that panicked is not begun again: its device waits for the next start.
-            if let Ok(which) = ended {
-                running.remove(&which);
-            }
+        while let Some(Ok(which)) = started.try_join_next() {
+            running.remove(&which);
         }
         tokio::time::sleep(context.options.idle_pause).await;
     }

@@ -204,7 +204,8 @@ pub(super) async fn run(context: WorkContext) {
         led.retain(|_| matches!(context.copied_record(CHECK_TABLE, CHECK_KEY), Some(Some(_))));
         led
     };
-    futures::join!(beginning, beside(&context, shards, check_shard));
+    let name = |shard| format!("restore check of shard {shard}");
+    futures::join!(beginning, beside(&context, name, shards, check_shard));
 }
 
 impl WorkContext {

@@ -145,15 +145,18 @@ struct Scrub {
 /// Scrubs this node's devices beside each other, each at the set pace.
 pub(super) async fn run(context: WorkContext) {
     let turns = Turns::new(STEPS_AT_ONCE, STEP_MAX);
-    per_disk(&context, |context, device| scrub_device(context, device, turns.clone())).await;
+    per_disk(&context, "scrub", |context, device| {
+        scrub_device(context, device, turns.clone())
+    })
+    .await;
 }
 
-async fn per_disk<T>(context: &WorkContext, task: impl Fn(WorkContext, DeviceId) -> T)
+async fn per_disk<T>(context: &WorkContext, what: &str, task: impl Fn(WorkContext, DeviceId) -> T)
 where
     T: Future<Output = ()> + Send + 'static,
 {
     let wanted = || context.devices.disks().into_iter().map(|(device, _)| device).collect();
-    beside(context, wanted, task).await;
+    beside(context, |device| format!("{what} of device {device}"), wanted, task).await;
 }
 
 /// The device, while it is open. It must not be held by a pause: one that is closed meanwhile has to let go of its folder.
@@ -286,7 +289,7 @@ fn line(note: &ScrubNote) -> String {
 /// Reclaims segments of this node's devices, beside each other.
 pub(super) async fn run_segments(context: WorkContext) {
     let turns = Turns::new(STEPS_AT_ONCE, STEP_MAX);
-    per_disk(&context, |context, device| {
+    per_disk(&context, "segment upkeep", |context, device| {
         reclaim_device(context, device, turns.clone())
     })
     .await;

@@ -40,6 +40,8 @@ pub(super) struct Fragile {
     pub(super) removes_begun: AtomicU64,
     /// It says that it has no room.
     pub(super) full: AtomicBool,
+    /// Listing its blobs panics.
+    pub(super) panics: AtomicBool,
     /// It tells no digests.
     pub(super) silent: AtomicBool,
     /// How often it was asked for the digest of each partition, by its first placement.
@@ -56,6 +58,7 @@ impl Fragile {
             keeps_for: Mutex::default(),
             removes_begun: AtomicU64::new(0),
             full: AtomicBool::new(false),
+            panics: AtomicBool::new(false),
             silent: AtomicBool::new(false),
             digests: Mutex::default(),
         })
@@ -99,6 +102,7 @@ impl BlobStore for Fragile {
         until_placement: u64,
         limit: usize,
     ) -> Result<Vec<(BlobKey, BlobHeader)>, DeviceError> {
+        assert!(!self.panics.load(Ordering::SeqCst), "a bug in a background task");
         self.device.list(after, until_placement, limit).await
     }
 

@@ -113,9 +113,8 @@ impl BoundBlobs {
             places: Semaphore::new(CONNECTIONS_MAX),
         });
         let listener = self.listener;
-        tasks
-            .clone()
-            .spawn(async move { accept(listener, server, tasks, stop).await });
+        let accepting = accept(listener, server, tasks.clone(), stop);
+        tasks.spawn(tasks::watch("blob listener".into(), accepting));
         running
     }
 }

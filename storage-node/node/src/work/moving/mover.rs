@@ -26,7 +26,7 @@ const WAITING_PAUSE_MAX: Duration = Duration::from_secs(10);
 
 /// Works on the changes of all devices of this node, each policy's in a task of its own.
 pub(in crate::work) async fn run(context: WorkContext) {
-    per_device(&context, move_to).await;
+    per_device(&context, "rebalance to", move_to).await;
 }
 
 /// What one device has to do in one phase of one change.
