@@ -42,9 +42,11 @@ impl Kms {
                 self.path.display()
             )
         });
-        records
-            .report(proxy, wrong.or_else(|| self.vault.as_ref()?.outage()))
-            .await
+        let vault = match &self.vault {
+            Some(vault) => vault.problem().await,
+            None => None,
+        };
+        records.report(proxy, wrong.or(vault)).await
     }
 
     fn file_error(&self, roots: &Roots) -> Option<KeyFileError> {

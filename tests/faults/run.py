@@ -38,6 +38,7 @@ from cases import (  # noqa: E402
     volume_clients,
     volume_restore,
     volume_writes,
+    ways_out,
     zones,
 )
 from kit import apart  # noqa: E402
@@ -121,6 +122,11 @@ CASES = {
     "node_drained": membership.node_drained,
     "node_lost": membership.node_lost,
     "policies_follow": membership.policies_follow,
+    **{f"rollback_with_{nodes}": ways_out.rollback(nodes) for nodes in (3, 4, 5)},
+    "rollback_before_disk_is_failed": ways_out.rollback(3, fails_first=False),
+    **{f"half_drained_with_{nodes}": ways_out.half_drained(nodes) for nodes in (3, 4, 5)},
+    "nodes_return": ways_out.nodes_return,
+    "disks_return": ways_out.disks_return,
     "disks_swapped": machines.disks_swapped,
     "machine_replaced": machines.machine_replaced,
     "machine_emptied": machines.machine_emptied,

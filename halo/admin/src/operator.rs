@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use client::{ClusterClient, check_stand_in};
+use client::{ClusterClient, Phase, Reason, check_stand_in};
 use ids::{DeviceId, NodeId, PolicyId};
+use node::health::holds_partitions;
 use wire::WireError;
 use wire::admin::{AdminAnswer, AdminCall};
 use wire::status::{NodeDetails, NodeStatus};
@@ -51,9 +52,14 @@ impl WireOperator {
             .map_err(|e| e.to_string())?;
         let live = self.client.ring_of_file(policy, &state.current, CHANGE_MAX).await;
         let live = live.map_err(|e| e.to_string())?;
+        let lost = BTreeSet::from([device]);
+        // A rollback cannot be aborted, and no disk can be added during it. It stops waiting for a device that is marked as failed.
+        let rolls_back = state.reason == Reason::Abort && state.phase != Phase::Settled;
+        if rolls_back && holds_partitions(&live.ring.without(&lost), device) {
+            return Ok(());
+        }
         let facts = self.client.facts(&state, CHANGE_MAX).await.map_err(|e| e.to_string())?;
-        check_stand_in(&live.ring, &BTreeSet::from([device]), &facts)
-            .map_err(|why| format!("device {device} cannot fail over: {why}"))
+        check_stand_in(&live.ring, &lost, &facts).map_err(|why| format!("device {device} cannot fail over: {why}"))
     }
 }
 
@@ -121,8 +127,8 @@ impl Operator for WireOperator {
         warnings.extend(alone.iter().map(|(policy, why)| format!("policy {}: {why}", policy.0)));
         let done = if failed {
             format!(
-                "device {device} is marked as failed: its partitions fail over to other devices and are \
-                 re-replicated there"
+                "device {device} is marked as failed: its partitions fail over to the devices that can take \
+                 them, and are re-replicated there"
             )
         } else if was_failed {
             format!("device {device} is in use again: its partitions move back to it")

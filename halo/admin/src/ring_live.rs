@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use halo_cli::admin_client::AdminClient;
 use halo_cli::sigv4::{Slash, encode};
@@ -62,7 +62,8 @@ enum Action {
     },
     /// Show the progress of a ring change: partitions, bytes, rate, remaining time and each device.
     Status {
-        /// Show a progress bar until the ring change is complete. Without --policy, wait for all policies.
+        /// Show a progress bar until the ring change is complete. Without --policy, wait for all policies. Exits with 1
+        /// if a drain needs another step.
         #[arg(long)]
         watch: bool,
     },
@@ -136,6 +137,9 @@ pub async fn run(args: RingLiveArgs) -> anyhow::Result<()> {
                 terminal::json(&status)?;
             } else {
                 show(&status);
+            }
+            if watch {
+                check_drained(&client, args.policy.as_deref()).await?;
             }
             return Ok(());
         }
@@ -218,6 +222,33 @@ async fn follow_others(client: &AdminClient) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Scripts wipe or remove a node after `--watch`, so it fails while a drain has a step left.
+async fn check_drained(client: &AdminClient, only: Option<&str>) -> anyhow::Result<()> {
+    let all: Policies = client.get("/v1/policies").await?;
+    for policy in all.placed() {
+        if only.is_some_and(|name| !policy.name.eq_ignore_ascii_case(name)) {
+            continue;
+        }
+        let path = format!("/v1/ring?policy={}", encode(&policy.name, Slash::Encoded));
+        let status: RingStatus = client.get(&path).await?;
+        ensure!(
+            status.replicas_to_drain == 0,
+            "policy {}: {}",
+            policy.name,
+            unfinished_drain(&status)
+        );
+    }
+    Ok(())
+}
+
+fn unfinished_drain(status: &RingStatus) -> String {
+    format!(
+        "the drain is not finished: {} partition replicas are still assigned to drained disks, so do not wipe them; once the \
+         ring is settled, `halo admin status` shows the command for the next step",
+        status.replicas_to_drain
+    )
+}
+
 async fn follow(client: &AdminClient, path: &str) -> anyhow::Result<RingStatus> {
     let style = ProgressStyle::with_template("{prefix} {bar:40} {pos}/{len} partitions, {msg}");
     let bar = ProgressBar::new(0).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
@@ -242,7 +273,8 @@ async fn follow(client: &AdminClient, path: &str) -> anyhow::Result<RingStatus> 
                 } else {
                     status.phase.clone()
                 });
-                bar.set_message(told(&status));
+                let blocked = status.devices.iter().find_map(|device| device.waiting.clone());
+                bar.set_message(blocked.unwrap_or_else(|| told(&status)));
             }
             Err(error) if heard.elapsed() > SILENCE_MAX => return Err(error.into()),
             Err(_) => bar.set_message("no response"),
@@ -288,11 +320,18 @@ fn parse_rate(text: &str) -> anyhow::Result<Option<u64>> {
 }
 
 fn show(status: &RingStatus) {
-    let paused = if status.paused { ", paused" } else { "" };
+    let paused = if status.paused {
+        ", paused until `halo ring resume`"
+    } else {
+        ""
+    };
     terminal::line(format!("ring version {} is {}{paused}", status.version, status.phase));
     if !status.failed_devices.is_empty() {
         let failed: Vec<String> = status.failed_devices.iter().map(ToString::to_string).collect();
-        terminal::line(format!("device {} has failed over to other devices", failed.join(", ")));
+        terminal::line(format!(
+            "device {} has failed; other devices take its partitions where they can",
+            failed.join(", ")
+        ));
     }
     if !status.noticed_devices.is_empty() {
         let noticed: Vec<String> = status.noticed_devices.iter().map(ToString::to_string).collect();
@@ -306,6 +345,9 @@ fn show(status: &RingStatus) {
             "moving from version {previous}, since {}",
             terminal::date(status.since_ms)
         ));
+    }
+    if status.replicas_to_drain > 0 {
+        terminal::line(unfinished_drain(status));
     }
     if status.partitions_total == 0 {
         return;

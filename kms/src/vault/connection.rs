@@ -61,7 +61,18 @@ impl Endpoint {
     }
 
     pub(super) async fn post(&self, path: &str, body: String) -> Result<(StatusCode, Bytes), Failure> {
-        let mut request = Request::post(format!("/v1/{}/{path}", self.mount))
+        self.send(Request::post(format!("/v1/{}/{path}", self.mount)), body)
+            .await
+    }
+
+    /// Asks Vault about the token itself, which its `default` policy allows.
+    pub(super) async fn look_up_token(&self) -> Result<StatusCode, Failure> {
+        let request = Request::get("/v1/auth/token/lookup-self");
+        Ok(self.send(request, String::new()).await?.0)
+    }
+
+    async fn send(&self, request: http::request::Builder, body: String) -> Result<(StatusCode, Bytes), Failure> {
+        let mut request = request
             .header(header::HOST, &self.authority)
             .header(header::CONTENT_TYPE, "application/json")
             .header("x-vault-request", "true")

@@ -12,6 +12,7 @@ mod connection;
 mod tests;
 
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use base64::Engine;
@@ -39,6 +40,8 @@ const CACHE_AGE_MAX: Duration = Duration::from_secs(60);
 const OUTAGE_AGE_MAX: Duration = Duration::from_secs(60);
 /// Each object's row holds one. An RSA key of 4,096 bits gives about 700 bytes.
 const CIPHERTEXT_BYTES_MAX: usize = 768;
+const TOKEN_REJECTED: &str = "Vault rejects the proxy's token, which has expired or was revoked: write a new one to \
+     `encryption.vault.token_file`, and renew it regularly (docs/encryption.md)";
 
 /// How Vault is reached.
 #[derive(Clone, Debug, Default)]
@@ -62,6 +65,8 @@ pub struct Vault {
     /// During an outage one request waits for Vault. The others fail at once, and leave the proxy's capacity to other objects.
     probe: Semaphore,
     failure: Mutex<Option<(Instant, String)>>,
+    /// Vault has denied a request, and then the lookup of the token too. Unlike an outage, this does not end with time.
+    token_rejected: AtomicBool,
     /// The header of wrapped keys and its intermediate key, by key name.
     current: Cache<String, (Vec<u8>, SecretKey)>,
     /// Intermediate keys by header.
@@ -91,6 +96,7 @@ impl Vault {
             calls: Semaphore::new(CALLS_MAX),
             probe: Semaphore::new(1),
             failure: Mutex::new(None),
+            token_rejected: AtomicBool::new(false),
             current: Cache::new(CACHED_MAX),
             stored: Cache::new(CACHED_MAX),
             cleared: Mutex::new(Instant::now()),
@@ -140,8 +146,27 @@ impl Vault {
         }
     }
 
+    /// What the status reports. A rejected token is checked again, so that a new one ends the problem without a request.
+    pub(crate) async fn problem(&self) -> Option<String> {
+        if self.token_rejected.load(Ordering::Relaxed) {
+            // Without a response, the last result stands.
+            let _ = timeout(WAIT_MAX, self.check_token()).await;
+        }
+        let is_rejected = self.token_rejected.load(Ordering::Relaxed);
+        self.outage().or_else(|| is_rejected.then(|| TOKEN_REJECTED.to_owned()))
+    }
+
+    /// Whether Vault rejects the token itself. It responds with 403 both to that and to a missing permission.
+    async fn check_token(&self) -> bool {
+        if let Ok(status @ (StatusCode::OK | StatusCode::FORBIDDEN)) = self.endpoint.look_up_token().await {
+            self.token_rejected
+                .store(status == StatusCode::FORBIDDEN, Ordering::Relaxed);
+        }
+        self.token_rejected.load(Ordering::Relaxed)
+    }
+
     /// Why the last call got no decision from Vault.
-    pub(crate) fn outage(&self) -> Option<String> {
+    fn outage(&self) -> Option<String> {
         let (at, why) = self.failure.lock().clone()?;
         (at.elapsed() < OUTAGE_AGE_MAX).then_some(why)
     }
@@ -183,6 +208,7 @@ impl Vault {
         let Reply { data, errors } = serde_json::from_slice(&body).unwrap_or_default();
         match status {
             StatusCode::OK => {
+                self.token_rejected.store(false, Ordering::Relaxed);
                 let key = BASE64_STANDARD
                     .decode(Zeroizing::new(data.plaintext))
                     .map(Zeroizing::new);
@@ -192,8 +218,9 @@ impl Vault {
             StatusCode::BAD_REQUEST if errors.iter().any(|error| error.contains("key not found")) => {
                 Err(KeyError::UnknownKey(name.to_owned()))
             }
+            StatusCode::FORBIDDEN if self.check_token().await => Err(unavailable(TOKEN_REJECTED)),
             StatusCode::FORBIDDEN => Err(unavailable(format!(
-                "Vault denied {path}: the proxy's token has expired or lacks that permission"
+                "Vault denied {path}: the proxy's token lacks that permission"
             ))),
             _ => Err(unavailable(format!("Vault responded to {path} with {status}"))),
         }

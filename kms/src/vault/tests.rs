@@ -19,6 +19,7 @@ async fn start() -> (Site, Arc<Mutex<Vec<String>>>) {
         let key = json!({ "data": { "plaintext": BASE64_STANDARD.encode([1; 32]), "ciphertext": "vault:v1:x" } });
         match uri.path().rsplit_once('/').unwrap() {
             _ if headers["x-vault-token"] != "secret" => (StatusCode::FORBIDDEN, String::new()),
+            ("/v1/auth/token", "lookup-self") => (StatusCode::OK, "{}".to_owned()),
             ("/v1/transit/decrypt", "write-only") => (StatusCode::FORBIDDEN, "secret".to_owned()),
             (_, "db" | "write-only") => (StatusCode::OK, key.to_string()),
             (_, "huge") => (StatusCode::OK, key.to_string() + &" ".repeat(1 << 20)),
@@ -83,6 +84,29 @@ async fn bad_names_and_responses_are_errors() {
         let error = site.write(&named(id)).await.unwrap_err().to_string();
         assert!(error.contains(reason) && !error.contains("secret"), "{error}");
     }
+    assert_eq!(
+        site.problems().await,
+        "",
+        "any client can name a key that the token may not use"
+    );
+}
+
+#[tokio::test]
+async fn an_expired_token_is_in_the_status_until_it_is_replaced() {
+    let (site, _) = start().await;
+    let token_file = site.folder.path().join("token");
+    std::fs::write(&token_file, "expired").unwrap();
+    site.write(&named("db")).await.unwrap_err();
+    tokio::time::pause();
+    tokio::time::advance(OUTAGE_AGE_MAX).await;
+    tokio::time::resume();
+    assert!(
+        site.problems()
+            .await
+            .contains("has expired or was revoked: write a new one")
+    );
+    std::fs::write(&token_file, "secret").unwrap();
+    assert_eq!(site.problems().await, "");
 }
 
 #[tokio::test]

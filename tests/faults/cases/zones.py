@@ -19,8 +19,10 @@ def zone_lost(world):
         put_all(cluster, "before")
         moves = [("set_zone", f"d{node - 1}", zone) for zone, nodes in ZONES.items() for node in nodes]
         cluster.ring("apply", changed(cluster, "zones", *moves), "--min-part-hours", "0")
+        wait_for(lambda: "voters_in_one_zone" in cluster.problems(), SECONDS_MAX, "the status to report the voters", cluster.problems)
         wait_settled(cluster)
         wait_for(lambda: is_spread(cluster), SECONDS_MAX, "every shard to have a voter in each zone", lambda: voters(cluster))
+        assert "voters_in_one_zone" not in cluster.problems()
         for zone, nodes in ZONES.items():
             for node in nodes:
                 cluster.kill(node)

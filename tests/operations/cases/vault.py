@@ -1,4 +1,4 @@
-"""pgBackRest backs up and restores PostgreSQL with SSE-KMS and Vault while a node is down; then Vault hangs."""
+"""pgBackRest backs up and restores PostgreSQL with SSE-KMS and Vault while a node is down; then Vault hangs, and its token expires."""
 
 import contextlib
 import os
@@ -20,6 +20,7 @@ from cases import pgbackrest
 
 VAULT = Path(sys.prefix, "bin/vault")
 BUCKET = "postgres"
+NEW_TOKEN = ("token", "create", "-policy=halo", "-period=768h", "-orphan", "-field=token")
 BEFORE = """
 cat > pgbackrest.conf <<EOF
 [global]
@@ -89,7 +90,7 @@ def running_vault(folder: Path, page: Path) -> Iterator[tuple[int, Callable[...,
                 vault("write", "-f", f"transit/keys/{name}")
             (folder / "policy").write_text(page.read_text().split("```hcl")[1].split("```")[0])
             vault("policy", "write", "halo", folder / "policy")
-            (folder / "token").write_text(vault("token", "create", "-policy=halo", "-field=token"))
+            (folder / "token").write_text(vault(*NEW_TOKEN))
             settings = {"ADDRESS": environment["VAULT_ADDR"], "CA_FILE": ca, "TOKEN_FILE": folder / "token"}
             with variables({f"HALO_ENCRYPTION__VAULT__{name}": str(value) for name, value in settings.items()}):
                 yield server.pid, vault
@@ -114,6 +115,16 @@ def hang(cluster: Cluster, pid: int) -> None:
         assert {request.result(20) for request in waiting} == {"ServiceUnavailable"}
     wait_for(lambda: "Vault" in cluster.problems().get("keys_unavailable", ""), 30, "the status to name Vault")
     os.kill(pid, signal.SIGCONT)
+    assert put(s3, "other") == "OK"
+
+
+def expire(cluster: Cluster, vault: Callable[..., str], token_file: Path) -> None:
+    s3 = cluster.boto(retries=ONCE)
+    token_file.write_text(vault("token", "create", "-policy=halo", "-ttl=1s", "-field=token"))
+    wait_for(lambda: put(s3, "typo") == "ServiceUnavailable", 30, "the token to expire")
+    wait_for(lambda: "has expired" in cluster.problems().get("keys_unavailable", ""), 30, "the status to name the token")
+    token_file.write_text(vault(*NEW_TOKEN))
+    wait_for(lambda: "has expired" not in cluster.problems().get("keys_unavailable", ""), 30, "the problem to end", cluster.problems)
     assert put(s3, "other") == "OK"
 
 
@@ -154,4 +165,5 @@ def run(world: OwnClusters) -> Figures:
         hang(cluster, pid)
         token = (world.folder / "vault/token").read_bytes().strip()
         assert not any(token in log.read_bytes() for log in cluster.data.glob("*/*.log"))
+        expire(cluster, vault, world.folder / "vault/token")
     return {"encrypted objects": len(keys)}

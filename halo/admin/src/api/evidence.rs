@@ -13,7 +13,7 @@ use store::LifecycleBacklog;
 
 use super::handlers::context;
 use super::model::{FullStatus, Placement};
-use super::{AdminParts, encryption, hosts};
+use super::{AdminParts, encryption, hosts, placement_problems};
 use crate::failed_tasks;
 
 /// How long the system shard may take to say something.
@@ -36,6 +36,8 @@ pub(super) async fn status_and_answers(parts: &AdminParts) -> (FullStatus, Answe
         .extend(keys.ok().and_then(Result::ok).unwrap_or_default());
     let (host_problems, warnings) = hosts.unwrap_or_default();
     status.problems.extend(host_problems);
+    let placement = placement(parts);
+    status.problems.extend(placement_problems::problems(&placement));
     // The one problem that needs no action stays last.
     status.problems.sort_by_key(|problem| problem.kind == "not_compared");
     status.healthy = status.problems.is_empty();
@@ -43,7 +45,7 @@ pub(super) async fn status_and_answers(parts: &AdminParts) -> (FullStatus, Answe
         status,
         lifecycle_moves,
         warnings,
-        placement: placement(parts),
+        placement,
         closed_containers: None,
     };
     (full, answers)

@@ -7,7 +7,7 @@ use axum::Extension;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
 use http::header::CONTENT_TYPE;
-use node::work::compare_partitions::{OpenJobs, REPAIR_JOBS_TABLE};
+use node::work::compare_partitions::open_jobs;
 use serde::{Deserialize, Serialize};
 use ts_rs::TS;
 use wire::status::ClusterStatus;
@@ -116,17 +116,13 @@ async fn activity(parts: &AdminParts, responses: &ClusterStatus) -> Result<Activ
     policies.sort_unstable();
     let mut rings = Vec::new();
     for policy in policies {
-        let ring = rings::status_of(parts, policy, rings::stored_bytes(responses)).await?;
+        let ring = rings::status_of(parts, policy, responses).await?;
         rings.push(PolicyRing {
             policy: parts.store.policies().name_of(policy),
             ring,
         });
     }
-    let records = client.records(REPAIR_JOBS_TABLE, "", STATUS_MAX).await?;
-    let jobs: Vec<_> = records
-        .iter()
-        .filter_map(|(_, record)| OpenJobs::decode(&record.value))
-        .collect();
+    let jobs = open_jobs(client, STATUS_MAX).await?;
     let repair = repairs::repair_status(responses, &jobs, &[], Vec::new());
     let asks = repair
         .work

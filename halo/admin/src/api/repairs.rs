@@ -8,7 +8,7 @@ use client::{ClusterClient, DataPlane, Phase, RingChangeError, RingState};
 use http::StatusCode;
 use ids::PolicyId;
 use node::health::unproven;
-use node::work::compare_partitions::{OpenJobs, REPAIR_JOBS_TABLE};
+use node::work::compare_partitions::{OpenJobs, open_jobs};
 use node::work::passes;
 use node::work::scrub::{SCRUB_TABLE, ScrubNote};
 use store::{LocateDepth, Seq, VerifyAfter};
@@ -42,11 +42,7 @@ pub(super) async fn status(State(parts): Parts) -> Answer<RepairStatus> {
             Err(error) => return Err(error.into()),
         }
     }
-    let records = client.records(REPAIR_JOBS_TABLE, "", STATUS_MAX).await?;
-    let jobs: Vec<OpenJobs> = records
-        .iter()
-        .filter_map(|(_, record)| OpenJobs::decode(&record.value))
-        .collect();
+    let jobs = open_jobs(client, STATUS_MAX).await?;
     let records = client.records(SCRUB_TABLE, "", STATUS_MAX).await?;
     let scrubs = records
         .iter()

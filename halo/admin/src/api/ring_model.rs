@@ -49,6 +49,9 @@ pub struct RingStatus {
     pub eta_s: Option<u64>,
     /// Each receiving device.
     pub devices: Vec<ReceiverLine>,
+    /// Partition replicas that this ring still assigns to drained disks. They move when the drain is run again.
+    #[serde(default)]
+    pub replicas_to_drain: u64,
 }
 
 /// One receiving device.

@@ -11,6 +11,7 @@ use client::{
 };
 use http::StatusCode;
 use ids::{DeviceId, PolicyId};
+use node::health::{cannot_receive, replicas_to_drain};
 use node::work::moving::{Progress, RING_PROGRESS_TABLE, progress_prefix, receivers};
 use ring::Ring;
 use ring::change::even_partition_bytes;
@@ -53,17 +54,25 @@ impl From<RecordError> for ApiError {
 pub(super) async fn status(State(parts): Parts, Query(which): Which) -> Answer<RingStatus> {
     let client = cluster(&parts)?;
     let policy = which.find(client).await?;
-    let stored_bytes = stored_bytes(&client.cluster_status(STATUS_MAX).await);
-    status_of(&parts, policy, stored_bytes).await.map(Json)
+    let responses = client.cluster_status(STATUS_MAX).await;
+    status_of(&parts, policy, &responses).await.map(Json)
 }
 
-pub(super) async fn status_of(parts: &AdminParts, policy: PolicyId, stored_bytes: u64) -> Result<RingStatus, ApiError> {
+pub(super) async fn status_of(
+    parts: &AdminParts,
+    policy: PolicyId,
+    responses: &ClusterStatus,
+) -> Result<RingStatus, ApiError> {
     let client = cluster(parts)?;
     let (state, _) = client.ring_state(policy, STATUS_MAX).await?;
     let progress = progress(client, policy, &state).await?;
     let live = client
         .rings(policy)
         .filter(|live| live.state.current.epoch == state.current.epoch);
+    let replicas_to_drain = match &live {
+        Some(live) => replicas_to_drain(&live.current),
+        None => replicas_to_drain(&client.ring_of_file(policy, &state.current, STATUS_MAX).await?),
+    };
     let wanted = match live {
         Some(live) => receivers_of(live).await,
         // This process is a moment behind: what the devices noted is what there is.
@@ -71,9 +80,19 @@ pub(super) async fn status_of(parts: &AdminParts, policy: PolicyId, stored_bytes
     };
     let partition_bytes = client
         .ring(policy)
-        .map_or(0, |ring| even_partition_bytes(&ring, stored_bytes));
+        .map_or(0, |ring| even_partition_bytes(&ring, stored_bytes(responses)));
     let taken_ms = parts.clock.now_ms();
-    Ok(ring_status(&state, &wanted, &progress, partition_bytes, taken_ms))
+    let mut status = ring_status(&state, &wanted, &progress, partition_bytes, taken_ms);
+    status.replicas_to_drain = replicas_to_drain;
+    for line in &mut status.devices {
+        let device = DeviceId(line.device);
+        let is_awaited = wanted.iter().any(|(awaited, _)| *awaited == device);
+        if is_awaited && !progress.get(&device).is_some_and(|noted| noted.complete(state.phase)) {
+            let reports = responses.nodes.iter().flat_map(|(_, said)| said);
+            line.waiting = cannot_receive(device, reports).or(line.waiting.take());
+        }
+    }
+    Ok(status)
 }
 
 pub(super) async fn receivers_of(live: Arc<LiveRings>) -> Vec<(DeviceId, u64)> {
@@ -158,6 +177,7 @@ pub(super) fn ring_status(
         bytes_per_second: bytes / taken_s,
         eta_s: (moving && copied > 0).then(|| left.saturating_mul(taken_s) / copied),
         devices,
+        replicas_to_drain: 0,
     }
 }
 

@@ -132,6 +132,7 @@ async fn back_up(client: &AdminClient, reach: &Reach, to: &Path) -> anyhow::Resu
     let path = config.key_file();
     let file = KeyFile::read(&path, config.cluster.id.parse()?).with_context(|| path.display().to_string())?;
     check_complete(client, &file, &path).await?;
+    check_outside(to, &cluster_folders(reach)?)?;
     write_new(to, file.reveal().as_bytes())
         .with_context(|| format!("cannot create {} (name a new file in an existing folder)", to.display()))?;
     let _: DoneLine = client
@@ -142,6 +143,41 @@ async fn back_up(client: &AdminClient, reach: &Reach, to: &Path) -> anyhow::Resu
         to.display()
     );
     Ok(DoneLine { done })
+}
+
+/// The folders of this computer's processes: configuration, keys, metadata, its backups, and devices.
+fn cluster_folders(reach: &Reach) -> anyhow::Result<Vec<PathBuf>> {
+    let mut folders = Vec::from_iter(reach.folder().map(Path::to_path_buf));
+    for path in reach.configurations()? {
+        let config = load(&path, std::env::vars())?.config;
+        folders.extend([path.with_file_name("."), config.key_file().with_file_name(".")]);
+        if let Some(storage) = &config.storage {
+            let devices = storage.devices.iter().map(|device| &device.path);
+            let all = devices
+                .chain([&storage.metadata_dir])
+                .chain(&storage.metadata_backup_dir);
+            folders.extend(all.map(|folder| folder.to_path_buf()));
+        }
+    }
+    Ok(folders)
+}
+
+/// A copy in those folders is lost with the original, or stolen with the data that it decrypts.
+fn check_outside(to: &Path, folders: &[PathBuf]) -> anyhow::Result<()> {
+    // Creating the file reports a missing folder.
+    let Ok(target) = to.with_file_name(".").canonicalize() else {
+        return Ok(());
+    };
+    let mut folders = folders.iter().flat_map(|folder| folder.canonicalize());
+    if let Some(folder) = folders.find(|folder| target.starts_with(folder)) {
+        bail!(
+            "{} is inside {}, which belongs to this cluster: a key backup there is lost or stolen with the node; name a file on \
+             another disk or computer",
+            to.display(),
+            folder.display()
+        );
+    }
+    Ok(())
 }
 
 /// An existing file may be the only copy of other keys.

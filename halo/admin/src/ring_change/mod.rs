@@ -154,8 +154,8 @@ impl<'a> RingBuilders<'a> {
             Some(ring) if !self.source.options().dry_run => {
                 let option = ring.option();
                 bail!(
-                    "a ring change is in progress: wait for it with `halo ring status --watch{option}`, or undo it \
-                     with `halo ring abort{option}`"
+                    "a ring change is in progress: wait for it with `halo ring status --watch{option}`, which also shows \
+                     whether it is paused or blocked; `halo ring abort{option}` undoes an applied ring"
                 )
             }
             _ => Ok(self),

@@ -1,6 +1,7 @@
 //! Asks everybody at once for what the status is made of. Whoever does not answer in time is noted as that.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use client::{ClusterClient, DataPlane, LiveRings, MetadataPlane, Phase, summary_of};
@@ -11,10 +12,11 @@ use metadata::query::{Found, Query, Summary};
 use wire::status::{NodeDetails, NodeStatus};
 
 use super::lines::DELETED_COUNTED_MAX;
+use super::rings::{being_replaced, cannot_receive, drains, holds_partitions};
 use super::summary::{Answers, MadeAnew};
 use crate::backups::backup_state;
 use crate::node_names;
-use crate::work::compare_partitions::{OpenJobs, REPAIR_JOBS_TABLE};
+use crate::work::compare_partitions::open_jobs;
 use crate::work::moving::{Progress, RING_PROGRESS_TABLE, progress_prefix, receivers};
 use crate::work::passes;
 use crate::work::voters::concentrated_shards;
@@ -33,12 +35,12 @@ pub async fn ask(
     let asked_ms = clock.now_ms();
     let shards = (0..=metadata.key_shards()).map(ShardId);
     let asked = shards.map(|shard| async move { (shard, summary_of(metadata, shard, SHARD_ANSWER_MAX).await) });
-    let (mut nodes, details, shards, members, open_partitions, made_anew, names, backups, passes) = tokio::join!(
+    let (mut nodes, details, shards, members, jobs, (mut made_anew, receiving), names, backups, passes) = tokio::join!(
         reports,
         details,
         futures::future::join_all(asked),
         members(cluster),
-        open_partitions(cluster),
+        OptionFuture::from(cluster.map(|cluster| open_jobs(cluster, SHARD_ANSWER_MAX))),
         made_anew(cluster),
         OptionFuture::from(cluster.map(node_names::all)),
         OptionFuture::from(cluster.map(|cluster| backup_state(cluster, asked_ms))),
@@ -58,13 +60,14 @@ pub async fn ask(
     let reports = nodes
         .iter()
         .filter_map(|(node, said)| Some((*node, said.as_ref().ok()?)));
+    let offline = |device: DeviceId| cannot_receive(device, nodes.values().flatten());
+    made_anew.waiting = receiving.into_iter().find_map(offline).or(made_anew.waiting);
+    let jobs = jobs.and_then(Result::ok);
     let rings = cluster.and_then(|cluster| cluster.rings(PolicyId::default()));
     let concentrated = rings.map(|rings| concentrated_shards(&rings, reports));
     Answers {
         names: names.unwrap_or_default(),
-        drained: cluster
-            .map(|cluster| drained(cluster, nodes.keys()))
-            .unwrap_or_default(),
+        drained: drains(&cluster.map(live_rings).unwrap_or_default(), nodes.keys().copied()),
         backups: backups.flatten().map(|backups| backups.with_held_bytes(&details)),
         passes: passes.and_then(Result::ok),
         concentrated: concentrated.unwrap_or_default(),
@@ -77,7 +80,10 @@ pub async fn ask(
         members_unknown,
         named: cluster.and_then(named_devices),
         details,
-        open_partitions,
+        open_partitions: jobs
+            .as_ref()
+            .map(|all| all.iter().map(|jobs| jobs.partitions.len() as u64).sum()),
+        repair_blocked: jobs.into_iter().flatten().find_map(|jobs| jobs.waiting),
         made_anew,
         directories: Vec::new(),
         failed_tasks: Vec::new(),
@@ -131,66 +137,53 @@ async fn members(cluster: Option<&ClusterClient>) -> Result<BTreeSet<NodeId>, St
     Ok(members.map(|record| record.node).collect())
 }
 
-/// Partitions that repair is bringing to devices that lack much; `None` when nobody knows.
-async fn open_partitions(cluster: Option<&ClusterClient>) -> Option<u64> {
-    let records = cluster?.records(REPAIR_JOBS_TABLE, "", SHARD_ANSWER_MAX).await.ok()?;
-    let jobs = records.iter().filter_map(|(_, record)| OpenJobs::decode(&record.value));
-    Some(jobs.map(|jobs| jobs.partitions.len() as u64).sum())
-}
-
-/// How far the copies are that failed devices had, under all policies together.
-async fn made_anew(cluster: Option<&ClusterClient>) -> MadeAnew {
-    let mut all = MadeAnew::default();
-    let Some(cluster) = cluster else { return all };
+/// How far the copies are that failed devices had, under all policies together, and the devices that have yet to receive some.
+async fn made_anew(cluster: Option<&ClusterClient>) -> (MadeAnew, BTreeSet<DeviceId>) {
+    let (mut all, mut receiving) = (MadeAnew::default(), BTreeSet::new());
+    let Some(cluster) = cluster else {
+        return (all, receiving);
+    };
     let rings = cluster.placed_policies().into_iter();
     let rings = rings.filter_map(|policy| Some((policy, cluster.rings(policy)?)));
-    let changes: Vec<_> = rings.filter(|(_, live)| !live.state.made_anew().is_empty()).collect();
+    let changes: Vec<_> = rings.filter(|(_, live)| !being_replaced(live).is_empty()).collect();
     if changes.is_empty() {
-        return all;
+        return (all, receiving);
     }
     // Without the notes it is not known how far the copies are, and still that they are to be made.
     let notes = cluster.records(RING_PROGRESS_TABLE, "", SHARD_ANSWER_MAX).await;
     let notes = notes.unwrap_or_default();
     for (policy, live) in changes {
-        all.devices.extend(live.state.made_anew());
+        all.devices.extend(being_replaced(&live));
         all.paused |= live.state.paused;
-        let change = progress_prefix(policy, live.state.current.epoch);
-        for (_, record) in notes.iter().filter(|(key, _)| key.starts_with(&change)) {
-            let Some(progress) = Progress::decode(&record.value) else {
-                continue;
-            };
-            all.copied += progress.done(Phase::Copying);
-            all.waiting = all.waiting.or(progress.waiting);
-        }
+        let (change, phase) = (progress_prefix(policy, live.state.current.epoch), live.state.phase);
+        let noted = notes.iter().filter(|(key, _)| key.starts_with(&change));
+        let noted = noted.filter_map(|(_, record)| Progress::decode(&record.value));
+        let mut noted: BTreeMap<u32, Progress> = noted.map(|progress| (progress.device, progress)).collect();
         // A ring of a quarter of a million partitions takes a moment to compare.
         let wanted = clock::threads::blocking(move || receivers(&live)).await;
-        all.partitions += wanted.iter().flatten().map(|(_, count)| count).sum::<u64>();
+        for (device, total) in wanted.into_iter().flatten() {
+            let progress = noted.remove(&device.0).unwrap_or_else(|| Progress::new(device, total));
+            all.partitions += total;
+            all.copied += progress.done(Phase::Copying);
+            receiving.extend((!progress.complete(phase)).then_some(device));
+            all.waiting = all.waiting.or(progress.waiting);
+        }
     }
-    all
+    (all, receiving)
+}
+
+fn live_rings(cluster: &ClusterClient) -> Vec<Arc<LiveRings>> {
+    let policies = cluster.placed_policies().into_iter();
+    policies.filter_map(|policy| cluster.rings(policy)).collect()
 }
 
 /// The devices where copies belong, and their nodes; `None` while no ring is known.
 fn named_devices(cluster: &ClusterClient) -> Option<BTreeMap<DeviceId, NodeId>> {
-    let policies = cluster.placed_policies();
-    let rings: Vec<_> = policies
-        .into_iter()
-        .filter_map(|policy| cluster.rings(policy))
-        .collect();
+    let rings = live_rings(cluster);
     (!rings.is_empty()).then(|| rings.iter().flat_map(|live| named_by(live)).collect())
 }
 
-/// Those of `nodes` whose disks have no weight in any ring; none while no ring is known.
-fn drained<'a>(cluster: &ClusterClient, nodes: impl Iterator<Item = &'a NodeId>) -> BTreeSet<NodeId> {
-    let mut weighted = BTreeSet::new();
-    for live in cluster.placed_policies().into_iter().filter_map(|id| cluster.rings(id)) {
-        let devices = live.current.whole.devices().filter(|device| device.weight > 0.0);
-        weighted.extend(devices.map(|device| NodeId(device.node)));
-    }
-    let drained = nodes.filter(|node| !weighted.is_empty() && !weighted.contains(node));
-    drained.copied().collect()
-}
-
-/// Others stand in for failed devices, so these have no partitions in the current ring. What they had is asked for by
+/// A failed device is named only while it keeps partitions that no other device can take. What else it had is asked for by
 /// [`made_anew`].
 fn named_by(live: &LiveRings) -> BTreeMap<DeviceId, NodeId> {
     let rings = [Some(&live.current), live.previous.as_ref()];
@@ -199,7 +192,8 @@ fn named_by(live: &LiveRings) -> BTreeMap<DeviceId, NodeId> {
         let primaries = ring.partition_ids().flat_map(|partition| ring.primaries(partition));
         let primaries: BTreeSet<DeviceId> = primaries.copied().collect();
         let homes = primaries.into_iter().filter_map(|device| ring.device(device));
-        let homes = homes.filter(|device| !live.state.current.failed.contains(&device.id.0));
+        let is_failed = |device: DeviceId| live.state.current.failed.contains(&device.0);
+        let homes = homes.filter(|device| !is_failed(device.id) || holds_partitions(&live.current.ring, device.id));
         named.extend(homes.map(|device| (device.id, NodeId(device.node))));
     }
     named

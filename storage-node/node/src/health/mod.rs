@@ -7,8 +7,10 @@ mod evidence;
 mod lines;
 mod problems;
 mod replication;
+mod rings;
 mod stopping;
 mod summary;
+mod waiting;
 mod went_back;
 
 pub use evidence::ask;
@@ -17,5 +19,6 @@ pub use lines::{
     ShardLine, Status,
 };
 pub use problems::{first_clause, metadata_disk_hangs, metadata_disk_is_full, unproven};
+pub use rings::{Drain, cannot_receive, holds_partitions, replicas_to_drain};
 pub use stopping::against_stopping;
 pub use summary::{Answers, MadeAnew, status};

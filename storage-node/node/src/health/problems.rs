@@ -12,6 +12,7 @@ use wire::status::{DISK_FULL, DISK_HANGS, DeviceStatus, NOT_MOUNTED, NodeDetails
 
 use super::lines::{ProblemLine, ShardHealth, ShardLine};
 use super::summary::{Answers, MadeAnew};
+use super::{rings, waiting};
 use crate::shard::CLOCK_SKEW_MAX_MS;
 
 /// A leader that no majority has answered for longer than this is a problem to tell of, in milliseconds. It decides nothing
@@ -120,9 +121,14 @@ impl Kind {
         match self {
             Self::NoRoom | Self::DeviceFull => Some("the full disks have free space"),
             Self::NodeAway | Self::AnotherSecret => Some("the unreachable nodes are back or drained"),
-            Self::DiskNotMounted | Self::DeviceOut | Self::DeviceReadOnly | Self::DeviceMissing => {
-                Some("the disks named above work again or are replaced")
-            }
+            Self::DiskNotMounted
+            | Self::DeviceOut
+            | Self::DeviceReadOnly
+            | Self::DeviceReadsFail
+            | Self::DeviceMissing
+            | Self::DeviceElsewhere => Some("the failed or missing disks work again or are replaced"),
+            Self::NoMajority => Some("every shard has a majority"),
+            Self::TaskFailed => Some("the failed background tasks run again"),
             _ => None,
         }
     }
@@ -167,6 +173,9 @@ pub(super) fn problems(answers: &Answers, shards: &[ShardLine]) -> Vec<ProblemLi
     found.extend(concentrated(answers));
     found.extend(super::backups::problems(answers));
     let obstacle = found.iter().find_map(|(kind, _)| kind.repair_waits_for());
+    for (_, sentence) in found.iter_mut().filter(|(kind, _)| *kind == Kind::NotCompared) {
+        *sentence = format!("{sentence}; {}", waiting::for_comparison(answers, obstacle));
+    }
     found.extend(chunks(answers, shards, obstacle));
     found.sort_by_key(|(kind, _)| *kind);
     let line = |(kind, sentence): Problem| ProblemLine {
@@ -187,11 +196,9 @@ pub(super) fn of_node(answers: &Answers, id: NodeId, said: &Result<NodeStatus, S
             );
             return Some((Kind::AnotherSecret, sentence));
         }
-        Err(why) if answers.drained.contains(&id) => {
-            let sentence = format!(
-                "node {node} is unreachable and has no data assigned in any ring: if it is permanently gone, run \
-                 `halo admin node remove {id} --wait`; if not, start it ({why})"
-            );
+        Err(why) if answers.drained.contains_key(&id) => {
+            let drain = rings::unreachable_drain(id, answers.drained[&id]);
+            let sentence = format!("node {node} is unreachable{drain} ({why})");
             return Some((Kind::NodeAway, sentence));
         }
         Err(why) => {
@@ -317,12 +324,13 @@ fn no_majority(shards: &[ShardLine], cause: Option<&Problem>) -> Option<Problem>
         .iter()
         .filter(|shard| shard.health == ShardHealth::Down)
         .collect();
-    let first = down.first()?;
-    let why = match (cause, &first.problem) {
-        (Some((kind, cause)), _) if kind.may_be_for_good() => format!("first, {cause}; {MAJORITY_LOST}"),
-        (Some((_, cause)), _) => format!("first, {cause}"),
-        (None, Some(why)) => format!("a leader election takes a few seconds; retry ({why})"),
-        (None, None) => "a leader election takes a few seconds; retry".to_owned(),
+    if down.is_empty() {
+        return None;
+    }
+    let why = match cause {
+        Some((kind, cause)) if kind.may_be_for_good() => format!("first, {cause}; {MAJORITY_LOST}"),
+        Some((_, cause)) => format!("first, {cause}"),
+        None => waiting::for_election(&down),
     };
     let which = named("shard", "shards", down.iter().map(|shard| shard.shard));
     Some((
@@ -415,7 +423,10 @@ fn missing(answers: &Answers, device: DeviceId) -> Problem {
 
 fn concentrated(answers: &Answers) -> Option<Problem> {
     let which = named("shard", "shards", answers.concentrated.iter());
-    let sentence = format!("one zone holds the majority of {which}: voters move automatically while all nodes are up");
+    let sentence = format!(
+        "one zone holds the majority of {which}: {}",
+        waiting::for_voters(answers)
+    );
     (!answers.concentrated.is_empty()).then_some((Kind::VotersInOneZone, sentence))
 }
 
@@ -493,9 +504,7 @@ fn of_devices(answers: &Answers, kind: Kind, why: &str, devices: &BTreeSet<(Devi
         Kind::DeviceFull => {
             format!("no new objects fit on {which}, so uploads may be refused: add disks, or delete objects")
         }
-        Kind::NotCompared => {
-            format!("not yet checked for missing copies since coming online: {which}; the check runs automatically")
-        }
+        Kind::NotCompared => format!("not yet checked for missing copies since coming online: {which}"),
         _ => format!("out of service: {which}; check or replace the disk ({why})"),
     }
 }
@@ -534,10 +543,9 @@ fn members(answers: &Answers, shards: &[ShardLine]) -> Vec<Problem> {
         .filter(|shard| shard.health != ShardHealth::Down && !keeps_up(shard));
     let behind: Vec<u64> = behind.map(|shard| shard.shard).collect();
     let behind = (!behind.is_empty()).then(|| {
+        let advice = waiting::for_lagging(answers, &behind, shards);
         let which = named("shard", "shards", behind.into_iter());
-        let sentence = format!(
-            "a member is unreachable or lagging in {which}: it catches up automatically once its node recovers"
-        );
+        let sentence = format!("a member is unreachable or lagging in {which}: {advice}");
         (Kind::ShardBehind, sentence)
     });
     faults.chain(behind).collect()
@@ -555,10 +563,13 @@ fn chunks(answers: &Answers, shards: &[ShardLine], obstacle: Option<&str>) -> Ve
     let mut found = Vec::new();
     found.extend(made_anew(&answers.made_anew));
     if short > lost || answers.open_partitions.is_some_and(|open| open > 0) {
-        let sentence = match obstacle {
-            Some(obstacle) => format!("chunks are under-replicated, and repair may not finish until {obstacle}"),
-            None => "under-replicated chunks are being repaired: wait; `halo admin repair status` shows the progress"
-                .to_owned(),
+        let sentence = match (obstacle, &answers.repair_blocked) {
+            (Some(obstacle), _) => format!("chunks are under-replicated, and repair may not finish until {obstacle}"),
+            (None, Some(why)) => format!("chunks are under-replicated, and repair is blocked: {why}"),
+            (None, None) => {
+                "under-replicated chunks are being repaired: wait; `halo admin repair status` shows the progress"
+                    .to_owned()
+            }
         };
         found.push((Kind::ShortChunks, sentence));
     }

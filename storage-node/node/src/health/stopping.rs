@@ -30,8 +30,11 @@ pub fn against_stopping(node: NodeId, answers: &Answers, rings: &[Arc<LiveRings>
         found.extend(away.map(|(_, why)| why).chain(refused));
     }
     found.extend(made_anew(&answers.made_anew).map(|(_, why)| why));
+    // The status knows whether waiting ends it.
+    let repair = state.problems.iter().rfind(|problem| problem.kind == "short_chunks");
+    let repair = repair.map_or("", |problem| &problem.sentence);
     if answers.open_partitions.is_some_and(|open| open > 0) {
-        found.push("a disk's missing copies are being repaired: `halo admin repair status` shows the progress".into());
+        found.push(format!("a disk's missing copies must be repaired first; {repair}"));
     }
     let short = state
         .short_chunks
@@ -39,9 +42,7 @@ pub fn against_stopping(node: NodeId, answers: &Answers, rings: &[Arc<LiveRings>
         .saturating_sub(state.lost_chunks.unwrap_or(0));
     // Copies that were acknowledged are on two nodes at least; of fragments a single one more may be too few.
     if short > 0 && rings.iter().any(|live| live.code.is_some()) {
-        found.push(format!(
-            "{short} chunks are under-replicated: wait for repair to finish"
-        ));
+        found.push(format!("{short} chunks must be repaired first; {repair}"));
     }
     found
 }
@@ -172,7 +173,10 @@ mod tests {
                 |a| a.shards[0].1 = Err("no leader".into()),
                 "shard 1 would have no majority",
             ),
-            (|a| a.open_partitions = Some(3), "a disk's missing copies"),
+            (
+                |a| (a.open_partitions, a.repair_blocked) = (Some(3), Some("it is full".into())),
+                "missing copies must be repaired first; chunks are under-replicated, and repair is blocked: it is full",
+            ),
             (
                 |a| {
                     let replica = &mut a.nodes[0].1.as_mut().unwrap().shards.shards[0];

@@ -9,6 +9,7 @@ use wire::status::{DISK_HANGS, DeviceStatus, NodeDetails, NodeStatus, ShardRole,
 
 use super::lines::{DeviceLine, LastPasses, LifecycleLine, MemberLine, NodeLine, ShardHealth, ShardLine, Status};
 use super::problems::problems;
+use super::rings::Drain;
 use crate::backups::BackupState;
 use crate::work::passes::Passes;
 
@@ -38,6 +39,8 @@ pub struct Answers {
     pub details: BTreeMap<NodeId, Option<NodeDetails>>,
     /// Partitions that repair is bringing to devices; unset when nobody knows.
     pub open_partitions: Option<u64>,
+    /// Why some of those partitions cannot be repaired now.
+    pub repair_blocked: Option<String>,
     /// Copies that failed devices had.
     pub made_anew: MadeAnew,
     /// What is wrong with the directories that the cluster's services ask, in sentences.
@@ -52,8 +55,8 @@ pub struct Answers {
     pub clock_jump: Option<String>,
     /// What operators call the nodes' computers, as far as that is known.
     pub names: BTreeMap<NodeId, String>,
-    /// Members whose disks have no weight in any ring.
-    pub drained: BTreeSet<NodeId>,
+    /// Members whose disks have no weight in any ring, and what they still hold.
+    pub drained: BTreeMap<NodeId, Drain>,
     /// The backups of the metadata; unset when the system shard does not respond.
     pub backups: Option<BackupState>,
     /// The background checks; unset when the system shard does not respond.

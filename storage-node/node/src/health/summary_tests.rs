@@ -83,6 +83,7 @@ pub(crate) fn answers(nodes: Vec<(NodeId, Result<NodeStatus, String>)>, summary:
         named: Some((1..=3).map(|id| (DeviceId(id), NodeId(id.into()))).collect()),
         details: (1..=3).map(|id| (NodeId(id), Some(compared(id)))).collect(),
         open_partitions: Some(0),
+        repair_blocked: None,
         made_anew: MadeAnew::default(),
         directories: Vec::new(),
         failed_tasks: Vec::new(),
@@ -90,7 +91,7 @@ pub(crate) fn answers(nodes: Vec<(NodeId, Result<NodeStatus, String>)>, summary:
         lifecycle: None,
         clock_jump: None,
         names: BTreeMap::new(),
-        drained: BTreeSet::new(),
+        drained: BTreeMap::new(),
         backups: None,
         passes: Some(Passes {
             restore: crate::work::passes::RestoreCheck::None,

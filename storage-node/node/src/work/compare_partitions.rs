@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use blobs::{BlobHeader, BlobKey, BlobStore};
-use client::{DataPlane, LiveRings, PlaneError, RecordError, Slot};
+use client::{ClusterClient, DataPlane, LiveRings, PlaneError, RecordError, Slot};
 use futures::StreamExt;
 use futures::future::join_all;
 use ids::{DeviceId, PolicyId};
@@ -35,6 +35,7 @@ use tokio::time::Instant;
 use self::due::{Left, Seen, own_partitions};
 use super::moving::{Copied, CopyControl, Job, Outcome, Pace, Scope, Span, bring, line_name, rate};
 use super::{BLOB_DEADLINE, SHARD_DEADLINE, WorkContext, is_queued, per_device};
+use crate::health::holds_partitions;
 
 /// The table of open partition jobs.
 pub const REPAIR_JOBS_TABLE: &str = "repair_jobs";
@@ -59,6 +60,9 @@ pub struct OpenJobs {
     pub since_ms: u64,
     /// When this was written.
     pub updated_ms: u64,
+    /// Why the last attempt left some open. Release 0.3 ignores it.
+    #[serde(default)]
+    pub waiting: Option<String>,
 }
 
 impl OpenJobs {
@@ -68,6 +72,23 @@ impl OpenJobs {
         let jobs: Self = serde_json::from_slice(value).ok()?;
         (jobs.format == FORMAT).then_some(jobs)
     }
+}
+
+/// The open jobs of all devices. Only a device's own node removes its record, so that of a disk that was lost during its repair
+/// stays; it counts only while the ring assigns partitions to that device.
+///
+/// # Errors
+/// When the system shard does not respond.
+pub async fn open_jobs(client: &ClusterClient, deadline: Duration) -> Result<Vec<OpenJobs>, RecordError> {
+    let records = client.records(REPAIR_JOBS_TABLE, "", deadline).await?;
+    let current = records.iter().filter_map(|(key, record)| {
+        let jobs = OpenJobs::decode(&record.value)?;
+        let policy = key.split('/').next().and_then(|policy| policy.parse().ok());
+        let live = policy.and_then(|policy| client.rings(PolicyId(policy)));
+        let counts = live.is_none_or(|live| holds_partitions(&live.current.ring, DeviceId(jobs.device)));
+        counts.then_some(jobs)
+    });
+    Ok(current.collect())
 }
 
 /// Looks after this node's devices, each for each policy in a task of its own.
@@ -365,7 +386,7 @@ impl ComparePass<'_> {
         let before = self.noted().await?;
         open.format = FORMAT;
         open.device = device.0;
-        open.since_ms = before.map_or(now_ms, |before| before.since_ms);
+        (open.since_ms, open.waiting) = before.map_or((now_ms, None), |before| (before.since_ms, before.waiting));
         let (pace, copied, epoch) = (Pace::new(), Copied::default(), live.state.current.epoch);
         let go_on = || {
             let now = context.client.rings(policy);
@@ -403,6 +424,7 @@ impl ComparePass<'_> {
         while let Some((partition, outcome)) = jobs.next().await {
             match outcome {
                 Outcome::Done => {
+                    open.waiting.clone_from(&waits);
                     open.partitions.remove(&partition);
                     // While a holder is silent, nobody knows what else it has.
                     if !left.heard.contains_key(&partition) {
@@ -430,6 +452,7 @@ impl ComparePass<'_> {
         }
         match waits {
             Some(why) => {
+                open.waiting = Some(why.clone());
                 self.note(&mut open).await?;
                 Err(why)
             }

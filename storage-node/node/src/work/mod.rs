@@ -44,6 +44,8 @@ mod supervision_tests;
 #[cfg(test)]
 mod test_bench;
 pub(crate) mod voters;
+#[cfg(test)]
+mod waiting_tests;
 mod walk;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};

@@ -20,7 +20,7 @@ use wire::status::{NodeStatus, ShardRole, ShardStatus};
 use self::placement::{Change, Members, Topology, View, decide};
 use super::{WorkBoard, WorkContext};
 
-const NAME: &str = "seats of shards";
+pub(crate) const NAME: &str = "seats of shards";
 /// How long the nodes may take to report.
 const LOOK_DEADLINE: Duration = Duration::from_secs(3);
 /// How long a new member may take to receive its shard.

@@ -68,14 +68,25 @@ pub(in crate::work) fn arrivals(live: &LiveRings, device: DeviceId) -> Vec<u32> 
         .collect()
 }
 
-/// All devices that are to receive something, with the number of partitions.
+/// The devices that a change waits for, with the number of partitions that each is to receive.
 #[must_use]
 pub fn receivers(live: &LiveRings) -> Vec<(DeviceId, u64)> {
     let devices = live.current.ring.devices().map(|device| device.id);
     devices
-        .map(|device| (device, arrivals(live, device).len() as u64))
-        .filter(|(_, count)| *count > 0)
+        .map(|device| (device, arrivals(live, device)))
+        .filter(|(device, partitions)| partitions.iter().any(|one| is_awaited(live, *device, *one)))
+        .map(|(device, partitions)| (device, partitions.len() as u64))
         .collect()
+}
+
+/// A failed device keeps a partition if no other device can take it. A change does not wait for that copy, because no disk can
+/// be added before the change ends; the old copies stay until every primary has verified its own. It does wait if the
+/// partition would be unreadable without the ring before.
+fn is_awaited(live: &LiveRings, device: DeviceId, partition: u32) -> bool {
+    let failed = &live.state.current.failed;
+    let primaries = live.current.ring.primaries(PartitionId(partition));
+    let working = primaries.iter().filter(|primary| !failed.contains(&primary.0));
+    !failed.contains(&device.0) || working.count() < live.code.map_or(1, Code::data)
 }
 
 /// Everybody but `device` who may have a partition while rings change, and how many of those by the ring before must
@@ -213,6 +224,24 @@ pub(in crate::work) mod tests {
         (live.previous, live.retired) = (None, Some(before));
         assert_eq!(live.left(placement), leaving);
         assert!(live.leaving(placement).is_empty());
+    }
+
+    /// The rollback stayed at 0 partitions, to be received by the failed disk itself.
+    #[test]
+    fn a_rollback_does_not_wait_for_a_failed_device_while_its_partitions_are_readable() {
+        let rolling_back = |failed: &[u32]| {
+            let mut live = growing();
+            live.current = live.previous.replace(live.current.clone()).unwrap();
+            live.state.current.failed.extend(failed);
+            live
+        };
+        let awaited = |live: LiveRings| Vec::from_iter(receivers(&live).into_iter().map(|(device, _)| device.0));
+        assert_eq!(awaited(rolling_back(&[])), [0, 1, 2]);
+        assert_eq!(awaited(rolling_back(&[1])), [0, 2]);
+        assert_eq!(awaited(rolling_back(&[0, 1, 2])), [0, 1, 2]);
+        let coded = client::PolicyKind::ErasureCoded { data: 2, parity: 1 };
+        assert_eq!(awaited(rolling_back(&[1]).keeping(coded)), [0, 2]);
+        assert_eq!(awaited(rolling_back(&[1, 2]).keeping(coded)), [0, 1, 2]);
     }
 
     #[test]
