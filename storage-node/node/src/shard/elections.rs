@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::group::ShardGroup;
 use super::groups::Groups;
+use super::network::ShardNetwork;
 use super::types::{Vote, makes_leader};
 
 /// A peer that has sent nothing for this long is not waited for.
@@ -103,9 +104,10 @@ impl ShardGroup {
             return;
         };
         if waiting < self.node.writer.sync_times().allowance() && self.check_runs().is_ok() {
+            let network = ShardNetwork::new(&self.node, &self.state, &self.contacts, &self.log);
             let members = self.metrics().membership_config;
             for peer in members.nodes().map(|(id, _)| NodeId(*id)).filter(|peer| *peer != me) {
-                self.network.send_heartbeat(peer, vote);
+                network.send_heartbeat(peer, vote);
             }
         }
     }

@@ -59,7 +59,6 @@ pub(crate) struct ShardGroup {
     pub(crate) log: ShardLog,
     pub(crate) state: Arc<ShardState>,
     pub(crate) contacts: Arc<Contacts>,
-    pub(super) network: ShardNetwork,
     pub(crate) handover: Handover,
     /// How up to date a leader's messages have shown this replica to be.
     pub(crate) freshness: Mutex<Freshness>,
@@ -105,7 +104,7 @@ impl ShardGroup {
         let raft = Raft::new(
             node.identity.node.0,
             raft_config(&node, shard)?,
-            network.for_raft(),
+            network.into_links(),
             log.clone(),
             machine,
         )
@@ -153,7 +152,6 @@ impl ShardGroup {
             log,
             state,
             contacts,
-            network,
         })
     }
 

@@ -48,8 +48,6 @@ pub(crate) struct ShardNetwork {
     own_sync: OwnSync,
     /// The newest entry of the own log.
     appended: watch::Receiver<Option<LogId>>,
-    /// Ends the calls in progress, so that they do not keep a stopped replica open.
-    stop: CancellationToken,
 }
 
 /// The network as openraft owns it. Its calls end when openraft stops.
@@ -68,6 +66,8 @@ pub(crate) struct Contacts {
     confirmed: Mutex<BTreeMap<NodeId, (Witness, Option<LogId>)>>,
     transfers: Mutex<Vec<u64>>,
     pub(super) elections: Elections,
+    /// Ends the calls in progress, so that they do not keep a stopped replica open.
+    stop: CancellationToken,
 }
 
 /// To the leader of which vote something was confirmed, and by which store: the next one of that node owes nothing.
@@ -147,14 +147,13 @@ impl ShardNetwork {
             contacts: Arc::clone(contacts),
             own_sync: log.own_sync().clone(),
             appended: log.appended(),
-            stop: CancellationToken::new(),
         }
     }
 
-    pub(crate) fn for_raft(&self) -> RaftLinks {
+    pub(crate) fn into_links(self) -> RaftLinks {
         RaftLinks {
-            network: self.clone(),
-            _stop_on_drop: self.stop.clone().drop_guard(),
+            _stop_on_drop: self.contacts.stop.clone().drop_guard(),
+            network: self,
         }
     }
 
@@ -227,9 +226,13 @@ impl Link {
         message: &M,
         deadline: Duration,
     ) -> Result<A, PeerFault> {
-        let ShardNetwork { node, stop, .. } = &self.network;
+        let ShardNetwork { node, contacts, .. } = &self.network;
         let call = node.call_peer(self.target, self.shard(), kind, message, deadline);
-        let answer = stop.run_until_cancelled(call).await.unwrap_or(Err(PeerFault::Stopped));
+        let answer = contacts
+            .stop
+            .run_until_cancelled(call)
+            .await
+            .unwrap_or(Err(PeerFault::Stopped));
         if answer.is_ok() {
             self.network
                 .contacts
