@@ -47,13 +47,16 @@ class Schedule:
 
 def restored(nodes):
     def case(world):
-        """Backups fail for much longer than the reclaim delay, amid kills. A restore returns every block of a volume, snapshot and clone."""
+        """Backups fail for much longer than the reclaim delay, amid kills. A restore returns volumes, snapshots, clones and moved objects."""
         schedule = Schedule(world)
-        with schedule.settings(RECLAIM_DELAY_S=15), world.cluster("held", nodes=nodes) as cluster:
+        with schedule.settings(RECLAIM_DELAY_S=15), variables({"HALO_PROXY__LIFECYCLE_DAY_S": "1"}), world.cluster("held", nodes=nodes) as cluster:
             api, s3, blocks = Volumes(cluster), cluster.boto(), Blocks(SIZE)
             volume = api.create(1)
             s3.create_bucket(Bucket="objects")
-            s3.put_object(Bucket="objects", Key="key", Body=b"1" * MIB)
+            cluster.admin("policy", "create", "pair", "--copies", "2")
+            cluster.admin("class", "set", "STANDARD_IA", "--policy", "pair")
+            for key in ("key", "moved"):
+                s3.put_object(Bucket="objects", Key=key, Body=b"1" * MIB)
             with api.attached(volume) as relay:
                 blocks.fill(relay)
                 # Repacking moves the rest once the volume is idle, so it runs during or after the backup.
@@ -66,6 +69,9 @@ def restored(nodes):
             file, at_backup = schedule.stop(), blocks.copy()
 
             s3.put_object(Bucket="objects", Key="key", Body=b"2" * MIB)
+            rule = {"Status": "Enabled", "Filter": {"Prefix": "moved"}, "Transitions": [{"Days": 0, "StorageClass": "STANDARD_IA"}]}
+            s3.put_bucket_lifecycle_configuration(Bucket="objects", LifecycleConfiguration={"Rules": [rule]})
+            wait_for(lambda: s3.head_object(Bucket="objects", Key="moved").get("StorageClass") == "STANDARD_IA", SLOW_SECONDS_MAX, "the move")
             api.delete(clone)
             api.call("DELETE", f"/snapshots/{snapshot}")
             for node in cluster.storage_nodes()[:2]:
@@ -75,12 +81,13 @@ def restored(nodes):
                 cluster.kill(node)
                 cluster.up()
             # Every deleted byte has been due for reclaim, and only those of the backup are left.
-            wait_for(lambda: is_all_held(cluster, SIZE + MIB), SLOW_SECONDS_MAX, "newer data to be reclaimed", lambda: space(cluster))
+            wait_for(lambda: is_all_held(cluster, SIZE + 2 * MIB), SLOW_SECONDS_MAX, "newer data to be reclaimed", lambda: space(cluster))
             held = space(cluster)
 
             restore(cluster, shutil.copy(file, world.folder))
             assert cluster.admin("metadata", "check")["lost"] == 0
-            assert cluster.boto().get_object(Bucket="objects", Key="key")["Body"].read() == b"1" * MIB
+            for key in ("key", "moved"):
+                assert cluster.boto().get_object(Bucket="objects", Key=key)["Body"].read() == b"1" * MIB
             api = Volumes(cluster)
             for wanted, found in ((at_backup, volume), (of_clone, clone), (of_snapshot, api.create(1, snapshot_id=snapshot))):
                 with api.attached(found) as relay:
@@ -113,10 +120,11 @@ def manual(world):
 
 
 def bounded(world):
-    """A volume is overwritten at full speed while backups run: each time they fail, they keep one version of it."""
+    """A volume is overwritten at full speed while backups run: each time they fail, they keep at most two versions of it."""
     schedule, seen = Schedule(world), []
     with schedule.settings(), world.cluster("bounded") as cluster:
-        api, blocks = Volumes(cluster), Blocks(SIZE)
+        api, size = Volumes(cluster), 2 * SIZE
+        blocks = Blocks(size)
         with api.attached(api.create(1)) as relay:
             for _ in range(2):
                 before, rounds = set(schedule.folder.glob("*.halo")), 0
@@ -126,8 +134,8 @@ def bounded(world):
                 schedule.stop()
                 for _ in range(3):
                     blocks.fill(relay)
-                wait_for(lambda: is_all_held(cluster, SIZE), SECONDS_MAX, "newer data to be reclaimed", lambda: space(cluster))
-                seen.append({"overwrites": rounds + 3, "versions held": space(cluster)["deleted"] / SIZE})
+                wait_for(lambda: is_all_held(cluster, size), SECONDS_MAX, "newer data to be reclaimed", lambda: space(cluster))
+                seen.append({"overwrites": rounds + 3, "versions held": space(cluster)["deleted"] / size})
                 schedule.resume()
                 wait_for(lambda: space(cluster) == {"deleted": 0, "held": 0}, SECONDS_MAX, "a backup to free it", lambda: space(cluster))
             blocks.verify(relay)

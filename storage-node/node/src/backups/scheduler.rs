@@ -166,7 +166,7 @@ impl Scheduler {
     async fn settle(&self, hold: &Hold) -> Result<(), String> {
         let file = PathBuf::from(&hold.path);
         let folder = file.parent().unwrap_or(&file).to_owned();
-        match self.on_disk(&folder, move |_| file.try_exists()).await {
+        match self.on_disk(&folder, move |_| exists(&file)).await {
             Ok(true) => self.holds.update(|all| all.complete(hold)).await.map(drop),
             Ok(false) => self.holds.update(|all| all.running.retain(|other| other != hold)).await,
             // The next backup ends it.
@@ -338,5 +338,12 @@ impl Scheduler {
             Ok(Ok(done)) => done.map_err(|error| format!("{}: {error}", folder.display())),
             Ok(Err(_)) | Err(_) => Err(format!("{} does not respond", folder.display())),
         }
+    }
+}
+
+fn exists(file: &Path) -> io::Result<bool> {
+    match file.try_exists() {
+        Err(error) if error.kind() == io::ErrorKind::NotADirectory => Ok(false),
+        found => found,
     }
 }

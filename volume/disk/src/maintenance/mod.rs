@@ -13,6 +13,7 @@ mod delete;
 mod family;
 mod flatten;
 mod objects;
+mod pace;
 mod pass;
 mod prune;
 mod repack;
@@ -24,7 +25,9 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use store::{Record, RecordChange, RecordCondition};
+use tokio::time::Instant;
 
+use self::pace::{EarlyPasses, Freed};
 use self::pass::{Pass, Progress};
 use crate::pool::Pool;
 use crate::records::{WorkRecord, decode, malformed};
@@ -44,7 +47,7 @@ impl Disks {
     /// Runs the background work, and never returns. Every process that opens disks must run it.
     pub async fn maintain(self) {
         let (mut running, mut passes) = (BTreeSet::new(), FuturesUnordered::new());
-        let mut waiting = Vec::new();
+        let (mut waiting, mut early) = (Vec::new(), EarlyPasses::default());
         let poll = || async {
             tokio::time::sleep(POLL_INTERVAL).await;
             self.queued().await.0
@@ -53,18 +56,21 @@ impl Disks {
         loop {
             tokio::select! {
                 queued = &mut polling, if waiting.is_empty() => {
-                    waiting.extend(queued.into_iter().filter(|(family, work)| self.is_responsible(*family, work)));
+                    let own = queued.into_iter().filter(|(family, work)| self.is_responsible(*family, work));
+                    waiting.extend(own.map(|(family, work)| (family, self.age_ms(&work) >= IDLE_MS)));
                     polling = Box::pin(poll());
                 }
-                Some(family) = passes.next() => {
+                family = early.next(), if waiting.is_empty() => waiting.push((family, false)),
+                Some((family, begun, freed)) = passes.next() => {
                     running.remove(&family);
+                    early.passed(family, begun, freed);
                 }
             }
             while passes.len() < PASSES_MAX
-                && let Some((family, work)) = waiting.pop()
+                && let Some((family, idle)) = waiting.pop()
             {
                 if running.insert(family) {
-                    passes.push(self.logged_pass(family, self.age_ms(&work) >= IDLE_MS));
+                    passes.push(self.logged_pass(family, idle));
                 }
             }
         }
@@ -85,32 +91,35 @@ impl Disks {
     }
 
     /// Takes the family's lease and does a bounded amount of its work.
-    pub(crate) async fn pass(&self, family: u128, idle: bool) -> Result<(), DiskError> {
+    pub(crate) async fn pass(&self, family: u128, idle: bool) -> Result<Freed, DiskError> {
         let Some(mut pass) = Pass::begin(self.pool(family).await?, family).await? else {
-            return Ok(());
+            return Ok(Freed::default());
         };
         pass.queue_pages_of_deleted().await?;
         let pruned = pass.prune().await?;
         let reviewed = pass.review_objects(idle).await?;
         let flattened = pass.flatten().await?;
         let done = [pruned, reviewed, flattened] == [Progress::Done; 3];
-        pass.end(done, idle).await
+        let freed = pass.freed().await?;
+        pass.end(done, idle).await.map(|()| freed)
     }
 
-    async fn logged_pass(&self, family: u128, idle: bool) -> u128 {
-        if let Err(error) = self.pass_unless_leased(family, idle).await {
+    async fn logged_pass(&self, family: u128, idle: bool) -> (u128, Instant, Freed) {
+        let begun = Instant::now();
+        let freed = self.pass_unless_leased(family, idle).await;
+        if let Err(error) = &freed {
             metrics::counter!("halo_volume_maintenance_errors_total").increment(1);
             let family = format!("{family:032x}");
             tracing::warn!(family, %error, "could not free space of a volume; retrying");
         }
-        family
+        (family, begun, freed.unwrap_or_default())
     }
 
-    async fn pass_unless_leased(&self, family: u128, idle: bool) -> Result<(), DiskError> {
+    async fn pass_unless_leased(&self, family: u128, idle: bool) -> Result<Freed, DiskError> {
         if let [Some(lease)] = self.pool(family).await?.get([names::lease(family)]).await? {
             let lease: WorkRecord = decode(&lease.value)?;
             if lease.process != self.process && self.age_ms(&lease) < TAKEOVER_MS {
-                return Ok(());
+                return Ok(Freed::default());
             }
         }
         self.pass(family, idle).await

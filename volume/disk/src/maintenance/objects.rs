@@ -192,7 +192,8 @@ impl Pass {
         Ok(objects)
     }
 
-    async fn delete_objects(&self, dead: &[Object]) -> Result<(), DiskError> {
+    async fn delete_objects(&mut self, dead: &[Object]) -> Result<(), DiskError> {
+        self.freed_blocks += dead.iter().map(|object| object.record.value.blocks).sum::<u64>();
         let deletes: Vec<_> = dead.iter().map(|object| self.delete_object(object)).collect();
         futures::stream::iter(deletes)
             .buffer_unordered(DELETES_IN_FLIGHT)

@@ -10,6 +10,7 @@ use store::RecordCondition::{Any, Version};
 use store::{RECORD_CHANGES_BYTES_MAX, RECORD_CHANGES_MAX, RecordChange};
 
 use super::family::Family;
+use super::pace::Freed;
 use super::versions::{Versions, preload, refresh};
 use super::{SCAN, TAKEOVER_MS, last_number, remove, remove_version};
 use crate::pool::{Commit, Pool};
@@ -34,6 +35,8 @@ pub(super) struct Pass {
     work: u64,
     /// A write was refused. From then on the pass repacks only what frees space, and uses the disks' reserve.
     pub(super) uses_reserve: bool,
+    /// The blocks of the objects that it has deleted.
+    pub(super) freed_blocks: u64,
 }
 
 struct Lease {
@@ -92,6 +95,7 @@ impl Pass {
             lease,
             work: work.version,
             uses_reserve: false,
+            freed_blocks: 0,
         }))
     }
 
@@ -112,6 +116,17 @@ impl Pass {
             }
         }
         self.try_commit(vec![release], None).await.map(drop)
+    }
+
+    pub(super) async fn freed(&self) -> Result<Freed, DiskError> {
+        if self.freed_blocks == 0 {
+            return Ok(Freed::default());
+        }
+        let [stored] = self.pool.get([names::stored(self.family.id)]).await?;
+        Ok(Freed {
+            blocks: self.freed_blocks,
+            stored_blocks: stored.map_or(0, |stored| stored.count()),
+        })
     }
 
     fn check_lease(&self) -> RecordChange {

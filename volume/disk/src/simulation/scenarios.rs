@@ -150,6 +150,25 @@ async fn a_full_cluster_frees_dead_objects_and_repacks_into_its_reserve() {
     assert_eq!(world.stored_blocks().await, 4);
 }
 
+/// A metadata backup keeps all that is stored at its moment.
+#[tokio::test(start_paused = true)]
+async fn a_disk_that_is_overwritten_twice_a_second_stores_less_than_two_versions() {
+    const BLOCKS: u64 = 2048;
+    let (world, disk) = World::with_disk().await;
+    tokio::spawn(world.disks.clone().maintain());
+    let mut most = 0;
+    for step in 0..72 {
+        write(&disk, step % 8 * (BLOCKS / 8), &[1; BLOCKS as usize / 8]).await;
+        tokio::time::sleep(Duration::from_millis(62)).await;
+        world.reclaim().await;
+        // The first pass learns the rate.
+        if step > 52 {
+            most = most.max(world.stored_blocks().await);
+        }
+    }
+    assert!(most < 2 * BLOCKS, "{most}");
+}
+
 #[tokio::test(start_paused = true)]
 async fn single_blocks_are_not_merged_into_the_reserve() {
     let (world, disk) = World::with_disk().await;
