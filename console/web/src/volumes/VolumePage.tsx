@@ -10,7 +10,7 @@ import { useVolumeActions } from "./actions";
 import { State } from "./parts";
 import { useFailure, useVolume } from "./requests";
 import { SnapshotTable } from "./Snapshots";
-import { isReadOnly, type Volume } from "./volume";
+import { isDamaged, isReadOnly, OWN_METADATA, type Volume } from "./volume";
 
 /** A virtio disk's serial number holds only the start of the ID. */
 const SERIAL_CHARS = 20;
@@ -19,7 +19,7 @@ function Failure({ volume }: { volume: Volume }): ReactNode {
   const message = useFailure(volume);
   return (
     message && (
-      <Notice tone="bad" title="The last operation failed">
+      <Notice tone="bad" title={isDamaged(volume) ? "The volume is damaged" : "The last operation failed"}>
         {sentence(message)}
       </Notice>
     )
@@ -31,7 +31,7 @@ export function VolumePage(): ReactNode {
   const volume = query.data;
   if (!volume) return <Missing noun="volume" query={query} />;
   const vm = byId(vms.data, volume.attachments[0]?.server_id);
-  const metadata = Object.entries(volume.metadata).filter(([key]) => key !== "readonly" && key !== "attached_mode");
+  const metadata = Object.entries(volume.metadata).filter(([key]) => !OWN_METADATA.includes(key));
   return (
     <Page
       title={nameOf(volume)}

@@ -1,7 +1,7 @@
 import type { UseQueryResult } from "@tanstack/react-query";
 import { type Api, path, useData, useProject, useSession } from "../api";
 import { listAll, sortedByName } from "../api/openstack";
-import { type Item, type Snapshot, stateOf, type Volume } from "./volume";
+import { type Item, isDamaged, type Snapshot, stateOf, type Volume } from "./volume";
 
 export const WRITE = "volume:write";
 export const VOLUMES = "volume/v3/volumes";
@@ -53,8 +53,9 @@ export function useTypes(): { id: string; name: string }[] {
 }
 
 /** Why the volume's last operation failed. */
-export function useFailure({ id, status }: Volume): string | undefined {
+export function useFailure(volume: Volume): string | undefined {
+  const { id, status } = volume;
   const options = { headers, query: { resource_uuid: id } };
   const load = (api: Api) => api.json<{ messages: { user_message: string }[] }>("GET", "volume/v3/messages", options);
-  return useData(["volume messages", id, status], load).data?.messages[0]?.user_message;
+  return useData(["volume messages", id, status, isDamaged(volume)], load).data?.messages[0]?.user_message;
 }

@@ -40,7 +40,17 @@ const STATES: Record<string, [string, Tone]> = {
   deleting: ["Deleting", "busy"],
 };
 
-export const stateOf = ({ status }: Item): [word: string, tone: Tone] => STATES[status] ?? [status, "warn"];
+const DAMAGED = "halo:damaged";
+/** Metadata items that the service adds. */
+export const OWN_METADATA = [DAMAGED, "readonly", "attached_mode"];
+
+export const isDamaged = (item: Item): boolean => item.metadata[DAMAGED] === "True";
+
+export function stateOf(item: Item): [word: string, tone: Tone] {
+  const state = STATES[item.status] ?? [item.status, "warn"];
+  return isDamaged(item) && state[1] !== "busy" ? ["Damaged", "bad"] : state;
+}
+
 export const isAvailable = ({ status }: Item): boolean => status === "available";
 export const isDeletable = (item: Item): boolean => isAvailable(item) || item.status.startsWith("error");
 export const isReadOnly = (volume: Volume): boolean => volume.metadata.readonly === "True";
