@@ -177,6 +177,38 @@ async fn a_key_shard_from_a_backup_gets_the_fence_and_loses_the_buckets_deleted_
     bench.end().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dur_3_the_data_of_writes_that_a_recovery_has_lost_stays_for_the_grace_time() {
+    let short = Duration::from_millis(20);
+    let bench = Bench::start_with(WorkOptions {
+        idle_pause: short,
+        orphan_interval: short,
+        orphan_pause: short,
+        ..WorkOptions::default()
+    })
+    .await;
+    let (shard, (_, blob, _)) = (bench.bucket.shard, bench.blob());
+    bench.recover(shard, false).await;
+    assert_eq!(bench.lost_after_check().await, 0);
+    until("it is accepted", async || !bench.is_unaccepted().await).await;
+    let header = blobs::BlobHeader {
+        written_ms: 1,
+        ..blob.header
+    };
+    let old = blobs::Blob::seal(blob.key, header, bytes::Bytes::from("old"));
+    bench.store(&old, &[OUTSIDE]).await;
+    until("a scan has seen it", async || {
+        let mut lines = bench.node.status().work.into_iter();
+        lines.any(|line| line.done > 0 && line.name.starts_with("orphans") || line.state.starts_with("scanned 1 blobs"))
+    })
+    .await;
+    assert!(!bench.is_gone(OUTSIDE, old.key).await);
+    let long_ago = WentBack::default();
+    tell(bench.client(), shard, long_ago.command(shard)).await;
+    until("it is collected", async || bench.is_gone(OUTSIDE, old.key).await).await;
+    bench.end().await;
+}
+
 /// A node was down while its disks failed over, and the system shard was recovered from it: every write was refused.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_ring_that_went_back_behind_a_fence_places_writes_again() {
