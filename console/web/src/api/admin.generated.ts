@@ -269,6 +269,7 @@ export type RingStatus = {
   bytes_per_second: number;
   eta_s: number | null;
   devices: Array<ReceiverLine>;
+  replicas_to_drain: number;
 };
 
 export type ShardHealth = "ok" | "degraded" | "down";

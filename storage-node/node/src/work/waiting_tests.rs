@@ -52,7 +52,7 @@ async fn a_blocked_repair_ends_when_the_disk_has_space() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_repair_of_a_disk_that_is_lost_meanwhile_ends_with_its_failover() {
     let (bench, device) = blocked_repair().await;
-    bench.node.devices().remove(device);
+    drop(bench.node.devices().remove(device));
     let failed = bench.client().device_failed(PolicyId(0), device, true, DEADLINE);
     failed.await.unwrap();
     no_job_is_open(bench).await;
