@@ -2,8 +2,10 @@
 //!
 //! Done by whoever starts the cluster, as often as they like: what is there stays as it is, what is missing is made. A
 //! project that is there already, by the id or by the name that is wanted, is the administrator's from then on.
+//!
+//! Independent records are written concurrently, so that they share their syncs: one by one they take minutes on slow disks.
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join, join_all, join3};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use store::ProjectId;
@@ -86,21 +88,19 @@ impl Identity {
             if self.records.get::<Mark>(SEEDS, &sown).await?.is_some() {
                 return self.move_stray_rights(seed).await;
             }
-            self.seed_domain().await?;
-            let project = self.seed_project(&seed.project).await?;
-            self.seed_service_project().await?;
-            self.seed_roles().await?;
+            let (domain, project, roles) = join3(self.seed_domain(), self.seed_projects(seed), self.seed_roles()).await;
+            let project = domain.and(roles).and(project)?;
             let seeded = self.seeded_services(seed).await?;
             if seeded.is_none() {
                 let admin = self.seed_admin(seed, &project).await?;
-                for place in [
+                let places = [
                     Place::System,
                     Place::Project(project.clone()),
                     Place::Domain(DEFAULT_DOMAIN.to_owned()),
-                ] {
-                    self.seed_assignment(&admin, place, ROLE_ADMIN).await?;
-                }
-                self.seed_key(seed, &project, &admin).await?;
+                ];
+                let assignments = Vec::from(places.map(|place| self.seed_assignment(&admin, place, ROLE_ADMIN)));
+                let (assigned, key) = join(all(assignments), self.seed_key(seed, &project, &admin)).await;
+                assigned.and(key)?;
             }
             self.move_stray_rights(seed).await?;
             self.records
@@ -148,6 +148,13 @@ impl Identity {
         let domain = json!({ "name": "Default", "description": "", "enabled": true, "tags": [], "options": {} });
         names::take(&self.records, DOMAINS, "", "Default", DEFAULT_DOMAIN).await?;
         present(self.records.insert(DOMAINS, DEFAULT_DOMAIN, &domain).await)
+    }
+
+    /// One after the other, because both may have the same name. Returns the id of the administrator's project.
+    async fn seed_projects(&self, seed: &Seed) -> Result<ProjectId, IdentityError> {
+        let project = self.seed_project(&seed.project).await?;
+        self.seed_service_project().await?;
+        Ok(project)
     }
 
     /// Makes the project unless it is there; answers its id.
@@ -220,16 +227,22 @@ impl Identity {
     }
 
     async fn seed_roles(&self) -> Result<(), IdentityError> {
+        let (mut roles, mut implications) = (Vec::new(), Vec::new());
         for (name, implied) in ROLES_AT_FIRST {
-            let id = self.seed_role(name).await?;
+            roles.push(self.seed_role(name));
             for other in *implied {
-                let other = self.seed_role(other).await?;
-                self.records
-                    .put(IMPLIED_ROLES, &format!("{id}/{other}"), &Mark {})
-                    .await?;
+                implications.push(self.seed_implication(name, other));
             }
         }
-        Ok(())
+        all(roles).await?;
+        all(implications).await
+    }
+
+    async fn seed_implication(&self, role: &str, implied: &str) -> Result<(), IdentityError> {
+        let (id, other) = (self.seed_role(role).await?, self.seed_role(implied).await?);
+        self.records
+            .put(IMPLIED_ROLES, &format!("{id}/{other}"), &Mark {})
+            .await
     }
 
     async fn seed_role(&self, name: &str) -> Result<String, IdentityError> {
@@ -310,22 +323,31 @@ impl Identity {
 
     async fn seed_catalog(&self, seed: &Seed, seeded: usize) -> Result<(), IdentityError> {
         let region = json!({ "description": "", "parent_region_id": null });
-        present(self.records.insert(REGIONS, &seed.region, &region).await)?;
+        let mut rows = vec![self.seed_row(REGIONS, seed.region.clone(), region)];
         for entry in seed.catalog.iter().skip(seeded) {
             let id = id_of("service", &entry.kind);
             let row = json!({ "type": entry.kind, "name": entry.name, "enabled": true, "description": "" });
-            present(self.records.insert(SERVICES, &id, &row).await)?;
+            rows.push(self.seed_row(SERVICES, id.clone(), row));
             for interface in INTERFACES {
                 let endpoint = endpoint_id(entry, interface);
                 let row = json!({
                     "interface": interface, "url": entry.url, "service_id": id, "region_id": seed.region,
                     "region": seed.region, "enabled": true,
                 });
-                present(self.records.insert(ENDPOINTS, &endpoint, &row).await)?;
+                rows.push(self.seed_row(ENDPOINTS, endpoint, row));
             }
         }
-        Ok(())
+        all(rows).await
     }
+
+    async fn seed_row(&self, table: &str, key: String, row: Value) -> Result<(), IdentityError> {
+        present(self.records.insert(table, &key, &row).await)
+    }
+}
+
+/// Runs all steps to their end, and returns the first error.
+async fn all<T>(steps: Vec<impl Future<Output = Result<T, IdentityError>>>) -> Result<(), IdentityError> {
+    join_all(steps).await.into_iter().try_for_each(|step| step.map(drop))
 }
 
 fn endpoint_id(entry: &CatalogEntry, interface: &str) -> String {
