@@ -156,7 +156,7 @@ impl Coordinator {
         for (node, _) in nodes {
             let file = file.clone();
             let surveyed = if node == self.node {
-                self.shards.survey_backup(file).await
+                self.shards.inspect_backup(file).await
             } else {
                 self.ask(node, &AdminCall::SurveyBackup { file }, SURVEY_WITHIN).await
             };

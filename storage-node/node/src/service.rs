@@ -129,7 +129,7 @@ impl NodeService {
                 only,
                 file,
             }) => AdminAnswer::of_document(self.recovery.recover(from, accept_data_loss, only, Some(file)).await),
-            Ok(AdminCall::SurveyBackup { file }) => AdminAnswer::of_document(self.shards.survey_backup(file).await),
+            Ok(AdminCall::SurveyBackup { file }) => AdminAnswer::of_document(self.shards.inspect_backup(file).await),
             Ok(AdminCall::SurveyStore) => AdminAnswer::of_document(Ok(self.shards.survey().await)),
             Ok(AdminCall::RecoverPlanned { plan }) => match serde_json::from_str(&plan) {
                 Ok(plan) => AdminAnswer::of_document(self.shards.recover(plan).await.map_err(|e| e.to_string())),

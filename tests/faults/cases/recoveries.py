@@ -1,6 +1,7 @@
 """Recoveries that are checked against the disks, and shards that are taken from a backup (HEAL-1, DUR-5)."""
 
 import contextlib
+import re
 import shutil
 import subprocess
 import time
@@ -36,7 +37,7 @@ def with_volume(nodes):
             write(api, volume, 2)
             # Of three nodes, the stopped one keeps a copy of everything.
             if nodes > 3:
-                wait_for(lambda: reclaimed(cluster), SECONDS_MAX, "overwritten blocks to be reclaimed", cluster.problems)
+                wait_for(lambda: is_reclaimed(cluster, pool), SECONDS_MAX, "overwritten blocks to be reclaimed", cluster.status)
             for node in lost:
                 cluster.kill(node)
                 shutil.rmtree(cluster.data / f"node-{node}" / "metadata")
@@ -89,8 +90,12 @@ def unreadable(api, volume, value):
         return failed
 
 
-def reclaimed(cluster):
-    return sum(line["done"] for line in cluster.admin_loose("repair", "status").get("work", ()) if line["name"] == "reclaim")
+def is_reclaimed(cluster, pool):
+    """Whether the pool's overwritten objects are deleted, and are left only on the stopped node."""
+    (now,) = (one for one in cluster.admin("bucket", "list")["buckets"] if one["id"] == pool["id"])
+    states = " ".join(line["state"] for line in cluster.admin_loose("repair", "status").get("work", ()))
+    waiting = sum(map(int, re.findall(r"(\d+) entries wait for a device", states)))
+    return now["objects"] <= pool["objects"] and 0 < waiting == cluster.status()["deleted_streams"]
 
 
 def is_planned(cluster, shard, lost, *words):

@@ -188,7 +188,14 @@ async fn recovery(parts: &AdminParts, wanted: &Recover, accept_data_loss: bool) 
     let only = wanted.give_up.as_ref().map(|nodes| nodes.iter().copied().collect());
     let call = recovery_call(from, accept_data_loss, only, wanted.backup.clone());
     let response = super::cluster(parts)?.admin(*node, &call, RECOVERY_WITHIN).await;
-    response.and_then(AdminAnswer::document).map_err(conflict)
+    let explained = |why: String| match wanted.backup.is_some() && why.starts_with("the body cannot be decoded") {
+        true => format!("node {node} runs a release that cannot take shards from a backup: upgrade it"),
+        false => why,
+    };
+    response
+        .and_then(AdminAnswer::document)
+        .map_err(explained)
+        .map_err(conflict)
 }
 
 pub(super) async fn back_up(State(parts): Parts, Document(wanted): Document<BackUp>) -> Answer {
@@ -230,7 +237,7 @@ async fn whole_node(parts: &AdminParts) -> Result<NodeId, ApiError> {
 pub(super) async fn accept_restored(State(parts): Parts) -> Result<Json<Accepted>, ApiError> {
     let client = super::cluster(&parts)?;
     let done = if restore_check::accept(client, ACCEPT_MAX).await? {
-        "the restored metadata is accepted: the data of objects written after the backup will be deleted"
+        "the restored metadata is accepted: reclaim resumes, and the data of objects that it does not know will be deleted"
     } else {
         "there is nothing to accept: no metadata was restored, or the restore was already accepted"
     };

@@ -29,7 +29,7 @@ impl Shards {
     ///
     /// # Errors
     /// When the file cannot be read, is damaged, or is no backup of this cluster.
-    pub async fn survey_backup(&self, file: String) -> Result<BackupSurvey, String> {
+    pub async fn inspect_backup(&self, file: String) -> Result<BackupSurvey, String> {
         let options = self.inner.options.clone();
         let surveyed = threads::blocking(move || survey(file, &options)).await;
         surveyed.map_err(|e| e.to_string())?.map_err(|e| e.to_string())

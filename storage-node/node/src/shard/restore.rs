@@ -39,7 +39,7 @@ use crate::shard::{RowStore, WriteSet};
 
 /// The table of the system shard that says that metadata was restored.
 pub const RESTORED_TABLE: &str = "restored";
-/// Its one key; `work::going_back` describes the value.
+/// Its one key; `work::unaccepted` describes the value.
 pub const RESTORED_KEY: &str = "metadata";
 /// How long the new store may take to be closed.
 const CLOSED_WITHIN: Duration = Duration::from_secs(30);

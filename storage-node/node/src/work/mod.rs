@@ -12,7 +12,6 @@ mod backlog_tests;
 mod backup_tests;
 mod bookmark;
 mod buckets;
-mod catch_up;
 #[cfg(test)]
 mod check_tests;
 pub mod compare_partitions;
@@ -23,7 +22,6 @@ mod damage_tests;
 mod departed;
 mod emptied;
 mod fragments;
-mod going_back;
 mod locate;
 mod lost_devices;
 pub mod lost_streams;
@@ -34,6 +32,7 @@ mod pass_pace;
 pub mod passes;
 mod reclaim;
 mod reclaim_held;
+mod reconcile;
 mod repair_chunk;
 mod repaired;
 pub mod restore_check;
@@ -43,6 +42,7 @@ mod short_queue;
 mod supervision_tests;
 #[cfg(test)]
 mod test_bench;
+mod unaccepted;
 pub(crate) mod voters;
 #[cfg(test)]
 mod waiting_tests;

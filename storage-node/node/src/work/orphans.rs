@@ -22,7 +22,7 @@ use metadata::query::{Found, Life, Query};
 use metadata::reply::Done;
 use wire::blob_http::ListCall;
 
-use super::going_back::Hold;
+use super::unaccepted::Unaccepted;
 use super::{BLOB_DEADLINE, SHARD_DEADLINE, WorkContext};
 use crate::shard::{RESTORED_KEY, RESTORED_TABLE};
 
@@ -196,7 +196,7 @@ async fn metadata_was_restored(context: &WorkContext) -> Result<bool, String> {
         key: RESTORED_KEY.to_owned(),
     };
     match context.ask(ShardId::SYSTEM, query).await? {
-        Found::Record(record) => Ok(record.is_some_and(|record| Hold::decode(&record.value).from_backup)),
+        Found::Record(record) => Ok(record.is_some_and(|record| Unaccepted::decode(&record.value).from_backup)),
         _ => Err("unexpected response type from the system shard".to_owned()),
     }
 }

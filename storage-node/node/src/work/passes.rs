@@ -9,10 +9,10 @@ use ids::{DeviceId, ShardId};
 use metadata::model::Record;
 
 use super::bookmark::{decode, key_of};
-use super::going_back::Marks;
 use super::missing::{SEARCH_TABLE, SearchNote};
 use super::restore_check::{CHECK_KEY, CHECK_TABLE, Check, ShardCheck, due};
 use super::scrub::{SCRUB_TABLE, ScrubNote};
+use super::unaccepted::Marks;
 use crate::shard::{RESTORED_KEY, RESTORED_TABLE};
 
 /// Disks or shards named in one sentence.

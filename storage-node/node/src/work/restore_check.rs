@@ -15,7 +15,7 @@
 //! own because `metadata accept` deletes the restore's.
 //!
 //! A recovery leaves only a mark in each of its shards. A mark that the check's record does not name counts as a check that
-//! has not begun, and the shard's leader writes the restore's record for it (`going_back`). All key shards are then checked.
+//! has not begun, and the shard's leader writes the restore's record for it (`unaccepted`). All key shards are then checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -30,12 +30,12 @@ use serde::{Deserialize, Serialize};
 use wire::calls::ReadFrom;
 
 use super::bookmark::{Bookmark, decode, encode};
-use super::going_back::{Hold, Marks};
 use super::locate::Located;
 use super::lost_streams::lost_among;
 use super::passes;
+use super::unaccepted::{Marks, Unaccepted};
 use super::walk::{Position, STREAMS_PER_PAGE};
-use super::{SHARD_DEADLINE, WorkContext, beside, catch_up, queued_holders};
+use super::{SHARD_DEADLINE, WorkContext, beside, queued_holders, reconcile};
 use crate::shard::{RESTORED_KEY, RESTORED_TABLE};
 
 pub(super) const CHECK_TABLE: &str = "restore_check";
@@ -93,7 +93,7 @@ pub(super) fn due(restored: &Record, known: Option<&Check>, nodes: &[NodeRecord]
     }
     Some(Check {
         restore: restored.version,
-        backup_ms: Hold::decode(&restored.value).as_of_ms,
+        backup_ms: Unaccepted::decode(&restored.value).as_of_ms,
         devices,
         marks: known.map(|known| known.marks.clone()).unwrap_or_default(),
     })
@@ -124,7 +124,7 @@ async fn record_check(client: &ClusterClient, marks: &Marks, deadline: Duration)
     let record = client.record(CHECK_TABLE, CHECK_KEY, deadline).await?;
     let known = record.as_ref().map(|record| decode::<Check>(&record.value));
     if let Some(hold) = marks.hold(&known.clone().unwrap_or_default().marks) {
-        let earlier = restored.as_ref().map(|record| Hold::decode(&record.value));
+        let earlier = restored.as_ref().map(|record| Unaccepted::decode(&record.value));
         let (value, expect) = (hold.and(earlier.unwrap_or(hold)).encode(), unchanged(restored.as_ref()));
         let put = client.put_record(RESTORED_TABLE, RESTORED_KEY, expect, value.clone(), deadline);
         let version = put.await?;
@@ -157,7 +157,7 @@ pub async fn accept(client: &ClusterClient, deadline: Duration) -> Result<bool, 
 
 /// Accepts a recovery from replicas once its check has ended and no chunk is lost.
 async fn accept_if_whole(context: &WorkContext, restored: &Record) -> Result<(), String> {
-    if Hold::decode(&restored.value).from_backup {
+    if Unaccepted::decode(&restored.value).from_backup {
         return Ok(());
     }
     let passes = passes::read(&context.client, SHARD_DEADLINE).await;
@@ -289,7 +289,7 @@ async fn step(context: &WorkContext, shard: ShardId, note: &mut ShardCheck) -> R
     if note.check < record.version {
         let (check, summary) = (decode::<Check>(&record.value), context.summary(shard).await?);
         let again = note.restore == check.restore;
-        catch_up::versions(context, shard).await?;
+        reconcile::versions(context, shard).await?;
         // More disks change nothing for a shard that has lost nothing so far.
         if !again || summary.lost_chunks > 0 {
             *note = ShardCheck {
@@ -306,7 +306,7 @@ async fn step(context: &WorkContext, shard: ShardId, note: &mut ShardCheck) -> R
         return Ok(false);
     }
     let page = context.page(shard, note.at, STREAMS_PER_PAGE).await?;
-    catch_up::deleted_buckets(context, shard, &page.buckets).await?;
+    reconcile::deleted_buckets(context, shard, &page.buckets).await?;
     note.silent = judge(context, shard, context.locate(&page.chunks).await?, note.again).await?;
     if !note.silent.is_empty() {
         let state = format!("shard {shard}: waiting for disks; `halo admin metadata check` names them");

@@ -253,7 +253,7 @@ async fn dur_5_a_shard_without_a_replica_is_taken_from_a_backup_and_the_others_s
     for node in [SURVIVOR, gone[0], gone[1]] {
         cluster.stop(node).await;
     }
-    let backup = shards.survey_backup(file.display().to_string()).await.unwrap();
+    let backup = shards.inspect_backup(file.display().to_string()).await.unwrap();
     let planned = || async { cluster.plan(None, Some(&backup)).await.ok() };
     let plan = cluster.until_async("the shard is dead", planned).await;
     assert_eq!(sources(&plan), [(APART, source)]);

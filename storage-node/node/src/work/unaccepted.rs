@@ -5,7 +5,10 @@
 //! table "restored", key "metadata":   "TIME"             from a backup; `metadata accept` deletes it
 //!                                     "recovered TIME"   from replicas; also deleted once the check finds nothing lost
 //! ```
-//! TIME is that of the earlier state, in milliseconds since the Unix epoch. While the record exists nothing is reclaimed,
+//! TIME is that of the earlier state, in milliseconds since the Unix epoch, in decimal. The format has no version: every
+//! release obeys the record whatever its value, and one that it cannot read lasts until `metadata accept`.
+//!
+//! While the record exists nothing is reclaimed,
 //! no orphan is collected, and earlier backups and stores stay. A restore writes it at once. After a recovery,
 //! `restore_check` writes it when it finds a shard's new mark ([`WentBack`]), because the system shard may recover last.
 
@@ -25,18 +28,18 @@ const RECOVERED: &str = "recovered ";
 
 /// The value of the record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Hold {
+pub(super) struct Unaccepted {
     pub(super) as_of_ms: u64,
     pub(super) from_backup: bool,
 }
 
-impl Hold {
+impl Unaccepted {
     pub(super) fn decode(value: &[u8]) -> Self {
         let text = str::from_utf8(value).unwrap_or_default();
         let recovered = text.strip_prefix(RECOVERED);
         Self {
             as_of_ms: recovered.unwrap_or(text).parse().unwrap_or_default(),
-            from_backup: recovered.is_none(),
+            from_backup: recovered.is_none_or(|time| time.parse::<u64>().is_err()),
         }
     }
 
@@ -84,14 +87,14 @@ impl Marks {
     }
 
     /// What the marks call for whose ids are not `known`.
-    pub(super) fn hold(&self, known: &BTreeMap<ShardId, u128>) -> Option<Hold> {
+    pub(super) fn hold(&self, known: &BTreeMap<ShardId, u128>) -> Option<Unaccepted> {
         let found = self.found.iter();
         let new = found.filter(|(shard, mark)| known.get(shard) != Some(&mark.id));
-        let holds = new.map(|(_, mark)| Hold {
+        let holds = new.map(|(_, mark)| Unaccepted {
             as_of_ms: mark.as_of_ms,
             from_backup: mark.from_backup,
         });
-        holds.reduce(Hold::and)
+        holds.reduce(Unaccepted::and)
     }
 }
 
@@ -124,9 +127,13 @@ mod tests {
 
     #[test]
     fn dur_3_a_later_recovery_does_not_accept_a_restore() {
-        let (restored, recovered) = (Hold::decode(b"77"), Hold::decode(b"recovered 5"));
+        let (restored, recovered) = (Unaccepted::decode(b"77"), Unaccepted::decode(b"recovered 5"));
+        assert!(Unaccepted::decode(b"recovered otherwise").from_backup);
         assert_eq!(recovered.and(restored).encode(), "77");
         assert_eq!(restored.and(recovered).encode(), "77");
-        assert_eq!(Hold::decode(b"recovered 9").and(recovered).encode(), "recovered 5");
+        assert_eq!(
+            Unaccepted::decode(b"recovered 9").and(recovered).encode(),
+            "recovered 5"
+        );
     }
 }
