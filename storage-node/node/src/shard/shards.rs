@@ -574,7 +574,14 @@ async fn look_after(node: Arc<Node>, groups: Arc<Groups>, stop: CancellationToke
             damage::hand_over_all(&groups, me, &led).await;
             continue;
         }
-        let handover = balance.look(me, &led, started.elapsed(), node.options.upkeep.settle);
+        let mut handover = balance.look(me, &led, started.elapsed(), node.options.upkeep.settle);
+        // A wrong clock is a reason to hand over to a slow disk too.
+        if let Some((group, target)) = handover.and_then(|(shard, target)| Some((groups.get(shard)?, target)))
+            && !off
+            && !group.syncs_in_time(target).await
+        {
+            handover = None;
+        }
         let handover = handover.or_else(|| node.rooms.refuge(me, &led, node.options.upkeep.settle));
         if let Some((group, target)) = handover.and_then(|(shard, target)| Some((groups.get(shard)?, target))) {
             group.hand_over(target).await;

@@ -14,6 +14,7 @@ use super::balance::{Disks, Led};
 use super::freshness::followed_since;
 use super::group::{LIVE_WITHIN, ShardGroup};
 use super::room::Room;
+use super::sync_times::SLOW_SYNC;
 use super::types::RaftMetrics;
 
 impl ShardGroup {
@@ -36,15 +37,32 @@ impl ShardGroup {
         self.raft.runtime_config().heartbeat(!self.handover.is_quiet());
         let idle = self.proposed.lock().elapsed() >= self.node.options.upkeep.tick;
         if idle && leads {
-            let request = RequestId::new(self.node.clock.now_ms(), self.node.dice.u128());
-            // A tick that fails is made up for by the next.
-            let _ = self
-                .propose(vec![Envelope {
-                    request,
-                    command: Command::Tick,
-                }])
-                .await;
+            self.tick().await;
         }
+    }
+
+    async fn tick(&self) {
+        let request = RequestId::new(self.node.clock.now_ms(), self.node.dice.u128());
+        // A tick that fails is made up for by the next.
+        let _ = self
+            .propose(vec![Envelope {
+                request,
+                command: Command::Tick,
+            }])
+            .await;
+    }
+
+    /// Whether `target` stores a new entry without a slow sync. The times that an idle leader knows may be from before the
+    /// target's disk became slow.
+    pub(crate) async fn syncs_in_time(&self, target: NodeId) -> bool {
+        self.tick().await;
+        let last = self.state.applied().last;
+        let has_it = |metrics: &RaftMetrics| {
+            let matched = metrics.replication.as_ref().and_then(|all| all.get(&target.0));
+            matched.is_some_and(|matched| *matched >= last)
+        };
+        let waiting = self.raft.wait(Some(SLOW_SYNC));
+        waiting.metrics(has_it, "the target has the entry").await.is_ok()
     }
 
     async fn purge_log(&self, metrics: &RaftMetrics) {
