@@ -176,7 +176,7 @@ def released(world):
             assert space(cluster)["held"] > 0 and min(fills(cluster)) > 0.8
             assert "\nhalo_metadata_backup_unprotected 1\n" in metrics(cluster)
             wait_for(lambda: max(fills(cluster)) < 0.7, SLOW_SECONDS_MAX, "the disks to empty", lambda: (fills(cluster), cluster.problems()))
-            assert "no longer covers blocks of volumes" in cluster.problems()["backup_released"]
+            assert "no longer covers blocks of volumes" in cluster.problems()["backup_unprotected"]
             blocks.write(relay, blocks.runs(16, 256))
             blocks.verify(relay)
         schedule.resume()

@@ -154,19 +154,42 @@ impl Scheduler {
         }
         let backups = records.values().filter_map(|one| one.newest.as_ref());
         let newest = backups.min_by_key(|backup| backup.taken_ms.abs_diff(now_ms));
-        let is_held = newest.map(|backup| &backup.path) == holds.newest.as_ref().map(|hold| &hold.path);
-        Ok(match holds.request {
-            Some(request) => Reason::Request(request),
-            None if is_held => Reason::Interval,
-            None => Reason::NotHeld,
+        if let Some(request) = holds.request {
+            return Ok(Reason::Request(request));
+        }
+        let held = holds
+            .newest
+            .filter(|hold| newest.is_some_and(|backup| backup.path == hold.path));
+        Ok(match held {
+            Some(hold) if self.is_available(&hold, records).await => Reason::Interval,
+            _ => Reason::Uncovered,
         })
+    }
+
+    /// Whether the newest backup could be restored now. No older one covers volumes.
+    async fn is_available(&self, hold: &Hold, records: &BTreeMap<NodeId, Attempts>) -> bool {
+        let node = NodeId(hold.node);
+        if node == self.node {
+            return self.has_file(hold).await == Ok(true);
+        }
+        // A node that has lost the file tries to make another, and records it if that fails.
+        let has_failed = records.get(&node).is_some_and(|one| one.error.is_some());
+        !has_failed && self.client.node_status(node, RECORD_WITHIN).await.is_ok()
+    }
+
+    async fn has_file(&self, hold: &Hold) -> Result<bool, String> {
+        let file = PathBuf::from(&hold.path);
+        let folder = file.parent().unwrap_or(&file).to_owned();
+        let exists = move |_: &Path| match file.try_exists() {
+            Err(error) if error.kind() == io::ErrorKind::NotADirectory => Ok(false),
+            found => found,
+        };
+        self.on_disk(&folder, exists).await
     }
 
     /// Ends the hold of an attempt that failed or was killed. Its file may have been completed all the same.
     async fn settle(&self, hold: &Hold) -> Result<(), String> {
-        let file = PathBuf::from(&hold.path);
-        let folder = file.parent().unwrap_or(&file).to_owned();
-        match self.on_disk(&folder, move |_| exists(&file)).await {
+        match self.has_file(hold).await {
             Ok(true) => self.holds.update(|all| all.complete(hold)).await.map(drop),
             Ok(false) => self.holds.update(|all| all.running.retain(|other| other != hold)).await,
             // The next backup ends it.
@@ -338,12 +361,5 @@ impl Scheduler {
             Ok(Ok(done)) => done.map_err(|error| format!("{}: {error}", folder.display())),
             Ok(Err(_)) | Err(_) => Err(format!("{} does not respond", folder.display())),
         }
-    }
-}
-
-fn exists(file: &Path) -> io::Result<bool> {
-    match file.try_exists() {
-        Err(error) if error.kind() == io::ErrorKind::NotADirectory => Ok(false),
-        found => found,
     }
 }

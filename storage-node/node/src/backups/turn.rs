@@ -27,8 +27,8 @@ pub(super) const STEP_MAX: Duration = Duration::from_secs(20);
 pub(super) enum Reason {
     /// When the interval has passed.
     Interval,
-    /// Now: reclaim does not keep the data of the newest one, as after an upgrade or a restore.
-    NotHeld,
+    /// Now: the newest one is lost or unreachable, or reclaim does not keep its data, as after an upgrade or a restore.
+    Uncovered,
     /// Now: the disks are filling. Each node tries once without resting.
     Request(u64),
 }
@@ -50,7 +50,7 @@ pub(super) fn steps_to_wait(
     let has_rested = age(own.attempt_ms) >= interval_ms.min(WAIT_STEPS_MAX * step_ms);
     let is_due = match reason {
         Reason::Interval => has_rested && !backups.any(|backup| age(backup.taken_ms) < interval_ms),
-        Reason::NotHeld => has_rested,
+        Reason::Uncovered => has_rested,
         Reason::Request(request) => has_rested || own.failed_request != Some(request),
     };
     if !is_due || running.any(|ms| age(ms) < LEASE_STEPS * step_ms) {
@@ -141,7 +141,7 @@ mod tests {
         let records = BTreeMap::from([(NodeId(1), own)]);
         let reasons = [
             Reason::Interval,
-            Reason::NotHeld,
+            Reason::Uncovered,
             Reason::Request(7),
             Reason::Request(8),
         ];

@@ -38,7 +38,7 @@ fn protection(backups: &BackupState, fix: &str) -> Option<Problem> {
             ),
         )),
         Protection::Released => Some((
-            Kind::BackupReleased,
+            Kind::BackupUnprotected,
             format!(
                 "the disks were full, so the newest backup of the metadata no longer covers {NOT_COVERED}; the next scheduled backup \
                  covers everything again: {fix}"

@@ -20,7 +20,7 @@ use crate::{NodeConfig, WorkOptions};
 type Copy = (DeviceId, BlobKey);
 
 /// A node whose bucket is one of volumes.
-async fn start(reclaim_delay_s: u64, scheduled: bool) -> Bench {
+async fn start(reclaim_delay_s: u64, interval_s: Option<u64>) -> Bench {
     let mut work = WorkOptions {
         idle_pause: Duration::from_millis(10),
         volume_reclaim_delay: Duration::ZERO,
@@ -28,8 +28,8 @@ async fn start(reclaim_delay_s: u64, scheduled: bool) -> Bench {
     };
     work.settings.reclaim_delay_s = reclaim_delay_s;
     let schedule = |config: &mut NodeConfig| {
-        config.backups.metadata_backup_interval_s = 5;
-        config.backup_dir = config.shards.dir.parent().filter(|_| scheduled).map(Into::into);
+        config.backups.metadata_backup_interval_s = interval_s.unwrap_or(0);
+        config.backup_dir = config.shards.dir.parent().map(Into::into);
     };
     let mut bench = Bench::start_configured(work, schedule).await;
     let create = Command::CreateBucket {
@@ -97,7 +97,7 @@ async fn held_bytes(bench: &Bench) -> u64 {
 async fn dur_3_what_the_newest_scheduled_backup_names_is_reclaimed_only_after_the_next() {
     // The walk of all entries, then that of volumes with a writer whose clock is ahead.
     let cases = [(0, 0), (3600, 600_000)].map(|(reclaim_delay_s, ahead_ms)| async move {
-        let bench = start(reclaim_delay_s, true).await;
+        let bench = start(reclaim_delay_s, Some(5)).await;
         let (device, key) = overwrite(&bench, ahead_ms).await;
         scheduled_backup(&bench).await;
         overwrite_and_reclaim(&bench, ahead_ms + 60_000).await;
@@ -119,7 +119,7 @@ async fn dur_3_what_the_newest_scheduled_backup_names_is_reclaimed_only_after_th
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dur_3_a_manual_backup_holds_the_blocks_of_volumes() {
-    let bench = start(3600, false).await;
+    let bench = start(3600, None).await;
     let (device, key) = overwrite_and_reclaim(&bench, 0).await;
     let folder = bench.dir.path().join("manual").display().to_string();
     let call = AdminCall::BackupMetadata { folder };
@@ -131,5 +131,20 @@ async fn dur_3_a_manual_backup_holds_the_blocks_of_volumes() {
     overwrite_and_reclaim(&bench, 60_000).await;
     assert!(bench.holds(device, key).await);
     assert_eq!(held_bytes(&bench).await, 0, "a scheduled backup would not free it");
+    bench.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_whose_file_is_lost_is_replaced_before_the_interval_ends() {
+    let bench = start(3600, Some(120)).await;
+    let newest = async || backup_state(bench.client(), bench.clock.now_ms()).await?.newest;
+    until("the first backup is complete", async || newest().await.is_some()).await;
+    let lost = newest().await.unwrap();
+    std::fs::remove_file(&lost.path).unwrap();
+    bench.clock.advance_ms(60_000);
+    until("there is another", async || {
+        newest().await.is_some_and(|backup| backup != lost)
+    })
+    .await;
     bench.end().await;
 }
