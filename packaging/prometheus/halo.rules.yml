@@ -252,7 +252,7 @@ groups:
           severity: critical
         annotations:
           summary: Volume {{ $labels.volume }} has lost data
-          description: Bring missing disks back, or replace the volume. See docs/disaster-recovery.md#volumes
+          description: Bring missing disks back, or replace the volume. See docs/disaster-recovery.md#damaged-volumes
 
       - alert: HaloVolumesWait
         expr: sum by (job) (rate(halo_volume_waits_total[3m])) > 0

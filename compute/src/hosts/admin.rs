@@ -133,6 +133,7 @@ impl Compute {
                     name: name.to_owned(),
                     key_sha256,
                     added_ms: self.ledger.now_ms(),
+                    added_in: self.ledger.timeline().await?,
                     ..Host::default()
                 },
             ),
@@ -217,6 +218,14 @@ impl Compute {
             });
             Ok(infos.collect())
         })
+    }
+
+    /// The hosts for which all starts of VMs wait after a restore.
+    ///
+    /// # Errors
+    /// When the records cannot be read now.
+    pub fn awaited_hosts(&self) -> BoxFuture<'_, Result<Vec<String>, HostError>> {
+        Box::pin(async move { Ok(self.unsurveyed_hosts().await?) })
     }
 
     pub(crate) async fn update_host(&self, name: &str, change: impl Fn(&mut Host)) -> Result<(), Refusal> {

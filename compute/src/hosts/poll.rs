@@ -34,7 +34,7 @@ impl Compute {
         self.note(host, poll).await?;
         let timeline = self.ledger.timeline().await?;
         if timeline != host.row.surveyed_in {
-            self.survey(name, &poll.machines, timeline).await?;
+            self.survey(&host.row, &poll.machines, timeline).await?;
         }
         // A change since the restore can have raised the revision above the agent's.
         let mut was_restored = self.contacts.enter_timeline(name, timeline) && poll.revision > 0;

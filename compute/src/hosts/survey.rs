@@ -3,14 +3,15 @@
 //! A VM may have moved in the lost changes. So each host's first poll afterwards is compared with the rows, and no VM starts
 //! until every host is surveyed, or is forced down after the restore.
 //!
-//! | The host has a VM whose row names | Result |
-//! |---|---|
-//! | this host | the row's generation and reboot counts catch up |
-//! | another host, and no later generation | the row moves here, and the other host's disks become an evacuated copy |
-//! | another host, and a later generation | this is an evacuated copy: it is powered off, and its disks stay |
+//! A host keeps a VM that the rows place elsewhere only if all of this holds. Otherwise the VM is an evacuated copy: it is powered
+//! off, and its disks stay.
 //!
-//! Every move raises the generation, so the row ends up with the latest copy in any order of polls. Once VMs may start, no row
-//! moves any more.
+//! - The host is in the restored rows, and no VM has started since the restore.
+//! - The row's host is forced down, or has reported that it lacks the VM or has it off. Until then the decision waits.
+//! - Its generation is later than the one that the row's host reported, and than the one with which it left this host.
+//!
+//! Every move raises the generation, so the latest copy wins. The row's own generation says nothing, because users' actions and
+//! failed starts raise it during the survey.
 
 use compute_protocol::{Observed, Power};
 use ledger::LedgerError;
@@ -20,7 +21,7 @@ use uuid::Uuid;
 use crate::entry::Entry;
 use crate::operations::{finish, move_to};
 use crate::report::mark_running;
-use crate::rows::{Fault, Host, Server, Stored, Wish, names};
+use crate::rows::{Assignment, Fault, Host, Server, Stored, Surveyed, Wish, names};
 use crate::schedule::Amount;
 use crate::servers::ATTEMPTS_MAX;
 use crate::service::Compute;
@@ -32,6 +33,8 @@ pub(crate) const AWAITS_SURVEY: &str = "The cluster's metadata was restored. No 
                                         its VMs, or an administrator has forced it down.";
 const SURVEYED: &[u8] = b"surveyed";
 const MOVED: &str = "the server had moved to another host before the metadata was restored";
+/// Above every time in milliseconds, to which a generation can jump. A VM with a later one is ignored.
+const GENERATION_MAX: u64 = 1 << 48;
 const HOSTS_NAMED_MAX: usize = 10;
 /// The VM is on its host already, whether it fits or not.
 const UNLIMITED: Amount = Amount {
@@ -44,28 +47,51 @@ fn is_on(vm: &Observed) -> bool {
     matches!(vm.power, Power::Running | Power::Paused | Power::Other)
 }
 
+impl Host {
+    fn is_declared_off(&self, timeline: u64) -> bool {
+        self.forced_down && self.forced_down_in == timeline
+    }
+}
+
+/// What becomes of a VM that the rows place on another host.
+enum Claim {
+    Wins,
+    Waits,
+    Loses,
+}
+
+fn surveyed(vm: &Observed, timeline: u64) -> Surveyed {
+    Surveyed {
+        timeline,
+        generation: vm.generation,
+        is_on: is_on(vm),
+    }
+}
+
 /// The row with counters that are not behind the host's. A new generation makes the host report the VM's state again.
-fn caught_up(server: &Server, vm: &Observed) -> Server {
+fn caught_up(server: &Server, vm: &Observed, timeline: u64) -> Server {
     let mut after = server.clone();
+    after.surveyed = Some(surveyed(vm, timeline));
     after.reboots.soft = after.reboots.soft.max(vm.reboots.soft);
     after.reboots.hard = after.reboots.hard.max(vm.reboots.hard);
     if let Some(placement) = after.placement.as_mut().filter(|at| at.generation < vm.generation) {
-        placement.generation = vm.generation.saturating_add(1);
+        placement.generation = vm.generation + 1;
     }
     after
 }
 
 /// The row of a server that moved to `host` in the lost changes.
-fn moved(server: &Server, host: &str, vm: &Observed) -> Server {
+fn moved(server: &Server, host: &str, vm: &Observed, timeline: u64) -> Server {
     let mut after = Server {
         reboots: vm.reboots,
+        surveyed: Some(surveyed(vm, timeline)),
         ..server.clone()
     };
     finish(&mut after, Err(MOVED), vm.power);
     after.copies.extend(server.placement.as_ref().map(|at| at.host.clone()));
     move_to(&mut after, host);
     if let Some(placement) = &mut after.placement {
-        placement.generation = vm.generation.saturating_add(1);
+        placement.generation = placement.generation.max(vm.generation) + 1;
     }
     mark_running(&mut after);
     (after.resize, after.rescue) = (None, None);
@@ -80,6 +106,19 @@ fn moved(server: &Server, host: &str, vm: &Observed) -> Server {
     after
 }
 
+/// The row of a server of which `host` has a copy.
+fn with_copy(server: &Server, host: &str, vm: &Observed) -> Server {
+    let mut after = server.clone();
+    if let Some(placement) = &mut after.placement {
+        // A host ignores the removal of a copy whose generation is later than the row's.
+        placement.generation = placement.generation.max(vm.generation + 1);
+    }
+    if !after.copies.iter().any(|copy| copy == host) {
+        after.copies.push(host.to_owned());
+    }
+    after
+}
+
 impl Compute {
     /// The hosts that may still run a VM which the rows place elsewhere.
     pub(crate) async fn unsurveyed_hosts(&self) -> Result<Vec<String>, LedgerError> {
@@ -87,8 +126,9 @@ impl Compute {
         if timeline == 0 {
             return Ok(Vec::new());
         }
+        // A host that has never polled has no VMs.
         let is_known =
-            |host: &Host| host.surveyed_in == timeline || (host.forced_down && host.forced_down_in == timeline);
+            |host: &Host| host.surveyed_in == timeline || host.is_declared_off(timeline) || host.room.is_none();
         for _ in 0..ATTEMPTS_MAX {
             let surveyed: Stored<u64> = self.ledger.get(SURVEYED).await?.unwrap_or_default();
             if surveyed.row == timeline {
@@ -116,7 +156,9 @@ impl Compute {
         if hosts.is_empty() {
             return Ok(false);
         }
+        let more = hosts.len().saturating_sub(HOSTS_NAMED_MAX);
         hosts.truncate(HOSTS_NAMED_MAX);
+        hosts.extend((more > 0).then(|| format!("and {more} more")));
         let details = Some(format!(
             "Waiting for {}. Start each one's agent, or make sure that the host is powered off and run: openstack compute \
              service set --down HOST nova-compute",
@@ -138,85 +180,99 @@ impl Compute {
         Ok(true)
     }
 
-    /// Compares a host's VMs with the rows. The host counts as surveyed once it runs none that belongs elsewhere.
-    pub(super) async fn survey(&self, host: &str, vms: &[Observed], timeline: u64) -> Result<(), LedgerError> {
-        let mut runs_copies = false;
+    /// Compares a host's VMs with the rows.
+    pub(super) async fn survey(&self, host: &Host, vms: &[Observed], timeline: u64) -> Result<(), LedgerError> {
+        let mut is_settled = true;
         for vm in vms {
-            runs_copies |= self.compare(host, vm, timeline).await? && is_on(vm);
-        }
-        if runs_copies {
-            return Ok(());
+            if vm.generation.max(vm.reboots.soft).max(vm.reboots.hard) <= GENERATION_MAX {
+                is_settled &= self.compare(host, vm, timeline).await?;
+            }
         }
         for _ in 0..ATTEMPTS_MAX {
-            let mut entry = Entry::default();
-            if !self.set_surveyed(&mut entry, host, timeline).await? || self.committed(entry).await? {
+            let Some(before) = self.ledger.get::<Host>(&names::host(&host.name)).await? else {
+                return Ok(());
+            };
+            let (mut after, mut entry) = (before.row.clone(), Entry::default());
+            after.reported_in = timeline;
+            if is_settled {
+                after.surveyed_in = timeline;
+            }
+            self.put_host(&mut entry, before.unchanged(), &after).await?;
+            if after == before.row || self.committed(entry).await? {
                 return self.unsurveyed_hosts().await.map(drop);
             }
         }
         Err(StoreError::SlowDown.into())
     }
 
-    /// Returns whether the host's row changes.
-    async fn set_surveyed(&self, entry: &mut Entry, name: &str, timeline: u64) -> Result<bool, LedgerError> {
-        let host = self.ledger.get::<Host>(&names::host(name)).await?;
-        let Some(mut host) = host.filter(|host| host.row.surveyed_in != timeline) else {
-            return Ok(false);
-        };
-        host.row.surveyed_in = timeline;
-        self.put_host(entry, host.unchanged(), &host.row).await.map(|()| true)
-    }
-
-    /// Returns whether the VM is a copy of a server that is elsewhere.
-    async fn compare(&self, host: &str, vm: &Observed, timeline: u64) -> Result<bool, LedgerError> {
+    /// Returns false while the VM's host is undecided, or it runs here as a copy.
+    async fn compare(&self, host: &Host, vm: &Observed, timeline: u64) -> Result<bool, LedgerError> {
+        let name = host.name.as_str();
         for _ in 0..ATTEMPTS_MAX {
-            let Some(mut server) = self.server(vm.id).await? else {
-                return Ok(false);
+            let server = self.server(vm.id).await?;
+            let Some(mut server) = server.filter(|server| server.row.placement.is_some()) else {
+                return Ok(true);
             };
-            let Some(placement) = server.row.placement.clone() else {
-                return Ok(false);
-            };
-            let (mut entry, mut is_copy) = (Entry::default(), false);
-            if placement.host == host {
-                let after = caught_up(&server.row, vm);
-                if after == server.row {
-                    return Ok(false);
-                }
-                entry.change_server(&server, &after);
-            } else if vm.generation >= placement.generation && self.holds_starts(&mut entry, timeline).await? {
-                // Otherwise the host would be told to delete its copy.
-                server.row.copies.retain(|copy| copy != host);
-                self.adopt(&mut entry, &server, host, vm).await?;
-                // The former host may run it too, and must show that it has stopped.
-                self.set_surveyed(&mut entry, &placement.host, 0).await?;
-            } else {
-                is_copy = true;
-                let mut after = server.row.clone();
-                if let Some(placement) = &mut after.placement {
-                    // A host ignores the removal of a copy whose generation is later than the row's.
-                    placement.generation = placement.generation.max(vm.generation.saturating_add(1));
-                }
-                if !after.copies.iter().any(|copy| copy == host) {
-                    after.copies.push(host.to_owned());
-                }
+            let (mut entry, mut is_settled) = (Entry::default(), true);
+            if server.row.is_on(name) {
+                let after = caught_up(&server.row, vm, timeline);
                 if after == server.row {
                     return Ok(true);
                 }
                 entry.change_server(&server, &after);
-                entry.keep_copy(host, &after);
+            } else {
+                match self.judge(&mut entry, &server.row, host, vm, timeline).await? {
+                    Claim::Waits => return Ok(false),
+                    Claim::Wins => {
+                        // Otherwise the host would be told to delete its copy.
+                        server.row.copies.retain(|copy| copy != name);
+                        self.adopt(&mut entry, &server, name, vm, timeline).await?;
+                    }
+                    Claim::Loses => {
+                        is_settled = !is_on(vm);
+                        let after = with_copy(&server.row, name, vm);
+                        if after == server.row {
+                            return Ok(is_settled);
+                        }
+                        entry.change_server(&server, &after);
+                        entry.keep_copy(name, &after);
+                    }
+                }
             }
             if self.committed(entry).await? {
-                tracing::info!(server = %vm.id, host, is_copy, "updated a restored server from its host's report");
-                return Ok(is_copy);
+                return Ok(is_settled);
             }
         }
         Err(StoreError::SlowDown.into())
     }
 
-    /// Whether no VM has started in this timeline. If so, the entry only commits while that holds.
-    async fn holds_starts(&self, entry: &mut Entry, timeline: u64) -> Result<bool, LedgerError> {
-        let surveyed: Stored<u64> = self.ledger.get(SURVEYED).await?.unwrap_or_default();
-        entry.check(SURVEYED.to_vec(), surveyed.unchanged());
-        Ok(surveyed.row != timeline)
+    /// The entry then only commits while no VM may start.
+    async fn judge(
+        &self,
+        entry: &mut Entry,
+        server: &Server,
+        host: &Host,
+        vm: &Observed,
+        timeline: u64,
+    ) -> Result<Claim, LedgerError> {
+        let complete: Stored<u64> = self.ledger.get(SURVEYED).await?.unwrap_or_default();
+        let left = self
+            .ledger
+            .get::<Assignment>(&names::assignment(&host.name, vm.id))
+            .await?;
+        let is_newer = vm.generation > left.map_or(0, |left| left.row.generation);
+        if complete.row == timeline || host.added_in == timeline || !is_newer {
+            return Ok(Claim::Loses);
+        }
+        entry.check(SURVEYED.to_vec(), complete.unchanged());
+        let owner = server.placement.as_ref().map_or("", |at| at.host.as_str());
+        let owner = self.ledger.get::<Host>(&names::host(owner)).await?.map(|host| host.row);
+        let has_reported = |owner: Host| owner.reported_in == timeline || owner.is_declared_off(timeline);
+        Ok(match server.surveyed.filter(|seen| seen.timeline == timeline) {
+            Some(seen) if seen.is_on || seen.generation >= vm.generation => Claim::Loses,
+            None if !owner.is_none_or(has_reported) => Claim::Waits,
+            _ => Claim::Wins,
+        })
     }
 
     async fn adopt(
@@ -225,13 +281,15 @@ impl Compute {
         server: &Stored<Server>,
         host: &str,
         vm: &Observed,
+        timeline: u64,
     ) -> Result<(), LedgerError> {
         let (mut before, now_ms) = (server.row.clone(), self.ledger.now_ms());
         before.updated_ms = now_ms;
-        let mut after = moved(&before, host, vm);
+        let mut after = moved(&before, host, vm, timeline);
         if let Some(view) = self.hosts().await?.iter().find(|view| view.name == host) {
             after.scheduling.set_host_zone(view.zone());
         }
+        tracing::info!(server = %vm.id, host, "{MOVED}");
         entry.move_server(server, &after, UNLIMITED);
         self.edit_actions(entry, after.id, |actions| actions.fail(now_ms, MOVED))
             .await

@@ -29,7 +29,13 @@ pub(crate) struct Host {
     /// The timeline in which it was last forced down. An earlier declaration may have been withdrawn in the lost changes.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(crate) forced_down_in: u64,
-    /// The timeline in which its VMs were last compared with the rows.
+    /// The timeline in which it was added.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) added_in: u64,
+    /// The timeline in which it last reported its VMs for a survey.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) reported_in: u64,
+    /// The same once it ran no VM that belongs elsewhere.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(crate) surveyed_in: u64,
 }

@@ -55,6 +55,9 @@ pub(crate) struct Server {
     /// A volume went back under its guest, and its host has not confirmed the power-off yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_stale_caches: bool,
+    /// What its host had of it after the last restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) surveyed: Option<Surveyed>,
     #[serde(default)]
     pub(crate) key: Option<Key>,
     #[serde(default)]
@@ -205,6 +208,14 @@ impl Server {
     pub(crate) fn is_on(&self, host: &str) -> bool {
         self.placement.as_ref().is_some_and(|placement| placement.host == host)
     }
+}
+
+/// A VM as its host reported it in the survey after a restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Surveyed {
+    pub(crate) timeline: u64,
+    pub(crate) generation: u64,
+    pub(crate) is_on: bool,
 }
 
 /// Keeps everybody but administrators from changing a VM.

@@ -341,6 +341,7 @@ impl Batch<'_> {
             volumes: Vec::new(),
             waiting: None,
             has_stale_caches: false,
+            surveyed: None,
             lock: None,
             access_ipv4: order.access_ipv4,
             access_ipv6: order.access_ipv6,

@@ -70,6 +70,7 @@ pub(crate) fn server(name: &str) -> Server {
         volumes: Vec::new(),
         waiting: None,
         has_stale_caches: false,
+        surveyed: None,
     }
 }
 

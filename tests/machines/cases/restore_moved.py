@@ -42,6 +42,7 @@ def run(world) -> None:
             wait(lambda: "Waiting for b." in cluster.machine(local).get("fault", {}).get("details", ""), "the start to be refused")
             wait(lambda: "restored" in cluster.machine(on_volume).get("fault", {}).get("message", ""), "the volume to be refused")
             assert hosts_of(local) == hosts_of(on_volume) == ["b"]
+            assert "restore: b;" in cluster.problems()["hosts_awaited"]
 
         world.say("reconnect")
         wait(lambda: "restored" in str(cluster.last_action(on_volume)["message"]), "the restart")

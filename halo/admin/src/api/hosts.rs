@@ -146,14 +146,27 @@ pub(super) async fn problems(parts: &AdminParts) -> (Vec<ProblemLine>, Vec<Probl
     let Some(compute) = &parts.compute else {
         return Default::default();
     };
-    let hosts = compute.service.list_hosts().await.unwrap_or_default();
+    let (hosts, awaited) = tokio::join!(compute.service.list_hosts(), compute.service.awaited_hosts());
+    let (hosts, awaited) = (hosts.unwrap_or_default(), awaited.unwrap_or_default());
     let mut hosts: Vec<_> = hosts.into_iter().map(view).collect();
     let settled = host_contacts::complete(parts, &mut hosts)
         .await
         .iter()
         .any(|report| report.settled);
     let warnings = hosts.iter().filter_map(down).filter(|_| settled);
-    (hosts.iter().filter_map(problem).collect(), warnings.collect())
+    let problems = hosts.iter().filter_map(problem).chain(starts_wait(&awaited));
+    (problems.collect(), warnings.collect())
+}
+
+fn starts_wait(hosts: &[String]) -> Option<ProblemLine> {
+    (!hosts.is_empty()).then(|| ProblemLine {
+        kind: "hosts_awaited".to_owned(),
+        sentence: format!(
+            "no VM can start until these hosts have reported their VMs after the restore: {}; start each one's halo-agent, or make \
+             sure that it is powered off and run `openstack compute service set --down HOST nova-compute`",
+            hosts.join(", ")
+        ),
+    })
 }
 
 /// A host whose agent has never polled is still being installed.

@@ -104,7 +104,7 @@ fn volume_conclusion(damaged: usize, lost_objects: u64) -> Option<String> {
         )),
         _ => Some(format!(
             "{damaged} volumes or snapshots have lost data: replace or delete them, unless a disk that is not in the \
-             cluster now may hold it; see docs/disaster-recovery.md#volumes"
+             cluster now may hold it; see docs/disaster-recovery.md#damaged-volumes"
         )),
     }
 }

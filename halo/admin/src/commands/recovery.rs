@@ -106,8 +106,8 @@ pub(super) enum MetadataAction {
         #[arg(long, value_name = "NODE.TOML")]
         config: PathBuf,
     },
-    /// List the objects whose data is gone. After a restore or a recovery, first waits until the metadata has been checked against the
-    /// disks. Exits with 1 if objects are lost.
+    /// List the objects, volumes and snapshots whose data is gone. After a restore or a recovery, first waits until the metadata has been checked against the
+    /// disks. Exits with 1 if there are any.
     Check {
         /// List what is known so far, and exit with 1 if the check has not ended.
         #[arg(long)]

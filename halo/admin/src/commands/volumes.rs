@@ -41,7 +41,7 @@ fn render(volumes: &[VolumeView]) -> String {
         lines.extend(reason.map(|reason| format!("volume {id} is waiting: {reason}")));
     }
     if volumes.iter().any(|volume| volume.damaged) {
-        lines.push("damaged volumes have lost blocks; see docs/disaster-recovery.md#volumes".to_owned());
+        lines.push("damaged volumes have lost blocks; see docs/disaster-recovery.md#damaged-volumes".to_owned());
     }
     if volumes.iter().any(|volume| volume.used_bytes.is_none()) {
         lines.push("a shard is unavailable, so some usage and damage is unknown; run: halo admin status".to_owned());

@@ -114,12 +114,15 @@ async fn a_vm_that_moved_after_the_backup_stays_on_its_new_host_in_any_order_of_
     for order in [[0, 1], [1, 0]] {
         let (mut cloud, id, backup) = Cloud::with_lost_evacuation().await;
         for _ in 0..2 {
-            for host in order {
-                let has = [(1, Power::Stopped), (2, Power::Running)][host];
-                cloud.survey(host, id, Some(has)).await;
-                assert!(!cloud.may_start(host, id).await, "{order:?}");
-            }
-            cloud.poll(0).await;
+            let has = [(1, Power::Stopped), (2, Power::Running)];
+            cloud.survey(order[0], id, Some(has[order[0]])).await;
+            assert_eq!(cloud.world.compute.awaited_hosts().await.unwrap().last().unwrap(), "b");
+            cloud.survey(order[1], id, Some(has[order[1]])).await;
+            cloud.poll(1).await;
+            assert!(
+                cloud.world.compute.awaited_hosts().await.unwrap().is_empty(),
+                "{order:?}"
+            );
             assert_eq!(cloud.desired(0, id).await.wanted, Wanted::Evacuated);
             assert!(!cloud.may_start(0, id).await && cloud.may_start(1, id).await);
             cloud.settle().await;
@@ -204,4 +207,42 @@ async fn attachments_that_the_volume_service_has_lost_or_regained_follow_the_ser
     cloud.sweep_restored().await;
     cloud.assert_on(id, attached, "a", "ACTIVE").await;
     assert_eq!(cloud.status(detached).await, "available");
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_starts_on_the_old_host_do_not_outrank_the_vm_that_runs() {
+    let (mut cloud, id, _) = Cloud::with_lost_evacuation().await;
+    cloud.survey(0, id, None).await;
+    for _ in 0..3 {
+        let (machine, reason) = (cloud.desired(0, id).await, "the disk is missing".into());
+        let failed = Event::Failed { reason, again: true };
+        assert!(cloud.hosts[0].report(&machine, failed).await.accepted);
+    }
+    cloud.survey(1, id, Some((2, Power::Running))).await;
+    assert_eq!(cloud.desired(1, id).await.wanted, Wanted::Running);
+    cloud.settle().await;
+    assert_eq!(cloud.show(id).await["status"], "ACTIVE");
+}
+
+#[tokio::test(start_paused = true)]
+async fn sec_1_a_host_cannot_claim_a_vm_that_runs_elsewhere_or_after_it_has_joined_the_restored_cluster() {
+    for (claimant, on_a, generation) in [
+        (1, Power::Running, 99),
+        (2, Power::Stopped, 99),
+        (1, Power::Stopped, u64::MAX),
+    ] {
+        let (mut cloud, id, _) = Cloud::with_lost_evacuation().await;
+        cloud.hosts.push(cloud.world.host("c", 16).await);
+        cloud.survey(0, id, Some((1, on_a))).await;
+        assert_eq!(
+            cloud.world.compute.awaited_hosts().await.unwrap(),
+            ["b"],
+            "c has never polled"
+        );
+        cloud.survey(claimant, id, Some((generation, Power::Stopped))).await;
+        let row = cloud.row(id).await;
+        assert!(row.is_on("a") && row.placement.unwrap().generation <= 100);
+        let told = cloud.hosts[claimant].machines.get(&id);
+        assert!(told.is_none_or(|machine| machine.wanted == Wanted::Evacuated));
+    }
 }
