@@ -3,6 +3,7 @@
 //! ```text
 //! table "metadata_backups", key = id of a node that makes scheduled backups, or "manual"; JSON, version 1:
 //! {"version": 1, "limit_s": 3600, "since_ms": 1, "attempt_ms": 2, "running_ms": null, "error": null, "failed_request": null,
+//!  "obeys_holds": true,
 //!  "newest": {"node": 3, "path": "/disk/...", "taken_ms": 2, "on_metadata_disk": false}}
 //! ```
 
@@ -52,6 +53,8 @@ pub(super) struct Attempts {
     pub(super) error: Option<String>,
     /// The last request for a backup at which it failed.
     pub(super) failed_request: Option<u64>,
+    /// False until it has made a backup since it ran release 0.3, whose reclaim ignores the holds of backups.
+    pub(super) obeys_holds: bool,
     pub(super) newest: Option<Backup>,
 }
 

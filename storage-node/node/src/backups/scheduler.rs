@@ -122,6 +122,7 @@ impl Scheduler {
                 let joined = Attempts {
                     limit_s: self.reclaim_delay_s,
                     since_ms: now_ms,
+                    obeys_holds: own.as_ref().is_none_or(|own| own.obeys_holds),
                     ..own.unwrap_or_default()
                 };
                 return self.record(&joined).await;
@@ -160,8 +161,9 @@ impl Scheduler {
         let held = holds
             .newest
             .filter(|hold| newest.is_some_and(|backup| backup.path == hold.path));
+        let is_upgraded = records.get(&self.node).is_some_and(|own| !own.obeys_holds);
         Ok(match held {
-            Some(hold) if self.is_available(&hold, records).await => Reason::Interval,
+            Some(hold) if !is_upgraded && self.is_available(&hold, records).await => Reason::Interval,
             _ => Reason::Uncovered,
         })
     }
@@ -253,6 +255,7 @@ impl Scheduler {
                 self.prune(&folders.unwrap_or_default(), accepted, backup.taken_ms, true)
                     .await;
                 own.newest = Some(backup);
+                own.obeys_holds = true;
             }
             Err(error) => {
                 tracing::warn!(error, "the scheduled backup of the metadata failed");
