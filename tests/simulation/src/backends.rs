@@ -3,6 +3,7 @@
 //! ```text
 //! <node>/metadata   a disk of its own: the store and its note
 //! <node>/<device>   a disk of its own each
+//! <node>/backups    a real folder, in seeds with backups
 //! <node>.member     beside the configuration, on the system's disk
 //! ```
 //! Disks may be missing when the node starts. What a node then makes in the empty folders below is lost under the disk
@@ -20,8 +21,10 @@ use node::backends::{Backends, FolderMark, Folders};
 use node::shard::{DiskSpace, FaultyStore, MemoryStore, OpenFailed, RowStore, StoreFaults};
 use parking_lot::Mutex;
 
+use crate::cached_index::CachedIndex;
 use crate::dice::SimDice;
 use crate::disk::{DiskFaults, SimDisk};
+use crate::restore::{RestoredStore, SYNCED_NOTE};
 
 /// The folder of the metadata.
 const METADATA: &str = "metadata";
@@ -117,6 +120,10 @@ impl NodeBackends {
         self.home.join(METADATA)
     }
 
+    pub(crate) fn backup_folder(&self) -> PathBuf {
+        self.home.join("backups")
+    }
+
     pub(crate) fn device_folder(&self, device: DeviceId) -> PathBuf {
         self.home.join(device.to_string())
     }
@@ -166,6 +173,15 @@ impl NodeBackends {
         drop(rows);
         self.note.wipe();
         self.rows_mount.lock().disk += 1;
+    }
+
+    /// Puts a restored store on the empty metadata disk. Only while no process runs.
+    pub(crate) fn put_metadata(&self, restored: RestoredStore) -> io::Result<()> {
+        *self.rows.lock() = Arc::new(restored.rows);
+        let note = self.note.create(SYNCED_NOTE)?;
+        note.write_at(0, &[&restored.note])?;
+        note.sync()?;
+        self.note.sync_dir()
     }
 
     /// An empty disk is in the device's place. Only while no process runs.
@@ -364,10 +380,11 @@ impl Backends for NodeBackends {
             let what = format!("DUR-1: device {device} is begun anew in the folder of a disk that is not mounted");
             self.begun_below.lock().push(what);
         }
-        (
-            Arc::new(backends.disk.clone()),
-            Arc::<MapIndex>::clone(&backends.index.lock()),
-        )
+        let index = CachedIndex {
+            index: Arc::clone(&backends.index.lock()),
+            dice: self.dice.clone(),
+        };
+        (Arc::new(backends.disk.clone()), Arc::new(index))
     }
 }
 

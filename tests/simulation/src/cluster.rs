@@ -8,16 +8,14 @@ use std::time::Duration;
 use blobs::DeviceState;
 use client::{ClientConfig, ClusterClient, DataPlane, MetadataPlane, Policy, PolicyKind};
 use clock::Dice;
-use devices::DeviceOptions;
 use ids::{ClusterId, DeviceId, NodeId, PolicyId, ShardId};
 use metadata::query::{Found, Query};
 use node::backends::Backends;
 use node::shard::{Newcomer, Shards};
-use node::{DeviceConfig, FolderRule, Links, NodeConfig, NodeCore, WorkOptions, WorkSettings};
+use node::{DeviceConfig, FolderRule, Links, NodeConfig, NodeCore};
 use parking_lot::Mutex;
 use store::{
-    Bucket, CopyState, ListObjects, LocateDepth, RequestContext, RequestId, Store, StoreError, StoreOptions,
-    VersionSelector,
+    Bucket, CopyState, ListObjects, LocateDepth, RequestContext, RequestId, Store, StoreError, VersionSelector,
 };
 use wire::status::ShardsStatus;
 use wire::{AddressBook, Credentials, NodeAddress, Peer, Role, Secret};
@@ -30,8 +28,9 @@ use crate::machine::{MachineClock, Process};
 use crate::net::{Endpoint, MachineId, Net, SimBlobs, SimCaller};
 use crate::plan::Plan;
 use crate::store_client::{BUCKET, Client, KEYS};
+use crate::volume::VOLUME;
 
-const CLUSTER: ClusterId = ClusterId(0xc1);
+pub(crate) const CLUSTER: ClusterId = ClusterId(0xc1);
 pub(crate) const KEY_SHARDS: u64 = 2;
 /// What three nodes can hold when one of them is lost.
 const CODED: PolicyKind = PolicyKind::ErasureCoded { data: 2, parity: 1 };
@@ -111,41 +110,30 @@ impl Cluster {
         config.book = self.book();
         config.founders = Some((1..=3).map(NodeId).collect::<BTreeSet<_>>());
         config.shards.key_shards = KEY_SHARDS;
-        config.shards.log_limits = self.plan.log_limits;
+        let limits = &self.plan.limits;
+        config.shards.limits = limits.shards;
+        config.shards.log_limits = limits.log;
+        config.shards.log_cache_bytes = limits.log_cache_bytes;
+        config.shards.packing = limits.packing;
+        config.shards.upkeep = limits.upkeep;
+        let timers = &mut config.shards.timers;
+        timers.heartbeat_ms = limits.heartbeat_ms;
         // openraft draws election timeouts by a system call of its own; from a range of one value it draws that.
-        config.shards.timers.election_min_ms = dice.within(500..800);
-        config.shards.timers.election_max_ms = config.shards.timers.election_min_ms + 1;
-        let options = DeviceOptions {
-            segment_bytes: 256 * 1024,
-            reserve_bytes: 0,
-            capacity_bytes: Some(64 << 20),
-            ..DeviceOptions::default()
-        };
+        timers.election_min_ms = dice.within(500..800) * limits.heartbeat_ms / 150;
+        timers.election_max_ms = timers.election_min_ms + 1;
         let device = |id: DeviceId| DeviceConfig {
             id,
             path: backends.device_folder(id),
             rule: FolderRule::Any,
-            options,
+            options: limits.device,
         };
         config.devices = backends.device_ids().into_iter().map(device).collect();
+        config.backup_dir = self.plan.backups.then(|| backends.backup_folder());
         config.shards.backends = Some(backends as Arc<dyn Backends>);
         config.caches.index_cache_bytes = 64 * 1024;
-        config.work = WorkOptions {
-            settings: WorkSettings {
-                reclaim_delay_s: 3,
-                device_patience_s: self.plan.device_patience_s,
-                node_patience_s: self.plan.device_patience_s * 2,
-                ..WorkSettings::default()
-            },
-            reclaim_patience_ms: 60_000,
-            orphan_grace_ms: 4_000,
-            orphan_interval: Duration::from_secs(4),
-            orphan_pause: Duration::from_millis(20),
-            missing_interval: Duration::from_secs(3_600),
-            bucket_patience: Duration::from_secs(2),
-            return_patience: Duration::from_secs(3),
-            ..WorkOptions::default()
-        };
+        config.work = limits.work;
+        config.work.settings.device_patience_s = self.plan.device_patience_s;
+        config.work.settings.node_patience_s = self.plan.device_patience_s * 2;
         config
     }
 }
@@ -165,7 +153,7 @@ pub(crate) struct NodeMachine {
 impl NodeMachine {
     pub(crate) fn new(id: MachineId, cluster: Arc<Cluster>, clock: MachineClock) -> Self {
         let dice = SimDice::new(cluster.seed, &format!("ground {id}"));
-        let home = PathBuf::from(format!("/simulated/{id}"));
+        let home = PathBuf::from(format!("node-{id}"));
         Self {
             id,
             clock,
@@ -372,13 +360,7 @@ impl ProxyMachine {
         let inside = process.handle();
         let _inside = inside.enter();
         let client = ClusterClient::start_over(config, Arc::new(caller), blobs, clock.clone(), Arc::new(dice.clone()));
-        let options = StoreOptions {
-            chunk_bytes: 16 * 1024,
-            part_bytes_min: 1_000,
-            keys: Some(Arc::new(crate::keys::FixedKey)),
-            read_slice_bytes: 16 * 1024,
-            ..StoreOptions::new(CLUSTER)
-        };
+        let options = self.cluster.plan.limits.store.clone();
         let store = Store::new(client.planes(), clock, Arc::new(dice.clone()), options);
         self.process = Some((process, Held { client, store, dice }));
         true
@@ -498,6 +480,7 @@ impl Held {
         let buckets = [
             self.store.bucket(&self.cx(), BUCKET).await,
             self.store.service_bucket(&self.cx(), project, name).await,
+            self.store.service_bucket(&self.cx(), VOLUME.0, VOLUME.1).await,
         ];
         let mut problems = Vec::new();
         for bucket in buckets {
@@ -571,6 +554,7 @@ impl Client {
             self.broke("CON-2: the bucket cannot be listed in a healed cluster".to_owned());
         }
         self.read_what_is_kept().await;
+        self.read_the_volume().await;
     }
 
     /// Reads a key, which may not fail.

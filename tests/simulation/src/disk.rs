@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::{fmt, io};
 
+use bytes::Bytes;
 use devices::{Disk, DiskFile};
 use parking_lot::Mutex;
 
@@ -16,6 +17,8 @@ use crate::dice::SimDice;
 
 /// What a disk reads at once, and gives back at once.
 const BLOCK: usize = 4096;
+/// How many thousandths of the reads find their bytes in memory.
+pub(crate) const CACHED_PERMILLE: u64 = 800;
 
 /// One folder of files; clones share it.
 #[derive(Clone)]
@@ -367,6 +370,11 @@ impl DiskFile for SimFile {
         let content = self.cell.lock();
         let start = (offset as usize).min(content.now.len());
         Ok(content.now[start..(start + len).min(content.now.len())].to_vec())
+    }
+
+    fn read_cached(&self, offset: u64, len: usize) -> Option<Bytes> {
+        let bytes = self.read_at(offset, len).ok()?;
+        (bytes.len() == len && self.disk.dice.chance(CACHED_PERMILLE)).then(|| bytes.into())
     }
 
     fn write_at(&self, offset: u64, slices: &[&[u8]]) -> io::Result<()> {

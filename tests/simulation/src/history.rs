@@ -5,6 +5,7 @@
 //! come next (none that ended before they began is still open) try each, remember the states seen.
 
 use std::collections::{BTreeMap, HashSet};
+use std::ops::Range;
 
 /// A key's state: the size of its object, or nothing.
 pub(crate) type State = Option<u64>;
@@ -94,6 +95,22 @@ impl History {
         let operation = &mut operations[ticket.1];
         operation.told = told;
         operation.ended = (told != Told::Unknown).then_some(self.clock);
+    }
+
+    /// A moment after all that has happened, and before all that will.
+    pub(crate) fn moment(&mut self) -> u64 {
+        self.clock += 1;
+        self.clock
+    }
+
+    /// Adds a read that took place between two earlier moments.
+    pub(crate) fn saw(&mut self, key: &str, state: State, between: Range<u64>) {
+        self.keys.entry(key.to_owned()).or_default().push(Operation {
+            begun: between.start,
+            ended: Some(between.end),
+            asked: Asked::Read,
+            told: Told::Saw(state),
+        });
     }
 
     pub(crate) fn operations(&self) -> usize {

@@ -18,7 +18,7 @@ use crate::store_client::{Client, End, PATIENCE, body};
 /// The service's project and its bucket.
 pub(crate) const SERVICE: (&str, &str) = (":keeper", "images");
 /// Its objects and their records, which have the same names.
-const IMAGES: [&str; 6] = ["image/0", "image/1", "image/2", "image/3", "image/4", "image/5"];
+pub(crate) const IMAGES: [&str; 6] = ["image/0", "image/1", "image/2", "image/3", "image/4", "image/5"];
 /// More of them at once are refused.
 const IMAGES_MAX: u64 = 4;
 /// What counts them.
@@ -40,7 +40,7 @@ fn size_told(record: &Record) -> u64 {
 }
 
 impl Client {
-    async fn keeper_bucket(&self) -> Result<Bucket, StoreError> {
+    pub(crate) async fn keeper_bucket(&self) -> Result<Bucket, StoreError> {
         self.store.service_bucket(&self.cx(), SERVICE.0, SERVICE.1).await
     }
 

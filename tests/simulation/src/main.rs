@@ -6,6 +6,8 @@
 //! `simulation --seed 7` runs one seed and says in one line what came out; exit code 1 when a promise was broken.
 
 mod backends;
+mod backup_folders;
+mod cached_index;
 mod cluster;
 mod dice;
 mod disk;
@@ -13,6 +15,7 @@ mod history;
 mod keeper;
 mod keys;
 mod ledger;
+mod limits;
 mod locked_bucket;
 mod machine;
 mod net;
@@ -20,12 +23,14 @@ mod operator;
 mod os;
 mod pace;
 mod plan;
+mod restore;
 mod shard_operator;
 mod site;
 mod store_client;
 mod trace;
 mod truth;
 mod values;
+mod volume;
 mod world;
 
 use std::io::Write;
@@ -55,8 +60,13 @@ struct Args {
     /// Runs only the scenario of object lock and lifecycle rules, whatever the seed.
     #[arg(long, conflicts_with = "recovery")]
     locks: bool,
+    /// Runs only the scenario of backups and a restore, whatever the seed.
+    #[arg(long, conflicts_with_all = ["recovery", "locks"])]
+    backups: bool,
 }
 
+/// Every so many seeds schedule backups, and end with a restore.
+const BACKUPS_EVERY: u64 = 3;
 /// Every so many seeds end with the recovery of lost metadata stores, in a second cluster.
 const RECOVERY_EVERY: u64 = 5;
 /// Seeds with this last digit end with object lock and lifecycle rules instead. Half of them use erasure coding.
@@ -70,8 +80,12 @@ fn simulate(seed: u64, args: &Args, trace: Trace) -> Outcome {
     if args.recovery {
         return World::run_recovery(seed, nodes, trace);
     }
-    let first = World::new(seed, trace.clone()).run();
-    if !first.broken.is_empty() {
+    let first = if args.backups || seed.is_multiple_of(BACKUPS_EVERY) {
+        World::run_backups(seed, trace.clone())
+    } else {
+        World::new(seed, trace.clone()).run()
+    };
+    if args.backups || !first.broken.is_empty() {
         return first;
     }
     let second = if seed.is_multiple_of(RECOVERY_EVERY) {

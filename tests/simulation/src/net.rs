@@ -72,6 +72,8 @@ struct Message {
 #[derive(Clone)]
 pub(crate) struct Net {
     inner: Arc<Mutex<Inner>>,
+    /// A request takes a millisecond longer for so many bytes.
+    bytes_per_ms: u64,
     dice: SimDice,
     trace: Trace,
 }
@@ -98,7 +100,7 @@ enum Lost {
 }
 
 impl Net {
-    pub(crate) fn new(dice: SimDice, trace: Trace) -> Self {
+    pub(crate) fn new(bytes_per_ms: u64, dice: SimDice, trace: Trace) -> Self {
         let inner = Inner {
             now_ms: 0,
             sent: 0,
@@ -109,6 +111,7 @@ impl Net {
         };
         Self {
             inner: Arc::new(Mutex::new(inner)),
+            bytes_per_ms,
             dice,
             trace,
         }
@@ -170,11 +173,11 @@ impl Net {
         }
     }
 
-    fn send(&self, from: MachineId, to: MachineId, what: String, arrive: Arrive) {
+    fn send(&self, from: MachineId, to: MachineId, what: String, bytes: usize, arrive: Arrive) {
         let mut inner = self.inner.lock();
         let weather = inner.weather;
         let (least, most) = weather.delay_ms;
-        let mut delay = self.dice.within(least..most + 1);
+        let mut delay = self.dice.within(least..most + 1) + bytes as u64 / self.bytes_per_ms;
         if self.dice.chance(weather.slow_permille) {
             delay += self.dice.below(weather.slow_ms + 1);
         }
@@ -195,6 +198,7 @@ impl Net {
         from: MachineId,
         to: MachineId,
         what: &str,
+        bytes: usize,
         work: Work<T>,
     ) -> Result<T, Lost> {
         let (answered, answer) = oneshot::channel();
@@ -203,7 +207,7 @@ impl Net {
         for _ in 0..times {
             let (net, work, answered, said) = (self.clone(), Arc::clone(&work), Arc::clone(&answered), what.to_owned());
             let arrive: Arrive = Box::new(move |endpoint| net.arrived(endpoint, from, to, said, &work, answered));
-            self.send(from, to, what.to_owned(), arrive);
+            self.send(from, to, what.to_owned(), bytes, arrive);
         }
         drop(answered);
         answer.await.unwrap_or(Err(Lost::NoAnswer))
@@ -225,7 +229,7 @@ impl Net {
                     drop(answered.send(said));
                 }
             });
-            net.send(to, from, format!("answer to {what}"), arrive);
+            net.send(to, from, format!("answer to {what}"), 0, arrive);
         };
         match endpoint {
             // Nobody listens: the other machine's system says so.
@@ -256,12 +260,13 @@ impl Caller for SimCaller {
         deadline: Duration,
     ) -> Result<Bytes, WireError> {
         let peer = self.peer.clone();
-        let what = format!("{kind:?} {}", body.len());
+        let bytes = body.len();
+        let what = format!("{kind:?} {bytes}");
         let work = Arc::new(move |endpoint: &Endpoint| -> BoxFuture<'static, Option<Bytes>> {
             let (service, peer, body) = (Arc::clone(&endpoint.service), peer.clone(), body.clone());
             Box::pin(async move { service.serve(&peer, kind, body).await })
         });
-        let asked = self.net.ask(self.from, node.0, &what, work);
+        let asked = self.net.ask(self.from, node.0, &what, bytes, work);
         let no_answer = |reason: &str| WireError::NoAnswer {
             node,
             reason: reason.to_owned(),
@@ -305,7 +310,7 @@ impl SimBlobs {
         });
         match self
             .net
-            .ask(self.from, node.0, &format!("{what} on {device}"), there)
+            .ask(self.from, node.0, &format!("{what} on {device}"), 0, there)
             .await
         {
             Ok(Ok(answer)) => Ok(answer),

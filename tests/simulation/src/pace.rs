@@ -1,4 +1,4 @@
-//! How long disks and processors take, and disks that hang.
+//! How long disks and processors take, and disks that are slow or hang.
 //!
 //! All machines run on one thread, one after the other: whoever asks is the one that the world lets run.
 
@@ -16,6 +16,8 @@ use crate::net::MachineId;
 #[derive(Clone)]
 pub(crate) struct SimPace {
     dice: SimDice,
+    /// The longest that a sync takes on top, for the whole run.
+    always_ms: u64,
     state: Arc<Mutex<State>>,
 }
 
@@ -25,12 +27,15 @@ struct State {
     running: MachineId,
     /// Until when the metadata disks of machines hang.
     hung: BTreeMap<MachineId, u64>,
+    /// The same as [`SimPace::always_ms`], for the time of a fault.
+    slow_ms: u64,
 }
 
 impl SimPace {
-    pub(crate) fn new(dice: SimDice) -> Self {
+    pub(crate) fn new(dice: SimDice, always_ms: u64) -> Self {
         Self {
             dice,
+            always_ms,
             state: Arc::default(),
         }
     }
@@ -46,9 +51,20 @@ impl SimPace {
         self.state.lock().hung.insert(machine, until_ms);
     }
 
-    /// No disk hangs any more; a sync that was begun still takes its time.
+    /// Every sync on every node takes between half of `ms` and `ms` longer.
+    pub(crate) fn slow_down(&self, ms: u64) {
+        self.state.lock().slow_ms = ms;
+    }
+
+    /// Ends all faults; a sync that was begun still takes its time.
     pub(crate) fn go_on(&self) {
         self.state.lock().hung.clear();
+        self.slow_down(0);
+    }
+
+    fn slowness_ms(&self) -> u64 {
+        let ms = self.state.lock().slow_ms.max(self.always_ms);
+        self.dice.within(ms / 2..ms + 1)
     }
 
     fn hangs_for(&self) -> Duration {
@@ -63,8 +79,10 @@ impl Pace for SimPace {
         let dice = &self.dice;
         let tail = if dice.chance(10) { dice.below(60) } else { 0 };
         match work {
-            BlockingWork::StoreSync => Duration::from_millis(1 + dice.below(5) + tail) + self.hangs_for(),
-            BlockingWork::DeviceSync => Duration::from_millis(1 + dice.below(6) + tail),
+            BlockingWork::StoreSync => {
+                Duration::from_millis(1 + dice.below(5) + tail + self.slowness_ms()) + self.hangs_for()
+            }
+            BlockingWork::DeviceSync => Duration::from_millis(1 + dice.below(6) + tail + self.slowness_ms()),
             BlockingWork::Job => Duration::from_millis(dice.below(2)),
         }
     }

@@ -1,11 +1,8 @@
 //! What one seed does: the shape of its cluster, which faults it knows, and the next one.
 
-use std::time::Duration;
-
-use node::shard::LogLimits;
-
 use crate::backends::Death;
 use crate::dice::SimDice;
+use crate::limits::{Limits, Slow};
 use crate::net::{MachineId, PROXY, Weather};
 
 /// The shape of a cluster and the kinds of faults it meets; each seed leaves some out, so that the others get room.
@@ -18,7 +15,10 @@ pub(crate) struct Plan {
     pub(crate) keys: usize,
     pub(crate) rounds: u64,
     pub(crate) round_ms: u64,
-    pub(crate) log_limits: LogLimits,
+    pub(crate) limits: Limits,
+    pub(crate) slow: Slow,
+    /// Whether the nodes make scheduled backups.
+    pub(crate) backups: bool,
     /// Between two faults.
     pub(crate) pause_ms: u64,
     /// Whether an operator changes the ring meanwhile.
@@ -47,9 +47,10 @@ enum Kind {
     Rot,
     KillProxy,
     LoseDisk,
+    SlowSyncs,
 }
 
-const KINDS: [Kind; 13] = [
+const KINDS: [Kind; 14] = [
     Kind::Kill,
     Kind::PowerCut,
     Kind::PowerCutAll,
@@ -63,7 +64,11 @@ const KINDS: [Kind; 13] = [
     Kind::Rot,
     Kind::KillProxy,
     Kind::LoseDisk,
+    Kind::SlowSyncs,
 ];
+
+/// The slowest syncs, in milliseconds.
+const SYNC_MS_MAX: u64 = 1_000;
 
 /// Something that goes wrong, and for how long.
 #[derive(Clone, Copy, Debug)]
@@ -84,6 +89,8 @@ pub(crate) enum Fault {
     Rot(MachineId, u64),
     /// The node dies and comes back with an empty device of this number.
     LoseDisk(MachineId, u64, u64),
+    /// Every sync on every node takes up to so many milliseconds longer.
+    SlowSyncs(u64, u64),
 }
 
 /// How a disk fails.
@@ -106,6 +113,11 @@ impl Plan {
         } else {
             3
         };
+        let slow = match dice.below(10) {
+            0 => Slow::Syncs(dice.within(100..SYNC_MS_MAX + 1)),
+            1..4 => Slow::Links(dice.within(80..160)),
+            _ => Slow::Nothing,
+        };
         Self {
             nodes,
             devices_per_node: if operator { 2 } else { 1 + dice.below(2) },
@@ -114,12 +126,9 @@ impl Plan {
             keys: 3 + dice.below(6) as usize,
             rounds: 2,
             round_ms: dice.within(8_000..14_000),
-            log_limits: LogLimits {
-                bytes_max: if dice.chance(500) { 32 * 1024 } else { 1 << 30 },
-                age_min: Duration::ZERO,
-                bytes_hard_max: u64::MAX,
-                age_max: Duration::from_secs(dice.within(4..60)),
-            },
+            limits: Limits::of(seed, slow),
+            slow,
+            backups: false,
             pause_ms: dice.within(300..2_500),
             kinds: if kinds.is_empty() { vec![Kind::PowerCut] } else { kinds },
             rotting: 1 + dice.below(nodes),
@@ -173,6 +182,7 @@ impl Plan {
             Kind::Rows => Fault::RowSyncs(node),
             Kind::Rot => Fault::Rot(self.rotting, dice.below(self.devices_per_node)),
             Kind::LoseDisk => Fault::LoseDisk(self.rotting, dice.below(self.devices_per_node), length),
+            Kind::SlowSyncs => Fault::SlowSyncs(dice.within(50..SYNC_MS_MAX + 1), length),
             Kind::KillProxy => Fault::Die(PROXY + dice.below(self.proxies), Death::Kill, length),
         }
     }

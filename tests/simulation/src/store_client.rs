@@ -219,8 +219,9 @@ impl Client {
             Err(error) => return Err(error),
         };
         let size = reader.head.object.size;
-        let pieces: Vec<bytes::Bytes> = reader.read(0..u64::MAX).try_collect().await?;
-        if pieces.concat() != bytes_of(size) {
+        // A piece that is kept holds its share of the proxy's memory.
+        let copies = reader.read(0..u64::MAX).map_ok(|piece| piece.to_vec());
+        if copies.try_concat().await? != bytes_of(size) {
             self.broke(format!(
                 "INT-1: key {key:?} of {size} bytes was served with other bytes"
             ));

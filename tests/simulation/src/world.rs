@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use wire::status::ROWS_DIFFER;
 
 use crate::backends::Death;
+use crate::backup_folders::BackupFolders;
 use crate::cluster::{Cluster, NodeMachine, ProxyMachine};
 use crate::dice::SimDice;
 use crate::disk::DiskFaults;
@@ -27,8 +28,10 @@ use crate::store_client::{Client, Notebook};
 use crate::trace::Trace;
 use crate::truth::Lasting;
 
+mod backups;
 mod locks;
 mod recovery;
+mod replicas;
 mod site;
 mod truth;
 
@@ -67,6 +70,7 @@ enum Due {
     Thaw(MachineId),
     Mend,
     Calm,
+    SyncsFast,
     DiskGood(MachineId, u64),
     Strike(Fault),
     NextFault,
@@ -92,6 +96,7 @@ pub(crate) struct World {
     faults_on: bool,
     notebook: Notebook,
     stop: Arc<AtomicBool>,
+    backups: Option<BackupFolders>,
 }
 
 impl World {
@@ -101,10 +106,10 @@ impl World {
 
     fn with_plan(seed: u64, plan: Plan, trace: Trace) -> Self {
         trace.event(&format!("plan  {plan:?}"));
-        let pace = SimPace::new(SimDice::new(seed, "pace"));
+        let pace = SimPace::new(SimDice::new(seed, "pace"), plan.slow.sync_ms());
         threads::simulate(Arc::new(pace.clone()));
         let world_ms = Arc::new(AtomicU64::new(0));
-        let net = Net::new(SimDice::new(seed, "net"), trace.clone());
+        let net = Net::new(plan.slow.bytes_per_ms(), SimDice::new(seed, "net"), trace.clone());
         let cluster = Arc::new(Cluster::new(seed, &plan, net.clone()));
         let clock = || MachineClock::new(Arc::clone(&world_ms));
         let nodes = (1..=plan.nodes).map(|id| (id, NodeMachine::new(id, Arc::clone(&cluster), clock())));
@@ -132,6 +137,7 @@ impl World {
             faults_on: false,
             notebook,
             stop: Arc::default(),
+            backups: None,
             site: Site::of(seed, &plan),
             lasting: Lasting::of(seed, plan.nodes),
             pace,
@@ -155,25 +161,35 @@ impl World {
     /// Lives through the whole plan.
     pub(crate) fn run(mut self) -> Outcome {
         self.boot();
-        for round in 0..self.plan.rounds {
-            if !self.notebook.broken.lock().is_empty() {
-                break;
-            }
-            self.trace.event(&format!("round {round}"));
-            self.start_clients();
-            self.faults_on = true;
-            self.schedule(self.dice.below(1000), Due::NextFault);
-            if self.plan.operator {
-                self.schedule(self.dice.below(1000), Due::NextOrder);
-            }
-            self.schedule_site_fault();
-            self.run_for(self.plan.round_ms);
-            self.quiet();
-        }
-        if self.notebook.broken.lock().is_empty() {
+        (0..self.plan.rounds).for_each(|_| self.round());
+        if !self.is_broken() {
             self.fault_lasts(self.lasting);
         }
         self.judge()
+    }
+
+    /// Load and faults for some time, then every check.
+    fn round(&mut self) {
+        if !self.is_broken() {
+            self.start_round();
+            self.run_for(self.plan.round_ms);
+            self.quiet();
+        }
+    }
+
+    fn start_round(&mut self) {
+        self.trace.event("round");
+        self.start_clients();
+        self.faults_on = true;
+        self.schedule(self.dice.below(1000), Due::NextFault);
+        if self.plan.operator {
+            self.schedule(self.dice.below(1000), Due::NextOrder);
+        }
+        self.schedule_site_fault();
+    }
+
+    fn is_broken(&self) -> bool {
+        !self.notebook.broken.lock().is_empty()
     }
 
     fn judge(self) -> Outcome {
@@ -212,7 +228,7 @@ impl World {
 
     fn run_for(&mut self, ms: u64) {
         let until = self.now_ms + ms;
-        while self.now_ms < until && self.notebook.broken.lock().is_empty() {
+        while self.now_ms < until && !self.is_broken() {
             self.step();
         }
     }
@@ -246,6 +262,7 @@ impl World {
     /// What must hold at every moment.
     fn look(&mut self) {
         self.look_below_disks();
+        self.look_at_backups();
         for node in self.nodes.values() {
             let Some(status) = node.shards_status() else { continue };
             for shard in status.shards {
@@ -277,6 +294,7 @@ impl World {
             Due::Thaw(machine) => self.thaw(machine),
             Due::Mend => self.net.mend(),
             Due::Calm => self.net.set_weather(Weather::FAIR),
+            Due::SyncsFast => self.pace.slow_down(0),
             Due::DiskGood(node, number) => self.set_disk(node, number, DiskFaults::default()),
             Due::Strike(fault) => self.strike(fault),
             Due::NextFault if self.faults_on => {
@@ -343,6 +361,10 @@ impl World {
             Fault::Weather(weather, ms) => {
                 self.net.set_weather(weather);
                 self.schedule(ms, Due::Calm);
+            }
+            Fault::SlowSyncs(sync_ms, ms) => {
+                self.pace.slow_down(sync_ms);
+                self.schedule(ms, Due::SyncsFast);
             }
             Fault::Clock(machine, offset_ms) => self.set_clock(machine, offset_ms),
             Fault::Disk(node, number, bad, ms) => {
@@ -460,6 +482,9 @@ impl World {
         if let Some(keeper) = self.client(machine, format!("{proxy}.keeper")) {
             machine.spawn(keeper.keep(Arc::clone(&self.stop)));
         }
+        if let Some(guest) = self.client(machine, format!("{proxy}.volume")) {
+            machine.spawn(guest.use_volume(Arc::clone(&self.stop)));
+        }
     }
 
     fn client(&self, machine: &ProxyMachine, name: String) -> Option<Client> {
@@ -509,6 +534,9 @@ impl World {
         if let Some(problems) = self.healed(&proxies) {
             problems.into_iter().for_each(|problem| self.broke(problem));
             return;
+        }
+        if let Err(why) = self.replicas_catch_up() {
+            return self.broke(why);
         }
         for proxy in proxies {
             let Some(client) = self.client(&self.proxies[&proxy], format!("final {proxy}")) else {

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use ids::{NodeId, ShardId};
 use node::shard::{RecoveryPlan, VOTERS_WANTED};
 use parking_lot::Mutex;
-use wire::status::{QUORUM_AGE_MAX_MS, ShardStatus};
+use wire::status::QUORUM_AGE_MAX_MS;
 
+use super::replicas::shards;
 use super::{BOOT_MS, LOOK_MS, Outcome, SETTLE_MS, World};
 use crate::backends::Death;
 use crate::cluster::{KEY_SHARDS, NodeMachine};
@@ -243,7 +244,7 @@ impl World {
                 return Err(format!("HEAL-1: not whole {SETTLE_MS} ms after the recovery: {flaw}"));
             }
             self.run_for(LOOK_MS);
-            if !self.notebook.broken.lock().is_empty() {
+            if self.is_broken() {
                 return Err(flaw);
             }
         }
@@ -266,20 +267,6 @@ impl World {
             .iter()
             .find_map(ails)
             .or_else(|| shards().find_map(shard_flaw))
-    }
-
-    fn replicas(&self, shard: ShardId) -> impl Iterator<Item = (NodeId, ShardStatus)> {
-        let statuses = self.nodes.values().filter_map(NodeMachine::shards_status);
-        statuses.filter_map(move |status| {
-            let line = status.shards.into_iter().find(|line| line.shard == shard)?;
-            Some((status.node, line))
-        })
-    }
-
-    /// A shard as its leader shows it.
-    pub(super) fn led(&self, shard: ShardId) -> Option<ShardStatus> {
-        let lines = self.replicas(shard).map(|(_, line)| line);
-        lines.filter(ShardStatus::decides).max_by_key(|line| line.term)
     }
 
     /// By the running replica with the longest log.
@@ -332,10 +319,6 @@ impl World {
         }
         Ok(())
     }
-}
-
-fn shards() -> impl Iterator<Item = ShardId> {
-    (0..=KEY_SHARDS).map(ShardId)
 }
 
 fn ids(nodes: &Nodes) -> BTreeSet<NodeId> {

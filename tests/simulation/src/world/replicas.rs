@@ -1,0 +1,54 @@
+//! The replicas of the shards, as their nodes show them.
+
+use ids::{NodeId, ShardId};
+use wire::status::ShardStatus;
+
+use super::{LOOK_MS, SETTLE_MS, World};
+use crate::cluster::{KEY_SHARDS, NodeMachine};
+
+pub(super) fn shards() -> impl Iterator<Item = ShardId> {
+    (0..=KEY_SHARDS).map(ShardId)
+}
+
+impl World {
+    pub(super) fn replicas(&self, shard: ShardId) -> impl Iterator<Item = (NodeId, ShardStatus)> {
+        let statuses = self.nodes.values().filter_map(NodeMachine::shards_status);
+        statuses.filter_map(move |status| {
+            let line = status.shards.into_iter().find(|line| line.shard == shard)?;
+            Some((status.node, line))
+        })
+    }
+
+    /// A shard as its leader shows it.
+    pub(super) fn led(&self, shard: ShardId) -> Option<ShardStatus> {
+        let lines = self.replicas(shard).map(|(_, line)| line);
+        lines.filter(ShardStatus::decides).max_by_key(|line| line.term)
+    }
+
+    /// Waits until every voter has applied what any replica has applied now. Clients do not notice one that never does, until
+    /// another node fails.
+    pub(super) fn replicas_catch_up(&mut self) -> Result<(), String> {
+        let until = self.now_ms + SETTLE_MS;
+        for shard in shards() {
+            let applied = self.replicas(shard).filter_map(|(_, line)| line.applied_index).max();
+            while let Some(why) = self.lags(shard, applied).filter(|_| !self.is_broken()) {
+                if self.now_ms >= until {
+                    return Err(format!(
+                        "HEAL-1: shard {shard} is not replicated after {SETTLE_MS} ms: {why}"
+                    ));
+                }
+                self.run_for(LOOK_MS);
+            }
+        }
+        Ok(())
+    }
+
+    fn lags(&self, shard: ShardId, applied: Option<u64>) -> Option<String> {
+        let Some(led) = self.led(shard) else {
+            return Some("it has no leader".to_owned());
+        };
+        let mut voters = self.replicas(shard).filter(|(node, _)| led.voters.contains(node));
+        let (node, line) = voters.find(|(_, line)| line.applied_index < applied)?;
+        Some(format!("node {node} has not applied entry {applied:?}: {line:?}"))
+    }
+}
