@@ -14,6 +14,7 @@ pub(super) const LABELS: [&str; 5] = ["name", "display_name", "description", "di
 pub(super) trait Labeled: Row {
     fn name_and_description(&mut self) -> [&mut Option<String>; 2];
     fn metadata(&mut self) -> &mut Metadata;
+    fn shown_metadata(&self) -> Metadata;
 }
 
 impl Labeled for Volume {
@@ -24,6 +25,10 @@ impl Labeled for Volume {
     fn metadata(&mut self) -> &mut Metadata {
         &mut self.metadata
     }
+
+    fn shown_metadata(&self) -> Metadata {
+        fields::shown_metadata(&self.metadata, self.damaged)
+    }
 }
 
 impl Labeled for Snapshot {
@@ -33,6 +38,10 @@ impl Labeled for Snapshot {
 
     fn metadata(&mut self) -> &mut Metadata {
         &mut self.metadata
+    }
+
+    fn shown_metadata(&self) -> Metadata {
+        fields::shown_metadata(&self.metadata, self.damaged)
     }
 }
 
@@ -83,7 +92,7 @@ async fn change<T: Labeled>(call: &Call, change: impl Fn(&mut Metadata) -> Resul
 pub(super) async fn show_all<T: Labeled>(call: &Call) -> Reply {
     let mut row = named::<T>(call).await?;
     let tag = format!("\"{}\"", etag(row.metadata()));
-    Ok(Answer::ok(json!({ "metadata": row.metadata() })).with("etag", tag))
+    Ok(Answer::ok(json!({ "metadata": row.shown_metadata() })).with("etag", tag))
 }
 
 /// POST adds to the metadata, and PUT replaces it.
@@ -95,13 +104,13 @@ pub(super) async fn set_all<T: Labeled>(call: &Call) -> Reply {
         metadata.extend(fields::metadata("metadata", &call.body["metadata"])?);
         Ok(())
     };
-    let mut row = change::<T>(call, set).await?;
-    Ok(Answer::ok(json!({ "metadata": row.metadata() })))
+    let row = change::<T>(call, set).await?;
+    Ok(Answer::ok(json!({ "metadata": row.shown_metadata() })))
 }
 
 pub(super) async fn show<T: Labeled>(call: &Call) -> Reply {
     let key = call.parameter("key");
-    let value = named::<T>(call).await?.metadata().remove(key);
+    let value = named::<T>(call).await?.shown_metadata().remove(key);
     let value = value.ok_or_else(|| not_found("Metadata item", key))?;
     Ok(Answer::ok(json!({ "meta": { key: value } })))
 }

@@ -51,6 +51,7 @@ async fn damage_is_shown_until_the_lost_blocks_are_overwritten_or_deleted() {
     let script = format!(
         r#"200 admin GET /volumes/$v -> "metadata":{MARK} -> "status":"available"
            200 admin GET /snapshots/$s -> "metadata":{MARK}
+           200 admin GET /snapshots/$s/metadata -> {MARK}
            200 admin GET /volumes/$other -> "metadata":{{}}
            200 admin GET /messages -> data is lost -> "resource_uuid":"$v"
            400 admin DELETE /messages/$v

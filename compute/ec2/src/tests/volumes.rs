@@ -50,6 +50,7 @@ async fn a_volume_grows_keeps_its_types_name_and_outlives_no_snapshot() {
         ModifyVolume VolumeId=$vol Size=3 VolumeType=gp2
         DescribeVolumesModifications -> originalSize=2 -> targetSize=3 -> originalVolumeType=gp3 -> modificationState=completed
         DescribeVolumeStatus Filter.1.Name=volume-status.status Filter.1.Value.1=ok -> volumeId=$vol
+        DescribeVolumeStatus Filter.1.Name=volume-status.details-status Filter.1.Value.1=passed -> name=io-enabled
         CreateSnapshot VolumeId=$vol -> $snap=snapshotId
         CreateVolume SnapshotId=$snap AvailabilityZone=nova -> $copy=volumeId -> size=3 -> snapshotId=$snap
         DeleteVolume VolumeId=$vol -> IncorrectState

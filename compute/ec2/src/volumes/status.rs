@@ -12,6 +12,8 @@ use crate::query::{Batch, FilterNames, Page, Source};
 const FILTERS: FilterNames = &[
     ("availability-zone", "availabilityZone"),
     ("volume-status.status", "volumeStatus.status"),
+    ("volume-status.details-name", "volumeStatus.details.name"),
+    ("volume-status.details-status", "volumeStatus.details.status"),
 ];
 
 struct Statuses<'a>(&'a dyn Source);
@@ -30,7 +32,9 @@ impl Source for Statuses<'_> {
             item.document = json!({
                 "volumeId": item.id,
                 "availabilityZone": item.document["availabilityZone"],
-                "volumeStatus": { "status": status },
+                "volumeStatus": { "status": status, "details": [{ "name": "io-enabled", "status": "passed" }] },
+                "eventsSet": [],
+                "actionsSet": [],
             });
         }
         Ok(batch)
