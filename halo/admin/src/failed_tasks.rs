@@ -19,8 +19,6 @@ const PREFIX: &str = "tasks/1/";
 const INTERVAL: Duration = Duration::from_secs(2);
 /// How long the report of a process that has exited remains.
 const KEEP: Duration = Duration::from_secs(30);
-/// Tasks named in one sentence.
-const NAMED_MAX: usize = 4;
 
 #[derive(Serialize, Deserialize)]
 struct Failures {
@@ -65,14 +63,8 @@ impl Failures {
 }
 
 fn named(tasks: &[String]) -> Option<String> {
-    let shown: Vec<String> = tasks.iter().take(NAMED_MAX).map(|task| format!("`{task}`")).collect();
-    let shown = shown.join(", ");
-    match tasks.len() {
-        0 => None,
-        1 => Some(format!("the background task {shown}")),
-        2..=NAMED_MAX => Some(format!("the background tasks {shown}")),
-        count => Some(format!("the background tasks {shown} and {} more", count - NAMED_MAX)),
-    }
+    let quoted = tasks.iter().map(|task| format!("`{task}`"));
+    (!tasks.is_empty()).then(|| node::health::named("the background task", "the background tasks", quoted))
 }
 
 /// Publishes this process's failing tasks for as long as it runs.
@@ -124,11 +116,11 @@ mod tests {
         };
         let mut reports = vec![report("scrub", State::Recovered)];
         assert_eq!(Failures::new("node 2", &reports).sentences(), [""; 0]);
-        reports.extend(["a", "b", "c", "d", "e"].map(|task| report(task, State::Restarting)));
+        reports.extend(["a", "b"].map(|task| report(task, State::Restarting)));
         reports.push(report("Raft", State::Stopped));
         let said = Failures::new("node 2", &reports).sentences();
         assert!(said[0].starts_with("the background task `Raft` on node 2 stopped after a panic: restart that"));
-        assert!(said[1].starts_with("the background tasks `a`, `b`, `c`, `d` and 1 more on node 2 panicked"));
+        assert!(said[1].starts_with("the background tasks `a`, `b` on node 2 panicked"));
     }
 
     #[tokio::test]

@@ -120,7 +120,7 @@ impl NodeCore {
                 let (note, stop) = (Arc::clone(&note), stop.clone());
                 move |context| rejoin::run(context, folder.clone(), is_missing, note.clone(), stop.clone())
             };
-            core.tasks.push(runner.start("rejoin", rejoining));
+            core.tasks.push(runner.start("rejoining of shards", rejoining));
             core.look_after_itself(&runner, config, address, note);
             core.devices.decided(DEVICES_WITHIN).await;
             core.tasks.extend(work::start(&context, &core.stop));

@@ -74,7 +74,9 @@ def run(world: OwnClusters) -> Figures:
         link = first.with_name("link-to-node")
         link.symlink_to(cluster.data / "node-2")
         for inside in (cluster.data / "keys", cluster.data / "node-1/device-0/keys", link / "keys"):
-            assert "belongs to this cluster" in cluster.admin_refused("keys", "backup", "--to", inside) and not inside.exists()
+            assert "does not count" in cluster.admin("keys", "backup", "--to", inside)["done"]
+            assert inside.read_bytes() == key_file.read_bytes()
+            inside.unlink()
         assert "keys_not_backed_up" in cluster.problems()
         cluster.admin("keys", "backup", "--to", first)
         assert "keys_not_backed_up" not in cluster.problems() and first.stat().st_mode & 0o777 == 0o600

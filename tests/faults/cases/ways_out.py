@@ -79,7 +79,7 @@ def rollback(nodes, fails_first=True):
             wait_settled(cluster)
             objects.check()
             if nodes == 3:
-                wait_said(cluster, "no_stand_in", "device 1 has failed")
+                wait_said(cluster, "no_failover_target", "device 1 has failed")
                 assert "device 1" in cluster.problems()["disk_not_mounted"]
             else:
                 wait_healthy(cluster, objects)

@@ -29,7 +29,7 @@ const CAUSES: Record<string, string> = {
   shard_fault: "a metadata replica is faulty",
   shard_behind: "a metadata replica is behind",
   task_failed: "a background task has failed",
-  no_stand_in: "a failed disk is not replaced",
+  no_failover_target: "a failed disk is not replaced",
   drain_unfinished: "a drain is not finished",
   slow_syncs: "a metadata disk is slow",
   appends_refused: "a metadata replica refuses changes",

@@ -13,7 +13,7 @@ use store::LifecycleBacklog;
 
 use super::handlers::context;
 use super::model::{FullStatus, Placement};
-use super::{AdminParts, encryption, hosts, placement_problems};
+use super::{AdminParts, encryption, hosts};
 use crate::failed_tasks;
 
 /// How long the system shard may take to say something.
@@ -36,8 +36,6 @@ pub(super) async fn status_and_answers(parts: &AdminParts) -> (FullStatus, Answe
         .extend(keys.ok().and_then(Result::ok).unwrap_or_default());
     let (host_problems, warnings) = hosts.unwrap_or_default();
     status.problems.extend(host_problems);
-    let placement = placement(parts);
-    status.problems.extend(placement_problems::problems(&placement));
     // The one problem that needs no action stays last.
     status.problems.sort_by_key(|problem| problem.kind == "not_compared");
     status.healthy = status.problems.is_empty();
@@ -45,7 +43,7 @@ pub(super) async fn status_and_answers(parts: &AdminParts) -> (FullStatus, Answe
         status,
         lifecycle_moves,
         warnings,
-        placement,
+        placement: answers.placement.clone(),
         closed_containers: None,
     };
     (full, answers)
@@ -110,6 +108,7 @@ async fn answers_and_moves(parts: &AdminParts) -> (Answers, Option<u64>) {
         cluster: parts.cluster.to_string(),
         directories,
         failed_tasks,
+        placement: placement(parts),
         restored: restored_ms.map(terminal::date),
         lifecycle: backlog.as_ref().and_then(lifecycle_line),
         clock_jump: backlog.and_then(|backlog| backlog.stopped_at_ms).map(terminal::date),

@@ -28,7 +28,6 @@ pub mod lifecycle;
 pub mod model;
 pub mod nodes;
 mod overview;
-mod placement_problems;
 pub mod policies;
 mod public_network;
 pub mod quota;

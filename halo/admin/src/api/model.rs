@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use ts_rs::TS;
 
 /// `GET /v1/status`, and what it is made of.
-pub use node::health::{DELETED_COUNTED_MAX, MemberLine, ProblemLine, ShardHealth, ShardLine, Status};
+pub use node::health::{DELETED_COUNTED_MAX, MemberLine, Placement, ProblemLine, ShardHealth, ShardLine, Status};
 
 /// `GET /v1/buckets`
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -362,25 +362,6 @@ pub struct FullStatus {
     /// Public Swift containers that a public access block closes. Null while unknown, and in the overview.
     #[ts(optional = nullable)]
     pub closed_containers: Option<super::access::closed::ClosedContainers>,
-}
-
-/// A disk in one policy's ring.
-#[derive(Clone, Debug, Serialize, Deserialize, TS)]
-pub struct Placement {
-    /// The policy's name.
-    pub policy: String,
-    pub device: u32,
-    pub node: u64,
-    pub region: u32,
-    pub zone: u32,
-    /// 0 after a drain.
-    pub weight: f64,
-    /// The partitions that are assigned to it now.
-    pub partitions: u64,
-    /// Its partitions before the ring change in progress; 0 without one.
-    pub partitions_before: u64,
-    /// Its partitions have failed over to other disks.
-    pub failed: bool,
 }
 
 #[cfg(test)]

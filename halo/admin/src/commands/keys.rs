@@ -132,9 +132,18 @@ async fn back_up(client: &AdminClient, reach: &Reach, to: &Path) -> anyhow::Resu
     let path = config.key_file();
     let file = KeyFile::read(&path, config.cluster.id.parse()?).with_context(|| path.display().to_string())?;
     check_complete(client, &file, &path).await?;
-    check_outside(to, &cluster_folders(reach)?)?;
+    let folders = cluster_folders(reach)?;
     write_new(to, file.reveal().as_bytes())
         .with_context(|| format!("cannot create {} (name a new file in an existing folder)", to.display()))?;
+    if let Some(folder) = folder_of(to, &folders) {
+        let done = format!(
+            "wrote the root keys to {}, but this does not count as a backup: {} belongs to this cluster, so the file is lost \
+             or stolen with it; run the command again with a file outside it",
+            to.display(),
+            folder.display()
+        );
+        return Ok(DoneLine { done });
+    }
     let _: DoneLine = client
         .post("/v1/encryption/roots/backed-up", &RootIds { roots: ids(&file) })
         .await?;
@@ -162,22 +171,11 @@ fn cluster_folders(reach: &Reach) -> anyhow::Result<Vec<PathBuf>> {
     Ok(folders)
 }
 
-/// A copy in those folders is lost with the original, or stolen with the data that it decrypts.
-fn check_outside(to: &Path, folders: &[PathBuf]) -> anyhow::Result<()> {
-    // Creating the file reports a missing folder.
-    let Ok(target) = to.with_file_name(".").canonicalize() else {
-        return Ok(());
-    };
+/// The one of `folders` that contains the file, symbolic links resolved.
+fn folder_of(file: &Path, folders: &[PathBuf]) -> Option<PathBuf> {
+    let file = file.canonicalize().ok()?;
     let mut folders = folders.iter().flat_map(|folder| folder.canonicalize());
-    if let Some(folder) = folders.find(|folder| target.starts_with(folder)) {
-        bail!(
-            "{} is inside {}, which belongs to this cluster: a key backup there is lost or stolen with the node; name a file on \
-             another disk or computer",
-            to.display(),
-            folder.display()
-        );
-    }
-    Ok(())
+    folders.find(|folder| file.starts_with(folder))
 }
 
 /// An existing file may be the only copy of other keys.

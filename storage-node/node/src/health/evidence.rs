@@ -12,7 +12,7 @@ use metadata::query::{Found, Query, Summary};
 use wire::status::{NodeDetails, NodeStatus};
 
 use super::lines::DELETED_COUNTED_MAX;
-use super::rings::{being_replaced, cannot_receive, drains, holds_partitions};
+use super::rings::{being_replaced, cannot_receive, holds_partitions};
 use super::summary::{Answers, MadeAnew};
 use crate::backups::backup_state;
 use crate::node_names;
@@ -67,7 +67,7 @@ pub async fn ask(
     let concentrated = rings.map(|rings| concentrated_shards(&rings, reports));
     Answers {
         names: names.unwrap_or_default(),
-        drained: drains(&cluster.map(live_rings).unwrap_or_default(), nodes.keys().copied()),
+        placement: Vec::new(),
         backups: backups.flatten().map(|backups| backups.with_held_bytes(&details)),
         passes: passes.and_then(Result::ok),
         concentrated: concentrated.unwrap_or_default(),

@@ -5,6 +5,7 @@
 mod backups;
 mod evidence;
 mod lines;
+mod placement;
 mod problems;
 mod replication;
 mod rings;
@@ -18,7 +19,8 @@ pub use lines::{
     DELETED_COUNTED_MAX, DeviceLine, LastPasses, LifecycleLine, MemberLine, NodeLine, ProblemLine, ShardHealth,
     ShardLine, Status,
 };
-pub use problems::{first_clause, metadata_disk_hangs, metadata_disk_is_full, unproven};
-pub use rings::{Drain, cannot_receive, holds_partitions, replicas_to_drain};
+pub use placement::Placement;
+pub use problems::{first_clause, metadata_disk_hangs, metadata_disk_is_full, named, unproven};
+pub use rings::{cannot_receive, holds_partitions, replicas_to_drain};
 pub use stopping::against_stopping;
 pub use summary::{Answers, MadeAnew, status};

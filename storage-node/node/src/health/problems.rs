@@ -12,7 +12,7 @@ use wire::status::{DISK_FULL, DISK_HANGS, DeviceStatus, NOT_MOUNTED, NodeDetails
 
 use super::lines::{ProblemLine, ShardHealth, ShardLine};
 use super::summary::{Answers, MadeAnew};
-use super::{rings, waiting};
+use super::{placement, waiting};
 use crate::shard::CLOCK_SKEW_MAX_MS;
 
 /// A leader that no majority has answered for longer than this is a problem to tell of, in milliseconds. It decides nothing
@@ -44,6 +44,7 @@ pub(super) enum Kind {
     DeviceElsewhere,
     DeviceMissing,
     DeviceFull,
+    NoFailoverTarget,
     SlowSyncs,
     Unknown,
     Directory,
@@ -55,6 +56,7 @@ pub(super) enum Kind {
     BackupUnprotected,
     BackupAtRisk,
     BackupOld,
+    DrainUnfinished,
     VotersInOneZone,
     NotCompared,
     ShortChunks,
@@ -84,6 +86,8 @@ impl Kind {
             Self::DeviceElsewhere => "device_elsewhere",
             Self::DeviceMissing => "device_missing",
             Self::DeviceFull => "device_full",
+            Self::NoFailoverTarget => "no_failover_target",
+            Self::DrainUnfinished => "drain_unfinished",
             Self::Unknown => "unknown",
             Self::Directory => "directory",
             Self::RestoreCheck => "restore_check",
@@ -167,6 +171,7 @@ pub(super) fn problems(answers: &Answers, shards: &[ShardLine]) -> Vec<ProblemLi
     found.extend(answers.failed_tasks.iter().map(|one| (Kind::TaskFailed, one.clone())));
     found.extend(answers.clock_jump.as_deref().map(clock_jump));
     found.extend(devices(answers));
+    found.extend(placement::problems(&answers.placement));
     found.extend(metadata_beside_disks(answers));
     found.extend(members(answers, shards));
     found.extend(super::went_back::problems(answers, shards));
@@ -196,13 +201,9 @@ pub(super) fn of_node(answers: &Answers, id: NodeId, said: &Result<NodeStatus, S
             );
             return Some((Kind::AnotherSecret, sentence));
         }
-        Err(why) if answers.drained.contains_key(&id) => {
-            let drain = rings::unreachable_drain(id, answers.drained[&id]);
-            let sentence = format!("node {node} is unreachable{drain} ({why})");
-            return Some((Kind::NodeAway, sentence));
-        }
         Err(why) => {
-            let sentence = format!("node {node} is unreachable: restart it or check the network ({why})");
+            let advice = placement::for_unreachable(id, &answers.placement);
+            let sentence = format!("node {node} is unreachable{advice} ({why})");
             return Some((Kind::NodeAway, sentence));
         }
     };
@@ -595,7 +596,8 @@ fn nodes(answers: &Answers, ids: impl Iterator<Item = u64>) -> String {
 }
 
 /// "shard 3", "shards 1, 2", or the first of many.
-pub(super) fn named(one: &str, many: &str, numbers: impl Iterator<Item = impl ToString>) -> String {
+#[must_use]
+pub fn named(one: &str, many: &str, numbers: impl Iterator<Item = impl ToString>) -> String {
     let numbers: Vec<String> = numbers.map(|number| number.to_string()).collect();
     let word = if numbers.len() == 1 { one } else { many };
     let shown = numbers

@@ -365,7 +365,7 @@ fn a_drained_node_that_is_down_is_named_and_is_to_be_removed() {
     let mut asked = answers(nodes, Ok(Summary::default()));
     asked.names.insert(NodeId(4), "d".into());
     assert!(sentences(&asked)[0].starts_with("node 4 (d) is unreachable: restart"));
-    asked.drained.insert(NodeId(4), rings::Drain::default());
+    asked.placement.push(placement::tests::row("a", 2, 1.0, 9));
     assert!(sentences(&asked)[0].contains("`halo admin node remove 4 --wait`"));
     assert_eq!(status(&asked).nodes[3].name.as_deref(), Some("d"));
 }

@@ -31,7 +31,7 @@ fn refusals(answers: &Answers) -> impl Iterator<Item = &RefusedAppends> {
     details(answers).flat_map(|(_, details)| &details.refused_appends)
 }
 
-fn has_node_problem(answers: &Answers, node: NodeId) -> bool {
+pub(super) fn has_node_problem(answers: &Answers, node: NodeId) -> bool {
     let mut said = answers.nodes.iter().filter(|(other, _)| *other == node);
     said.any(|(_, said)| of_node(answers, node, said).is_some())
 }

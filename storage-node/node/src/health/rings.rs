@@ -1,24 +1,12 @@
-//! What the live rings say about disks and nodes: who holds partitions, and what a ring change waits for. Plain functions.
-//!
-//! Partitions count, not weights: a drain can take several steps, and a failed disk keeps the partitions that no other can take.
+//! Which disks hold partitions in the live rings, and what a ring change waits for. Plain functions.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
 use blobs::DeviceState;
 use client::{LiveRing, LiveRings};
-use ids::{DeviceId, NodeId};
+use ids::DeviceId;
 use ring::Ring;
 use wire::status::NodeStatus;
-
-/// How far the drain of a node is whose disks have no weight in any ring.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Drain {
-    /// Partition replicas that the current rings still assign to it.
-    pub assigned: u64,
-    /// Whether a ring change in progress still moves copies off it.
-    pub moving: bool,
-}
 
 fn replicas(ring: &Ring) -> impl Iterator<Item = DeviceId> + '_ {
     let replicas = ring.partition_ids().flat_map(|partition| ring.primaries(partition));
@@ -37,38 +25,6 @@ pub fn replicas_to_drain(live: &LiveRing) -> u64 {
     let devices = live.whole.devices().filter(|device| device.weight == 0.0);
     let drained: BTreeSet<DeviceId> = devices.map(|device| device.id).collect();
     replicas(&live.ring).filter(|id| drained.contains(id)).count() as u64
-}
-
-/// Those of `nodes` whose disks have no weight in any ring; none while no ring is known.
-pub(super) fn drains(rings: &[Arc<LiveRings>], nodes: impl Iterator<Item = NodeId>) -> BTreeMap<NodeId, Drain> {
-    let devices = rings.iter().flat_map(|live| live.current.whole.devices());
-    let weighted: BTreeSet<u64> = devices.filter(|one| one.weight > 0.0).map(|one| one.node).collect();
-    let on_node = |ring: &Ring, node: NodeId| {
-        let homes = replicas(ring).filter_map(|device| ring.device(device));
-        homes.filter(|device| device.node == node.0).count() as u64
-    };
-    let drain = |node| {
-        let mut previous = rings.iter().filter_map(|live| live.previous.as_ref());
-        Drain {
-            assigned: rings.iter().map(|live| on_node(&live.current.ring, node)).sum(),
-            moving: previous.any(|previous| on_node(&previous.ring, node) > 0),
-        }
-    };
-    let drained = nodes.filter(|node| !weighted.is_empty() && !weighted.contains(&node.0));
-    drained.map(|node| (node, drain(node))).collect()
-}
-
-/// What follows "node N is unreachable" for a node without weight.
-pub(super) fn unreachable_drain(node: NodeId, drain: Drain) -> String {
-    let remove = format!("if it is permanently gone, run `halo admin node remove {node} --wait`");
-    match (drain.assigned, drain.moving) {
-        (0, false) => format!(" and has no data assigned in any ring: {remove}; if not, start it"),
-        (0, true) => format!(", and its drain is not finished: start it, and do not wipe its disks; {remove}"),
-        (assigned, _) => format!(
-            ", and its drain is not finished, with {assigned} partition replicas still assigned to it: start it, and do not \
-             wipe its disks; whether it is back or permanently gone, run `halo admin node drain {node}` again"
-        ),
-    }
 }
 
 /// The failed devices whose copies the change in progress creates elsewhere.
@@ -97,6 +53,8 @@ pub fn cannot_receive<'a>(device: DeviceId, reports: impl Iterator<Item = &'a No
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
 
     /// Two copies on three nodes. Node 3 has lost its weight; its partitions have moved if `rebalanced`.
@@ -122,23 +80,10 @@ mod tests {
         LiveRings::only(Arc::new(builder.ring().unwrap()))
     }
 
-    fn said(live: LiveRings) -> String {
-        let found = drains(&[Arc::new(live)], (1..=3).map(NodeId));
-        assert_eq!(found.len(), 1);
-        unreachable_drain(NodeId(3), found[&NodeId(3)])
-    }
-
-    /// An operator who wiped the node on that advice left objects with one copy.
     #[test]
-    fn a_half_drained_node_is_not_said_to_have_no_data() {
-        let (half, mut done) = (draining(false), draining(true));
-        let left = replicas_to_drain(&half.current);
-        assert!(left > 0 && replicas_to_drain(&done.current) == 0);
-        let previous = half.current.clone();
-        assert!(said(half).contains(&format!("not finished, with {left} partition replicas")));
-        assert!(said(draining(true)).contains("no data assigned"));
-        done.previous = Some(previous);
-        assert!(said(done).contains("not finished: start it"));
+    fn a_drain_is_finished_when_the_disk_has_no_partitions() {
+        assert!(replicas_to_drain(&draining(false).current) > 0);
+        assert_eq!(replicas_to_drain(&draining(true).current), 0);
     }
 
     #[test]

@@ -8,8 +8,8 @@ use metadata::query::Summary;
 use wire::status::{DISK_HANGS, DeviceStatus, NodeDetails, NodeStatus, ShardRole, ShardStatus};
 
 use super::lines::{DeviceLine, LastPasses, LifecycleLine, MemberLine, NodeLine, ShardHealth, ShardLine, Status};
+use super::placement::Placement;
 use super::problems::problems;
-use super::rings::Drain;
 use crate::backups::BackupState;
 use crate::work::passes::Passes;
 
@@ -55,8 +55,8 @@ pub struct Answers {
     pub clock_jump: Option<String>,
     /// What operators call the nodes' computers, as far as that is known.
     pub names: BTreeMap<NodeId, String>,
-    /// Members whose disks have no weight in any ring, and what they still hold.
-    pub drained: BTreeMap<NodeId, Drain>,
+    /// Each disk in each policy's ring; empty while no ring is known.
+    pub placement: Vec<Placement>,
     /// The backups of the metadata; unset when the system shard does not respond.
     pub backups: Option<BackupState>,
     /// The background checks; unset when the system shard does not respond.

@@ -91,7 +91,7 @@ pub(crate) fn answers(nodes: Vec<(NodeId, Result<NodeStatus, String>)>, summary:
         lifecycle: None,
         clock_jump: None,
         names: BTreeMap::new(),
-        drained: BTreeMap::new(),
+        placement: Vec::new(),
         backups: None,
         passes: Some(Passes {
             restore: crate::work::passes::RestoreCheck::None,

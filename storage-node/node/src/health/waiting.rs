@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use ids::NodeId;
 
 use super::lines::ShardLine;
-use super::problems::{named, of_node};
+use super::problems::named;
+use super::replication::has_node_problem;
 use super::summary::Answers;
 use crate::work::voters;
 
@@ -33,12 +34,8 @@ pub(super) fn for_election(down: &[&ShardLine]) -> String {
 /// For shards that have a majority, and a member that is unreachable or lagging.
 pub(super) fn for_lagging(answers: &Answers, behind: &[u64], shards: &[ShardLine]) -> String {
     let lines = shards.iter().filter(|shard| behind.contains(&shard.shard));
-    let has_problem = |node: u64| {
-        let mut said = answers.nodes.iter().filter(|(id, _)| id.0 == node);
-        said.any(|(id, said)| of_node(answers, *id, said).is_some())
-    };
     let members = lines.flat_map(|shard| &shard.members);
-    let broken = members.filter(|one| one.role == "stopped" || has_problem(one.node));
+    let broken = members.filter(|one| one.role == "stopped" || has_node_problem(answers, NodeId(one.node)));
     let broken: BTreeSet<u64> = broken.map(|member| member.node).collect();
     if broken.is_empty() {
         return "it catches up automatically; if it gets no closer in `halo admin status`, check that its node and the \

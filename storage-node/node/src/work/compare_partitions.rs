@@ -93,7 +93,7 @@ pub async fn open_jobs(client: &ClusterClient, deadline: Duration) -> Result<Vec
 
 /// Looks after this node's devices, each for each policy in a task of its own.
 pub(super) async fn run(context: WorkContext) {
-    per_device(&context, "comparison of", look_after).await;
+    per_device(&context, "comparison of copies on", look_after).await;
 }
 
 /// Looks through one device for one policy whenever that is due, until the device is closed.

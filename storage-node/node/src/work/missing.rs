@@ -53,7 +53,7 @@ struct Pass {
 pub(super) async fn run(context: WorkContext) {
     let pauses = Turns::new(1, Duration::MAX);
     let search = |context, shard| search(context, shard, pauses.clone());
-    let name = |shard| format!("search in shard {shard}");
+    let name = |shard| format!("search for missing copies in shard {shard}");
     beside(&context, name, || context.led_key_shards(), search).await;
 }
 

@@ -18,7 +18,10 @@ async fn the_task_of_a_disk_is_reported_and_restarted_after_a_panic() {
     // The ring does not name this disk, so only its own comparison removes a copy from it.
     let outside = DeviceId(4);
     bench.disks[&outside].panics.store(true, Ordering::SeqCst);
-    until("it has panicked", async || panics_of("comparison of device 4") > 0).await;
+    until("it has panicked", async || {
+        panics_of("comparison of copies on device 4") > 0
+    })
+    .await;
     let (stream, blob, primaries) = bench.blob();
     bench.store(&blob, &primaries).await;
     bench.store(&blob, &[outside]).await;
