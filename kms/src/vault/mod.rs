@@ -12,7 +12,6 @@ mod connection;
 mod tests;
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use base64::Engine;
@@ -40,8 +39,10 @@ const CACHE_AGE_MAX: Duration = Duration::from_secs(60);
 const OUTAGE_AGE_MAX: Duration = Duration::from_secs(60);
 /// Each object's row holds one. An RSA key of 4,096 bits gives about 700 bytes.
 const CIPHERTEXT_BYTES_MAX: usize = 768;
-const TOKEN_REJECTED: &str = "Vault rejects the proxy's token, which has expired or was revoked: write a new one to \
-     `encryption.vault.token_file`, and renew it regularly (docs/encryption.md)";
+const TOKEN_REJECTED: &str = "Vault rejects the proxy's token, which has expired, was revoked, or lacks the `default` \
+     policy: write a new one to `encryption.vault.token_file`, and renew it regularly (docs/encryption.md)";
+const TOKEN_LACKS_POLICY: &str =
+    "the proxy's new Vault token may not use the key: give it the policy in docs/encryption.md";
 
 /// How Vault is reached.
 #[derive(Clone, Debug, Default)]
@@ -65,8 +66,8 @@ pub struct Vault {
     /// During an outage one request waits for Vault. The others fail at once, and leave the proxy's capacity to other objects.
     probe: Semaphore,
     failure: Mutex<Option<(Instant, String)>>,
-    /// Vault has denied a request, and then the lookup of the token too. Unlike an outage, this does not end with time.
-    token_rejected: AtomicBool,
+    /// Since Vault rejected the token: the key of the last denied request, and why. It ends only when a key works again.
+    denied: Mutex<Option<(String, &'static str)>>,
     /// The header of wrapped keys and its intermediate key, by key name.
     current: Cache<String, (Vec<u8>, SecretKey)>,
     /// Intermediate keys by header.
@@ -96,7 +97,7 @@ impl Vault {
             calls: Semaphore::new(CALLS_MAX),
             probe: Semaphore::new(1),
             failure: Mutex::new(None),
-            token_rejected: AtomicBool::new(false),
+            denied: Mutex::new(None),
             current: Cache::new(CACHED_MAX),
             stored: Cache::new(CACHED_MAX),
             cleared: Mutex::new(Instant::now()),
@@ -146,23 +147,32 @@ impl Vault {
         }
     }
 
-    /// What the status reports. A rejected token is checked again, so that a new one ends the problem without a request.
+    /// What the status reports. A denied key is tried again, so that a new token ends the problem without a request.
     pub(crate) async fn problem(&self) -> Option<String> {
-        if self.token_rejected.load(Ordering::Relaxed) {
-            // Without a response, the last result stands.
-            let _ = timeout(WAIT_MAX, self.check_token()).await;
+        let denied = self.denied.lock().clone();
+        if let Some((name, _)) = denied {
+            self.current.remove(&name);
+            // The calls record their outcome.
+            let _ = self.current_key(&name).await;
         }
-        let is_rejected = self.token_rejected.load(Ordering::Relaxed);
-        self.outage().or_else(|| is_rejected.then(|| TOKEN_REJECTED.to_owned()))
+        let denied = self.denied.lock().as_ref().map(|(_, why)| (*why).to_owned());
+        self.outage().or(denied)
     }
 
-    /// Whether Vault rejects the token itself. It responds with 403 both to that and to a missing permission.
-    async fn check_token(&self) -> bool {
-        if let Ok(status @ (StatusCode::OK | StatusCode::FORBIDDEN)) = self.endpoint.look_up_token().await {
-            self.token_rejected
-                .store(status == StatusCode::FORBIDDEN, Ordering::Relaxed);
+    /// Vault responds with 403 both to a bad token and to a missing permission. The latter alone is not for the status, because
+    /// any client can name a key that the token may not use.
+    async fn forbidden(&self, path: &str, name: &str) -> KeyError {
+        let lookup = self.endpoint.look_up_token().await.ok();
+        let mut denied = self.denied.lock();
+        match (lookup, denied.as_mut()) {
+            (Some(StatusCode::FORBIDDEN), _) => {
+                *denied = Some((name.to_owned(), TOKEN_REJECTED));
+                return unavailable(TOKEN_REJECTED);
+            }
+            (Some(StatusCode::OK), Some((_, why))) => *why = TOKEN_LACKS_POLICY,
+            _ => {}
         }
-        self.token_rejected.load(Ordering::Relaxed)
+        unavailable(format!("Vault denied {path}: the proxy's token lacks that permission"))
     }
 
     /// Why the last call got no decision from Vault.
@@ -208,7 +218,10 @@ impl Vault {
         let Reply { data, errors } = serde_json::from_slice(&body).unwrap_or_default();
         match status {
             StatusCode::OK => {
-                self.token_rejected.store(false, Ordering::Relaxed);
+                // Every use of a key ends with this call.
+                if operation == "decrypt" {
+                    *self.denied.lock() = None;
+                }
                 let key = BASE64_STANDARD
                     .decode(Zeroizing::new(data.plaintext))
                     .map(Zeroizing::new);
@@ -216,12 +229,11 @@ impl Vault {
                 Ok((key.ok_or_else(invalid_reply)?, data.ciphertext))
             }
             StatusCode::BAD_REQUEST if errors.iter().any(|error| error.contains("key not found")) => {
+                // Vault checks the permission first.
+                *self.denied.lock() = None;
                 Err(KeyError::UnknownKey(name.to_owned()))
             }
-            StatusCode::FORBIDDEN if self.check_token().await => Err(unavailable(TOKEN_REJECTED)),
-            StatusCode::FORBIDDEN => Err(unavailable(format!(
-                "Vault denied {path}: the proxy's token lacks that permission"
-            ))),
+            StatusCode::FORBIDDEN => Err(self.forbidden(&path, name).await),
             _ => Err(unavailable(format!("Vault responded to {path} with {status}"))),
         }
     }

@@ -18,6 +18,7 @@ async fn start() -> (Site, Arc<Mutex<Vec<String>>>) {
         assert_eq!(headers["x-vault-namespace"], "team");
         let key = json!({ "data": { "plaintext": BASE64_STANDARD.encode([1; 32]), "ciphertext": "vault:v1:x" } });
         match uri.path().rsplit_once('/').unwrap() {
+            (_, "lookup-self") if headers["x-vault-token"] == "no-policy" => (StatusCode::OK, "{}".to_owned()),
             _ if headers["x-vault-token"] != "secret" => (StatusCode::FORBIDDEN, String::new()),
             ("/v1/auth/token", "lookup-self") => (StatusCode::OK, "{}".to_owned()),
             ("/v1/transit/decrypt", "write-only") => (StatusCode::FORBIDDEN, "secret".to_owned()),
@@ -100,11 +101,9 @@ async fn an_expired_token_is_in_the_status_until_it_is_replaced() {
     tokio::time::pause();
     tokio::time::advance(OUTAGE_AGE_MAX).await;
     tokio::time::resume();
-    assert!(
-        site.problems()
-            .await
-            .contains("has expired or was revoked: write a new one")
-    );
+    assert!(site.problems().await.contains("has expired"));
+    std::fs::write(&token_file, "no-policy").unwrap();
+    assert!(site.problems().await.contains("give it the policy"));
     std::fs::write(&token_file, "secret").unwrap();
     assert_eq!(site.problems().await, "");
 }
