@@ -14,7 +14,7 @@ use wire::calls::{decode, encode};
 use wire::status::NodeStatus;
 use wire::{AddressBook, CallKind, Channel, SharedCaller, WireError};
 
-use crate::shard::{BackupSurvey, NoPlan, RecoveryPlan, Shards, StoreReport, plan_with_backup};
+use crate::shard::{BackupChoice, BackupSurvey, NoPlan, RecoveryPlan, Shards, StoreReport, plan_with_backup};
 
 /// How long a node may take to show that it runs.
 const STATUS_WITHIN: Duration = Duration::from_secs(3);
@@ -65,7 +65,7 @@ impl Coordinator {
         from: Option<NodeId>,
         accept_data_loss: bool,
         only: Option<BTreeSet<NodeId>>,
-        backup: Option<String>,
+        backup: Option<BackupChoice>,
     ) -> Result<Recovery, String> {
         if let Some(node) = from.filter(|node| *node != self.node && !self.book.nodes().contains(node)) {
             return Err(format!("no node {node} is known"));
@@ -79,7 +79,15 @@ impl Coordinator {
         let busy = |_| "another recovery is in progress: wait for it, then run `halo admin status`".to_owned();
         let _turn = self.turn.try_acquire().map_err(busy)?;
         let backup = match backup {
-            Some(file) => Some(self.find_backup(file, from).await?),
+            Some(BackupChoice { file, preferred }) => {
+                if let Some(shard) = preferred.iter().find(|shard| !(1..=self.key_shards).contains(&shard.0)) {
+                    return Err(format!(
+                        "shard {shard} is not a key shard, so it cannot come from a backup alone"
+                    ));
+                }
+                let found = self.find_backup(file, from).await?;
+                Some(BackupSurvey { preferred, ..found })
+            }
             None => None,
         };
         let plan = self.plan(from, backup.as_ref()).await.map_err(|why| why.to_string())?;
@@ -228,14 +236,14 @@ pub fn recovery_call(
     from: Option<NodeId>,
     accept_data_loss: bool,
     only: Option<BTreeSet<NodeId>>,
-    backup: Option<String>,
+    backup: Option<BackupChoice>,
 ) -> AdminCall {
     match backup {
-        Some(file) => AdminCall::RecoverWithBackup {
+        Some(backup) => AdminCall::RecoverWithBackup {
             from,
             accept_data_loss,
             only,
-            file,
+            file: serde_json::to_string(&backup).expect("a path and numbers are JSON"),
         },
         None => AdminCall::Recover {
             from,

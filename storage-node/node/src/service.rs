@@ -128,7 +128,12 @@ impl NodeService {
                 accept_data_loss,
                 only,
                 file,
-            }) => AdminAnswer::of_document(self.recovery.recover(from, accept_data_loss, only, Some(file)).await),
+            }) => match serde_json::from_str(&file) {
+                Ok(backup) => {
+                    AdminAnswer::of_document(self.recovery.recover(from, accept_data_loss, only, Some(backup)).await)
+                }
+                Err(error) => AdminAnswer::Failed(error.to_string()),
+            },
             Ok(AdminCall::SurveyBackup { file }) => AdminAnswer::of_document(self.shards.inspect_backup(file).await),
             Ok(AdminCall::SurveyStore) => AdminAnswer::of_document(Ok(self.shards.survey().await)),
             Ok(AdminCall::RecoverPlanned { plan }) => match serde_json::from_str(&plan) {

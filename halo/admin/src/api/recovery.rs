@@ -8,9 +8,9 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Path, State};
 use http::StatusCode;
-use ids::{DeviceId, NodeId};
+use ids::{DeviceId, NodeId, ShardId};
 use node::backups::{Backup, note_manual_backup};
-use node::shard::{ON_METADATA_DISK, RecoveryPlan};
+use node::shard::{BackupChoice, ON_METADATA_DISK, RecoveryPlan};
 use node::work::restore_check;
 use node::{RECOVERY_WITHIN, Recovery, recovery_call};
 use serde::{Deserialize, Serialize};
@@ -53,6 +53,9 @@ pub struct Recover {
     /// A backup for the key shards without a newer replica: its path on the computer of a running node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<String>,
+    /// Key shards without a majority that come from the backup even if a replica is newer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub prefer_backup: Vec<u64>,
 }
 
 /// The response to `POST /v1/shards/recovery-plan`.
@@ -186,7 +189,9 @@ async fn recovery(parts: &AdminParts, wanted: &Recover, accept_data_loss: bool) 
     let running = reports.iter().find(|(_, report)| report.is_ok());
     let (node, _) = running.ok_or_else(|| conflict("no node is reachable: start the remaining nodes".to_owned()))?;
     let only = wanted.give_up.as_ref().map(|nodes| nodes.iter().copied().collect());
-    let call = recovery_call(from, accept_data_loss, only, wanted.backup.clone());
+    let preferred = wanted.prefer_backup.iter().copied().map(ShardId).collect();
+    let backup = wanted.backup.clone().map(|file| BackupChoice { file, preferred });
+    let call = recovery_call(from, accept_data_loss, only, backup);
     let response = super::cluster(parts)?.admin(*node, &call, RECOVERY_WITHIN).await;
     let explained = |why: String| match wanted.backup.is_some() && why.starts_with("the body cannot be decoded") {
         true => format!("node {node} runs a release that cannot take shards from a backup: upgrade it"),

@@ -36,6 +36,9 @@ pub(super) enum ShardAction {
         /// computer of a running node that still has a metadata store.
         #[arg(long, value_name = "FILE")]
         backup: Option<PathBuf>,
+        /// Take this key shard from the backup even if a replica is newer, unless it has a majority. May be repeated.
+        #[arg(long, value_name = "SHARD", requires = "backup")]
+        prefer_backup: Vec<u64>,
         /// Carry out the plan. Changes that only the lost stores held are gone for good.
         #[arg(long)]
         accept_data_loss: bool,
@@ -121,12 +124,14 @@ pub(super) async fn shard(client: &AdminClient, action: ShardAction, shown: &Sho
     let ShardAction::Recover {
         from,
         backup,
+        prefer_backup,
         accept_data_loss,
     } = action;
     let backup = backup.map(std::path::absolute).transpose().context("--backup")?;
     let mut wanted = Recover {
         node: from,
         give_up: None,
+        prefer_backup,
         backup: backup.map(|file| file.display().to_string()),
         accept_data_loss,
     };
@@ -177,7 +182,8 @@ fn describe(plan: &RecoveryPlan, now_ms: u64) -> String {
     let given_up = plan.given_up.iter();
     let given_up =
         given_up.map(|(node, why)| format!("\nthe store of node {node} is abandoned: {}", first_clause(why)));
-    table.to_string() + &given_up.collect::<String>()
+    let advice = plan.advice.iter().map(|sentence| format!("\n{sentence}"));
+    table.to_string() + &given_up.chain(advice).collect::<String>()
 }
 
 /// False when objects are lost.

@@ -203,6 +203,18 @@ impl Holds {
         Err("other nodes keep changing the record of the backups".to_owned())
     }
 
+    /// Makes the holds of scheduled backups cover all later ones too, until the next is complete. A recovered system shard may
+    /// have lost the hold of the newest.
+    pub(crate) async fn cover_later_backups(&self) -> Result<(), String> {
+        self.update(|all| {
+            let holds = all.newest.iter_mut().chain(&mut all.running);
+            for coverage in holds.flat_map(|hold| hold.shards.values_mut()) {
+                coverage.written_until_ms = u64::MAX;
+            }
+        })
+        .await
+    }
+
     pub(super) fn manual_key(id: u128) -> String {
         format!("{MANUAL}{id:032x}")
     }

@@ -9,6 +9,7 @@ use metadata::apply::{ShardKind, apply_batch};
 use metadata::command::{Batch, Command, Envelope};
 use metadata::keys::{Release, oldest_reader};
 use metadata::query::{Found, Query, answer};
+use metadata::reply::Refusal;
 use metadata::rows::{Overlay, ReadRows, RowChange};
 use openraft::EmptyNode;
 
@@ -31,7 +32,7 @@ pub(super) struct EarlierState {
 }
 
 impl EarlierState {
-    /// Makes `me` the shard's only voter, and executes `also` in it. The replica must be stopped, and the caller syncs.
+    /// Makes `me` the shard's only voter, and executes `also` in it if its condition holds. The replica must be stopped, and the caller syncs.
     /// Blocks on the store.
     pub(super) fn write(&self, writer: &Writer, me: NodeId, also: Option<Command>) -> Result<(), StoreFailed> {
         let (store, shard) = (writer.store(), self.shard);
@@ -88,7 +89,8 @@ impl EarlierState {
         let commands = commands.collect();
         let applied = apply_batch(&overlay, &Batch { stamp_ms, commands }, self.kind());
         let (replies, changes) = applied.map_err(|e| e.to_string())?;
-        if let Some(refusal) = replies.into_iter().find_map(Result::err) {
+        let mut refusals = replies.into_iter().filter_map(Result::err);
+        if let Some(refusal) = refusals.find(|refusal| !matches!(refusal, Refusal::RecordConflict { .. })) {
             return Err(refusal.to_string());
         }
         lay(&mut overlay, changes);

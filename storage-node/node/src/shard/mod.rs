@@ -131,10 +131,11 @@ pub use opening::OpenError;
 pub(crate) use opening::space as metadata_space;
 pub use options::{Damage, OwnDisk, Packing, RaftTimers, ShardOptions, Upkeep};
 pub use recovery_plan::{
-    BackupSurvey, LogPosition, NoPlan, RecoveryPlan, Replica, ShardRecovery, StoreReport, StoreSurvey, plan_recovery,
-    plan_with_backup,
+    BackupChoice, BackupSurvey, LogPosition, NoPlan, RecoveryPlan, Replica, ShardRecovery, StoreReport, StoreSurvey,
+    plan_recovery, plan_with_backup,
 };
 pub use renewal::{Newcomer, VOTERS_WANTED};
+pub(crate) use restore::RECOVERED;
 pub use restore::{RESTORED_KEY, RESTORED_TABLE, Restored, restore};
 pub use retention::LogLimits;
 pub use rocks::{OpenFailed, RocksMemory, RocksStore};

@@ -23,6 +23,7 @@ use std::time::Duration;
 use client::WentBack;
 use clock::threads;
 use ids::{NodeId, ShardId};
+use metadata::command::{Command, RecordCondition};
 use metadata::query::Query;
 use openraft::CommittedLeaderId;
 use tokio::time::Instant;
@@ -39,6 +40,7 @@ use super::options::Damage;
 use super::recovery_backup::{self, Loaded};
 use super::recovery_plan::{LogPosition, RecoveryPlan, Replica, ShardRecovery, StoreReport, StoreSurvey};
 use super::renewal::{ALIVE_WITHIN, fatal, refuse_living};
+use super::restore::{RECOVERED, RESTORED_KEY, RESTORED_TABLE};
 use super::shard_rows::generations;
 use super::shards::{Life, Running, Shards};
 use super::snapshot::read_parts;
@@ -57,7 +59,7 @@ const REFUSED_WITHIN: Duration = ALIVE_WITHIN.saturating_add(ANSWER_WITHIN);
 /// The pause before a node is told again.
 const TOLD_AGAIN: Duration = Duration::from_millis(500);
 /// How long the last user of a stopped replica may take to let go of it.
-const RELEASED_WITHIN: Duration = Duration::from_secs(5);
+const RELEASED_WITHIN: Duration = Duration::from_secs(60);
 /// How long a recovered shard may take to have a leader.
 const LEADS_WITHIN: Duration = Duration::from_secs(10);
 /// The pause between two looks.
@@ -378,5 +380,12 @@ fn sole_voter(node: &Node, planned: &ShardRecovery, loaded: Option<Loaded>) -> R
         digest,
         mark,
     };
-    earlier.write(&node.writer, node.identity.node, None)
+    // The system shard's holds of backups go back too, so reclaim must pause before any node reads them.
+    let pause = (shard == ShardId::SYSTEM).then(|| Command::PutRecord {
+        table: RESTORED_TABLE.to_owned(),
+        key: RESTORED_KEY.to_owned(),
+        expect: RecordCondition::Absent,
+        value: format!("{RECOVERED}{}", planned.as_of_ms).into(),
+    });
+    earlier.write(&node.writer, node.identity.node, pause)
 }

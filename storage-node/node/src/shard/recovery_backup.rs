@@ -3,7 +3,7 @@
 //! The node that has the file is their source. It loads their rows beside its live ones while its shards still run, so a
 //! file that cannot be read, a full disk or a crash changes nothing. `recovery` then switches to them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
@@ -46,6 +46,7 @@ fn survey(file: String, options: &ShardOptions) -> io::Result<BackupSurvey> {
         node: options.node,
         file,
         taken_ms: reader.taken_ms,
+        preferred: BTreeSet::new(),
         shards,
     })
 }

@@ -66,6 +66,16 @@ pub struct StoreSurvey {
     pub marks_shards: bool,
 }
 
+/// The backup that an operator gives to a recovery.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupChoice {
+    /// Its path on the computer of a running node.
+    pub file: String,
+    /// Key shards without a majority that it replaces even if a replica is newer.
+    #[serde(default)]
+    pub preferred: BTreeSet<ShardId>,
+}
+
 /// A complete backup on a node's computer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupSurvey {
@@ -77,6 +87,9 @@ pub struct BackupSurvey {
     pub taken_ms: u64,
     /// The last entry that each shard had applied.
     pub shards: BTreeMap<ShardId, LogPosition>,
+    /// As in [`BackupChoice`].
+    #[serde(default)]
+    pub preferred: BTreeSet<ShardId>,
 }
 
 /// What is known of one node's store.
@@ -117,6 +130,9 @@ pub struct RecoveryPlan {
     pub shards: Vec<ShardRecovery>,
     /// The nodes whose stores are given up, each with the reason.
     pub given_up: BTreeMap<NodeId, String>,
+    /// What the operator should know about the backup, in sentences.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub advice: Vec<String>,
 }
 
 impl RecoveryPlan {
@@ -291,7 +307,36 @@ pub fn plan_with_backup(
         let unknown = unknown.map(|voter| (*voter, "its address is not known".to_owned()));
         plan.given_up.extend(unknown);
     }
+    plan.advice = backup.map(|backup| advice(&plan.shards, backup)).unwrap_or_default();
     obstacle.map_or(Ok(plan), Err)
+}
+
+/// The choices that the plan has made against the backup, and how to make others.
+fn advice(shards: &[ShardRecovery], backup: &BackupSurvey) -> Vec<String> {
+    let (mut advice, mut newer) = (Vec::new(), Vec::new());
+    for one in shards.iter().filter(|one| one.backup.is_none()) {
+        if one.shard != ShardId::SYSTEM {
+            newer.push(one.shard.to_string());
+        } else if backup
+            .shards
+            .get(&one.shard)
+            .is_some_and(|saved| rank(*saved) > rank(one.last))
+        {
+            advice.push(
+                "the replica of the system shard is older than the backup, so it loses buckets, users and keys that the \
+                 backup has: `halo admin metadata restore` keeps them, but takes all shards back to the backup"
+                    .to_owned(),
+            );
+        }
+    }
+    if !newer.is_empty() {
+        advice.push(format!(
+            "shards {} continue from replicas that are at least as new as the backup; an old replica may refer to reclaimed \
+             blocks of volumes, and `--prefer-backup SHARD` takes a shard from the backup instead",
+            newer.join(", ")
+        ));
+    }
+    advice
 }
 
 /// The stores that were read, without those that a sound store knows to have been replaced.
@@ -375,7 +420,7 @@ fn take_from(
         Ok(Some(best)) => {
             // Two restores of one backup give two logs with the same positions, so the time must agree.
             let is_newer = rank(saved) > rank(best.last) && backup.taken_ms > best.as_of_ms;
-            is_newer || stores[&best.source].replicas[&shard].unreadable
+            is_newer || backup.preferred.contains(&shard) || stores[&best.source].replicas[&shard].unreadable
         }
         Ok(None) => false,
         Err(why) => matches!(why, NoPlan::NoReplica(_)),

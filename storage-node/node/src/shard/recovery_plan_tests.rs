@@ -174,6 +174,7 @@ fn with_backup(first: StoreReport) -> Result<Vec<ShardRecovery>, NoPlan> {
         node: NodeId(1),
         file: "file".into(),
         taken_ms: 50,
+        preferred: BTreeSet::new(),
         shards: (0..3).map(|shard| (ShardId(shard), at(1, 50))).collect(),
     };
     let reports = (1..).map(NodeId).zip([first, down(), down()]).collect();
@@ -215,6 +216,7 @@ fn a_backup_on_a_node_whose_store_is_given_up_is_refused() {
         node: NodeId(2),
         file: "file".into(),
         taken_ms: 50,
+        preferred: BTreeSet::new(),
         shards: [(ShardId(1), at(1, 50))].into(),
     };
     let own = || replica(9, [1, 2, 3]);
@@ -223,4 +225,24 @@ fn a_backup_on_a_node_whose_store_is_given_up_is_refused() {
         let plan = plan_with_backup(1, &reports, None, Some(&backup));
         assert_eq!(plan, Err(NoPlan::BackupWithoutStore(NodeId(2))));
     }
+}
+
+#[test]
+fn a_backup_can_be_preferred_to_a_newer_replica_and_the_plan_says_what_it_passes_over() {
+    let backup = BackupSurvey {
+        node: NodeId(1),
+        file: "file".into(),
+        taken_ms: 50,
+        preferred: [ShardId(1)].into(),
+        shards: (0..3).map(|shard| (ShardId(shard), at(1, 50))).collect(),
+    };
+    let reports = [(NodeId(1), sound([9, 60, 60].map(|index| replica(index, [1, 2, 3]))))].into();
+    let plan = plan_with_backup(2, &reports, None, Some(&backup)).unwrap();
+    assert!(
+        plan.shards
+            .iter()
+            .map(|one| one.backup.is_some())
+            .eq([false, true, false])
+    );
+    assert!(plan.advice[0].contains("metadata restore") && plan.advice[1].starts_with("shards 2 "));
 }

@@ -41,6 +41,8 @@ use crate::shard::{RowStore, WriteSet};
 pub const RESTORED_TABLE: &str = "restored";
 /// Its one key; `work::unaccepted` describes the value.
 pub const RESTORED_KEY: &str = "metadata";
+/// How the value begins after a recovery from replicas.
+pub(crate) const RECOVERED: &str = "recovered ";
 /// How long the new store may take to be closed.
 const CLOSED_WITHIN: Duration = Duration::from_secs(30);
 

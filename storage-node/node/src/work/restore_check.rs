@@ -163,6 +163,7 @@ async fn accept_if_whole(context: &WorkContext, restored: &Record) -> Result<(),
     let passes = passes::read(&context.client, SHARD_DEADLINE).await;
     let passes = passes.map_err(|e| e.to_string())?;
     if passes.is_checked() && passes.went_back.with_loss.is_empty() {
+        context.holds.cover_later_backups().await?;
         let delete = Command::DeleteRecord {
             table: RESTORED_TABLE.to_owned(),
             key: RESTORED_KEY.to_owned(),

@@ -9,7 +9,8 @@
 //! release obeys the record whatever its value, and one that it cannot read lasts until `metadata accept`.
 //!
 //! While the record exists nothing is reclaimed,
-//! no orphan is collected, and earlier backups and stores stay. A restore writes it at once. After a recovery,
+//! no orphan is collected, and earlier backups and stores stay. A restore writes it at once, and so does a
+//! recovery of the system shard. For key shards,
 //! `restore_check` writes it when it finds a shard's new mark ([`WentBack`]), because the system shard may recover last.
 
 use std::collections::BTreeMap;
@@ -23,8 +24,7 @@ use client::{
 use ids::ShardId;
 
 use super::{SHARD_DEADLINE, WorkContext};
-
-const RECOVERED: &str = "recovered ";
+use crate::shard::RECOVERED;
 
 /// The value of the record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
