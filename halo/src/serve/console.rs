@@ -69,7 +69,7 @@ impl Foundation<'_> {
                 tracing::error!("the console is off: {error:#}; free the port or change console.listen, then restart");
             }
         }
-        edges.keep_on(console.sweep());
+        edges.keep_on("share link expiry", console, |console| console.sweep());
         Ok(edges)
     }
 }
