@@ -1,6 +1,6 @@
 //! Tells whether the metadata of a bucket went back to an earlier state.
 
-use client::WentBack;
+use client::TimelineSwitch;
 
 use crate::bucket::Bucket;
 use crate::context::RequestContext;
@@ -13,8 +13,10 @@ impl Store {
     /// # Errors
     /// When the shard is not available.
     pub async fn timeline(&self, cx: &RequestContext, bucket: &Bucket) -> Result<u64, StoreError> {
-        let found = self.ask_bucket(cx, bucket, WentBack::query(bucket.info.shard)).await?;
-        let mark = WentBack::of_answer(Ok(found)).map_err(|_| unexpected("BucketRecord"))?;
+        let found = self
+            .ask_bucket(cx, bucket, TimelineSwitch::query(bucket.info.shard))
+            .await?;
+        let mark = TimelineSwitch::of_answer(Ok(found)).map_err(|_| unexpected("BucketRecord"))?;
         Ok(mark.map_or(0, |mark| (mark.id as u64).max(1)))
     }
 }

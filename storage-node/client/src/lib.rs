@@ -29,7 +29,7 @@ mod stand_in;
 mod system_copy;
 #[cfg(test)]
 mod tests;
-mod went_back;
+mod timeline_switch;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,7 +62,7 @@ pub use rings::{
 };
 pub use stand_in::check_stand_in;
 pub use system_copy::STALENESS_MAX;
-pub use went_back::{WentBack, went_back};
+pub use timeline_switch::{TimelineSwitch, timeline_switch};
 
 /// Why a plane could not answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

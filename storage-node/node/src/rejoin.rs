@@ -125,7 +125,7 @@ async fn may_forget(context: &WorkContext) -> bool {
     }
     // That record comes a moment after a recovery.
     let passes = passes::read(&context.client, ANSWER_WITHIN).await;
-    passes.is_ok_and(|passes| passes.is_checked() && !passes.went_back.is_unaccepted)
+    passes.is_ok_and(|passes| passes.is_checked() && !passes.timeline_switch.is_unaccepted)
 }
 
 /// One step; says why it could not be done.

@@ -136,7 +136,7 @@ pub enum AdminCall {
         accept_data_loss: bool,
         /// The nodes whose stores may be given up; any if absent.
         only: Option<BTreeSet<NodeId>>,
-        /// The backup's path, on the computer of any running node.
+        /// The backup's path and the shards to take from it, as JSON.
         file: String,
     },
     /// Verifies a backup on the asked node's computer, and says how new its shards are.

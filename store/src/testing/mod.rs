@@ -128,9 +128,9 @@ impl Cluster {
 
     /// Marks a bucket's shard as a restore does. Its rows stay as they are.
     pub async fn mark_restored(&self, project: &str, bucket: &str) {
-        let mark = client::WentBack {
+        let mark = client::TimelineSwitch {
             id: self.dice.u128(),
-            ..client::WentBack::default()
+            ..client::TimelineSwitch::default()
         };
         self.execute_for(project, bucket, |shard| mark.command(shard)).await;
     }

@@ -11,8 +11,8 @@ mod replication;
 mod rings;
 mod stopping;
 mod summary;
+mod timeline_switch;
 mod waiting;
-mod went_back;
 
 pub use evidence::ask;
 pub use lines::{

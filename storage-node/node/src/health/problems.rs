@@ -174,7 +174,7 @@ pub(super) fn problems(answers: &Answers, shards: &[ShardLine]) -> Vec<ProblemLi
     found.extend(placement::problems(&answers.placement));
     found.extend(metadata_beside_disks(answers));
     found.extend(members(answers, shards));
-    found.extend(super::went_back::problems(answers, shards));
+    found.extend(super::timeline_switch::problems(answers, shards));
     found.extend(concentrated(answers));
     found.extend(super::backups::problems(answers));
     let obstacle = found.iter().find_map(|(kind, _)| kind.repair_waits_for());

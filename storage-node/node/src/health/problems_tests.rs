@@ -422,8 +422,8 @@ fn chunks_that_a_recovery_has_lost_are_not_sought_on_disks() {
     };
     let mut asked = answers(three(), Ok(lost));
     assert!(sentences(&asked)[0].contains("bring back the disks"));
-    let went_back = &mut asked.passes.as_mut().unwrap().went_back;
-    went_back.with_loss = asked.shards.iter().map(|(shard, _)| *shard).collect();
+    let timeline_switch = &mut asked.passes.as_mut().unwrap().timeline_switch;
+    timeline_switch.with_loss = asked.shards.iter().map(|(shard, _)| *shard).collect();
     let said = sentences(&asked).join("; ");
     assert!(
         said.contains("overwrite or delete") && !said.contains("disks"),
@@ -433,7 +433,7 @@ fn chunks_that_a_recovery_has_lost_are_not_sought_on_disks() {
 
 #[test]
 fn heal_1_a_recovery_is_not_healthy_while_it_is_unaccepted_or_unknown() {
-    let unaccepted = after(|a| a.passes.as_mut().unwrap().went_back.is_unaccepted = true);
-    let unknown = after(|a| a.passes.as_mut().unwrap().went_back.unknown = vec![a.shards[0].0]);
+    let unaccepted = after(|a| a.passes.as_mut().unwrap().timeline_switch.is_unaccepted = true);
+    let unknown = after(|a| a.passes.as_mut().unwrap().timeline_switch.unknown = vec![a.shards[0].0]);
     assert!(!unaccepted.healthy && !unknown.healthy);
 }

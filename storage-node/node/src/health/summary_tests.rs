@@ -95,7 +95,7 @@ pub(crate) fn answers(nodes: Vec<(NodeId, Result<NodeStatus, String>)>, summary:
         backups: None,
         passes: Some(Passes {
             restore: crate::work::passes::RestoreCheck::None,
-            went_back: crate::work::passes::AfterGoingBack::default(),
+            timeline_switch: crate::work::passes::AfterSwitch::default(),
             search_ended_ms: None,
             scrub_ended_ms: BTreeMap::new(),
         }),

@@ -1,9 +1,9 @@
 //! The one write with which a shard continues from an earlier state, on one node: after a restore or a recovery.
 //!
-//! It holds the shard's mark ([`WentBack`]), the skipped ids, the only voter and the switch to the rows. After a crash the
+//! It holds the shard's mark ([`TimelineSwitch`]), the skipped ids, the only voter and the switch to the rows. After a crash the
 //! shard has all of that or none, so it never serves earlier rows without the mark that starts the check against the disks.
 
-use client::WentBack;
+use client::TimelineSwitch;
 use ids::{NodeId, RequestId, ShardId};
 use metadata::apply::{ShardKind, apply_batch};
 use metadata::command::{Batch, Command, Envelope};
@@ -28,7 +28,7 @@ pub(super) struct EarlierState {
     /// No entry that a remaining replica knows of is later than this.
     pub(super) last: LogId,
     pub(super) digest: [u8; 32],
-    pub(super) mark: WentBack,
+    pub(super) mark: TimelineSwitch,
 }
 
 impl EarlierState {

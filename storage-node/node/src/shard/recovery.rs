@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::WentBack;
+use client::TimelineSwitch;
 use clock::threads;
 use ids::{NodeId, ShardId};
 use metadata::command::{Command, RecordCondition};
@@ -367,7 +367,7 @@ fn sole_voter(node: &Node, planned: &ShardRecovery, loaded: Option<Loaded>) -> R
             applied.digest,
         )
     };
-    let mark = WentBack {
+    let mark = TimelineSwitch {
         id: node.dice.u128(),
         at_ms: node.clock.now_ms(),
         as_of_ms: planned.as_of_ms,

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use client::WentBack;
+use client::TimelineSwitch;
 use clock::Dice;
 use devices::RealDisk;
 use ids::{ClusterId, NodeId, ShardId};
@@ -142,7 +142,7 @@ impl Restoring<'_> {
                 generation: reader.load_rows(Arc::new(state.map_err(io::Error::other)?))?,
                 last: found.last,
                 digest: found.applied.digest,
-                mark: WentBack {
+                mark: TimelineSwitch {
                     id: self.dice.u128(),
                     // The clock of the computer that restores may be wrong.
                     at_ms: taken_ms,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{DataPlane, MetadataPlane, ReportedBy, WentBack};
+use client::{DataPlane, MetadataPlane, ReportedBy, TimelineSwitch};
 use clock::{Dice, SystemDice, WallClock};
 use futures::StreamExt;
 use ids::{DeviceId, PolicyId, ShardId, WriteId};
@@ -60,7 +60,7 @@ impl Bench {
 
     /// Writes what a recovery writes into a shard.
     async fn recover(&self, shard: ShardId, from_backup: bool) {
-        let mark = WentBack {
+        let mark = TimelineSwitch {
             id: SystemDice.u128(),
             at_ms: self.clock.now_ms() + 1,
             as_of_ms: 77,
@@ -71,7 +71,7 @@ impl Bench {
 
     async fn is_unaccepted(&self) -> bool {
         let passes = passes::read(self.client(), DEADLINE).await.unwrap();
-        passes.went_back.is_unaccepted
+        passes.timeline_switch.is_unaccepted
     }
 
     async fn fence(&self) -> u64 {
@@ -203,7 +203,7 @@ async fn dur_3_the_data_of_writes_that_a_recovery_has_lost_stays_for_the_grace_t
     })
     .await;
     assert!(!bench.is_gone(OUTSIDE, old.key).await);
-    let long_ago = WentBack::default();
+    let long_ago = TimelineSwitch::default();
     tell(bench.client(), shard, long_ago.command(shard)).await;
     until("it is collected", async || bench.is_gone(OUTSIDE, old.key).await).await;
     bench.end().await;

@@ -24,7 +24,7 @@ pub struct Passes {
     /// The check of restored metadata against the disks.
     pub restore: RestoreCheck,
     /// What else follows from restores and recoveries.
-    pub went_back: AfterGoingBack,
+    pub timeline_switch: AfterSwitch,
     /// The oldest end of a shard's last whole search for missing copies; `None` while a shard has had none.
     pub search_ended_ms: Option<u64>,
     /// The end of the last whole scrub of each disk that a node has; `None` for a disk that has had none.
@@ -33,7 +33,7 @@ pub struct Passes {
 
 /// What is known of restores and recoveries, beside their check.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AfterGoingBack {
+pub struct AfterSwitch {
     /// One is not accepted yet, so nothing is reclaimed.
     pub is_unaccepted: bool,
     /// The key shards that did not say whether they went back, so a check may be due.
@@ -71,7 +71,7 @@ impl Passes {
     /// Whether the shards have counted all chunks that a restore or a recovery has lost.
     #[must_use]
     pub fn is_checked(&self) -> bool {
-        !matches!(self.restore, RestoreCheck::Running { .. }) && self.went_back.unknown.is_empty()
+        !matches!(self.restore, RestoreCheck::Running { .. }) && self.timeline_switch.unknown.is_empty()
     }
 }
 
@@ -101,7 +101,7 @@ pub async fn read(client: &ClusterClient, deadline: Duration) -> Result<Passes, 
     let is_unaccepted = before.is_some() || restore != RestoreCheck::None && restored().await?.is_some();
     Ok(Passes {
         restore,
-        went_back: AfterGoingBack {
+        timeline_switch: AfterSwitch {
             is_unaccepted,
             unknown: marks.unknown(&nodes).to_vec(),
             with_loss,
@@ -112,7 +112,7 @@ pub async fn read(client: &ClusterClient, deadline: Duration) -> Result<Passes, 
     })
 }
 
-/// Sums up the records of the check, and gives [`AfterGoingBack::with_loss`]. Plain function.
+/// Sums up the records of the check, and gives [`AfterSwitch::with_loss`]. Plain function.
 fn restore_check(
     restored: Option<&Record>,
     marks: &Marks,

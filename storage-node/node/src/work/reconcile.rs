@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use client::{MetadataPlane, Phase, RingChangeError, RingState, WentBack, went_back};
+use client::{MetadataPlane, Phase, RingChangeError, RingState, TimelineSwitch, timeline_switch};
 use futures::{StreamExt, TryStreamExt};
 use ids::{BucketId, ShardId, WriteId};
 use metadata::command::{Command, Condition};
@@ -22,8 +22,10 @@ const DELETIONS_AT_ONCE: usize = 64;
 
 /// Makes the shard's apply version and fences agree with the system shard.
 pub(super) async fn versions(context: &WorkContext, shard: ShardId) -> Result<(), String> {
-    let went_back = mark(context, shard).await?.is_some();
-    if went_back && let Found::ApplyVersion(version @ 1..) = context.ask(ShardId::SYSTEM, Query::ApplyVersion).await? {
+    let timeline_switch = mark(context, shard).await?.is_some();
+    if timeline_switch
+        && let Found::ApplyVersion(version @ 1..) = context.ask(ShardId::SYSTEM, Query::ApplyVersion).await?
+    {
         context.tell(shard, Command::RaiseApplyVersion { version }).await?;
     }
     for policy in context.client.placed_policies() {
@@ -41,7 +43,7 @@ pub(super) async fn versions(context: &WorkContext, shard: ShardId) -> Result<()
             changed => changed.map_err(|e| e.to_string())?,
         };
         // A change that still copies raises the fence itself, before it sweeps.
-        if went_back && state.phase != Phase::Copying {
+        if timeline_switch && state.phase != Phase::Copying {
             let ring_version = state.current.epoch;
             context
                 .tell(shard, Command::RaiseFence { policy, ring_version })
@@ -75,12 +77,12 @@ pub(super) async fn deleted_buckets(
 
 /// Whether a bucket without a name, which was written to at `written_ms`, is known to be deleted. Otherwise the system shard
 /// may have lost its creation, and its objects stay. Plain function.
-fn was_deleted(written_ms: u64, own: Option<WentBack>, system: Option<WentBack>) -> bool {
+fn was_deleted(written_ms: u64, own: Option<TimelineSwitch>, system: Option<TimelineSwitch>) -> bool {
     own.is_some_and(|own| written_ms < own.at_ms) && system.is_none_or(|system| written_ms < system.as_of_ms)
 }
 
-async fn mark(context: &WorkContext, shard: ShardId) -> Result<Option<WentBack>, String> {
-    let mark = went_back(&context.client, shard, SHARD_DEADLINE).await;
+async fn mark(context: &WorkContext, shard: ShardId) -> Result<Option<TimelineSwitch>, String> {
+    let mark = timeline_switch(&context.client, shard, SHARD_DEADLINE).await;
     mark.map_err(|e| e.to_string())
 }
 
@@ -182,10 +184,10 @@ mod tests {
     #[test]
     fn dur_3_a_bucket_whose_creation_the_system_shard_may_have_lost_is_not_emptied() {
         let mark = |as_of_ms| {
-            Some(WentBack {
+            Some(TimelineSwitch {
                 as_of_ms,
                 at_ms: 100,
-                ..WentBack::default()
+                ..TimelineSwitch::default()
             })
         };
         assert!(was_deleted(10, mark(20), None) && was_deleted(10, mark(20), mark(30)));

@@ -20,7 +20,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use client::{ClusterClient, LiveRings, MetadataPlane, NodeRecord, RecordError, WentBack};
+use client::{ClusterClient, LiveRings, MetadataPlane, NodeRecord, RecordError, TimelineSwitch};
 use ids::{DeviceId, ShardId};
 use metadata::command::{Command, RecordCondition};
 use metadata::model::Record;
@@ -162,7 +162,7 @@ async fn accept_if_whole(context: &WorkContext, restored: &Record) -> Result<(),
     }
     let passes = passes::read(&context.client, SHARD_DEADLINE).await;
     let passes = passes.map_err(|e| e.to_string())?;
-    if passes.is_checked() && passes.went_back.with_loss.is_empty() {
+    if passes.is_checked() && passes.timeline_switch.with_loss.is_empty() {
         context.holds.cover_later_backups().await?;
         let delete = Command::DeleteRecord {
             table: RESTORED_TABLE.to_owned(),
@@ -233,8 +233,11 @@ impl WorkContext {
         let shards = (0..=self.client.key_shards()).map(ShardId);
         for shard in shards {
             if self.leads(shard)
-                && let Ok(answer) = self.shards.query(shard, WentBack::query(shard), ReadFrom::Local).await
-                && let Ok(Some(mark)) = WentBack::of_answer(answer)
+                && let Ok(answer) = self
+                    .shards
+                    .query(shard, TimelineSwitch::query(shard), ReadFrom::Local)
+                    .await
+                && let Ok(Some(mark)) = TimelineSwitch::of_answer(answer)
                 && checked.get(&shard) != Some(&mark.id)
             {
                 return true;

@@ -11,7 +11,7 @@
 //! While the record exists nothing is reclaimed,
 //! no orphan is collected, and earlier backups and stores stay. A restore writes it at once, and so does a
 //! recovery of the system shard. For key shards,
-//! `restore_check` writes it when it finds a shard's new mark ([`WentBack`]), because the system shard may recover last.
+//! `restore_check` writes it when it finds a shard's new mark ([`TimelineSwitch`]), because the system shard may recover last.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +19,8 @@ use std::time::Duration;
 use blobs::BlobKey;
 use bytes::Bytes;
 use client::{
-    ClusterClient, LEVEL_OF_RECORDS, MetadataPlane, NodeRecord, RecordError, WentBack, below_level, went_back,
+    ClusterClient, LEVEL_OF_RECORDS, MetadataPlane, NodeRecord, RecordError, TimelineSwitch, below_level,
+    timeline_switch,
 };
 use ids::ShardId;
 
@@ -57,7 +58,7 @@ impl Unaccepted {
 /// The marks of all shards.
 #[derive(Debug, Default)]
 pub(super) struct Marks {
-    pub(super) found: BTreeMap<ShardId, WentBack>,
+    pub(super) found: BTreeMap<ShardId, TimelineSwitch>,
     /// The key shards that did not respond.
     pub(super) silent: Vec<ShardId>,
 }
@@ -65,7 +66,7 @@ pub(super) struct Marks {
 impl Marks {
     pub(super) async fn read(client: &ClusterClient, deadline: Duration) -> Result<Self, RecordError> {
         let shards = (0..=client.key_shards()).map(ShardId);
-        let asked = shards.map(|shard| async move { (shard, went_back(client, shard, deadline).await) });
+        let asked = shards.map(|shard| async move { (shard, timeline_switch(client, shard, deadline).await) });
         let mut marks = Self::default();
         for (shard, response) in futures::future::join_all(asked).await {
             match response {
@@ -113,7 +114,7 @@ impl WorkContext {
         let is_held = marks.hold(&self.checked_marks()).is_some() || self.awaits_accept();
         let (unknown, now_ms) = (marks.unknown(&nodes), self.clock.now_ms());
         let is_recent =
-            |mark: &WentBack| !mark.from_backup && now_ms.abs_diff(mark.at_ms) < self.options.orphan_grace_ms;
+            |mark: &TimelineSwitch| !mark.from_backup && now_ms.abs_diff(mark.at_ms) < self.options.orphan_grace_ms;
         orphans.retain(|(shard, _)| {
             !is_held && !unknown.contains(shard) && !marks.found.get(shard).is_some_and(is_recent)
         });

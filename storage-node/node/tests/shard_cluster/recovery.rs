@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use client::WentBack;
+use client::TimelineSwitch;
 use ids::{NodeId, ShardId};
 use node::shard::{Newcomer, NoPlan, RecoveryPlan, ShardOptions, plan_recovery};
 use wire::calls::ReadFrom;
@@ -42,10 +42,10 @@ async fn quarantined(cluster: &Cluster, node: NodeId) -> String {
         .await
 }
 
-async fn mark(cluster: &Cluster, node: NodeId, shard: ShardId) -> Option<WentBack> {
+async fn mark(cluster: &Cluster, node: NodeId, shard: ShardId) -> Option<TimelineSwitch> {
     let shards = cluster.node(node);
-    let answer = shards.query(shard, WentBack::query(shard), ReadFrom::Local).await;
-    WentBack::of_answer(answer.unwrap()).unwrap()
+    let answer = shards.query(shard, TimelineSwitch::query(shard), ReadFrom::Local).await;
+    TimelineSwitch::of_answer(answer.unwrap()).unwrap()
 }
 
 /// The lost had sound stores, a majority of them, and elected each other: all that was written since the recovery was

@@ -68,7 +68,7 @@ pub(super) async fn read_state(parts: &AdminParts) -> Result<MetadataCheck, ApiE
     let summaries = futures::future::join_all(summaries).await.into_iter();
     let mut lost: Vec<Option<u64>> = summaries.map(|summary| Some(summary.ok()?.lost_chunks)).collect();
     for (shard, lost) in shards.clone().zip(&mut lost) {
-        lost.take_if(|_| passes.went_back.unknown.contains(&ShardId(shard)));
+        lost.take_if(|_| passes.timeline_switch.unknown.contains(&ShardId(shard)));
     }
     check.lost_chunks = lost.iter().copied().sum();
     let with_lost = shards.zip(lost).filter(|(_, lost)| *lost != Some(0));

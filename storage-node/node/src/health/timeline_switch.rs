@@ -17,7 +17,7 @@ pub(super) fn problems(answers: &Answers, shards: &[ShardLine]) -> Vec<Problem> 
     found.extend(unknown(passes, shards));
     match check(&passes.restore) {
         Some(running) => found.push(running),
-        None if passes.went_back.is_unaccepted && answers.restored.is_none() => found.push(recovered()),
+        None if passes.timeline_switch.is_unaccepted && answers.restored.is_none() => found.push(recovered()),
         None => {}
     }
     found
@@ -39,7 +39,7 @@ fn recovered() -> Problem {
 
 /// A shard that has just come back may have answered other queries, but not the one for its mark.
 fn unknown(passes: &Passes, shards: &[ShardLine]) -> Option<Problem> {
-    let is_silent = |line: &&ShardLine| passes.went_back.unknown.iter().any(|shard| shard.0 == line.shard);
+    let is_silent = |line: &&ShardLine| passes.timeline_switch.unknown.iter().any(|shard| shard.0 == line.shard);
     let up = shards.iter().filter(|line| line.health != ShardHealth::Down);
     let silent: Vec<u64> = up.filter(is_silent).map(|line| line.shard).collect();
     let which = named("shard", "shards", silent.iter());
@@ -72,7 +72,13 @@ fn check(check: &RestoreCheck) -> Option<Problem> {
 fn lost_chunks(passes: Option<&Passes>, shards: &[ShardLine]) -> Vec<Problem> {
     let (mut reclaimed, mut on_lost_disks, mut unexplained) = (0, 0, 0);
     for line in shards {
-        let by_check = |passes: &Passes| passes.went_back.with_loss.iter().any(|shard| shard.0 == line.shard);
+        let by_check = |passes: &Passes| {
+            passes
+                .timeline_switch
+                .with_loss
+                .iter()
+                .any(|shard| shard.0 == line.shard)
+        };
         let count = match passes.map(by_check) {
             Some(true) => &mut reclaimed,
             Some(false) => &mut on_lost_disks,

@@ -1,8 +1,8 @@
-//! The mark of a shard that continues from an earlier state, after a restore or a recovery.
+//! The mark of a shard that continues from an earlier state, after a restore or a recovery. It starts a new timeline.
 //!
 //! ```text
-//! system shard   table "went_back", key "shard"
-//! key shard      record "went_back" of bucket 0, which no bucket has
+//! system shard   table "timeline_switch", key "shard"
+//! key shard      record "timeline_switch" of bucket 0, which no bucket has
 //!
 //! JSON, version 1: {"version": 1, "id": 7, "at_ms": 2, "as_of_ms": 1, "from_backup": false}
 //! ```
@@ -18,14 +18,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{MetadataPlane, RecordError};
 
-const NAME: &str = "went_back";
+const NAME: &str = "timeline_switch";
 const SYSTEM_KEY: &str = "shard";
 const NO_BUCKET: BucketId = BucketId(0);
 const VERSION: u32 = 1;
 
 /// The last time that a shard went back. Times are in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WentBack {
+pub struct TimelineSwitch {
     /// Random, so it differs even if one backup is restored twice.
     pub id: u128,
     /// When it happened, by the clock of the node that did it.
@@ -40,10 +40,10 @@ pub struct WentBack {
 struct Stored {
     version: u32,
     #[serde(flatten)]
-    mark: WentBack,
+    mark: TimelineSwitch,
 }
 
-impl WentBack {
+impl TimelineSwitch {
     /// The query for a shard's mark.
     #[must_use]
     pub fn query(shard: ShardId) -> Query {
@@ -97,10 +97,10 @@ impl WentBack {
 ///
 /// # Errors
 /// When the shard does not respond.
-pub async fn went_back(
+pub async fn timeline_switch(
     metadata: &dyn MetadataPlane,
     shard: ShardId,
     deadline: Duration,
-) -> Result<Option<WentBack>, RecordError> {
-    WentBack::of_answer(metadata.query(shard, WentBack::query(shard), deadline).await?)
+) -> Result<Option<TimelineSwitch>, RecordError> {
+    TimelineSwitch::of_answer(metadata.query(shard, TimelineSwitch::query(shard), deadline).await?)
 }
