@@ -5,6 +5,7 @@ use store::DAY_MS;
 
 use super::{BOOT_MS, Outcome, SETTLE_MS, World};
 use crate::backends::Death;
+use crate::limits::Slow;
 use crate::locked_bucket::LockedBucket;
 use crate::net::PROXY;
 use crate::plan::{Fault, Plan};
@@ -23,6 +24,8 @@ impl World {
     pub(crate) fn run_locks(seed: u64, trace: Trace) -> Outcome {
         let mut plan = Plan::of(seed);
         (plan.nodes, plan.proxies, plan.devices_per_node, plan.device_patience_s) = (3, 1, 1, 0);
+        // Its many commands are sent one after the other, which takes too long with slow syncs.
+        plan.slow = Slow::Nothing;
         let mut world = Self::with_plan(seed, plan, trace);
         if let Err(what) = world.lock_and_age() {
             world.broke(format!("LOCK-1: {what}"));
