@@ -146,7 +146,7 @@ def from_backup(nodes):
             assert {one["shard"] for one in plan["shards"] if one.get("backup")} == dead, plan
             assert "--backup FILE" in cluster.admin_refused("shard", "recover", "--accept-data-loss")
             refuse_bad_files(cluster, file)
-            assert cluster.admin_loose("shard", "recover", "--backup", file) == plan, "a refused file has changed something"
+            assert all(is_planned(cluster, shard, lost, "--backup", file) for shard in dead), "a refused file has changed something"
 
             source = min(set(cluster.storage_nodes()) - lost)
             recover_through_kills(cluster, source, file, world.folder / "source.log")
