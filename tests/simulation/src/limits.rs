@@ -121,10 +121,15 @@ impl Draw {
             snapshot_silence_max: self.time(usual.snapshot_silence_max, 500..5_000),
             ..usual
         };
+        // Unapplied bytes are counted in whole marks. With a limit below one mark or entry, a follower would take one entry
+        // per heartbeat, which is less than the load.
+        let unapplied_bytes_max = self.number(usual.unapplied_bytes_max, 6 * KIB..16 * KIB);
         shard::Limits {
-            unapplied_bytes_max: self.number(usual.unapplied_bytes_max, 0..16 * KIB),
+            unapplied_bytes_max,
             unapplied_wait_max: self.time(usual.unapplied_wait_max, 0..50),
-            log_mark_bytes: self.number(usual.log_mark_bytes, 1..8 * KIB),
+            log_mark_bytes: self
+                .number(usual.log_mark_bytes, 1..8 * KIB)
+                .min(unapplied_bytes_max / 16),
             log_remove_rows_max: self.number(usual.log_remove_rows_max, 1..16),
             snapshot_part_bytes: self.size(usual.snapshot_part_bytes, KIB..32 * KIB),
             feed_bytes_max: self.size(usual.feed_bytes_max, 4 * KIB..16 * KIB),
