@@ -111,11 +111,14 @@ def log_of(cluster, node):
 
 
 def keeps_leaders(world, cluster):
+    def terms():
+        return [max(metrics.values(cluster, f'halo_shard_term{{shard="{shard}"}}')) for shard in range(len(leaders(cluster)))]
+
     with Load(cluster, world.folder, rclone=False) as load:
         wait_for(lambda: None not in leaders(cluster), SECONDS_MAX, "every shard to have a leader", cluster.problems)
-        before = cluster.leader_of(BUCKET), max(metrics.values(cluster, "halo_shard_term"))
+        before = terms()
         load.run(LOAD_SECONDS)
-        assert (cluster.leader_of(BUCKET), max(metrics.values(cluster, "halo_shard_term"))) == before, "there was an election"
+        assert terms() == before, "there was an election"
     assert any(worker.put_at for worker in load.workers), "no PUT was acknowledged"
     return load.verify()
 
