@@ -223,7 +223,7 @@ mod tests {
     async fn a_folder_that_takes_no_file_stops_nothing() {
         let folder = tempfile::tempdir().expect("a temporary folder");
         std::fs::create_dir(folder.path().join("node.addresses")).expect("made");
-        let learned = LearnedAddresses::beside(&folder.path().join("node.toml"), CLUSTER).expect("no error");
+        let mut learned = LearnedAddresses::beside(&folder.path().join("node.toml"), CLUSTER).expect("no error");
         let book = AddressBook::default();
         book.record(NodeId(1), at("a"));
         let kept = tokio::time::timeout(10 * SETTLES_WITHIN, learned.keep(book)).await;
