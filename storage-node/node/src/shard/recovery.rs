@@ -241,7 +241,8 @@ fn replica(group: &ShardGroup) -> Option<(ShardId, Replica)> {
             .departures
             .of(group.shard)
             .map(|members| position(members.at)),
-        leads: group.leads(),
+        // A leader whose voters have never answered it still counts as leading, but its shard needs a recovery.
+        leads: group.leads() && group.followed_since(&group.metrics()).is_some(),
         // Only a quarantined store is read whole: that takes long, and such a store serves nobody.
         unreadable: group.node.quarantined().is_some()
             && read_parts(&group.state, Vote::default(), &mut |_| true).is_err(),
