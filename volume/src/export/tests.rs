@@ -220,7 +220,7 @@ async fn a_connection_that_outlasts_a_restore_neither_reads_nor_writes() {
         Ok(())
     };
     let is_ended = |result| matches!(result, Err(DeviceError::Disconnect(_)));
-    assert!(is_ended(connection.run(Operation::Status, || outage()).await));
+    assert!(is_ended(connection.run(Operation::Status, outage).await));
     assert!(is_ended(connection.read(0, 4096).await.map(drop)));
     assert!(is_ended(connection.write(0, block(2)).await));
     assert!(is_closed(&mut serve(&exports, connection).await).await);
