@@ -1,8 +1,8 @@
 //! Which partitions a device is to receive, and where a partition's keys lie. Plain functions.
 
 use blobs::BlobKey;
-use client::LiveRings;
 use client::erasure::Code;
+use client::{LiveRings, Reason};
 use ids::{BlobId, DeviceId, WriteId};
 use ring::{PartitionId, Ring};
 
@@ -111,8 +111,23 @@ pub(in crate::work) fn witnesses(
     all.sort_unstable();
     all.dedup();
     let fragments = live.code.map_or(0, Code::parity);
-    let needed = before.len().div_ceil(2).max(fragments).min(all.len());
+    let needed = before.len().div_ceil(2).max(fragments);
+    let needed = needed.saturating_sub(usize::from(is_own_witness(live, device, placement)));
+    let needed = needed.min(all.len());
     (all, before, needed)
+}
+
+/// Whether a receiver counts among the old holders: it owned the partition, and now takes it over from a failed device. Without
+/// it, a change with three copies would wait for that failed device. The ring before a rollback was never complete.
+fn is_own_witness(live: &LiveRings, device: DeviceId, placement: u64) -> bool {
+    let owned = live.previous.as_ref().is_some_and(|previous| {
+        let partition = previous.whole.partition_of(placement);
+        previous.whole.primaries(partition).contains(&device)
+    });
+    owned
+        && live.state.reason != Reason::Abort
+        && !live.state.stood_in_for.contains(&device.0)
+        && live.own_slot(device, placement) == live.own_slot_before(device, placement)
 }
 
 fn primaries_of(ring: &Ring, partition: u32) -> Vec<DeviceId> {
@@ -242,6 +257,19 @@ pub(in crate::work) mod tests {
         let coded = client::PolicyKind::ErasureCoded { data: 2, parity: 1 };
         assert_eq!(awaited(rolling_back(&[1]).keeping(coded)), [0, 2]);
         assert_eq!(awaited(rolling_back(&[1, 2]).keeping(coded)), [0, 1, 2]);
+    }
+
+    /// A fourth disk was added to three, one of which had failed. The change waited for the failed one.
+    #[test]
+    fn an_old_holder_that_takes_over_from_a_failed_device_does_not_wait_for_it() {
+        let mut live = growing();
+        let failed = std::collections::BTreeSet::from([DeviceId(1)]);
+        live.current.ring = Arc::new(live.current.whole.without(&failed));
+        let partition = arrivals(&live, DeviceId(0))[0];
+        let needed = |live: &LiveRings, device| witnesses(live, partition, DeviceId(device)).2;
+        assert_eq!((needed(&live, 0), needed(&live, 3)), (1, 2));
+        live.state.stood_in_for.insert(0);
+        assert_eq!(needed(&live, 0), 2, "it has missed writes");
     }
 
     #[test]
