@@ -1,6 +1,7 @@
 """Volumes after a restore or a recovery of the metadata: old tickets are void, and damage is reported by name."""
 
 import contextlib
+import json
 import shutil
 import subprocess
 import uuid
@@ -92,13 +93,15 @@ def recovered(nodes, from_backup):
         with world.cluster("volume-recovered", nodes=nodes, extra=SEPARATE) as cluster:
             api = Volumes(cluster)
             wait_for(lambda: is_balanced(cluster), SECONDS_MAX, "the voters to be spread", cluster.status)
-            volume, holders = volume_with_voters(api, apart_from_system=from_backup)
+            volume, shard = volume_with_voters(api, apart_from_system=from_backup)
             with api.attached(volume) as relay, contextlib.closing((client := nbd_client.Client(relay.socket)).socket):
                 old, new = b"\1" * nbd_client.BLOCK, b"\2" * nbd_client.BLOCK
                 assert client.read(0, len(old)) == old
                 options = ["--backup", backup(cluster, world.folder / "backups")] if from_backup else []
-                survivors = [] if from_backup else [holders.pop()]
                 wait_for(lambda: has_caught_up(cluster), SECONDS_MAX, "all voters to catch up", cluster.status)
+                held = voters(cluster)
+                holders = sorted(held[shard])
+                survivors = [] if from_backup else [holders.pop()]
                 for node in survivors:
                     cluster.kill(node)
                 assert client.errno(nbd_client.WRITE, MIB, len(new), new) == 0
@@ -106,7 +109,8 @@ def recovered(nodes, from_backup):
                     cluster.kill(node)
                     shutil.rmtree(cluster.data / f"node-{node}" / "metadata")
                 cluster.spawn_up()
-                recover(cluster, options, len(holders))
+                plan = recover(cluster, options, len(holders))
+                assert [bool(one.get("backup")) for one in plan["shards"] if one["shard"] == shard] == [from_backup], (shard, held, plan)
                 with contextlib.suppress(ConnectionError):
                     found = client.read(MIB, len(new))
                     raise AssertionError(f"the old connection was served {found[:4]}")
@@ -118,7 +122,7 @@ def recovered(nodes, from_backup):
 
 
 def volume_with_voters(api, apart_from_system):
-    """A volume with one written block, and the voters of the shard that holds it."""
+    """A volume with one written block, and the shard that holds it."""
     for _ in range(VOLUMES_MAX):
         before, volume = stored(api.cluster), api.create(1)
         with api.attached(volume) as relay:
@@ -126,20 +130,25 @@ def volume_with_voters(api, apart_from_system):
         (shard,) = [shard for shard, size in stored(api.cluster).items() if size > before.get(shard, 0)]
         held = voters(api.cluster)
         if not apart_from_system or held[shard] != held[0]:
-            return volume, sorted(held[shard])
+            return volume, shard
     raise AssertionError(f"every volume is on the voters of the system shard: {held}")
 
 
 def recover(cluster, options, lost):
+    """Returns the plan that was carried out."""
+    attempts = []
+
     def nodes():
         return cluster.admin_loose("status")["nodes"]
 
     def attempt():
-        return cluster.run("admin", "shard", "recover", *options, "--accept-data-loss", *cluster.place)
+        attempts.append(cluster.run("admin", "shard", "recover", *options, "--accept-data-loss", "--json", *cluster.place))
+        return attempts[-1].returncode == 0
 
     wait_for(lambda: sum(node["up"] for node in nodes()) >= cluster.nodes - lost, SECONDS_MAX, "the survivors to run", nodes)
-    wait_for(lambda: attempt().returncode == 0, SECONDS_MAX, "the recovery", attempt)
+    wait_for(attempt, SECONDS_MAX, "the recovery", lambda: attempts[-1])
     wait_whole(cluster)
+    return json.loads(attempts[-1].stdout)["plan"]
 
 
 def renew(api, relay):
