@@ -19,6 +19,8 @@ export type BackupState = {
   limit_s: number | null;
   scheduled_on: Array<number>;
   errors: { [key in number]: string };
+  protection: Protection;
+  held_bytes: number;
 };
 
 export type ChangeOptions = {
@@ -184,6 +186,8 @@ export type ProblemLine = {
   kind: string;
   sentence: string;
 };
+
+export type Protection = "held" | "at_risk" | "released";
 
 export type PublicBucket = {
   bucket: string;
