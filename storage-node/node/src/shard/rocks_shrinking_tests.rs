@@ -15,8 +15,20 @@ const LENT: u64 = 16 << 20;
 fn disk_bytes(dir: &Path) -> u64 {
     let files = std::fs::read_dir(dir).unwrap();
     // A file may go while its folder is read.
-    let sizes = files.filter_map(|file| Some(file.ok()?.metadata().ok()?.blocks() * 512));
-    sizes.sum()
+    let size = |file: std::io::Result<std::fs::DirEntry>| {
+        let file = file.ok()?;
+        let (metadata, is_wal) = (
+            file.metadata().ok()?,
+            file.path().extension().is_some_and(|end| end == "log"),
+        );
+        // Any first record preallocates a whole WAL file, and a new file starts with one about its predecessor.
+        Some(if is_wal {
+            metadata.len()
+        } else {
+            metadata.blocks() * 512
+        })
+    };
+    files.filter_map(size).sum()
 }
 
 fn key(number: u64) -> Vec<u8> {
