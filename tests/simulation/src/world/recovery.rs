@@ -13,7 +13,6 @@ use super::{BOOT_MS, LOOK_MS, Outcome, SETTLE_MS, World};
 use crate::backends::Death;
 use crate::cluster::{KEY_SHARDS, NodeMachine};
 use crate::ledger::{Ledger, Numbers, numbers};
-use crate::limits::Slow;
 use crate::net::{MachineId, PROXY};
 use crate::plan::{Fault, Plan};
 use crate::trace::Trace;
@@ -239,15 +238,10 @@ impl World {
     }
 
     fn wait_until_whole(&mut self) -> Result<(), String> {
-        // Each node rejoins each shard by several changes of members, one after the other and with several syncs each.
-        let limit_ms = match self.plan.slow {
-            Slow::Syncs(ms) => SETTLE_MS + 200 * ms,
-            Slow::Links(_) | Slow::Nothing => SETTLE_MS,
-        };
-        let until = self.now_ms + limit_ms;
+        let until = self.now_ms + SETTLE_MS;
         while let Some(flaw) = self.flaw() {
             if self.now_ms >= until {
-                return Err(format!("HEAL-1: not whole {limit_ms} ms after the recovery: {flaw}"));
+                return Err(format!("HEAL-1: not whole {SETTLE_MS} ms after the recovery: {flaw}"));
             }
             self.run_for(LOOK_MS);
             if self.is_broken() {
