@@ -17,6 +17,7 @@ pub mod codec;
 pub mod command;
 pub mod encryption;
 pub mod extensions;
+mod fences;
 pub mod growth;
 pub mod keys;
 pub mod lifecycle;
@@ -31,6 +32,7 @@ pub mod rows;
 mod skip_ids;
 mod values;
 
+pub use fences::{FENCE_PREFIX, fence_removals};
 pub use quota::Quota;
 pub use skip_ids::skip_lost_ids;
 

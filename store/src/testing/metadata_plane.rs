@@ -150,6 +150,10 @@ impl MemoryMetadata {
         answer(&*self.rows(shard).lock(), query).expect("rows in memory are never damaged")
     }
 
+    pub(super) fn fence_removals(&self, shard: ShardId) -> Vec<Command> {
+        metadata::fence_removals(&*self.rows(shard).lock()).expect("rows in memory are never damaged")
+    }
+
     fn rows(&self, shard: ShardId) -> &Mutex<MemoryRows> {
         let at = usize::try_from(shard.0).expect("few shards");
         self.shards.get(at).expect("the shard exists")

@@ -132,7 +132,8 @@ impl Cluster {
             id: self.dice.u128(),
             ..client::TimelineSwitch::default()
         };
-        self.execute_for(project, bucket, |shard| mark.command(shard)).await;
+        let commands = |shard| [vec![mark.command(shard)], self.metadata.fence_removals(shard)].concat();
+        self.execute_for(project, bucket, commands).await;
     }
 
     /// Has a bucket's shard count the first chunk of a stream as lost.
@@ -143,16 +144,18 @@ impl Cluster {
             count: 1,
             devices: Vec::new(),
         };
-        self.execute_for(project, bucket, |_| command).await;
+        self.execute_for(project, bucket, |_| vec![command]).await;
     }
 
-    async fn execute_for(&self, project: &str, bucket: &str, command: impl FnOnce(ShardId) -> Command) {
+    async fn execute_for(&self, project: &str, bucket: &str, commands: impl FnOnce(ShardId) -> Vec<Command>) {
         let cx = self.request_of(project);
         let bucket = self.store.service_bucket(&cx, project, bucket).await;
         let shard = bucket.expect("the bucket exists").info.shard;
-        let request = RequestId::new(self.clock.now_ms(), self.dice.u128());
-        let reply = self.metadata.execute(shard, request, command(shard));
-        reply.expect("the shard accepts the command");
+        for command in commands(shard) {
+            let request = RequestId::new(self.clock.now_ms(), self.dice.u128());
+            let reply = self.metadata.execute(shard, request, command);
+            reply.expect("the shard accepts the command");
+        }
     }
 
     /// The node a device belongs to.

@@ -191,7 +191,7 @@ impl Disks {
             disk.epoch += 1;
             Ok(())
         };
-        let pool = self.pool(id.family).await?;
+        let pool = self.pool(id.family).await?.fenced().await?;
         let state = update(&pool, id, raise).await?;
         self.handle(pool, id, state).await
     }
@@ -253,8 +253,7 @@ impl Disks {
             .store
             .service_bucket(&self.context(), store::VOLUME_PROJECT, &name)
             .await?;
-        let disks = self.clone();
-        Ok(Pool { disks, bucket })
+        Ok(Pool::new(self.clone(), bucket))
     }
 
     /// Queues the family for maintenance.

@@ -20,6 +20,8 @@
 //! m family                    WorkRecord: the lease of the process that maintains the family
 //! ```
 //!
+//! A pool also has a [fence](store::Store::timeline_fence), which belongs to no family.
+//!
 //! An object's key is `FAMILY/OBJECT` in hexadecimal. Its body is blocks in ascending order of address, with no header.
 
 use crate::DiskId;

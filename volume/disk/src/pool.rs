@@ -16,6 +16,8 @@ use crate::{DiskError, Disks};
 pub(crate) struct Pool {
     pub(crate) disks: Disks,
     pub(crate) bucket: Bucket,
+    /// Part of every commit.
+    fence: Option<RecordChange>,
 }
 
 /// The known outcome of a commit.
@@ -29,6 +31,23 @@ pub(crate) enum Commit {
 }
 
 impl Pool {
+    pub(crate) fn new(disks: Disks, bucket: Bucket) -> Self {
+        let fence = None;
+        Self { disks, bucket, fence }
+    }
+
+    /// The same pool, whose commits fail once the shard is restored or recovered. Call it before reading what they rely on.
+    pub(crate) async fn fenced(mut self) -> Result<Self, DiskError> {
+        let cx = self.disks.context();
+        self.fence = Some(self.disks.store.timeline_fence(&cx, &self.bucket).await?);
+        Ok(self)
+    }
+
+    /// The fence comes first, so that a refusal names it.
+    fn with_fence(&self, changes: Vec<RecordChange>) -> Vec<RecordChange> {
+        self.fence.iter().cloned().chain(changes).collect()
+    }
+
     /// Up to [`store::NAMED_RECORDS_MIN`] records are read atomically; more are read in order.
     pub(crate) async fn get<const N: usize>(&self, names: [Vec<u8>; N]) -> Result<[Option<Record>; N], DiskError> {
         self.get_all(&names).await?.try_into().map_err(|_| malformed())
@@ -65,7 +84,9 @@ impl Pool {
     ) -> Result<Commit, DiskError> {
         let (store, cx) = (&self.disks.store, self.disks.context());
         let delete = delete.map(|key| ObjectChange::Delete { key });
-        let result = store.change_records(&cx, &self.bucket, changes, delete).await;
+        let result = store
+            .change_records(&cx, &self.bucket, self.with_fence(changes), delete)
+            .await;
         outcome(result.map(|done| done.version))
     }
 
@@ -78,6 +99,7 @@ impl Pool {
         records: Vec<RecordChange>,
         frees_space: bool,
     ) -> Result<Commit, DiskError> {
+        let records = self.with_fence(records);
         let proposed = Arc::new(AtomicBool::new(false));
         let proposing = proposed.clone();
         let put = PutObject {
@@ -108,6 +130,7 @@ fn outcome(result: Result<u64, StoreError>) -> Result<Commit, DiskError> {
     match result {
         Ok(version) => Ok(Commit::Applied(version)),
         Err(StoreError::PreconditionFailed) => Ok(Commit::Conflict),
+        Err(StoreError::RecordRefused { name, .. }) if name.starts_with(store::FENCE_PREFIX) => Err(DiskError::Fenced),
         Err(StoreError::RecordRefused { why, .. }) => match why {
             RecordRefusal::Version(_) => Ok(Commit::Conflict),
             _ => Err(DiskError::Damaged(format!("a block counter is wrong: {why}"))),

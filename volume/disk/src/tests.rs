@@ -134,6 +134,19 @@ async fn only_the_latest_opening_writes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_handle_commits_nothing_after_its_shard_went_back_although_the_epoch_is_the_same() {
+    let fixture = Fixture::new().await;
+    for fills in [[2], [0]] {
+        let disk = fixture.open(ID).await;
+        write(&disk, 0, &[1]).await.unwrap();
+        let pool = crate::disks::pool_name(ID.family);
+        fixture.cluster.mark_restored(store::VOLUME_PROJECT, &pool).await;
+        assert_eq!(write(&disk, 0, &fills).await, Err(DiskError::Fenced));
+        assert_eq!(read(&fixture.open(ID).await, 0, 1).await, [1]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_commit_of_unknown_outcome_closes_the_handle() {
     let f = Fixture::new().await;
     f.cluster.metadata.set_outage(Outage::AnswersLost);

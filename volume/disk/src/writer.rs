@@ -60,7 +60,7 @@ impl OpenDisk {
                 self.start_worker();
             }
             let result = match self.commit(Batch::new(&writes)).await {
-                Err(error @ DiskError::Uncertain(_)) => Err(self.map.close(error)),
+                Err(error @ (DiskError::Uncertain(_) | DiskError::Fenced)) => Err(self.map.close(error)),
                 result => result,
             };
             self.queue.lock().finish(&writes);

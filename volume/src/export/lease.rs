@@ -1,6 +1,6 @@
 //! Ends a connection that has outlasted a restore or recovery of its disk's shard.
 //!
-//! The disk's epoch may be the same afterwards, so a commit would not notice. A request therefore starts, and is answered,
+//! The shard refuses such a connection's commits, but a read would not notice. A request therefore starts, and is answered,
 //! only shortly after the shard's timeline was read. A shard is unavailable for longer than that before it goes back.
 
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! The one write with which a shard continues from an earlier state, on one node: after a restore or a recovery.
 //!
-//! It holds the shard's mark ([`TimelineSwitch`]), the skipped ids, the only voter and the switch to the rows. After a crash the
-//! shard has all of that or none, so it never serves earlier rows without the mark that starts the check against the disks.
+//! It holds the shard's mark ([`TimelineSwitch`]), the skipped ids, the removal of fences, the only voter and the switch to the rows.
+//! After a crash the shard has all of that or none, so it never serves earlier rows without the mark that starts the check against the disks.
 
 use client::TimelineSwitch;
 use ids::{NodeId, RequestId, ShardId};
@@ -81,7 +81,12 @@ impl EarlierState {
         let random = u64::try_from(self.mark.id >> 64).unwrap_or_default();
         let skipped = metadata::skip_lost_ids(rows, self.kind(), random);
         lay(&mut overlay, [skipped.map_err(|e| e.to_string())?]);
-        let commands = (0..).zip([self.mark.command(self.shard)].into_iter().chain(also));
+        let fences = match self.kind() {
+            ShardKind::System => Vec::new(),
+            ShardKind::Keys => metadata::fence_removals(rows).map_err(|e| e.to_string())?,
+        };
+        let commands = [self.mark.command(self.shard)].into_iter().chain(also).chain(fences);
+        let commands = (0..).zip(commands);
         let commands = commands.map(|(number, command): (u128, _)| Envelope {
             request: RequestId::new(stamp_ms, self.mark.id ^ number),
             command,

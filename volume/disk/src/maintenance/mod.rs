@@ -92,7 +92,8 @@ impl Disks {
 
     /// Takes the family's lease and does a bounded amount of its work.
     pub(crate) async fn pass(&self, family: u128, idle: bool) -> Result<Freed, DiskError> {
-        let Some(mut pass) = Pass::begin(self.pool(family).await?, family).await? else {
+        let pool = self.pool(family).await?.fenced().await?;
+        let Some(mut pass) = Pass::begin(pool, family).await? else {
             return Ok(Freed::default());
         };
         pass.queue_pages_of_deleted().await?;
@@ -150,10 +151,7 @@ impl Disks {
 
     pub(crate) async fn pools(&self) -> Result<Vec<Pool>, DiskError> {
         let buckets = self.store.all_volume_buckets(&self.context()).await?;
-        let pool = |bucket| Pool {
-            disks: self.clone(),
-            bucket,
-        };
+        let pool = |bucket| Pool::new(self.clone(), bucket);
         Ok(buckets.into_iter().map(pool).collect())
     }
 }
