@@ -91,6 +91,22 @@ impl Builder {
         }
     }
 
+    /// Forgets the rebalances since `live` that were never applied, so that the next one moves one replica of a partition from
+    /// there. Devices, weights and the version stay.
+    pub fn restart_from(&mut self, live: &Ring) {
+        if live.part_power() != self.part_power() || self.slots.is_empty() || self.slots == live.inner.slots {
+            return;
+        }
+        for (partition, moved_at) in live.partition_ids().zip(&mut self.moved_at) {
+            if self.slots[self.layout.range(partition.0)] != *live.primaries(partition) {
+                *moved_at = NEVER;
+            }
+        }
+        let kept = |id: &DeviceId| if self.devices.contains_key(id) { *id } else { LOST };
+        self.slots = live.inner.slots.iter().map(kept).collect();
+        (self.layout, self.changed) = (live.inner.layout, true);
+    }
+
     /// Number of partitions.
     #[must_use]
     pub fn partitions(&self) -> u32 {

@@ -20,7 +20,7 @@ pub struct Earlier<'a> {
 /// once, and no copy is put at risk by that. When one of a partition's replicas is gone, its others must stay.
 ///
 /// # Errors
-/// [`ChangeRefused::TwoAtOnce`] or [`ChangeRefused::TooSoon`].
+/// [`ChangeRefused::TwoAtOnce`], [`ChangeRefused::FailedDevice`] or [`ChangeRefused::TooSoon`].
 pub fn check_pace(
     change: &Change,
     earlier: Option<Earlier<'_>>,
@@ -37,6 +37,9 @@ pub fn check_pace(
     };
     let mut twice = change.moves().iter().filter(at_once);
     if let Some(first) = twice.next() {
+        if let Some(failed) = first.to.iter().find(|&&id| gone(id)) {
+            return Err(ChangeRefused::FailedDevice(*failed));
+        }
         return Err(ChangeRefused::TwoAtOnce {
             partitions: 1 + twice.count(),
             first: first.partition,

@@ -90,6 +90,12 @@ pub enum ChangeRefused {
         /// The live version.
         live: u64,
     },
+    /// The ring would undo a failover while it moves other replicas of the same partitions.
+    #[error(
+        "device {0} has failed, and this ring still assigns partitions to it: first replace the disk \
+         (`halo admin device replace {0}`), or take it out of the ring (`halo admin device drain {0}`)"
+    )]
+    FailedDevice(DeviceId),
     /// A partition that moved a short time ago would move again.
     #[error(
         "{partitions} partition(s) moved {hours_ago} hour(s) ago and would move again, first partition {first}: \

@@ -164,6 +164,9 @@ fn two_replicas_at_once_are_refused_unless_one_device_is_gone() {
         Err(refused),
         "the other copies must stay"
     );
+    let failed = twice.primaries(PartitionId(5))[0];
+    let undoes_failover = check_pace(&change, None, 1, 0, |id| id == failed);
+    assert_eq!(undoes_failover, Err(ChangeRefused::FailedDevice(failed)));
     let both_gone = check_pace(&change, None, 1, 0, |id| holders[..2].contains(&id));
     assert_eq!(both_gone, Ok(()), "failed devices wait for nobody");
     let single = Change::between(&live, &once).unwrap();

@@ -81,9 +81,14 @@ def rollback(nodes, fails_first=True):
             if nodes == 3:
                 wait_said(cluster, "no_failover_target", "device 1 has failed")
                 assert "device 1" in cluster.problems()["disk_not_mounted"]
+                cluster.ring("apply", cluster.data / "object.ring", *AT_ONCE)
             else:
                 wait_healthy(cluster, objects)
-            cluster.ring("apply", cluster.data / "object.ring", *AT_ONCE)
+                refused = cluster.run("ring", "apply", cluster.data / "object.ring", *AT_ONCE, *cluster.place)
+                assert refused.returncode == 1 and "`halo admin device drain 1`" in refused.stderr, refused
+                cluster.admin("device", "drain", 1, *AT_ONCE)
+                wait_settled(cluster)
+                cluster.admin("device", "add", nodes, *AT_ONCE)
             wait_settled(cluster)
             wait_healthy(cluster, objects)
         return {}

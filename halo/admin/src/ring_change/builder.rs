@@ -23,13 +23,15 @@ pub(super) struct RingBuilder {
     pub(super) moving: bool,
 }
 
-/// The operator's builder, unless the ring was changed without it, as the console does: it would undo that change.
+/// The operator's builder, unless the ring was changed without it, as the console does: it would undo that change. The moves of a
+/// ring that was aborted or never applied are dropped, because another rebalance on top of them would be refused.
 fn caught_up(kept: Option<Builder>, live: &Ring) -> anyhow::Result<Builder> {
-    let Some(kept) = kept else {
+    let Some(mut kept) = kept else {
         return Ok(Builder::from_ring(live, MIN_PART_HOURS));
     };
     let has_diverged = kept.version() == live.version() && kept.ring().is_ok_and(|ring| ring != *live);
     if kept.version() >= live.version() && !has_diverged {
+        kept.restart_from(live);
         return Ok(kept);
     }
     let mut builder = Builder::from_ring(live, kept.min_part_hours());
@@ -151,10 +153,8 @@ pub(super) fn waiting(ring: &Ring) -> usize {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_drain_is_repeated_until_the_device_holds_nothing() {
-        let mut builder = Builder::new(4, 2, 1).expect("a builder");
-        for node in 1..=3 {
+    fn add_nodes(builder: &mut Builder, nodes: std::ops::RangeInclusive<u64>) {
+        for node in nodes {
             let device = Device {
                 node,
                 address: format!("10.0.0.{node}:7000"),
@@ -164,6 +164,29 @@ mod tests {
             };
             builder.add(device).expect("added");
         }
+    }
+
+    #[test]
+    fn a_change_after_an_aborted_one_moves_one_replica_of_a_partition() {
+        let mut builder = Builder::new(8, 3, 0).unwrap();
+        add_nodes(&mut builder, 1..=5);
+        builder.rebalance(1, 1).unwrap();
+        let live = builder.ring().unwrap();
+        add_nodes(&mut builder, 6..=6);
+        builder.rebalance(2, 1).unwrap();
+        let mut builder = caught_up(Some(builder), &live).unwrap();
+        builder.set_weight(DeviceId(1), 0.0).unwrap();
+        builder.rebalance(3, 1).unwrap();
+        let next = builder.ring().unwrap();
+        let change = ring::change::Change::between(&live, &next).unwrap();
+        assert_eq!(ring::change::check_pace(&change, None, 3, 0, |_| false), Ok(()));
+        assert_eq!((waiting(&next), next.version(), next.devices().count()), (0, 3, 6));
+    }
+
+    #[test]
+    fn a_drain_is_repeated_until_the_device_holds_nothing() {
+        let mut builder = Builder::new(4, 2, 1).expect("a builder");
+        add_nodes(&mut builder, 1..=3);
         let undrained =
             |builder: &Builder, live: &Ring, moving| is_undrained(builder, live, moving, |one| one.node == 3);
         let rebalanced = |builder: &mut Builder, hour| {
