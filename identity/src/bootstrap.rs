@@ -5,7 +5,7 @@
 //!
 //! Independent records are written concurrently, so that they share their syncs: one by one they take minutes on slow disks.
 
-use futures::future::{BoxFuture, join, join_all, join3};
+use futures::future::{BoxFuture, join, join_all, try_join, try_join_all};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use store::ProjectId;
@@ -33,6 +33,7 @@ const ROLES_AT_FIRST: &[(&str, &[&str])] = &[
     (ROLE_RESELLER, &[]),
 ];
 
+const SERVICE_PROJECT: &str = "service";
 const INTERFACES: [&str; 3] = ["public", "internal", "admin"];
 
 /// What to begin with.
@@ -88,42 +89,58 @@ impl Identity {
             if self.records.get::<Mark>(SEEDS, &sown).await?.is_some() {
                 return self.move_stray_rights(seed).await;
             }
-            let (domain, project, roles) = join3(self.seed_domain(), self.seed_projects(seed), self.seed_roles()).await;
-            let project = domain.and(roles).and(project)?;
-            let seeded = self.seeded_services(seed).await?;
-            if seeded.is_none() {
-                let admin = self.seed_admin(seed, &project).await?;
-                let places = [
-                    Place::System,
-                    Place::Project(project.clone()),
-                    Place::Domain(DEFAULT_DOMAIN.to_owned()),
-                ];
-                let assignments = Vec::from(places.map(|place| self.seed_assignment(&admin, place, ROLE_ADMIN)));
-                let (assigned, key) = join(all(assignments), self.seed_key(seed, &project, &admin)).await;
-                assigned.and(key)?;
+            let (seeded, project) = try_join(self.seeded_services(seed), self.project_id(&seed.project)).await?;
+            let admin = async {
+                match seeded {
+                    None => self.seed_admin(seed, &project).await.map(Some),
+                    Some(_) => Ok(None),
+                }
+            };
+            let others: Vec<BoxFuture<'_, _>> = vec![
+                Box::pin(self.seed_domain()),
+                Box::pin(self.seed_projects(&seed.project, &project)),
+                Box::pin(all(ROLES_AT_FIRST
+                    .iter()
+                    .map(|(name, _)| self.seed_role(name))
+                    .collect())),
+                Box::pin(self.seed_catalog(seed, seeded.unwrap_or(0))),
+            ];
+            let (admin, others) = join(admin, all(others)).await;
+            let admin = others.and(admin)?;
+
+            let mut rights: Vec<BoxFuture<'_, _>> = vec![Box::pin(self.seed_implications())];
+            if let Some(admin) = &admin {
+                let domain = Place::Domain(DEFAULT_DOMAIN.to_owned());
+                for place in [Place::System, Place::Project(project.clone()), domain] {
+                    rights.push(Box::pin(self.seed_assignment(admin, place, ROLE_ADMIN)));
+                }
+                rights.push(Box::pin(self.seed_key(seed, &project, admin)));
             }
+            all(rights).await?;
             self.move_stray_rights(seed).await?;
-            self.records
-                .put(SEEDS, &mark_of(&with_catalog(seed, &[])), &Mark {})
-                .await?;
-            self.seed_catalog(seed, seeded.unwrap_or(0)).await?;
-            self.records.put(SEEDS, &sown, &Mark {}).await
+            let marks = [mark_of(&with_catalog(seed, &[])), sown];
+            all(marks
+                .iter()
+                .map(|mark| self.records.put(SEEDS, mark, &Mark {}))
+                .collect())
+            .await
         })
     }
 
     /// How many of the catalog's first services an earlier run added; none if no run had this administrator and key. What was
     /// removed since must not come back with a longer catalog. Release 0.1 noted the whole seed only.
     async fn seeded_services(&self, seed: &Seed) -> Result<Option<usize>, IdentityError> {
-        let mut most = None;
-        for catalog in seed.former_catalogs.iter().chain([&seed.catalog]) {
-            for services in 0..=catalog.len() {
-                let mark = mark_of(&with_catalog(seed, &catalog[..services]));
-                if self.records.get::<Mark>(SEEDS, &mark).await?.is_some() {
-                    most = most.max(Some(services));
-                }
-            }
+        let catalogs = seed.former_catalogs.iter().chain([&seed.catalog]);
+        let starts = catalogs.flat_map(|catalog| (0..=catalog.len()).map(|services| &catalog[..services]));
+        let mut reads = Vec::new();
+        for start in starts {
+            reads.push(async move {
+                let mark = mark_of(&with_catalog(seed, start));
+                let found = self.records.get::<Mark>(SEEDS, &mark).await?;
+                Ok::<_, IdentityError>(found.map(|_| start.len()))
+            });
         }
-        Ok(most)
+        Ok(try_join_all(reads).await?.into_iter().max().flatten())
     }
 
     async fn update_endpoints(&self, seed: &Seed) -> Result<(), IdentityError> {
@@ -150,28 +167,34 @@ impl Identity {
         present(self.records.insert(DOMAINS, DEFAULT_DOMAIN, &domain).await)
     }
 
-    /// One after the other, because both may have the same name. Returns the id of the administrator's project.
-    async fn seed_projects(&self, seed: &Seed) -> Result<ProjectId, IdentityError> {
-        let project = self.seed_project(&seed.project).await?;
-        self.seed_service_project().await?;
-        Ok(project)
+    /// The id that the administrator's project has, or will have.
+    async fn project_id(&self, wanted: &str) -> Result<ProjectId, IdentityError> {
+        let named = names::find(&self.records, PROJECTS, DEFAULT_DOMAIN, wanted);
+        let (row, named) = try_join(self.project_row(wanted), named).await?;
+        Ok(named.filter(|_| row.is_none()).unwrap_or_else(|| wanted.to_owned()))
     }
 
-    /// Makes the project unless it is there; answers its id.
-    async fn seed_project(&self, wanted: &str) -> Result<ProjectId, IdentityError> {
+    async fn seed_projects(&self, wanted: &str, id: &str) -> Result<(), IdentityError> {
+        if wanted.eq_ignore_ascii_case(SERVICE_PROJECT) {
+            self.seed_project(wanted, id).await?;
+            return self.seed_service_project().await;
+        }
+        let (own, service) = join(self.seed_project(wanted, id), self.seed_service_project()).await;
+        own.and(service)
+    }
+
+    async fn seed_project(&self, wanted: &str, id: &str) -> Result<(), IdentityError> {
         if let Some(row) = self.project_row(wanted).await? {
             // A project of a release before users has no name of its own yet.
             if let Some(name) = row.get("name").and_then(Value::as_str) {
                 present(names::take(&self.records, PROJECTS, DEFAULT_DOMAIN, name, wanted).await)?;
             }
-            return Ok(wanted.to_owned());
+            return Ok(());
         }
-        // Who took the name may have been cut before the project was written: that is made up for here.
-        let named = names::find(&self.records, PROJECTS, DEFAULT_DOMAIN, wanted).await?;
-        let id = named.unwrap_or_else(|| wanted.to_owned());
-        match self.directory().create_project(wanted, Some(id.clone())).await {
-            Err(IdentityError::Taken) if self.project_row(&id).await?.is_some() => Ok(id),
-            made => Ok(made?.id),
+        // An interrupted run may have taken the name without writing the project.
+        match self.directory().create_project(wanted, Some(id.to_owned())).await {
+            Err(IdentityError::Taken) if self.project_row(id).await?.is_some() => Ok(()),
+            made => made.map(drop),
         }
     }
 
@@ -181,9 +204,9 @@ impl Identity {
     }
 
     async fn seed_service_project(&self) -> Result<(), IdentityError> {
-        let services = match names::find(&self.records, PROJECTS, DEFAULT_DOMAIN, "service").await? {
+        let services = match names::find(&self.records, PROJECTS, DEFAULT_DOMAIN, SERVICE_PROJECT).await? {
             Some(_) => Ok(()),
-            None => self.directory().create_project("service", None).await.map(drop),
+            None => self.directory().create_project(SERVICE_PROJECT, None).await.map(drop),
         };
         present(services)
     }
@@ -226,20 +249,16 @@ impl Identity {
         self.records.remove(ASSIGNMENTS, &stray).await
     }
 
-    async fn seed_roles(&self) -> Result<(), IdentityError> {
-        let (mut roles, mut implications) = (Vec::new(), Vec::new());
+    async fn seed_implications(&self) -> Result<(), IdentityError> {
+        let mut implications = Vec::new();
         for (name, implied) in ROLES_AT_FIRST {
-            roles.push(self.seed_role(name));
-            for other in *implied {
-                implications.push(self.seed_implication(name, other));
-            }
+            implications.extend(implied.iter().map(|other| self.seed_implication(name, other)));
         }
-        all(roles).await?;
         all(implications).await
     }
 
     async fn seed_implication(&self, role: &str, implied: &str) -> Result<(), IdentityError> {
-        let (id, other) = (self.seed_role(role).await?, self.seed_role(implied).await?);
+        let (id, other) = try_join(self.seed_role(role), self.seed_role(implied)).await?;
         self.records
             .put(IMPLIED_ROLES, &format!("{id}/{other}"), &Mark {})
             .await

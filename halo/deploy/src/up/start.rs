@@ -210,6 +210,8 @@ async fn all_serve(cluster: &Cluster, say: &dyn Fn(String)) -> Result<(), StartE
     say("registering the administrator and the access key".to_owned());
     let credentials = cluster.credentials()?;
     register(cluster, &credentials, ends).await?;
+    // Slow disks may have used up the time.
+    let ends = ends.max(Instant::now() + 2 * KEY_KNOWN_WITHIN);
     let ca = cluster.folder.certificate();
     let signer = Signer::new(
         credentials.access_key.clone(),
@@ -298,7 +300,7 @@ pub async fn tell(
 ) -> Result<(), AdminError> {
     for (path, body) in requests {
         loop {
-            match client.post::<serde_json::Value>(path, body).await {
+            match client.post_within::<serde_json::Value>(path, body, SERVE_MAX).await {
                 Ok(_)
                 | Err(AdminError::Refused {
                     status: StatusCode::CONFLICT,
