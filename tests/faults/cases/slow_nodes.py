@@ -112,13 +112,17 @@ def log_of(cluster, node):
 
 def keeps_leaders(world, cluster):
     def terms():
-        return [max(metrics.values(cluster, f'halo_shard_term{{shard="{shard}"}}')) for shard in range(len(leaders(cluster)))]
+        return sum(max(metrics.values(cluster, f'halo_shard_term{{shard="{shard}"}}')) for shard in range(len(leaders(cluster))))
+
+    def handovers():
+        """A cluster of more than three nodes spreads its voters, and a leader that is to leave hands over first."""
+        return sum(log_of(cluster, node).count("transferred leadership") for node in cluster.storage_nodes())
 
     with Load(cluster, world.folder, rclone=False) as load:
         wait_for(lambda: None not in leaders(cluster), SECONDS_MAX, "every shard to have a leader", cluster.problems)
-        before = terms()
+        planned, before = handovers(), terms()
         load.run(LOAD_SECONDS)
-        assert terms() == before, "there was an election"
+        assert terms() - before <= handovers() - planned, "there was an election"
     assert any(worker.put_at for worker in load.workers), "no PUT was acknowledged"
     return load.verify()
 

@@ -16,12 +16,14 @@
 //! Knows: one replica and its peers. Must not know: why somebody asks (`renewal`, `node::work`).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures::StreamExt;
 use ids::{NodeId, ShardId};
 use openraft::ServerState;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use wire::CallKind;
 
 use super::envelope::{UpkeepAnswer, UpkeepMessage};
 use super::feed::HISTORY_APART;
@@ -34,6 +36,8 @@ use crate::shard::{ReadSpaces, Space, StoreFailed, WriteSet};
 
 /// How many nodes are asked at once about one shard.
 const ASKED_AT_ONCE: usize = 8;
+/// A member must apply all that is committed before it responds. With slow disks under load that takes several syncs.
+const PROOF_WITHIN: Duration = Duration::from_secs(8);
 
 /// Who belonged to a shard at some moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -210,7 +214,8 @@ impl ShardGroup {
 
     /// Who belongs to the shard now, if `node` proves that its replica is up to date.
     pub(super) async fn members_told_by(&self, node: NodeId) -> Option<Members> {
-        match self.tell(node, &UpkeepMessage::Members).await {
+        let (kind, message) = (CallKind::RaftUpkeep, &UpkeepMessage::Members);
+        match self.node.ask_peer(node, self.shard, kind, message, PROOF_WITHIN).await {
             Ok(UpkeepAnswer::Members(members)) => members,
             _ => None,
         }
