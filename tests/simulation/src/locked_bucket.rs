@@ -305,8 +305,12 @@ impl LockedBucket {
     async fn read(&self, version: &Version) -> Result<Vec<u8>, StoreError> {
         let (store, cx, id) = (&self.client.store, self.client.cx(), Id(version.object.seq));
         let reader = store.open_object(&cx, &self.bucket, &version.key, id).await?;
-        let pieces: Vec<bytes::Bytes> = reader.read(0..u64::MAX).try_collect().await?;
-        Ok(pieces.concat())
+        // A piece that is kept would keep its share of the readers' memory.
+        reader
+            .read(0..u64::MAX)
+            .map_ok(|piece| piece.to_vec())
+            .try_concat()
+            .await
     }
 
     fn binding_retention(&self, object: &ObjectRow, true_ms: u64) -> Option<Retention> {

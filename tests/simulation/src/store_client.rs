@@ -19,8 +19,10 @@ use crate::values::{Sizes, bytes_of};
 
 /// How long a client waits for one operation.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
-/// The deadline of a metadata round.
+/// The deadline of a metadata round with fast disks.
 const ROUND: Duration = Duration::from_secs(5);
+/// A round may meet a planned change of leader, which takes up to this many syncs in a row.
+const SYNCS_OF_HANDOVER: u64 = 10;
 /// The bucket everybody works in.
 pub(crate) const BUCKET: &str = "bucket";
 /// Keys that look alike to whoever makes paths of them (KEY-1).
@@ -48,6 +50,8 @@ pub(crate) struct Client {
     pub(crate) clock: Arc<dyn WallClock>,
     pub(crate) dice: SimDice,
     pub(crate) notebook: Notebook,
+    /// The longest that a sync takes while no fault is on.
+    pub(crate) sync_ms: u64,
 }
 
 /// How an operation ended, as the history sees it.
@@ -60,7 +64,8 @@ pub(crate) enum End {
 impl Client {
     fn request(&self, project: &str) -> RequestContext {
         let id = RequestId::new(self.clock.now_ms(), Dice::u128(&self.dice));
-        RequestContext::new(id, project.into(), ROUND)
+        let handover = Duration::from_millis(SYNCS_OF_HANDOVER * self.sync_ms);
+        RequestContext::new(id, project.into(), ROUND + handover)
     }
 
     pub(crate) fn cx(&self) -> RequestContext {

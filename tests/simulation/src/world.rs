@@ -494,6 +494,7 @@ impl World {
             store: machine.store()?,
             clock: Arc::new(machine.clock.clone()),
             notebook: self.notebook.clone(),
+            sync_ms: self.plan.slow.sync_ms(),
         })
     }
 
