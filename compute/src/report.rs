@@ -4,7 +4,7 @@
 use compute_protocol::{Event, Power, Report, StopCause};
 use uuid::Uuid;
 
-use crate::hosts::AWAITS_SURVEY;
+use crate::hosts::is_delayed_start;
 use crate::operations::finish;
 use crate::rows::{Fault, Placement, Server, Wish};
 use crate::state::{PowerState, TaskState, VmState};
@@ -149,7 +149,7 @@ pub(crate) fn mark_running(server: &mut Server) {
     if let Some(placement) = &mut server.placement {
         (placement.has_run, placement.started, placement.failures) = (true, true, 0);
     }
-    server.waiting.take_if(|fault| fault.message == AWAITS_SURVEY);
+    server.waiting.take_if(|fault| is_delayed_start(fault));
     if server.launched_ms.is_none() {
         server.launched_ms = Some(server.updated_ms);
         volumes::host::mark_attached(server);

@@ -8,8 +8,8 @@ use openstack::Refusal;
 use store::RecordCondition;
 use uuid::Uuid;
 
-use super::Live;
 use super::join::invitation_name;
+use super::{Confirmed, Live};
 use crate::entry::Entry;
 use crate::rows::names::{self, Part};
 use crate::rows::{Host, Stored};
@@ -226,6 +226,22 @@ impl Compute {
     /// When the records cannot be read now.
     pub fn awaited_hosts(&self) -> BoxFuture<'_, Result<Vec<String>, HostError>> {
         Box::pin(async move { Ok(self.unsurveyed_hosts().await?) })
+    }
+
+    /// Up to ten VMs whose start waits for [`Self::confirm_restore`].
+    ///
+    /// # Errors
+    /// When the records cannot be read now.
+    pub fn waiting_vms(&self) -> BoxFuture<'_, Result<Vec<Uuid>, HostError>> {
+        Box::pin(async move { Ok(self.unconfirmed().await?) })
+    }
+
+    /// Lets VMs start that could run on a host which the restored records lack. False if there was no restore.
+    ///
+    /// # Errors
+    /// When the records cannot be changed now.
+    pub fn confirm_restore(&self, vms: Confirmed) -> BoxFuture<'_, Result<bool, HostError>> {
+        Box::pin(async move { Ok(self.confirm(vms).await?) })
     }
 
     pub(crate) async fn update_host(&self, name: &str, change: impl Fn(&mut Host)) -> Result<(), Refusal> {

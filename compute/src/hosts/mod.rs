@@ -4,6 +4,7 @@ mod admin;
 mod aggregates;
 mod assignments;
 mod contact;
+mod delayed_starts;
 mod http;
 mod inventory;
 mod join;
@@ -16,10 +17,11 @@ mod sweep;
 
 pub use admin::{HostError, HostInfo, Invitation};
 pub(crate) use contact::Contacts;
+pub use delayed_starts::Confirmed;
+pub(crate) use delayed_starts::is_delayed_start;
 pub(crate) use http::router;
 pub(crate) use inventory::Inventory;
 pub use live::Live;
-pub(crate) use survey::AWAITS_SURVEY;
 
 #[cfg(test)]
 mod hardware_tests;

@@ -19,9 +19,7 @@ impl Compute {
             return Ok(refused("another agent of this host polled more recently; poll first"));
         }
         if report.event == Event::Starting && self.delays_start(host, report.machine).await? {
-            return Ok(refused(
-                "the metadata was restored, and some hosts have not reported their VMs yet",
-            ));
+            return Ok(refused("the metadata was restored, and the VM may run on another host"));
         }
         for _ in 0..ATTEMPTS_MAX {
             let Some(server) = self.server(report.machine).await? else {

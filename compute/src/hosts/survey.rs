@@ -1,7 +1,7 @@
 //! Keeps a VM from running twice after the rows went back in a restore or recovery.
 //!
 //! A VM may have moved in the lost changes. So each host's first poll afterwards is compared with the rows, and no VM starts
-//! until every host is surveyed, or is forced down after the restore.
+//! until every host is surveyed, or is forced down after the restore (`delayed_starts`).
 //!
 //! A host keeps a VM that the rows place elsewhere only if all of this holds. Otherwise the VM is an evacuated copy: it is powered
 //! off, and its disks stay.
@@ -16,26 +16,21 @@
 use compute_protocol::{Observed, Power};
 use ledger::LedgerError;
 use store::StoreError;
-use uuid::Uuid;
 
 use crate::entry::Entry;
 use crate::operations::{finish, move_to};
 use crate::report::mark_running;
-use crate::rows::{Assignment, Fault, Host, Server, Stored, Surveyed, Wish, names};
+use crate::rows::{Assignment, Host, Server, Stored, Surveyed, Wish, names};
 use crate::schedule::Amount;
 use crate::servers::ATTEMPTS_MAX;
 use crate::service::Compute;
 use crate::state::PowerState;
-use crate::volumes::host::wait;
 
-/// What the owner of a server reads while its start is delayed.
-pub(crate) const AWAITS_SURVEY: &str = "The cluster's metadata was restored. No server starts until every host has reported \
-                                        its VMs, or an administrator has forced it down.";
+/// The timeline in which all hosts have reported.
 const SURVEYED: &[u8] = b"surveyed";
 const MOVED: &str = "the server had moved to another host before the metadata was restored";
 /// Above every time in milliseconds, to which a generation can jump. A VM with a later one is ignored.
 const GENERATION_MAX: u64 = 1 << 48;
-const HOSTS_NAMED_MAX: usize = 10;
 /// The VM is on its host already, whether it fits or not.
 const UNLIMITED: Amount = Amount {
     vcpus: u32::MAX as u64,
@@ -148,36 +143,6 @@ impl Compute {
             }
         }
         Err(StoreError::SlowDown.into())
-    }
-
-    /// Whether the start of a VM must wait. If so, its row says why.
-    pub(super) async fn delays_start(&self, host: &str, id: Uuid) -> Result<bool, LedgerError> {
-        let mut hosts = self.unsurveyed_hosts().await?;
-        if hosts.is_empty() {
-            return Ok(false);
-        }
-        let more = hosts.len().saturating_sub(HOSTS_NAMED_MAX);
-        hosts.truncate(HOSTS_NAMED_MAX);
-        hosts.extend((more > 0).then(|| format!("and {more} more")));
-        let details = Some(format!(
-            "Waiting for {}. Start each one's agent, or make sure that the host is powered off and run: openstack compute \
-             service set --down HOST nova-compute",
-            hosts.join(", ")
-        ));
-        let is_news =
-            |row: &Server| row.is_on(host) && row.waiting.as_ref().is_none_or(|fault| fault.details != details);
-        if let Some(server) = self.server(id).await?.filter(|server| is_news(&server.row)) {
-            tracing::warn!(server = %id, ?hosts, "a VM cannot start until these hosts report or are forced down");
-            let (mut after, mut entry) = (server.row.clone(), Entry::default());
-            after.waiting = Some(Fault {
-                details,
-                ..wait(AWAITS_SURVEY.into(), self.ledger.now_ms())
-            });
-            entry.change_server(&server, &after);
-            // The host asks again.
-            self.committed(entry).await?;
-        }
-        Ok(true)
     }
 
     /// Compares a host's VMs with the rows.

@@ -218,6 +218,17 @@ pub(crate) struct Surveyed {
     pub(crate) is_on: bool,
 }
 
+impl Surveyed {
+    /// A VM that was created after the restore cannot be on another host, like one that runs on its own.
+    pub(crate) fn created_in(timeline: u64) -> Self {
+        Self {
+            timeline,
+            generation: 0,
+            is_on: true,
+        }
+    }
+}
+
 /// Keeps everybody but administrators from changing a VM.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lock {

@@ -23,7 +23,7 @@ use crate::quota::Quota;
 use crate::report::fail;
 use crate::rows::names::{self, Resource};
 use crate::rows::{
-    Actions, Ec2Settings, Event, Image, Key, Keypair, Placement, Scheduling, Server, Stored, Verb, Wish,
+    Actions, Ec2Settings, Event, Image, Key, Keypair, Placement, Scheduling, Server, Stored, Surveyed, Verb, Wish,
 };
 use crate::schedule::{Amount, HostView, NoHost, Request, Requirements};
 use crate::service::Compute;
@@ -80,6 +80,7 @@ struct Batch<'a> {
     origin: &'a Origin,
     count: usize,
     now_ms: u64,
+    timeline: u64,
 }
 
 impl Compute {
@@ -101,6 +102,7 @@ impl Compute {
             count: order.count.1,
             reserved: Vec::new(),
             now_ms: self.ledger.now_ms(),
+            timeline: self.ledger.timeline().await?,
         };
         if !order.volumes.is_empty() {
             // A dry run finds most refusals before any volume is created.
@@ -341,7 +343,7 @@ impl Batch<'_> {
             volumes: Vec::new(),
             waiting: None,
             has_stale_caches: false,
-            surveyed: None,
+            surveyed: (self.timeline != 0).then(|| Surveyed::created_in(self.timeline)),
             lock: None,
             access_ipv4: order.access_ipv4,
             access_ipv6: order.access_ipv6,

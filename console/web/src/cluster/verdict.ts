@@ -35,6 +35,7 @@ const CAUSES: Record<string, string> = {
   appends_refused: "a metadata replica refuses changes",
   backup_at_risk: "the metadata backup is at risk",
   backup_unprotected: "the metadata backup no longer covers all data",
+  vms_unconfirmed: "VMs wait for a confirmation after a restore",
   hosts_awaited: "VMs wait for hosts after a restore",
   backup_old: "the metadata backup is old",
   voters_in_one_zone: "metadata depends on one zone",

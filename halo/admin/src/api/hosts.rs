@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, State};
-use compute::{Compute, HostError, HostInfo, Live};
+use compute::{Compute, Confirmed, HostError, HostInfo, Live};
 use compute_protocol::join::{Token, URLS_MAX};
 pub use halo_cli::admin_documents::{HostView, LiveFigures, NewHost, Resources};
 use halo_config::{Config, Role};
 use http::StatusCode;
 use node::health::ProblemLine;
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use super::handlers::{Answer, Parts};
 use super::model::DoneLine;
@@ -101,6 +102,25 @@ pub(super) async fn remove(State(parts): Parts, Path(name): Path<String>) -> Res
     Ok(StatusCode::NO_CONTENT)
 }
 
+pub(super) async fn confirm_restore(State(parts): Parts) -> Answer<DoneLine> {
+    let done = if compute(&parts).await?.confirm_restore(Confirmed::All).await? {
+        "all VMs can start once the known hosts have reported"
+    } else {
+        "nothing to confirm: the metadata of VMs was never restored"
+    };
+    Ok(Json(DoneLine { done: done.to_owned() }))
+}
+
+/// The part of accepting restored metadata that concerns VMs. Returns what to add to the response.
+pub(super) async fn accept_restore(parts: &AdminParts) -> &'static str {
+    match &parts.compute {
+        Some(compute) if compute.service.confirm_restore(Confirmed::Stopped).await.is_err() => {
+            "; stopped VMs cannot start yet, because their metadata is unavailable: run this command again"
+        }
+        _ => "",
+    }
+}
+
 pub(super) async fn token(State(parts): Parts, Document(wanted): Document<NewHostToken>) -> Answer<HostToken> {
     let HostParts { service, config } = serving(&parts).await?;
     let mut urls = service.agent_urls().await?;
@@ -146,7 +166,8 @@ pub(super) async fn problems(parts: &AdminParts) -> (Vec<ProblemLine>, Vec<Probl
     let Some(compute) = &parts.compute else {
         return Default::default();
     };
-    let (hosts, awaited) = tokio::join!(compute.service.list_hosts(), compute.service.awaited_hosts());
+    let service = &compute.service;
+    let (hosts, awaited, vms) = tokio::join!(service.list_hosts(), service.awaited_hosts(), service.waiting_vms());
     let (hosts, awaited) = (hosts.unwrap_or_default(), awaited.unwrap_or_default());
     let mut hosts: Vec<_> = hosts.into_iter().map(view).collect();
     let settled = host_contacts::complete(parts, &mut hosts)
@@ -155,7 +176,20 @@ pub(super) async fn problems(parts: &AdminParts) -> (Vec<ProblemLine>, Vec<Probl
         .any(|report| report.settled);
     let warnings = hosts.iter().filter_map(down).filter(|_| settled);
     let problems = hosts.iter().filter_map(problem).chain(starts_wait(&awaited));
+    let problems = problems.chain(vms_unconfirmed(&vms.unwrap_or_default()));
     (problems.collect(), warnings.collect())
+}
+
+fn vms_unconfirmed(vms: &[Uuid]) -> Option<ProblemLine> {
+    let vms: Vec<_> = vms.iter().map(Uuid::to_string).collect();
+    (!vms.is_empty()).then(|| ProblemLine {
+        kind: "vms_unconfirmed".to_owned(),
+        sentence: format!(
+            "VMs that were not running at the restore cannot start, among them {}; they may have moved to a host that joined \
+             after the backup: run `halo-agent stop` on every such host, then `halo admin compute confirm-restore`",
+            vms.join(", ")
+        ),
+    })
 }
 
 fn starts_wait(hosts: &[String]) -> Option<ProblemLine> {

@@ -247,7 +247,8 @@ pub(super) async fn accept_restored(State(parts): Parts) -> Result<Json<Accepted
         "there is nothing to accept: no metadata was restored, or the restore was already accepted"
     };
     let check = check::read_state(&parts).await.ok();
-    let done = format!("{done}{}", caveat(check.as_ref()));
+    let vms = super::hosts::accept_restore(&parts).await;
+    let done = format!("{done}{}{vms}", caveat(check.as_ref()));
     Ok(Json(Accepted { done, check }))
 }
 

@@ -117,6 +117,7 @@ routes! {
     delete "/v1/compute/hosts/{name}" ClusterWrite => hosts::remove;
     get "/v1/compute/copies" ClusterRead => copies::list;
     delete "/v1/compute/copies/{host}/{server}" ClusterWrite => copies::remove;
+    post "/v1/compute/confirm-restore" ClusterWrite => hosts::confirm_restore;
     post "/v1/compute/tokens" ClusterWrite => hosts::token;
     post "/v1/compute/public-network" ClusterWrite => public_network::ensure;
     get "/v1/volumes" ClusterRead => volumes::list;

@@ -58,6 +58,9 @@ pub(super) enum ComputeAction {
         /// ID of the server.
         server: Uuid,
     },
+    /// After a restore, let the VMs start that no host was running. First run `halo-agent stop` on every host that joined after
+    /// the backup, because they may still run there.
+    ConfirmRestore,
 }
 
 /// What `unknown` answers.
@@ -121,6 +124,10 @@ pub(super) async fn run(
             let done = DoneLine {
                 done: format!("{host} deletes its copy of {server} as soon as it is up"),
             };
+            shown.show(&done, || terminal::line(&done.done))
+        }
+        ComputeAction::ConfirmRestore => {
+            let done: DoneLine = client.post("/v1/compute/confirm-restore", &()).await?;
             shown.show(&done, || terminal::line(&done.done))
         }
         ComputeAction::Unknown => {

@@ -7,6 +7,7 @@ use compute_protocol::{Observed, Reboots, Wanted};
 use store::{RecordChange, RecordCondition};
 
 use super::*;
+use crate::Confirmed;
 use crate::testing::audit;
 
 type Bucket = (&'static str, &'static str);
@@ -146,6 +147,8 @@ async fn no_vm_starts_until_a_silent_host_is_forced_down_and_its_copy_then_loses
     let fault = &cloud.world.get(ADMIN, &format!("/servers/{id}")).await.body["server"]["fault"];
     assert!(fault["details"].to_string().contains("Waiting for b."), "{fault}");
 
+    cloud.world.compute.confirm_restore(Confirmed::All).await.unwrap();
+    assert!(!cloud.may_start(0, id).await);
     cloud.force_down("b", true).await;
     assert!(cloud.may_start(0, id).await);
     cloud.survey(1, id, Some((2, Power::Running))).await;
@@ -154,6 +157,32 @@ async fn no_vm_starts_until_a_silent_host_is_forced_down_and_its_copy_then_loses
     audit(&cloud.world).await;
     assert!(cloud.world.compute.remove_copy("b", id).await.unwrap());
     assert!(cloud.desired(1, id).await.generation >= 2, "the host would ignore it");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_vm_that_may_have_moved_to_a_host_which_joined_after_the_backup_starts_only_after_a_confirmation() {
+    let (mut cloud, id) = Cloud::with_server().await;
+    assert!(!cloud.world.compute.confirm_restore(Confirmed::All).await.unwrap());
+    // The confirmation of one restore does not count for the next.
+    for (has, too_little, enough) in [
+        (None, Confirmed::Stopped, Confirmed::All),
+        (Some((1, Power::Stopped)), Confirmed::Nothing, Confirmed::Stopped),
+    ] {
+        cloud.restore(&cloud.back_up(SERVERS).await).await;
+        cloud.survey(0, id, has).await;
+        assert!(cloud.world.compute.awaited_hosts().await.unwrap().is_empty());
+        assert!(cloud.world.compute.confirm_restore(too_little).await.unwrap());
+        assert!(!cloud.may_start(0, id).await);
+        assert_eq!(cloud.world.compute.waiting_vms().await.unwrap(), [id]);
+        let fault = &cloud.world.get(ADMIN, &format!("/servers/{id}")).await.body["server"]["fault"];
+        assert!(fault["details"].to_string().contains("confirm-restore"), "{fault}");
+        let new = cloud.create().await;
+        assert!(cloud.may_start(0, new).await, "it was created after the restore");
+
+        assert!(cloud.world.compute.confirm_restore(enough).await.unwrap());
+        assert!(cloud.world.compute.waiting_vms().await.unwrap().is_empty());
+        assert!(cloud.may_start(0, id).await);
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -186,6 +215,7 @@ async fn a_volume_follows_its_server_when_only_one_service_has_lost_a_migration(
         cloud.restore(&backup).await;
         cloud.survey(0, id, None).await;
         cloud.survey(1, id, None).await;
+        cloud.world.compute.confirm_restore(Confirmed::All).await.unwrap();
         cloud.sweep_restored().await;
         assert!(cloud.row(id).await.awaits_power_off());
         cloud.assert_on(id, volume, host, status).await;
@@ -204,6 +234,7 @@ async fn attachments_that_the_volume_service_has_lost_or_regained_follow_the_ser
     cloud.converge().await;
     cloud.restore(&backup).await;
     cloud.survey(0, id, None).await;
+    cloud.world.compute.confirm_restore(Confirmed::All).await.unwrap();
     cloud.sweep_restored().await;
     cloud.assert_on(id, attached, "a", "ACTIVE").await;
     assert_eq!(cloud.status(detached).await, "available");

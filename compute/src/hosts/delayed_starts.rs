@@ -1,0 +1,149 @@
+//! Delays the start of a VM that may run elsewhere after a restore or recovery.
+//!
+//! No VM starts until all hosts are surveyed. But the rows do not know a host that joined in the lost changes, and a VM may have
+//! moved there. So a VM that no host has reported as running waits for an administrator too.
+
+use std::collections::BTreeSet;
+
+use ledger::LedgerError;
+use serde::{Deserialize, Serialize};
+use store::StoreError;
+use uuid::Uuid;
+
+use crate::entry::Entry;
+use crate::rows::{Fault, Stored, Surveyed};
+use crate::servers::ATTEMPTS_MAX;
+use crate::service::Compute;
+use crate::volumes::host::wait;
+
+/// What the owner of a server reads while its start is delayed.
+const AWAITS_SURVEY: &str = "The cluster's metadata was restored. No server starts until every host has reported its VMs, or an \
+                             administrator has forced it down.";
+const AWAITS_CONFIRMATION: &str = "The cluster's metadata was restored. This server does not start until an administrator \
+                                   confirms that it runs on no other host.";
+const CONFIRM: &str =
+    "If a host joined after the backup, run `halo-agent stop` there. Then run: halo admin compute confirm-restore";
+const CONFIRMATION: &[u8] = b"restore-confirmation";
+const NAMED_MAX: usize = 10;
+
+/// Which VMs may start although no host has reported them as running.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Confirmed {
+    /// None.
+    #[default]
+    Nothing,
+    /// Those that their host has. It may be a copy that a migration or evacuation left there.
+    Stopped,
+    /// Also those that no host has.
+    All,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Confirmation {
+    timeline: u64,
+    confirmed: Confirmed,
+    /// The first VMs whose start was refused since.
+    waiting: BTreeSet<Uuid>,
+}
+
+/// What must be confirmed before a VM starts.
+fn needed(seen: Option<Surveyed>, timeline: u64) -> Confirmed {
+    match seen.filter(|seen| seen.timeline == timeline) {
+        Some(seen) if seen.is_on => Confirmed::Nothing,
+        Some(_) => Confirmed::Stopped,
+        None => Confirmed::All,
+    }
+}
+
+fn waiting_for(mut hosts: Vec<String>) -> String {
+    let more = hosts.len().saturating_sub(NAMED_MAX);
+    hosts.truncate(NAMED_MAX);
+    hosts.extend((more > 0).then(|| format!("and {more} more")));
+    format!(
+        "Waiting for {}. Start each one's agent, or make sure that the host is powered off and run: openstack compute \
+         service set --down HOST nova-compute",
+        hosts.join(", ")
+    )
+}
+
+pub(crate) fn is_delayed_start(fault: &Fault) -> bool {
+    [AWAITS_SURVEY, AWAITS_CONFIRMATION].contains(&fault.message.as_str())
+}
+
+impl Compute {
+    /// Whether the start of a VM must wait. If so, its row says why.
+    pub(super) async fn delays_start(&self, host: &str, id: Uuid) -> Result<bool, LedgerError> {
+        let timeline = self.ledger.timeline().await?;
+        if timeline == 0 {
+            return Ok(false);
+        }
+        let (hosts, server) = (self.unsurveyed_hosts().await?, self.server(id).await?);
+        let Some(server) = server.filter(|server| server.row.is_on(host)) else {
+            return Ok(!hosts.is_empty());
+        };
+        let mut entry = Entry::default();
+        let (message, details) = if hosts.is_empty() {
+            let mut confirmation = self.confirmation(timeline).await?;
+            if confirmation.row.confirmed >= needed(server.row.surveyed, timeline) {
+                return Ok(false);
+            }
+            if confirmation.row.waiting.len() < NAMED_MAX && confirmation.row.waiting.insert(id) {
+                let mut listing = Entry::default();
+                listing.put(CONFIRMATION.to_vec(), confirmation.unchanged(), &confirmation.row);
+                self.committed(listing).await?;
+            }
+            (AWAITS_CONFIRMATION, Some(CONFIRM.to_owned()))
+        } else {
+            (AWAITS_SURVEY, Some(waiting_for(hosts)))
+        };
+        if server.row.waiting.as_ref().is_none_or(|fault| fault.details != details) {
+            tracing::warn!(server = %id, details, "a VM cannot start yet after a restore");
+            let mut after = server.row.clone();
+            after.waiting = Some(Fault {
+                details,
+                ..wait(message.into(), self.ledger.now_ms())
+            });
+            entry.change_server(&server, &after);
+            // The host asks again.
+            self.committed(entry).await?;
+        }
+        Ok(true)
+    }
+
+    async fn confirmation(&self, timeline: u64) -> Result<Stored<Confirmation>, LedgerError> {
+        let mut stored: Stored<Confirmation> = self.ledger.get(CONFIRMATION).await?.unwrap_or_default();
+        if stored.row.timeline != timeline {
+            stored.row = Confirmation {
+                timeline,
+                ..Confirmation::default()
+            };
+        }
+        Ok(stored)
+    }
+
+    pub(super) async fn unconfirmed(&self) -> Result<Vec<Uuid>, LedgerError> {
+        Ok(match self.ledger.timeline().await? {
+            0 => Vec::new(),
+            timeline => Vec::from_iter(self.confirmation(timeline).await?.row.waiting),
+        })
+    }
+
+    pub(super) async fn confirm(&self, confirmed: Confirmed) -> Result<bool, LedgerError> {
+        for _ in 0..ATTEMPTS_MAX {
+            let timeline = self.ledger.timeline().await?;
+            if timeline == 0 {
+                return Ok(false);
+            }
+            let (mut stored, mut entry) = (self.confirmation(timeline).await?, Entry::default());
+            stored.row.confirmed = stored.row.confirmed.max(confirmed);
+            // The host of a VM that must still wait asks again.
+            stored.row.waiting.clear();
+            entry.put(CONFIRMATION.to_vec(), stored.unchanged(), &stored.row);
+            if self.committed(entry).await? {
+                return Ok(true);
+            }
+        }
+        Err(StoreError::SlowDown.into())
+    }
+}
