@@ -11,7 +11,12 @@ use crate::{PAGE_MAX, keys, read};
 
 pub(super) fn lives(rows: &dyn ReadRows, writes: &[WriteId]) -> Result<Vec<Life>, RowsError> {
     let time_ms = read::counters(rows)?.time_ms;
-    writes.iter().map(|write| read::life(rows, *write, time_ms)).collect()
+    let life = |write: &WriteId| match read::life(rows, *write, time_ms)? {
+        // A late `Condemn` can meet a stream that was committed and has ended since. Readers and backups may still need it.
+        Life::Condemned if read::ending_since(rows, *write)?.is_some() => Ok(Life::Ending),
+        life => Ok(life),
+    };
+    writes.iter().map(life).collect()
 }
 
 pub(super) fn short(

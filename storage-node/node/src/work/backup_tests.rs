@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use blobs::{Blob, BlobKey};
-use client::chunk_key;
+use client::{MetadataPlane, chunk_key};
 use clock::WallClock;
 use ids::{DeviceId, NodeId, ShardId, WriteId};
 use metadata::VOLUME_PROJECT;
 use metadata::command::Command;
 use metadata::model::Stored;
+use metadata::query::{Found, Life, Query};
 use metadata::reply::Done;
 use wire::admin::{AdminAnswer, AdminCall};
 
@@ -115,6 +116,19 @@ async fn dur_3_what_the_newest_scheduled_backup_names_is_reclaimed_only_after_th
         bench.end().await;
     });
     futures::future::join_all(cases).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dur_3_a_late_condemn_leaves_an_ended_stream_to_reclaim() {
+    let bench = start(3600, Some(5)).await;
+    let (_, key) = overwrite(&bench, 0).await;
+    scheduled_backup(&bench).await;
+    overwrite(&bench, 0).await;
+    let (shard, writes) = (bench.bucket.shard, vec![key.id.write]);
+    tell(bench.client(), shard, Command::Condemn { writes: writes.clone() }).await;
+    let lives = bench.client().query(shard, Query::Lives { writes }, DEADLINE).await;
+    assert_eq!(lives.unwrap(), Ok(Found::Lives(vec![Life::Ending])));
+    bench.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

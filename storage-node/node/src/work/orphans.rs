@@ -19,7 +19,6 @@ use client::{DataPlane, LEVEL_OF_RECORDS, MetadataPlane};
 use ids::{BucketId, DeviceId, ShardId, WriteId};
 use metadata::command::Command;
 use metadata::query::{Found, Life, Query};
-use metadata::reply::Done;
 use wire::blob_http::ListCall;
 
 use super::unaccepted::Unaccepted;
@@ -262,18 +261,20 @@ async fn condemn_and_remove(
     for (shard, streams) in by_shard {
         let writes: Vec<WriteId> = streams.keys().copied().collect();
         for writes in writes.chunks(STREAMS_PER_CALL) {
-            let told = context
-                .tell(
-                    shard,
-                    Command::Condemn {
-                        writes: writes.to_vec(),
-                    },
-                )
-                .await?;
-            let Done::Condemned(condemned) = told else { continue };
+            let condemn = Command::Condemn {
+                writes: writes.to_vec(),
+            };
+            context.tell(shard, condemn).await?;
+            // Its reply also lists the streams that were committed and have ended since the walk saw them.
+            let lives = Query::Lives {
+                writes: writes.to_vec(),
+            };
+            let Found::Lives(lives) = context.ask(shard, lives).await? else {
+                continue;
+            };
+            let condemned = writes.iter().zip(lives).filter(|(_, life)| *life == Life::Condemned);
             let keys: Vec<BlobKey> = condemned
-                .iter()
-                .filter_map(|write| streams.get(write))
+                .filter_map(|(write, _)| streams.get(write))
                 .flatten()
                 .copied()
                 .collect();
