@@ -6,12 +6,12 @@
 use std::ops::{Bound, Range, RangeInclusive};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Instant;
 
 use blobs::{BlobHeader, BlobKey, BlobSlice, DeviceError, DeviceState, Digest, LIST_MAX, Purpose, Usage, frame_span};
 use clock::{Dice, WallClock};
 use ids::PolicyId;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::accounts::Accounts;
 use super::disk::Disk;

@@ -328,6 +328,7 @@ impl BlobStore for DiskDevice {
     }
 
     async fn remove(&self, keys: Vec<BlobKey>) -> Result<(), DeviceError> {
+        tracing::trace!(?keys, "removing blobs");
         for keys in keys.chunks(REMOVE_BATCH) {
             let slot = Arc::clone(&self.waiting_removes)
                 .acquire_owned()
@@ -472,7 +473,7 @@ fn commit_group(writer: &mut Writer, first: Job, queue: &mut mpsc::UnboundedRece
         }
     }
     let core = Arc::clone(&writer.core);
-    *core.at_disk_since.lock() = Some(std::time::Instant::now());
+    *core.at_disk_since.lock() = Some(tokio::time::Instant::now());
     let answers = writer.commit(&ops);
     *core.at_disk_since.lock() = None;
     drop((ops, permits));

@@ -106,13 +106,6 @@ fn simulate(seed: u64, args: &Args, trace: Trace) -> Outcome {
 
 fn main() -> ExitCode {
     let args = Args::parse();
-    if let Some(filter) = &args.log {
-        tracing_subscriber::fmt()
-            .with_env_filter(filter)
-            .without_time()
-            .with_writer(std::io::stderr)
-            .init();
-    }
     // A panic inside a task would only end the task: here it ends the run.
     let told = std::panic::take_hook();
     let seed = args.seed;
@@ -129,6 +122,14 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+    if let Some(filter) = &args.log {
+        let trace = trace.clone();
+        let logs = tracing_subscriber::fmt()
+            .with_env_filter(filter)
+            .without_time()
+            .with_ansi(false);
+        logs.with_writer(move || trace.clone()).init();
+    }
     // A thread of its own, so that its hash keys and what follows are drawn after the randomness was seeded.
     let run = std::thread::spawn(move || {
         os::seed_randomness(seed);

@@ -12,8 +12,8 @@ use crate::cluster::{Held, KEY_SHARDS};
 
 const CHANGE_WITHIN: Duration = Duration::from_secs(2);
 const RECOVERY_WITHIN: Duration = Duration::from_secs(60);
-/// How often a recovery is requested, and the pause in between.
-const REQUESTS_MAX: usize = 20;
+/// How often a recovery is requested, and the pause in between. Another operator's may take a minute with slow syncs.
+const REQUESTS_MAX: usize = 100;
 const REQUEST_PAUSE: Duration = Duration::from_secs(1);
 
 impl Held {

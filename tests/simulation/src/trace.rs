@@ -65,3 +65,20 @@ impl Trace {
         }
     }
 }
+
+/// Log lines get the world's time, and stand between the events if those go to a file. They are not part of the digest.
+impl Write for Trace {
+    fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
+        let mut inner = self.0.lock();
+        let dated = [format!("{:>9.3} log   ", inner.now_us as f64 / 1e6).as_bytes(), line].concat();
+        match &mut inner.file {
+            Some(file) => file.write_all(&dated)?,
+            None => std::io::stderr().write_all(&dated)?,
+        }
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}

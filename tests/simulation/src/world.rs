@@ -46,6 +46,8 @@ const SETTLED_MS: u64 = 500;
 /// Once all faults are off, everything must be healed within this time.
 const SETTLE_MS: u64 = 120_000;
 
+/// Three nodes that rejoin three shards wait for about this many syncs in a row.
+const SYNCS_TO_REJOIN: u64 = 200;
 /// Between two orders of an operator.
 const ORDER_PAUSE_MS: u64 = 1_500;
 /// How often the copies are counted before what is missing counts as missing.
@@ -186,6 +188,11 @@ impl World {
             self.schedule(self.dice.below(1000), Due::NextOrder);
         }
         self.schedule_site_fault();
+    }
+
+    /// A bound for nodes to rejoin their shards, which they do one change of voters after the other.
+    fn with_slow_syncs(&self, bound_ms: u64) -> u64 {
+        bound_ms + SYNCS_TO_REJOIN * self.plan.slow.sync_ms()
     }
 
     fn is_broken(&self) -> bool {

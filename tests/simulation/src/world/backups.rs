@@ -111,8 +111,9 @@ impl World {
 
     /// Each key must hold what it held at some moment of the backup, with all its bytes, before and after the restore is accepted.
     fn check_restored(&mut self, backup: &Backup) -> Result<(), String> {
-        if let Some(why) = self.whole_again(SETTLE_MS) {
-            return Err(format!("HEAL-1: not whole {SETTLE_MS} ms after the restore: {why}"));
+        let bound_ms = self.with_slow_syncs(SETTLE_MS);
+        if let Some(why) = self.whole_again(bound_ms) {
+            return Err(format!("HEAL-1: not whole {bound_ms} ms after the restore: {why}"));
         }
         // Data that a change of the ring has moved is unreadable until the check of the restore has found it.
         let states = self.retry(

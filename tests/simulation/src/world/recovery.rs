@@ -238,10 +238,11 @@ impl World {
     }
 
     fn wait_until_whole(&mut self) -> Result<(), String> {
-        let until = self.now_ms + SETTLE_MS;
+        let bound_ms = self.with_slow_syncs(SETTLE_MS);
+        let until = self.now_ms + bound_ms;
         while let Some(flaw) = self.flaw() {
             if self.now_ms >= until {
-                return Err(format!("HEAL-1: not whole {SETTLE_MS} ms after the recovery: {flaw}"));
+                return Err(format!("HEAL-1: not whole {bound_ms} ms after the recovery: {flaw}"));
             }
             self.run_for(LOOK_MS);
             if self.is_broken() {
