@@ -8,7 +8,8 @@
 //! 2. A copy that fails, is absent or does not verify is followed by the next at once; one that is slow gets company
 //!    after the hedge delay. The first good one wins. The shard is told of copies that want repair.
 //! 3. When all have failed and one could not be reached, the bytes may still be there: not available. When all have
-//!    answered, the shard is asked whether the stream still lives: a deleted one is gone, a live one is lost.
+//!    answered, the shard is asked whether the stream still lives: a deleted one is gone, a live one is lost. It is searched
+//!    for twice before that, because repair can move a copy from a device that is asked later to one that was asked already.
 //!
 //! Erasure coded chunks are read by `fragments`.
 
@@ -57,6 +58,15 @@ pub(crate) struct Slice {
 pub(crate) struct Learned {
     pub(crate) bad: Vec<DeviceId>,
     unreachable: Option<BlobError>,
+    search: Search,
+}
+
+/// Only a repeated search reports a chunk as lost.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Search {
+    #[default]
+    First,
+    Repeated,
 }
 
 impl Store {
@@ -68,25 +78,26 @@ impl Store {
         slice: &Slice,
         turn: Turn,
     ) -> Result<Vec<Bytes>, StoreError> {
-        let mut turn = Some(turn);
+        let (mut turn, mut search) = (Some(turn), Search::First);
         let mut placement = self.placement_since(slice.policy, slice.ring_version).await?;
         loop {
             let outcome = match placement.code() {
                 None => self
-                    .fetch_placed(cx, bucket, slice, &placement, turn.take())
+                    .fetch_placed(cx, bucket, slice, &placement, turn.take(), search)
                     .await
                     .map(|bytes| vec![bytes]),
                 Some(code) => {
                     drop(turn.take());
-                    self.fetch_fragments(cx, bucket, slice, &placement, code).await
+                    self.fetch_fragments(cx, bucket, slice, &placement, code, search).await
                 }
             };
             let now = self.inner.placement(slice.policy)?;
             // A ring that came meanwhile may have moved what was looked for.
-            if !matches!(outcome, Err(StoreError::Lost)) || now.ring_version() == placement.ring_version() {
+            let is_final = search == Search::Repeated && now.ring_version() == placement.ring_version();
+            if !matches!(outcome, Err(StoreError::Lost)) || is_final {
                 return outcome;
             }
-            placement = now;
+            (placement, search) = (now, Search::Repeated);
         }
     }
 
@@ -97,10 +108,11 @@ impl Store {
         slice: &Slice,
         placement: &Arc<Placement>,
         turn: Option<Turn>,
+        search: Search,
     ) -> Result<Bytes, StoreError> {
         let data = &self.inner.planes.data;
         let mut sources = Sources::new(placement, &**data, slice.key);
-        let mut learned = Learned::default();
+        let mut learned = Learned::new(search);
         let mut asked = FuturesUnordered::new();
         // The wait for a turn counts towards the hedge delay, so slices behind a hung disk do not wait one after another.
         let ask = |device, turn: Option<Turn>| async move {
@@ -208,6 +220,9 @@ impl Store {
         if let Some(error) = learned.unreachable {
             return StoreError::Unavailable(error.to_string());
         }
+        if learned.search == Search::First {
+            return StoreError::Lost;
+        }
         let query = Query::Lives {
             writes: vec![slice.key.id.write],
         };
@@ -253,6 +268,13 @@ impl Store {
 }
 
 impl Learned {
+    pub(crate) fn new(search: Search) -> Self {
+        Self {
+            search,
+            ..Self::default()
+        }
+    }
+
     pub(crate) fn note(&mut self, device: DeviceId, error: BlobError, placement: &Placement, key: BlobKey) {
         match error {
             BlobError::Corrupt(_) | BlobError::BadFrames(_) => {

@@ -25,7 +25,7 @@ use tokio::time::Instant;
 use crate::bucket::Bucket;
 use crate::context::RequestContext;
 use crate::error::StoreError;
-use crate::fetch::{Learned, Slice};
+use crate::fetch::{Learned, Search, Slice};
 use crate::metrics::{DEGRADED_READS, HEDGED_READS, READ_BYTES};
 use crate::placement::Placement;
 use crate::read_buffer::SHORT_BYTES;
@@ -133,6 +133,7 @@ impl Store {
         slice: &Slice,
         placement: &Arc<Placement>,
         code: Code,
+        search: Search,
     ) -> Result<Vec<Bytes>, StoreError> {
         let reading = Reading {
             store: self,
@@ -142,19 +143,19 @@ impl Store {
             slice,
             code,
         };
-        let pieces = reading.run().await?;
+        let pieces = reading.run(search).await?;
         metrics::counter!(READ_BYTES).increment(slice.range.len() as u64);
         Ok(pieces)
     }
 }
 
 impl Reading<'_> {
-    async fn run(&self) -> Result<Vec<Bytes>, StoreError> {
+    async fn run(&self, search: Search) -> Result<Vec<Bytes>, StoreError> {
         let mut parts = Parts {
             wanted: self.code.places(self.slice.chunk_len, &self.slice.range),
             have: BTreeMap::new(),
         };
-        let (mut learned, mut good) = (Learned::default(), Vec::new());
+        let (mut learned, mut good) = (Learned::new(search), Vec::new());
         let mut direct: FuturesUnordered<Asked<'_>> = FuturesUnordered::new();
         for (number, range) in parts.wanted.clone() {
             // One that is thought to be down is asked when nothing else helps.
