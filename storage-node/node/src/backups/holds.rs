@@ -10,6 +10,7 @@
 //! that reclaim finds without a hold had ended before the view of any backup that it does not know.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -43,6 +44,11 @@ pub(crate) struct Hold {
 }
 
 impl Hold {
+    pub(super) fn folder(&self) -> &Path {
+        let file = Path::new(&self.path);
+        file.parent().unwrap_or(file)
+    }
+
     /// A manual backup holds the data of a shard for `delay_ms` of that shard's time.
     pub(super) fn as_manual(&self, shard: u64, time_ms: u64, delay_ms: u64) -> Option<Coverage> {
         let coverage = self.shards.get(&shard).copied();
@@ -56,7 +62,8 @@ impl Hold {
 pub(crate) struct Scheduled {
     /// Of the newest complete backup.
     pub(crate) newest: Option<Hold>,
-    /// Of backups that began later, in order, and at most one for each node. That of a killed node stays, because its file may be complete.
+    /// Of backups that began later, in order, and at most one for each node and folder. That of a killed node or a missing folder
+    /// stays, because its file may be complete.
     pub(crate) running: Vec<Hold>,
     /// Filling disks ask for a backup now. The number tells one request from the next.
     pub(crate) request: Option<u64>,
@@ -68,7 +75,8 @@ pub(crate) struct Scheduled {
 
 impl Scheduled {
     pub(super) fn begin(&mut self, hold: Hold) {
-        self.running.retain(|other| other.node != hold.node);
+        self.running
+            .retain(|other| other.node != hold.node || other.folder() != hold.folder());
         self.running.push(hold);
     }
 
@@ -292,6 +300,17 @@ mod tests {
             ..Scheduled::default()
         };
         assert_eq!(holds, wanted);
+    }
+
+    #[test]
+    fn an_attempt_on_another_disk_keeps_the_hold_of_a_file_that_may_be_complete() {
+        let mut holds = Scheduled::default();
+        for path in ["a/1", "b/2", "b/3"] {
+            let path = path.to_owned();
+            holds.begin(Hold { path, ..hold(1, 10) });
+        }
+        let paths: Vec<&str> = holds.running.iter().map(|hold| hold.path.as_str()).collect();
+        assert_eq!(paths, ["a/1", "b/3"]);
     }
 
     #[test]

@@ -149,8 +149,10 @@ impl Scheduler {
 
     async fn reason(&self, records: &BTreeMap<NodeId, Attempts>, now_ms: u64) -> Result<Reason, String> {
         let (mut holds, _) = holds::scheduled(&self.client).await?;
-        if let Some(left) = holds.running.iter().find(|hold| hold.node == self.node.0) {
-            self.settle(left).await?;
+        let mut left = holds.running.clone();
+        left.retain(|hold| hold.node == self.node.0);
+        for hold in &left {
+            self.settle(hold).await?;
             (holds, _) = holds::scheduled(&self.client).await?;
         }
         let backups = records.values().filter_map(|one| one.newest.as_ref());
@@ -179,14 +181,11 @@ impl Scheduler {
         !has_failed && self.client.node_status(node, RECORD_WITHIN).await.is_ok()
     }
 
+    /// A missing folder is an error: its disk may come back with the file.
     async fn has_file(&self, hold: &Hold) -> Result<bool, String> {
         let file = PathBuf::from(&hold.path);
-        let folder = file.parent().unwrap_or(&file).to_owned();
-        let exists = move |_: &Path| match file.try_exists() {
-            Err(error) if error.kind() == io::ErrorKind::NotADirectory => Ok(false),
-            found => found,
-        };
-        self.on_disk(&folder, exists).await
+        let exists = move |folder: &Path| folder.metadata().and_then(|_| file.try_exists());
+        self.on_disk(hold.folder(), exists).await
     }
 
     /// Ends the hold of an attempt that failed or was killed. Its file may have been completed all the same.
