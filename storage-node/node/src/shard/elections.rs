@@ -6,6 +6,7 @@
 //! that waits for its own disk, or just has   its timer expired while it could not read messages (`disk_waits`)
 //! whose vote request a live peer still has   the peer is syncing the vote, and a new term would discard that
 //! that was twice refused for a shorter log   its new terms would keep defeating the slower replica that can win
+//! that twice refused one with a longer log   the same, if its old list of voters lacks that replica, so that it never asks it
 //! ```
 //! and a leader that waits for a slow disk sends heartbeats from here. A wait far above the disk's recent syncs gets none, so a
 //! leader whose disk hangs is replaced. With fast disks none of this applies. The messages are ordinary ones, which every
@@ -47,6 +48,14 @@ struct State {
     paused_until: Option<Instant>,
 }
 
+impl State {
+    fn outdo(&mut self, vote: Vote) {
+        if self.outdone.replace(vote).is_some_and(|before| before != vote) {
+            self.paused_until = Some(Instant::now() + SHORTER_LOG_PAUSE);
+        }
+    }
+}
+
 impl Elections {
     /// A vote request is sent to `peer`.
     pub(super) fn ask(&self, vote: Vote, peer: NodeId) {
@@ -64,8 +73,18 @@ impl Elections {
             return;
         }
         state.pending.remove(&peer);
-        if has_longer_log && state.outdone.replace(vote).is_some_and(|before| before != vote) {
-            state.paused_until = Some(Instant::now() + SHORTER_LOG_PAUSE);
+        if has_longer_log {
+            state.outdo(vote);
+        }
+    }
+
+    /// This replica's own candidacy, `vote`, has defeated a candidate with a longer log.
+    pub(super) fn refuse_longer_log(&self, vote: Vote) {
+        let mut state = self.0.lock();
+        // That candidate may be unable to win, so this replica gets its turn between two pauses.
+        let has_had_its_turn = |until: Instant| until + SHORTER_LOG_PAUSE <= Instant::now();
+        if state.paused_until.is_none_or(has_had_its_turn) {
+            state.outdo(vote);
         }
     }
 
@@ -154,5 +173,19 @@ mod tests {
         assert!(lose(3));
         assert!(!elections.should_wait(Some(Vote::new_committed(4, 2)), |_| true));
         assert!(!lose(5));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_candidate_that_keeps_defeating_a_longer_log_takes_turns_with_it() {
+        let elections = Elections::default();
+        let defeat = |term| {
+            elections.refuse_longer_log(Vote::new(term, 1));
+            elections.should_wait(Some(Vote::new(term, 1)), |_| true)
+        };
+        assert_eq!([defeat(1), defeat(2)], [false, true]);
+        tokio::time::advance(SHORTER_LOG_PAUSE).await;
+        assert_eq!([defeat(3), defeat(4)], [false, false]);
+        tokio::time::advance(SHORTER_LOG_PAUSE).await;
+        assert!(defeat(5));
     }
 }

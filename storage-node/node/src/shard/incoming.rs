@@ -86,12 +86,15 @@ impl ShardGroup {
             VoteMessage::Vote(request) if self.lets_forget(request.last_log_id).await => Err(RaftFault::Stopped(
                 "it has not yet caught up with the entries committed without it".into(),
             )),
-            VoteMessage::Vote(request) => self
-                .raft
-                .vote(request)
-                .await
-                .map(VoteAnswer::Vote)
-                .map_err(|e| stopped(&e)),
+            VoteMessage::Vote(request) => {
+                let asked = request.last_log_id;
+                let response = self.raft.vote(request).await.map_err(|e| stopped(&e))?;
+                let is_candidate = response.vote == Vote::new(response.vote.leader_id.term, self.node.identity.node.0);
+                if is_candidate && !response.vote_granted && asked > response.last_log_id {
+                    self.contacts.elections.refuse_longer_log(response.vote);
+                }
+                Ok(VoteAnswer::Vote(response))
+            }
             VoteMessage::TakeOver { last } => {
                 let may_lead = self.may_stand() && self.node.writer.damage().is_none();
                 let taking_over = may_lead && self.take_over(last).await;
