@@ -59,7 +59,7 @@ pub(super) enum ComputeAction {
         server: Uuid,
     },
     /// After a restore, let the VMs start that no host was running. First run `halo-agent stop` on every host that joined after
-    /// the backup, because they may still run there.
+    /// the backup, because those VMs may still run there.
     ConfirmRestore,
 }
 

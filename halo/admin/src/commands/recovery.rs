@@ -116,7 +116,8 @@ pub(super) enum MetadataAction {
         #[arg(long)]
         no_wait: bool,
     },
-    /// Keep the restored or recovered metadata for good. The data of objects that it does not know is then deleted, and reclaim resumes.
+    /// Keep the restored or recovered metadata for good. The data of objects that were written after the backup or lost in the recovery
+    /// is then deleted, and reclaim resumes.
     Accept,
 }
 

@@ -258,7 +258,7 @@ async fn begin(
     let launch = launch(args)?;
     let progress = Progress::new();
     let children = start::start_missing(&cluster, &launch)?;
-    if let Err(error) = start::wait_serving(&cluster, &|text| progress.say(text)).await {
+    if let Err(error) = wait_serving(&cluster, &progress).await {
         drop(progress);
         if !args.detach {
             stop::stop_all(folder, &cluster.plan).await?;
@@ -287,6 +287,19 @@ async fn begin(
         children,
         hosts,
     })
+}
+
+async fn wait_serving(cluster: &Cluster, progress: &Progress) -> Result<(), start::StartError> {
+    const USUALLY_WITHIN: Duration = Duration::from_secs(30);
+    let say = |text| progress.say(text);
+    let mut serving = std::pin::pin!(start::wait_serving(cluster, &say));
+    if let Ok(served) = tokio::time::timeout(USUALLY_WITHIN, &mut serving).await {
+        return served;
+    }
+    let data = terminal::pasted(cluster.folder.path());
+    let advice = format!("the start is slow; to see why, run in another terminal: halo admin status --data {data}");
+    progress.0.suspend(|| terminal::note(advice));
+    serving.await
 }
 
 /// Ends a start that a signal interrupted. Only `--detach` leaves its processes running.

@@ -26,9 +26,12 @@ pub(super) struct Candidate {
 /// Looks at the existing folder `disk`, in which or below which `path` is.
 pub(super) fn look(disk: &Path, path: PathBuf, metadata_dir: &Path) -> io::Result<Candidate> {
     let space = rustix::fs::statvfs(disk)?;
+    let device = |folder: &Path| folder.metadata().map(|found| found.dev());
+    // A node that has lost its store may lack the folder too.
+    let near_metadata = metadata_dir.ancestors().find(|folder| folder.exists()).unwrap_or(disk);
     Ok(Candidate {
         path,
-        on_metadata_disk: disk.metadata()?.dev() == metadata_dir.metadata()?.dev(),
+        on_metadata_disk: device(disk)? == device(near_metadata)?,
         free_bytes: space.f_bavail.saturating_mul(space.f_frsize),
     })
 }

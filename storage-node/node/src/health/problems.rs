@@ -208,11 +208,15 @@ pub(super) fn of_node(answers: &Answers, id: NodeId, said: &Result<NodeStatus, S
         }
     };
     if let Some(why) = &report.shards.quarantine {
-        return Some((
-            Kind::Quarantined,
-            // The first piece of advice; the node's own line has all.
-            format!("the metadata of node {node} is quarantined: {}", first_clause(why)),
-        ));
+        let rejoins = why.contains("store is empty") && answers.shards.iter().all(|(_, said)| said.is_ok());
+        let otherwise = match rejoins {
+            true => "; without that disk it rejoins with an empty store, usually within a minute",
+            false => "",
+        };
+        // The first piece of advice; the node's own line has all.
+        let why = first_clause(why);
+        let sentence = format!("the metadata of node {node} is quarantined: {why}{otherwise}");
+        return Some((Kind::Quarantined, sentence));
     }
     if metadata_disk_is_full(&report.shards) {
         let sentence = format!("the metadata disk of node {node} is full: free some space on it");

@@ -79,6 +79,11 @@ const CASES: &[Case] = &[
         "mount its disk; if the metadata of most nodes is permanently lost, `halo admin shard recover`",
     ),
     (
+        |a| report(a, 0).shards.quarantine = Some("the folder of the metadata store is empty: mount its disk".into()),
+        "quarantined",
+        "without that disk it rejoins with an empty store",
+    ),
+    (
         |a| a.shards[0].1.as_mut().unwrap().lost_chunks = 4,
         "lost_chunks",
         "4 chunks have no known copy",

@@ -61,9 +61,11 @@ fn check(check: &RestoreCheck) -> Option<Problem> {
         || "`halo admin metadata check` waits for the result".to_owned(),
         |what| format!("the check waits for {what}"),
     );
+    let progress = (*streams > 0).then(|| format!(" ({checked} of {streams} streams)"));
+    let progress = progress.unwrap_or_default();
     let sentence = format!(
-        "the restored or recovered metadata is being checked against the disks ({checked} of {streams} streams), so more \
-         objects may be lost than is known: {then}"
+        "the restored or recovered metadata is being checked against the disks{progress}, so more objects may be lost \
+         than is known: {then}"
     );
     Some((Kind::RestoreCheck, sentence))
 }

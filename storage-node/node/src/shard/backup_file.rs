@@ -108,8 +108,10 @@ pub(crate) fn write_frame(to: &mut dyn Write, frame: &Frame) -> io::Result<()> {
 /// Reads the file's beginning.
 pub(crate) fn read_magic(from: &mut dyn Read) -> io::Result<()> {
     let mut head = [0; 10];
-    from.read_exact(&mut head)
-        .map_err(|_| damaged("it is not a metadata backup"))?;
+    from.read_exact(&mut head).map_err(|error| match error.kind() {
+        io::ErrorKind::IsADirectory => damaged("it is a folder; name one of the files `metadata-*.halo`"),
+        _ => damaged("it is not a metadata backup"),
+    })?;
     if &head[..8] != MAGIC {
         return Err(damaged("it is not a metadata backup"));
     }
@@ -121,10 +123,12 @@ pub(crate) fn read_magic(from: &mut dyn Read) -> io::Result<()> {
     Ok(())
 }
 
+const TRUNCATED: &str = "it is truncated; copy it again, or use the previous backup";
+
 /// Reads one frame.
 pub(crate) fn read_frame(from: &mut dyn Read) -> io::Result<Frame> {
     let mut head = [0; 12];
-    from.read_exact(&mut head).map_err(|_| damaged("it is truncated"))?;
+    from.read_exact(&mut head).map_err(|_| damaged(TRUNCATED))?;
     let (length, sum) = head.split_at(4);
     let length = length
         .iter()
@@ -134,7 +138,7 @@ pub(crate) fn read_frame(from: &mut dyn Read) -> io::Result<Frame> {
         return Err(damaged("a frame's length is wrong"));
     }
     let mut body = vec![0; length];
-    from.read_exact(&mut body).map_err(|_| damaged("it is truncated"))?;
+    from.read_exact(&mut body).map_err(|_| damaged(TRUNCATED))?;
     if sum != checksum(&body).to_le_bytes() {
         return Err(damaged("a frame's checksum is wrong"));
     }
