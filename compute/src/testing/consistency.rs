@@ -127,6 +127,7 @@ pub(crate) async fn audit(world: &World) -> Vec<Server> {
             "sort-complete",
             "snapshot/",
             "surveyed",
+            "restore-confirmation",
         ]
         .iter()
         .any(|prefix| text.starts_with(prefix));

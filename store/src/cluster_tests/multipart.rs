@@ -401,9 +401,9 @@ async fn ten_thousand_parts_are_one_object() {
     let reader = cluster.open(&bucket, "k").await.unwrap();
     assert_eq!(reader.part(10_000), Some((19_998_000..20_000_000, 10_000)));
     let asked = cluster.metadata.queries();
-    // The parts' blobs do not exist; what counts is how few rows are asked for.
+    // The parts' blobs do not exist, so they are searched twice; what counts is how few rows are asked for.
     assert!(cluster.get_range(&bucket, "k", 10_000_000..10_000_001).await.is_err());
-    assert!(cluster.metadata.queries() - asked <= 4);
+    assert!(cluster.metadata.queries() - asked <= 6);
 }
 
 proptest! {

@@ -95,7 +95,8 @@ impl World {
             let Ok(Found::BucketRecords { records, more: false }) = self.cluster.metadata.look(SHARD, &query) else {
                 panic!("too many records")
             };
-            all.extend(records);
+            let is_fence = |name: &[u8]| name.starts_with(store::FENCE_PREFIX);
+            all.extend(records.into_iter().filter(|(name, _)| !is_fence(name)));
         }
         all
     }

@@ -68,7 +68,7 @@ fn dur_3_only_streams_without_reference_are_condemned() {
     let lives = ask(&shard, &Query::Lives { writes });
     assert_eq!(
         lives,
-        Found::Lives(vec![Life::Referenced, Life::Condemned, Life::Condemned])
+        Found::Lives(vec![Life::Referenced, Life::Ending, Life::Condemned])
     );
     invariants::check(&shard.rows);
 }
