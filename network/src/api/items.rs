@@ -80,6 +80,7 @@ pub(super) async fn update<T: Operations>(call: Arc<Call>) -> Result<Answer> {
     let update = |draft: &mut Draft| {
         let mut item = item::<T>(&call, draft)?;
         let (id, mut fields) = (item.base().id, Fields::of(name, &call.body[name])?);
+        fields.clear_if_empty(T::CLEARED_BY_EMPTY_UPDATE);
         fields.set_base(item.base_mut(), T::HAS_NAME)?;
         item.update(draft, caller, &mut fields)?;
         fields.finish()?;

@@ -65,6 +65,12 @@ impl Fields {
             .ok_or_else(|| invalid(name, "it must be an object"))
     }
 
+    pub(crate) fn clear_if_empty(&mut self, name: Option<&str>) {
+        if self.0.is_empty() {
+            self.0.extend(name.map(|name| (name.to_owned(), Value::Null)));
+        }
+    }
+
     /// `Some(None)` for null, which clears an attribute.
     pub(crate) fn nullable<T: DeserializeOwned>(&mut self, name: &str) -> Result<Option<Option<T>>> {
         self.0.remove(name).map(|value| parse(name, value)).transpose()

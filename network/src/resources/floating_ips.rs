@@ -75,6 +75,7 @@ impl FloatingIp {
 impl Operations for FloatingIp {
     const ATTRIBUTES: &str = "status floating_network_id floating_ip_address fixed_ip_address port_id router_id";
     const HAS_NAME: bool = false;
+    const CLEARED_BY_EMPTY_UPDATE: Option<&str> = Some("port_id");
 
     fn create(draft: &mut Draft, caller: Caller<'_>, base: Base, fields: &mut Fields) -> Result {
         let network = fields.required("floating_network_id")?;

@@ -29,6 +29,8 @@ pub(crate) trait Operations: Resource {
     /// Its own attributes that lists can be filtered and sorted by.
     const ATTRIBUTES: &str;
     const HAS_NAME: bool = true;
+    /// The attribute that Neutron sets to null when an update has none.
+    const CLEARED_BY_EMPTY_UPDATE: Option<&str> = None;
 
     fn create(draft: &mut Draft, caller: Caller<'_>, base: Base, fields: &mut Fields) -> Result;
     fn update(self, draft: &mut Draft, caller: Caller<'_>, fields: &mut Fields) -> Result;

@@ -101,6 +101,18 @@ async fn a_router_has_disjoint_subnets_and_a_floating_ip_needs_one() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_an_empty_update_disassociates_a_floating_ip() {
+    let client = Client::fresh();
+    let mut ids = client.topology().await;
+    let table = r#"
+        200 - PUT floatingips/$ip {"description": "kept"}
+        409 RouterExternalGatewayInUseByFloatingIp PUT routers/$router {"external_gateway_info": {}}
+        200 - PUT floatingips/$ip {}
+        200 - PUT routers/$router {"external_gateway_info": {}}"#;
+    client.run(&mut ids, table).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_is_in_use_stays_and_the_rest_leaves_no_record() {
     let client = Client::fresh();
     let mut ids = client.topology().await;
