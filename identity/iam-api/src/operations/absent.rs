@@ -22,6 +22,17 @@ pub(super) async fn login_profile(call: &Call<'_>) -> Result<Xml, Error> {
     )))
 }
 
+pub(super) async fn instance_profile(call: &Call<'_>) -> Result<Xml, Error> {
+    call.authorize("*", &[])?;
+    Err(Error::no_such_entity("The instance profile cannot be found."))
+}
+
+pub(super) async fn create_instance_profile(call: &Call<'_>) -> Result<Xml, Error> {
+    call.authorize("*", &[])?;
+    let advice = "Halo has no instance profiles. In Ansible's iam_role, set `create_instance_profile: false`.";
+    Err(Error::new(400, "InvalidAction", advice))
+}
+
 fn empty(element: &str) -> Xml {
     Xml::new().list(element, []).text("IsTruncated", false)
 }

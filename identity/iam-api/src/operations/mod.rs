@@ -123,6 +123,10 @@ operations! {
         UserName, ServiceName, Marker, MaxItems
     ) => absent::list(User, "ServiceSpecificCredentials");
     ListInstanceProfilesForRole(RoleName, Marker, MaxItems) => absent::list(Role, "InstanceProfiles");
+    ListInstanceProfiles(PathPrefix, Marker, MaxItems) => absent::list_in_account("InstanceProfiles");
+    GetInstanceProfile(InstanceProfileName) => absent::instance_profile();
+    DeleteInstanceProfile(InstanceProfileName) => absent::instance_profile();
+    CreateInstanceProfile(InstanceProfileName, Path, Tags) => absent::create_instance_profile();
     ListVirtualMFADevices(AssignmentStatus, Marker, MaxItems) => absent::list_in_account("VirtualMFADevices");
     ListAccountAliases(Marker, MaxItems) => absent::list_in_account("AccountAliases");
     GetLoginProfile(UserName) => absent::login_profile();

@@ -17,6 +17,8 @@ async fn bad_input_gets_the_error_codes_of_aws() {
         .run(&format!(
             "Version=2010-05-08 -> MissingAction
          CreateLoginProfile UserName=u -> InvalidAction
+         GetInstanceProfile InstanceProfileName=r -> NoSuchEntity
+         CreateInstanceProfile InstanceProfileName=r -> InvalidAction
          ListUsers Version=2011-06-15 -> InvalidAction
          ListUsers Action=CreateUser -> ValidationError
          ListUsers MaxItems=0 -> ValidationError
