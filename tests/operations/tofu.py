@@ -14,42 +14,28 @@ from kit.runner import Figures, OwnClusters, Skipped
 PREFIX = Path(sys.prefix, "tofu")
 CLONE_NEWNET = 0x40000000
 SECONDS_MAX = 900
-OFFLINE = "\n".join(f"skip_{step} = true" for step in ("credentials_validation", "metadata_api_check", "region_validation", "requesting_account_id"))
+MANUAL = Path(__file__).parents[2] / "docs/s3-compatibility.md"
 
 
 class Tofu:
     def __init__(self, folder: Path, resources: str, environment: dict[str, str]) -> None:
         configure(folder, resources)
         self.folder = folder
-        self.environment = environment | {"TF_CLI_CONFIG_FILE": str(folder / "tofurc"), "HOME": str(folder)}
+        in_awsrc = {name: value for name, value in environment.items() if name not in ("AWS_REGION", "AWS_EC2_METADATA_DISABLED")}
+        self.environment = in_awsrc | {"TF_CLI_CONFIG_FILE": str(folder / "tofurc"), "HOME": str(folder)}
 
     def run(self, *words: str) -> str:
         return clients.run([str(PREFIX / "bin/tofu"), *words, "-no-color"], self.environment, SECONDS_MAX, cwd=self.folder)
 
 
 def configure(folder: Path, resources: str) -> None:
-    """The endpoint, the region and the key come from the environment."""
+    """Uses the manual's settings. The endpoint, the region and the key come from the environment."""
     (provider,) = PREFIX.glob("plugins/*/hashicorp/aws")
     shutil.copy(Path(__file__).with_name(resources), folder)
     (folder / "tofurc").write_text(f'provider_installation {{\n filesystem_mirror {{ path = "{PREFIX}/plugins" }}\n}}\n')
-    (folder / "main.tf").write_text(f"""
-        terraform {{
-          required_providers {{ aws = {{ source = "{provider.relative_to(PREFIX / "plugins")}" }} }}
-          backend "s3" {{
-            bucket = "state"
-            key = "main"
-            encrypt = true
-            use_lockfile = true
-            use_path_style = true
-            {OFFLINE}
-          }}
-        }}
-        provider "aws" {{
-          s3_use_path_style = true
-          max_retries = 4
-          {OFFLINE}
-        }}
-    """)
+    source = provider.relative_to(PREFIX / "plugins")
+    (folder / "source.tf").write_text(f'terraform {{\n required_providers {{ aws = {{ source = "{source}" }} }}\n}}\n')
+    (folder / "main.tf").write_text(MANUAL.read_text().split("```hcl\n")[1].split("```")[0])
 
 
 def offline(case: Callable[[OwnClusters], Figures]) -> Callable[[OwnClusters], Figures]:

@@ -17,7 +17,9 @@ def run(world: OwnClusters) -> Figures:
     with variables(SWIFT_KEYS), world.cluster("tofu", all_roles=True) as cluster, balanced(cluster):
         account = Account(cluster, "office")
         account.s3.create_bucket(Bucket="state")
-        tofu = Tofu(world.folder, "access.tf", cluster.environment() | account.root.variables())
+        # The case `opentofu` uses the address.
+        by_name = {"AWS_ENDPOINT_URL": cluster.s3["endpoint"].replace("127.0.0.1", "localhost")}
+        tofu = Tofu(world.folder, "access.tf", cluster.environment() | account.root.variables() | by_name)
         tofu.run("init")
         tofu.run("apply", "-auto-approve")
         key = Key.of(cluster, json.loads(tofu.run("output", "-json"))["key"]["value"])
