@@ -119,7 +119,9 @@ async fn check_readable(call: &Call, object: &Object) -> Result<()> {
         .as_u16()
     {
         200 => Ok(()),
-        403 => Err(Error::forbidden("You cannot share an object that you may not read.")),
+        403 => Err(Error::forbidden(
+            "You cannot share this object: you may not read it, or its bucket blocks public access.",
+        )),
         404 | 405 => Err(Error::not_found("The object does not exist. It may have been deleted.")),
         409 => Err(Error::bad_request(
             "A Swift symlink or large object cannot be shared. Copy it to another key and share the copy.",

@@ -5,8 +5,10 @@
 //! [`store::Store`] states for its copies. Whether its user and project may still act is asked at most every
 //! [`COMPUTED_MAX`].
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use access_policy::KeyScope;
 use clock::{Dice, WallClock};
 use quick_cache::sync::Cache;
 use serde_json::json;
@@ -16,6 +18,7 @@ use zeroize::Zeroizing;
 
 use crate::access_keys;
 use crate::error::IdentityError;
+use crate::key_uses::{self, KeyUses, Service};
 use crate::model::{AccessKeyRow, Document, PayloadScope, Project as ProjectRow, TokenPayload};
 use crate::names;
 use crate::policy::is_service_project;
@@ -41,6 +44,7 @@ const ACCESS_KEY_CHARS_ALLOWED: std::ops::RangeInclusive<usize> = 3..=128;
 const SECRET_CHARS_ALLOWED: std::ops::RangeInclusive<usize> = 8..=256;
 /// Longest project id and name, in bytes.
 const NAME_BYTES_MAX: usize = 255;
+const SCOPE_BUCKETS_MAX: usize = 100;
 /// The end of the year 9999: later times cannot be shown as timestamps.
 const EXPIRES_MS_MAX: u64 = 253_402_300_799_999;
 
@@ -74,6 +78,8 @@ pub struct KeyInfo {
     pub is_root: bool,
     /// Whether a root key was deactivated.
     pub inactive: bool,
+    /// What it is limited to.
+    pub scope: Option<KeyScope>,
 }
 
 impl KeyInfo {
@@ -87,6 +93,7 @@ impl KeyInfo {
             expires_ms: row.expires_ms,
             is_root: row.is_root,
             inactive: row.inactive,
+            scope: row.scope,
         }
     }
 }
@@ -113,6 +120,8 @@ pub struct Owner {
     pub expires_ms: Option<u64>,
     /// Whether it acts as the account's root. Such a key has no user.
     pub is_root: bool,
+    /// What the key is limited to.
+    pub scope: KeyScope,
 }
 
 struct Cached {
@@ -132,6 +141,7 @@ pub struct Directory {
     sealer: Arc<Sealer>,
     token_rights: TokenRights,
     cache: Cache<String, Arc<Cached>>,
+    uses: KeyUses,
 }
 
 /// Validates an S3 key that a user has chosen.
@@ -164,6 +174,7 @@ impl Directory {
             sealer,
             token_rights,
             cache: Cache::new(CACHED_KEYS_MAX),
+            uses: KeyUses::new(),
         }
     }
 
@@ -346,6 +357,10 @@ impl Directory {
         if is_service_project(project) || self.records.get::<ProjectRow>(PROJECTS, project).await?.is_none() {
             return Err(IdentityError::NoSuchProject);
         }
+        let scope = self.checked_scope(project, owner.scope).await?;
+        if owner.is_root && scope.is_some() {
+            return Err(IdentityError::Invalid(access_keys::ROOT_HAS_NO_SCOPE));
+        }
         let row = AccessKeyRow {
             project: project.to_owned(),
             user: owner.user,
@@ -356,9 +371,48 @@ impl Directory {
             expires_ms: owner.expires_ms,
             is_root: owner.is_root,
             inactive: false,
+            scope,
             secret: self.seal_secret(access_key, secret),
         };
         access_keys::insert(&self.records, access_key, &row).await
+    }
+
+    async fn checked_scope(&self, project: &str, scope: KeyScope) -> Result<Option<KeyScope>, IdentityError> {
+        if let Some(buckets) = &scope.buckets {
+            if !(1..=SCOPE_BUCKETS_MAX).contains(&buckets.len()) {
+                return Err(IdentityError::Invalid("a key's scope must name 1 to 100 buckets"));
+            }
+            for name in buckets {
+                if name.is_empty() || name.len() > 256 || !self.records.has_bucket(project, name).await? {
+                    let name = name.chars().take(NAME_BYTES_MAX).collect();
+                    return Err(IdentityError::NoSuchBucket(name));
+                }
+            }
+        }
+        Ok(scope.normalized())
+    }
+
+    /// Limits a key further. Its sessions and tokens end. Returns when every live process applies the new scope.
+    ///
+    /// # Errors
+    /// [`IdentityError::NoSuchKey`], [`IdentityError::NoSuchBucket`], [`IdentityError::Invalid`] if it would widen the key.
+    pub async fn narrow_key(&self, access_key: &str, scope: KeyScope) -> Result<KeyScope, IdentityError> {
+        let row = access_keys::get(&self.records, access_key).await?;
+        let project = row.ok_or(IdentityError::NoSuchKey)?.project;
+        let scope = self.checked_scope(&project, scope).await?;
+        let scope = scope.ok_or(IdentityError::Invalid("the new scope must limit the key to something"))?;
+        access_keys::narrow(&self.records, access_key, scope.clone()).await?;
+        self.records.settle().await;
+        Ok(scope)
+    }
+
+    /// When each key was last used, by access key and service, in milliseconds since the Unix epoch. A time before a key's
+    /// creation is that of an earlier key with the same id.
+    ///
+    /// # Errors
+    /// When the cluster does not answer.
+    pub async fn key_uses(&self) -> Result<BTreeMap<String, BTreeMap<String, u64>>, IdentityError> {
+        key_uses::all(&self.records).await
     }
 
     /// All access keys (of one project, when given), without their secrets.
@@ -510,6 +564,10 @@ impl Directory {
 
 #[async_trait::async_trait]
 impl KeySource for Directory {
+    fn note_use(&self, access_key: &str, service: Service) {
+        self.uses.note(&self.records, access_key, service);
+    }
+
     async fn lookup(&self, access_key: &str) -> Result<Option<Arc<AccessKey>>, IdentityError> {
         let Some(record) = access_keys::peek_raw(&self.records, access_key).await? else {
             return Ok(None);
@@ -541,6 +599,7 @@ impl KeySource for Directory {
                 display_name,
                 caller: Arc::new(caller),
                 is_root: row.is_root,
+                scope: row.scope.map(Arc::new),
             })
         });
         let entry = Cached {

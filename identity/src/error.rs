@@ -11,6 +11,9 @@ pub enum IdentityError {
     /// There is no such access key; nothing was changed.
     #[error("no such access key")]
     NoSuchKey,
+    /// A key's scope names a bucket that its project does not have; nothing was changed.
+    #[error("the key's project has no bucket {0:?}; create it first")]
+    NoSuchBucket(String),
     /// The id is in use already; ask under another one.
     #[error("the id is in use")]
     Taken,

@@ -1,7 +1,7 @@
 //! Who may do what: domains, projects, users, groups, roles, tokens, S3 keys, the catalog, and the policy table.
 //!
 //! Knows: how these are kept as small records through [`store::Store`], how somebody proves who they are, and which rights
-//! follow. Must not know: HTTP, objects, buckets, disks, Raft.
+//! follow. Must not know: HTTP, objects, disks, Raft; of buckets only who owns one.
 //!
 //! ```text
 //! edges, services --token--> TokenSource --> TokenContext --> policy::allowed(action, context, target)
@@ -17,6 +17,7 @@ mod catalog;
 mod directory;
 mod error;
 mod iam_records;
+mod key_uses;
 mod ldap;
 mod limits;
 pub mod links;
@@ -41,9 +42,11 @@ pub mod ticket;
 pub mod token;
 mod token_rights;
 
+pub use access_policy::{KeyScope, Services};
 pub use bootstrap::{CatalogEntry, Seed};
 pub use directory::{Directory, IssuedKey, KeyInfo, Project, check_key};
 pub use error::IdentityError;
+pub use key_uses::Service;
 pub use ldap::{LdapBackends, LdapOptions, LdapSetupError};
 pub use limits::NewLimit;
 pub use login::{LoginError, PASSCODE_REQUIRED, PASSWORD_EXPIRED, PASSWORD_MUST_CHANGE, Setter};

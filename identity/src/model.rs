@@ -1,5 +1,6 @@
 //! Rows as identity's own decisions read them. The API changes rows as JSON documents; these are views of them.
 
+use access_policy::KeyScope;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value};
 
@@ -130,6 +131,9 @@ pub struct AccessKeyRow {
     /// Whether a root key was deactivated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub inactive: bool,
+    /// What it is limited to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scope: Option<KeyScope>,
     /// The secret, sealed under the access key.
     pub(crate) secret: String,
 }

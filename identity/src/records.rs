@@ -375,6 +375,16 @@ impl Records {
     }
 
     /// A context for one question or change of identity's own.
+    /// Whether a project has a bucket of this name.
+    pub(crate) async fn has_bucket(&self, project: &str, name: &str) -> Result<bool, IdentityError> {
+        let cx = self.context().acting_for(project.to_owned());
+        match self.store.bucket(&cx, name).await {
+            Ok(bucket) => Ok(bucket.info.project == project),
+            Err(error) if error.class() == store::Class::Absent => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    }
+
     fn context(&self) -> RequestContext {
         let id = RequestId::new(self.clock.now_ms(), self.dice.u128());
         RequestContext::new(id, OWNER.to_owned(), DEADLINE)

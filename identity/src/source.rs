@@ -3,9 +3,11 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use access_policy::KeyScope;
 use zeroize::Zeroizing;
 
 use crate::error::IdentityError;
+use crate::key_uses::Service;
 use crate::policy::{self, Action, Target};
 use crate::row::DEFAULT_DOMAIN;
 use crate::token::{
@@ -24,6 +26,8 @@ pub struct AccessKey {
     pub caller: Arc<TokenContext>,
     /// Whether it acts as the account's root.
     pub is_root: bool,
+    /// What it is limited to.
+    pub scope: Option<Arc<KeyScope>>,
 }
 
 impl AccessKey {
@@ -50,6 +54,9 @@ pub trait KeySource: Send + Sync + 'static {
     /// # Errors
     /// When the answer cannot be had now; the request may be tried again.
     async fn lookup(&self, access_key: &str) -> Result<Option<Arc<AccessKey>>, IdentityError>;
+
+    /// Notes that a key's secret was just proven to a service. It does not wait.
+    fn note_use(&self, _access_key: &str, _service: Service) {}
 }
 
 /// A fixed set of keys, for tests and examples.
@@ -69,6 +76,16 @@ impl StaticKeys {
         let mut keys = self.with(access_key, secret, project);
         if let Some(key) = keys.0.get_mut(access_key).and_then(Arc::get_mut) {
             key.is_root = true;
+        }
+        keys
+    }
+
+    /// Adds the key of a member, limited to a scope.
+    #[must_use]
+    pub fn with_scope(self, access_key: &str, secret: &str, project: &str, scope: KeyScope) -> Self {
+        let mut keys = self.with(access_key, secret, project);
+        if let Some(key) = keys.0.get_mut(access_key).and_then(Arc::get_mut) {
+            key.scope = Some(Arc::new(scope));
         }
         keys
     }
@@ -102,6 +119,7 @@ impl StaticKeys {
             display_name: project.to_owned(),
             caller: Arc::new(caller),
             is_root: false,
+            scope: None,
         };
         self.0.insert(access_key.to_owned(), Arc::new(key));
         self

@@ -49,7 +49,8 @@ impl Identity {
                 is_old || lockout.last_ms > now.saturating_add(AHEAD_MAX_MS)
             })
         };
-        self.records.sweep(LOCKOUTS, is_over).await
+        self.records.sweep(LOCKOUTS, is_over).await?;
+        crate::key_uses::sweep(&self.records).await
     }
 }
 

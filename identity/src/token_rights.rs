@@ -121,7 +121,9 @@ impl TokenRights {
         let mut narrowed = None;
         if let Some(access_key) = &payload.access_key {
             let row = access_keys::peek(&self.records, access_key).await;
-            let row = row.map_err(unavailable)?.filter(|row| !row.is_expired(now));
+            // A token would be free of the key's scope.
+            let is_usable = |row: &crate::model::AccessKeyRow| !row.is_expired(now) && row.scope.is_none();
+            let row = row.map_err(unavailable)?.filter(is_usable);
             row.ok_or(TokenError::Invalid)?;
         }
         if let Some(id) = &payload.application_credential {

@@ -1,7 +1,7 @@
 //! How a client reached an edge, for the URLs that answers tell.
 
 use http::{Extensions, HeaderMap};
-use http_server::{ConnectionInfo, Forwarded};
+use http_server::{ConnectionInfo, Forwarded, TlsVersion};
 
 /// The scheme of the client's URL. A balancer that ends TLS in front of us says so in `X-Forwarded-Proto`. That counts from
 /// anybody, as in release 0.2: a client that forges it changes only the links in its own response.
@@ -25,6 +25,13 @@ pub(crate) fn over_tls(extensions: &Extensions) -> bool {
         Some(scheme) => scheme == "https",
         None => extensions.get::<ConnectionInfo>().is_some_and(|info| info.tls),
     }
+}
+
+/// The client's version of TLS. It is unknown behind a reverse proxy.
+pub(crate) fn tls_version(extensions: &Extensions) -> Option<&'static str> {
+    let is_direct = extensions.get::<Forwarded>().is_none_or(|said| said.scheme.is_none());
+    let version = extensions.get::<TlsVersion>().filter(|_| is_direct);
+    version.map(|version| version.0)
 }
 
 /// The scheme, host and port of the client's URL.

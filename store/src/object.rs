@@ -498,6 +498,12 @@ impl ObjectHead {
 }
 
 impl ObjectReader {
+    /// The bucket that the object is in.
+    #[must_use]
+    pub fn bucket(&self) -> &Bucket {
+        &self.bucket
+    }
+
     /// The bytes of part `number` (from 1) and the number of parts. An object that was put whole is its own part 1.
     #[must_use]
     pub fn part(&self, number: u16) -> Option<(Range<u64>, u16)> {

@@ -27,6 +27,8 @@ SMALL = (
     "xml_responses",
     "audit_log",
     "restricted_key",
+    "scoped_keys",
+    "other_writers",
     "assumed_roles",
     "public_prefix",
     "crowds",

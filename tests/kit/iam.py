@@ -72,6 +72,11 @@ class Account:
     def arn(self, resource: str) -> str:
         return f"arn:aws:iam::{self.number}:{resource}"
 
+    def key(self, *options: str) -> Key:
+        """Creates a plain key with options of `halo admin key create`."""
+        key = self.cluster.admin("key", "create", "--project", self.id, *options)
+        return Key(self.cluster, key["access_key"], key["secret_key"])
+
     def user(self, name: str, *statements: Statement) -> Key:
         """Creates a user whose inline policy has the same name."""
         self.iam.create_user(UserName=name)

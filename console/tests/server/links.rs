@@ -73,6 +73,21 @@ async fn sec_1_a_link_ends_with_its_creators_rights_and_with_its_bucket() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn sec_1_a_bucket_that_restricts_public_access_closes_its_links() {
+    let site = Site::start().await;
+    let (path, _) = share(&site.admin).await;
+    for (restricts, opened, shared) in [(true, 404, 403), (false, 200, 201)] {
+        let block = format!(
+            "<PublicAccessBlockConfiguration><RestrictPublicBuckets>{restricts}</RestrictPublicBuckets></PublicAccessBlockConfiguration>"
+        );
+        let setting = "s3?bucket=photos&publicAccessBlock";
+        site.admin.send("PUT", setting, block).await.is(200);
+        site.guest.get(&path).await.is(opened);
+        site.admin.send("POST", "links", request(60)).await.is(shared);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_new_link_works_before_the_copy_has_it_and_an_outage_is_not_its_end() {
     let site = Site::start().await;
     site.cluster.metadata.freeze_copy();

@@ -63,7 +63,7 @@ impl Bounds {
 }
 
 /// Whose a new S3 key of `user` is. One that an application credential makes for its own user is worth no more than that.
-pub(crate) fn owner_of_key(call: &Call, user: &str, project: &str, expires_ms: Option<u64>) -> Result<Owner, Refusal> {
+pub(crate) fn owner_of_key(call: &Call, user: &str, project: &str) -> Result<Owner, Refusal> {
     let caller = call.caller()?;
     let credential = caller
         .application_credential
@@ -79,10 +79,8 @@ pub(crate) fn owner_of_key(call: &Call, user: &str, project: &str, expires_ms: O
     }
     Ok(Owner {
         user: Some(user.to_owned()),
-        trust: None,
         application_credential: credential.map(|one| one.id.clone()),
-        expires_ms,
-        is_root: false,
+        ..Owner::default()
     })
 }
 

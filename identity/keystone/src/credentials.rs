@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use identity::IdentityError;
 use identity::registry::tables::CREDENTIALS;
-use identity::registry::{AccessKeyRow, CredentialRow, access_keys};
-use openstack::form::{inner, is_id, text};
+use identity::registry::{AccessKeyRow, CredentialRow, Owner, access_keys};
+use openstack::form::{Document, inner, is_id, text};
 use openstack::{Answer, Refusal, Target};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use crate::credential_bounds::{Bounds, owner_of_key};
-use crate::ec2::{check_new, is_name, name_and_expiry, with_expiry, with_secret};
+use crate::ec2::{check_new, is_name, may_see_secrets, name_and_limits, scope_in, with_limits, with_secret};
 use crate::kinds::{PROJECT, USER};
 use crate::resources::{hidden, listing_of, require};
 use crate::{Call, quota};
@@ -116,9 +116,10 @@ async fn ec2_key(call: &Call, user: &str, project: Option<String>, blob: &str) -
     given.extend(in_blob.into_iter().filter(|(_, value)| !value.is_null() && value != ""));
     // Release 0.2 accepted anything here, and only a lost expiry would do harm.
     given.retain(|field, value| field != "name" || value.as_str().is_some_and(is_name));
-    let (name, expires_ms) = name_and_expiry(call, &given)?;
+    // Before `check_new`, which may remove an expired key.
+    name_and_limits(call, &given, Owner::default())?;
     check_new(call, user, &project).await?;
-    let owner = owner_of_key(call, user, &project, expires_ms)?;
+    let (name, owner) = name_and_limits(call, &given, owner_of_key(call, user, &project)?)?;
     let directory = call.service.directory();
     let made = directory.import_key_of(&project, name, owner, access, secret).await;
     made.map_err(|error| match error {
@@ -135,10 +136,9 @@ async fn ec2_key(call: &Call, user: &str, project: Option<String>, blob: &str) -
 pub(crate) async fn update(call: Arc<Call>) -> Result<Answer, Refusal> {
     let found = allowed(&call).await?;
     let given = inner(&call.body, "credential")?;
-    let Found::Sealed(id, mut row) = found else {
-        return Err(Refusal::BadRequest(
-            "An EC2 credential cannot be changed: create a new one.".into(),
-        ));
+    let (id, mut row) = match found {
+        Found::Sealed(id, row) => (id, row),
+        Found::Key(access, row) => return narrow(&call, access, row, given).await,
     };
     if text(given, "user_id").is_some_and(|user| user != row.user) {
         return Err(Refusal::Forbidden(
@@ -170,6 +170,31 @@ pub(crate) async fn update(call: Arc<Call>) -> Result<Answer, Refusal> {
     call.service.records().put(CREDENTIALS, &id, &row).await?;
     Ok(Answer::ok(
         json!({ "credential": document(&call, &Found::Sealed(id, row))? }),
+    ))
+}
+
+/// The one change of an S3 key. As with a new key, `scope` may be in the blob or beside it.
+async fn narrow(call: &Call, access: String, mut row: AccessKeyRow, given: &Document) -> Result<Answer, Refusal> {
+    let mut blob = text(given, "blob")
+        .map_or(Ok(Document::new()), serde_json::from_str)
+        .ok();
+    let in_blob = blob
+        .as_mut()
+        .map(|blob| scope_in(blob).inspect(|_| drop(blob.remove("scope"))));
+    let scope = in_blob.transpose()?.flatten().or(scope_in(given)?);
+    let is_same = |field, value: Option<&str>| text(given, field).is_none_or(|given| Some(given) == value);
+    let changes_nothing_else = blob.is_some_and(|blob| blob.is_empty())
+        && is_same("type", Some("ec2"))
+        && is_same("user_id", row.user.as_deref())
+        && is_same("project_id", Some(&row.project));
+    let Some(scope) = scope.filter(|_| changes_nothing_else) else {
+        return Err(Refusal::BadRequest(
+            "An EC2 credential cannot be changed, except for narrowing its scope: create a new one.".into(),
+        ));
+    };
+    row.scope = Some(call.service.directory().narrow_key(&access, scope).await?);
+    Ok(Answer::ok(
+        json!({ "credential": document(call, &Found::Key(access, row))? }),
     ))
 }
 
@@ -252,11 +277,15 @@ fn document(call: &Call, found: &Found) -> Result<Value, Refusal> {
     let (id, kind, user, project, blob) = match found {
         Found::Key(access, row) => {
             let blob = with_secret(call, json!({ "access": access, "trust_id": row.trust }), access, row)?;
-            let blob = with_expiry(blob, row).to_string();
+            let blob = with_limits(blob, row).to_string();
             (key_id(access), "ec2", row.user.clone(), Some(row.project.clone()), blob)
         }
         Found::Sealed(id, row) => {
-            let blob = call.service.open_blob(id, row)?.to_string();
+            // A system reader would gain a user's second factor.
+            let blob = match may_see_secrets(call, Some(&row.user))? {
+                true => call.service.open_blob(id, row)?.to_string(),
+                false => String::new(),
+            };
             (
                 id.clone(),
                 row.kind.as_str(),

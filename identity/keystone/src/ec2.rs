@@ -5,9 +5,9 @@
 
 use std::sync::Arc;
 
-use identity::policy;
-use identity::registry::{AccessKeyRow, access_keys, rights};
+use identity::registry::{AccessKeyRow, Owner, access_keys, rights};
 use identity::token::{ROLE_MANAGER, Scope};
+use identity::{KeyScope, KeySource, Service, policy};
 use openstack::form::{Document, future_moment, moment};
 use openstack::{Answer, Refusal, Target};
 use serde::Deserialize;
@@ -27,15 +27,24 @@ pub(crate) async fn list(call: Arc<Call>) -> Result<Answer, Refusal> {
     call.allow(&Target::user(user))?;
     require(&call, &USER, user).await?;
     let (rows, bounds) = (own(&call, user).await?, Bounds::of(&call).await?);
+    let is_for_people = call.flag_present("nosecrets");
+    let uses = match is_for_people {
+        true => call.service.directory().key_uses().await?,
+        false => Default::default(),
+    };
     let shown = rows
         .iter()
         .filter(|(_, row)| bounds.covers_key(row))
         .map(|(access, row)| {
-            if !call.flag_present("nosecrets") {
+            if !is_for_people {
                 return document(&call, access, row);
             }
             let mut shown = with_name(without_secret(&call, access, row), row);
             shown["created_at"] = json!(moment(row.created_ms));
+            let uses = uses.get(access).into_iter().flatten();
+            for (service, at_ms) in uses.filter(|(_, at_ms)| **at_ms >= row.created_ms) {
+                shown["last_used_at"][service] = json!(moment(*at_ms));
+            }
             Ok(shown)
         })
         .collect::<Result<_, _>>()?;
@@ -52,8 +61,7 @@ pub(crate) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
     };
     check_new(&call, user, project).await?;
     let given = call.body.as_object().cloned().unwrap_or_default();
-    let (name, expires_ms) = name_and_expiry(&call, &given)?;
-    let owner = owner_of_key(&call, user, project, expires_ms)?;
+    let (name, owner) = name_and_limits(&call, &given, owner_of_key(&call, user, project)?)?;
     let issued = call.service.directory().create_key_of(project, name, owner).await?;
     let row = access_keys::get(call.service.records(), &issued.access_key).await?;
     let row = row.ok_or(Refusal::Unavailable)?;
@@ -93,8 +101,8 @@ pub(crate) async fn check_new(call: &Call, user: &str, project: &str) -> Result<
     Ok(access_keys::remove(records, oldest).await?)
 }
 
-/// Reads `name` and `expires_at` of a new key, which Keystone does not have.
-pub(crate) fn name_and_expiry<'a>(call: &Call, given: &'a Document) -> Result<(&'a str, Option<u64>), Refusal> {
+/// Reads `name`, `expires_at` and `scope` of a new key, which Keystone does not have.
+pub(crate) fn name_and_limits<'a>(call: &Call, given: &'a Document, owner: Owner) -> Result<(&'a str, Owner), Refusal> {
     let name = match given.get("name") {
         None | Some(Value::Null) => "",
         Some(Value::String(name)) if is_name(name) => name,
@@ -106,7 +114,24 @@ pub(crate) fn name_and_expiry<'a>(call: &Call, given: &'a Document) -> Result<(&
         }
     };
     let expires_us = future_moment(given, "expires_at", call.service.records().now_ms())?;
-    Ok((name, expires_us.map(|us| us / 1000)))
+    let owner = Owner {
+        expires_ms: expires_us.map(|us| us / 1000),
+        scope: scope_in(given)?.unwrap_or_default(),
+        ..owner
+    };
+    Ok((name, owner))
+}
+
+pub(crate) fn scope_in(given: &Document) -> Result<Option<KeyScope>, Refusal> {
+    let form =
+        r#"it may have "services": "all" or "storage", "buckets": a list of names, and "read_only": true or false"#;
+    match given.get("scope") {
+        None | Some(Value::Null) => Ok(None),
+        Some(scope @ Value::Object(_)) => KeyScope::deserialize(scope)
+            .map(Some)
+            .map_err(|_| Refusal::invalid("scope", form)),
+        Some(_) => Err(Refusal::invalid("scope", form)),
+    }
 }
 
 /// Administrators see the name in their terminals.
@@ -122,9 +147,12 @@ fn with_name(mut shown: Value, row: &AccessKeyRow) -> Value {
     shown
 }
 
-pub(crate) fn with_expiry(mut shown: Value, row: &AccessKeyRow) -> Value {
+pub(crate) fn with_limits(mut shown: Value, row: &AccessKeyRow) -> Value {
     if let Some(expires_ms) = row.expires_ms {
         shown["expires_at"] = json!(moment(expires_ms));
+    }
+    if let Some(scope) = &row.scope {
+        shown["scope"] = json!(scope);
     }
     shown
 }
@@ -154,20 +182,29 @@ fn document(call: &Call, access: &str, row: &AccessKeyRow) -> Result<Value, Refu
     with_secret(call, without_secret(call, access, row), access, row)
 }
 
+/// Whether the caller could replace a user's credentials, and so gains nothing by reading one.
+pub(crate) fn may_see_secrets(call: &Call, user: Option<&str>) -> Result<bool, Refusal> {
+    let target = Target {
+        user,
+        ..Target::default()
+    };
+    Ok(policy::allowed(
+        policy::Action::IdentityWriteCredential,
+        Some(call.caller()?),
+        &target,
+    ))
+}
+
 /// Only those who could create the key see its secret. A system reader would gain all of its user's permissions, and through
 /// a manager's key those of the account's root.
 pub(crate) fn with_secret(call: &Call, mut shown: Value, access: &str, row: &AccessKeyRow) -> Result<Value, Refusal> {
-    let target = Target {
-        user: row.user.as_deref(),
-        ..Target::default()
-    };
     let caller = call.caller()?;
     // A manager's application credential counts as a member, so the manager's own keys are worth more.
     let gains_root = caller.application_credential.is_some()
         && row.application_credential.is_none()
         && caller.has_role(ROLE_MANAGER)
         && !caller.is_admin();
-    if !gains_root && policy::allowed(policy::Action::IdentityWriteCredential, Some(caller), &target) {
+    if !gains_root && may_see_secrets(call, row.user.as_deref())? {
         shown["secret"] = json!(call.service.directory().secret(access, row)?.as_str());
     }
     Ok(shown)
@@ -179,7 +216,7 @@ fn without_secret(call: &Call, access: &str, row: &AccessKeyRow) -> Value {
         "access": access, "user_id": user, "tenant_id": row.project, "trust_id": row.trust,
         "links": { "self": format!("{}/v3/users/{user}/credentials/OS-EC2/{access}", call.base) },
     });
-    with_expiry(shown, row)
+    with_limits(shown, row)
 }
 
 pub(crate) async fn ec2_token(call: Arc<Call>) -> Result<Answer, Refusal> {
@@ -205,6 +242,7 @@ async fn authenticate(call: &Call, is_signed: fn(&Signed, &str, u64) -> bool) ->
     if !is_signed(&signed, &secret, call.service.records().now_ms()) {
         return Err(Refusal::Unauthorized);
     }
+    call.service.directory().note_use(&signed.access, Service::Keystone);
     let issued = call.service.log_in_by_key(&signed.access, &row).await?;
     let mut answer = issued_answer(call, &issued).await?;
     answer.status = http::StatusCode::OK;

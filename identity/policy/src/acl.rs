@@ -115,6 +115,13 @@ impl Acl {
         self.grants.iter().any(|grant| grant.grantee.is_public())
     }
 
+    /// Whether an account may write to this bucket by a grant of its own, and not as part of the public.
+    pub fn lets_only_some_write(&self, account: &str) -> bool {
+        let mut writers = self.holders(Permission::Write);
+        !self.holders(Permission::Write).any(Grantee::is_public)
+            && writers.any(|grantee| matches!(grantee, Grantee::Account(id) if id == account))
+    }
+
     pub(crate) fn holders(&self, needed: Permission) -> impl Iterator<Item = &Grantee> {
         let suffices = move |grant: &&Grant| [needed, Permission::FullControl].contains(&grant.permission);
         self.grants.iter().filter(suffices).map(|grant| &grant.grantee)

@@ -84,6 +84,10 @@ pub fn authorize<'a>(request: &Request<'a>, controls: &Controls<'a>) -> Decision
 fn decide<'a>(request: &Evaluation<'a>, controls: &Controls<'a>) -> Outcome<'a> {
     let identity = request.requester.identity();
     let insider = identity.filter(|identity| identity.account_id == controls.owner.id);
+    let scope = identity.and_then(|identity| identity.scope.as_ref());
+    if scope.is_some_and(|scope| !scope.allows(request.action, request.resource, insider.is_some())) {
+        return Err(Refusal::KeyScope);
+    }
     let manages_policy = matches!(
         request.action,
         Action::S3(S3Action::GetBucketPolicy | S3Action::PutBucketPolicy | S3Action::DeleteBucketPolicy)
@@ -123,6 +127,12 @@ fn find_allow<'a>(request: &Evaluation<'a>, controls: &Controls<'a>) -> Outcome<
     let Some(identity) = request.requester.identity() else {
         return resource_allow(request, controls).map(|(_, basis)| basis);
     };
+    // Trusting an account leaves the choice to its IAM policies, and none of those has chosen a member or a plain key.
+    if is_trust && identity.kind == IdentityKind::Member {
+        identity_allow(request, identity)?;
+        let (naming, basis) = resource_allow(request, controls)?;
+        return (naming == Naming::Direct).then_some(basis).ok_or(Refusal::NotNamed);
+    }
     let owner = controls
         .acl_for(request.action)
         .map_or(controls.owner.id, |(_, _, owner)| owner);

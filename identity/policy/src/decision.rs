@@ -49,6 +49,10 @@ pub enum Refusal<'a> {
     Boundary,
     /// No session policy allows it.
     SessionPolicy,
+    /// The access key's scope does not include it.
+    KeyScope,
+    /// The role's trust policy names the account of a member or plain key, but not the caller.
+    NotNamed,
     /// The public access block overrides the grant.
     PublicAccessBlock,
     /// The bucket's owner does not own the object, and the object's ACL does not allow it.
@@ -82,6 +86,8 @@ impl<'a> Decision<'a> {
             Self::Deny(Refusal::NoResourceAllow) => "no_resource_allow",
             Self::Deny(Refusal::Boundary) => "boundary",
             Self::Deny(Refusal::SessionPolicy) => "session_policy",
+            Self::Deny(Refusal::KeyScope) => "key_scope",
+            Self::Deny(Refusal::NotNamed) => "not_named",
             Self::Deny(Refusal::PublicAccessBlock) => "public_access_block",
             Self::Deny(Refusal::ObjectOwner) => "object_owner",
             Self::Deny(Refusal::OwnerOnly) => "owner_only",
@@ -102,6 +108,8 @@ impl fmt::Display for Decision<'_> {
             Self::Deny(Refusal::NoResourceAllow) => "denied: no policy or ACL of the resource allows it",
             Self::Deny(Refusal::Boundary) => "denied: the permissions boundary does not allow it",
             Self::Deny(Refusal::SessionPolicy) => "denied: no session policy allows it",
+            Self::Deny(Refusal::KeyScope) => "denied: it is outside the access key's scope",
+            Self::Deny(Refusal::NotNamed) => "denied: the trust policy must name a member or plain key by its ARN",
             Self::Deny(Refusal::PublicAccessBlock) => "denied by the public access block",
             Self::Deny(Refusal::ObjectOwner) => "denied: another account owns the object, and no ACL allows it",
             Self::Deny(Refusal::OwnerOnly) => "denied: only the owner's account can manage a bucket policy",

@@ -16,6 +16,7 @@ mod decision;
 mod language;
 mod public;
 mod request;
+mod scope;
 
 pub use acl::{Acl, Grant, Grantee, Ownership, Permission};
 pub use arn::{Account, AccountNumber, Arn, InvalidAccountNumber};
@@ -26,3 +27,4 @@ pub use public::{Exposure, PublicAccessBlock};
 pub use request::{
     Action, Context, Identity, IdentityKind, Key, Request, Requester, Resource, S3Action, Value, equal_ignoring_case,
 };
+pub use scope::{KeyScope, Services};

@@ -73,7 +73,8 @@ impl Identity {
     /// # Errors
     /// [`LoginError::Unproven`] for a project's own key, made by an operator: it has no user to make a token for.
     pub async fn log_in_by_key(&self, access_key: &str, row: &AccessKeyRow) -> Result<IssuedToken, LoginError> {
-        let user = row.user.as_deref().ok_or(LoginError::Unproven)?;
+        let user = row.user.as_deref().filter(|_| row.scope.is_none());
+        let user = user.ok_or(LoginError::Unproven)?;
         let payload = TokenPayload {
             user: user.to_owned(),
             scope: PayloadScope::Project(row.project.clone()),

@@ -38,7 +38,7 @@ pub use header_case::HeaderCase;
 pub use linger::RequestBody;
 pub use places::Known;
 pub use range::{ByteRange, content_range};
-pub use server::{ConnectionInfo, Server, ServerError, ServerOptions};
+pub use server::{ConnectionInfo, Server, ServerError, ServerOptions, TlsVersion};
 pub use stalling::{Stalled, Stalling};
 pub use tls::{Tls, TlsError};
 pub use upgrade::{Upgrade, Upgraded};

@@ -104,6 +104,10 @@ pub struct ConnectionInfo {
     pub tls: bool,
 }
 
+/// In the extensions of each request on an encrypted connection: `1.2` or `1.3`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TlsVersion(pub &'static str);
+
 /// A listener with its limits.
 pub struct Server {
     listener: TcpListener,
@@ -227,7 +231,7 @@ impl Connection {
             return;
         };
         let Some(tls) = &self.tls else {
-            return self.serve(stream, place, service).await;
+            return self.serve(stream, None, place, service).await;
         };
         let handshake = tls.acceptor().accept(stream);
         let greeted = tokio::select! {
@@ -235,13 +239,20 @@ impl Connection {
             () = place.wanted() => return,
         };
         match greeted {
-            Ok(Ok(stream)) => self.serve(stream, place, service).await,
+            Ok(Ok(stream)) => {
+                // rustls has no other versions.
+                let version = match stream.get_ref().1.protocol_version() {
+                    Some(rustls::ProtocolVersion::TLSv1_3) => "1.3",
+                    _ => "1.2",
+                };
+                self.serve(stream, Some(TlsVersion(version)), place, service).await;
+            }
             Ok(Err(cause)) => tracing::debug!(peer = %self.peer, %cause, "a TLS handshake failed"),
             Err(_) => tracing::debug!(peer = %self.peer, "a TLS handshake timed out"),
         }
     }
 
-    async fn serve<IO, S, B>(&self, io: IO, place: Arc<Place>, service: S)
+    async fn serve<IO, S, B>(&self, io: IO, tls: Option<TlsVersion>, place: Arc<Place>, service: S)
     where
         IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
         S: Service<Request<RequestBody>, Response = Response<B>> + Clone + Send + Sync + 'static,
@@ -252,7 +263,7 @@ impl Connection {
     {
         let info = ConnectionInfo {
             peer: self.peer,
-            tls: self.tls.is_some(),
+            tls: tls.is_some(),
         };
         let unread = Unread::default();
         let io = Lingering::new(Patient::new(io, self.options.write_timeout), unread.clone());
@@ -261,6 +272,9 @@ impl Connection {
         let service = service_fn(move |mut request: Request<Incoming>| {
             let busy = guest.busy();
             annotate(&mut request, info, &options);
+            if let Some(version) = tls {
+                request.extensions_mut().insert(version);
+            }
             let expectation = Expectation::of(&request);
             let unread = unread.clone();
             let request = request.map(|body| RequestBody::new(body, unread.clone()));

@@ -142,6 +142,7 @@ impl From<IdentityError> for Refusal {
                 Self::Conflict("Conflict occurred: the resource was changed by another request.".to_owned())
             }
             IdentityError::NoSuchProject => Self::NotFound("Could not find project.".to_owned()),
+            IdentityError::NoSuchBucket(_) => Self::invalid("scope", &error.to_string()),
             IdentityError::NoSuchKey => Self::NotFound("Could not find credential.".to_owned()),
             IdentityError::NotFound(what, id) => Self::no_such(what, &id),
             other => Self::internal(other),

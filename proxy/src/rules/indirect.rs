@@ -21,6 +21,7 @@ use super::attributes::{
 use super::expiry::has_expired;
 use super::manifest::{self, DYNAMIC_SEGMENTS_MAX, ManifestError, SEGMENTS_PAGE, SUB_DEPTH_MAX};
 use super::segments::{Gathering, Segment, Segments};
+use super::writer_access::WriterAccess;
 use crate::object_text::{container_and_object, unquote};
 
 /// So many links are followed one after the other.
@@ -51,13 +52,16 @@ pub(crate) trait ReadGuard: Send + Sync {
 
     /// Whether the caller may list the segments of a dynamic large object.
     async fn may_list(&self, bucket: &Bucket, prefix: &str) -> Result<bool, StoreError>;
+
+    /// Whether the request is a signed URL, whose user is not its signer.
+    fn is_signed_url(&self) -> bool;
 }
 
 /// An object as S3 shows it.
 pub(crate) struct Whole {
     /// Its head tells the size, tag and parts of what the object stands for.
     pub(crate) reader: ObjectReader,
-    segments: Option<Segments>,
+    segments: Option<(Segments, WriterAccess)>,
     source: Arc<Source>,
 }
 
@@ -128,7 +132,7 @@ impl Whole {
         let mut reader = source.follow(reader).await?;
         reader.head.object.extensions = reader.head.object.extensions.with_lock(own).with_access(acl);
         let segments = source.segments(&reader).await?;
-        if let Some(segments) = &segments {
+        if let Some((segments, _)) = &segments {
             let count = u16::try_from(segments.count).unwrap_or(u16::MAX);
             let row = &mut reader.head.object;
             row.etag = slo_etag(row).unwrap_or_else(|| dynamic_etag(segments, count));
@@ -145,7 +149,7 @@ impl Whole {
 
     /// The bytes of one part, counted from one, and how many there are.
     pub(crate) fn part(&self, number: u16) -> Option<(Range<u64>, u16)> {
-        let Some(segments) = &self.segments else {
+        let Some((segments, _)) = &self.segments else {
             return self.reader.part(number);
         };
         let range = segments.part(usize::from(number))?;
@@ -159,7 +163,7 @@ impl Whole {
     pub(crate) async fn read(self, range: Range<u64>, customer_key: Option<&SecretKey>) -> Result<BodyStream, Fault> {
         match self.segments {
             None => Ok(read_with_key(self.reader, range, customer_key).await?),
-            Some(segments) => Source::read(self.source, &segments, range, 0).await,
+            Some((segments, access)) => Source::read(self.source, &segments, access, range, 0).await,
         }
     }
 }
@@ -195,7 +199,18 @@ impl Source {
         self.guard.as_deref().ok_or(Fault::Denied)
     }
 
-    async fn open(&self, container: &str, object: &str) -> Result<ObjectReader, Fault> {
+    /// How far the request may follow a link or manifest.
+    async fn access_through(&self, reader: &ObjectReader) -> Result<WriterAccess, Fault> {
+        if !self.guard()?.is_signed_url() {
+            return Ok(WriterAccess::Account);
+        }
+        match WriterAccess::of(&self.store, &self.cx, reader).await? {
+            WriterAccess::None => Err(Fault::Denied),
+            access => Ok(access),
+        }
+    }
+
+    async fn open(&self, container: &str, object: &str, access: WriterAccess) -> Result<ObjectReader, Fault> {
         let bucket = self.store.bucket(&self.cx, container).await?;
         if bucket.info.project != self.cx.project {
             return Err(StoreError::NoSuchKey.into());
@@ -211,7 +226,7 @@ impl Source {
             found => found,
         };
         let row = found.as_ref().ok().map(|reader| &reader.head.object);
-        if !self.guard()?.may_read(&bucket, object, row).await? {
+        if row.is_some_and(|row| !access.opens(row)) || !self.guard()?.may_read(&bucket, object, row).await? {
             return Err(Fault::Denied);
         }
         Ok(found?)
@@ -229,7 +244,8 @@ impl Source {
                 return Err(Fault::Denied);
             }
             let (container, object) = container_and_object(target).ok_or(Fault::Broken)?;
-            let found = self.open(&container, &object).await?;
+            let access = self.access_through(&reader).await?;
+            let found = self.open(&container, &object, access).await?;
             let expected = attribute(row, LINK_ETAG);
             if expected.is_some_and(|expected| expected != link_etag(&found.head.object)) {
                 return Err(Fault::Broken);
@@ -240,24 +256,27 @@ impl Source {
     }
 
     /// The pieces of a large object; `None`: it is none.
-    async fn segments(&self, reader: &ObjectReader) -> Result<Option<Segments>, Fault> {
+    async fn segments(&self, reader: &ObjectReader) -> Result<Option<(Segments, WriterAccess)>, Fault> {
         let row = &reader.head.object;
-        if let Some(place) = attribute(row, DLO) {
-            return self.listed(place).await.map(Some);
-        }
-        if attribute(row, SLO).is_none() {
+        if attribute(row, DLO).or(attribute(row, SLO)).is_none() {
             return Ok(None);
         }
+        let access = self.access_through(reader).await?;
+        if let Some(place) = attribute(row, DLO) {
+            return Ok(Some((self.listed(place).await?, access)));
+        }
         let stored = manifest::stored(reader.clone(), &self.store, self.cx.memory_share()).await;
-        stored.map(Some).map_err(|error| match error {
-            ManifestError::Store(StoreError::SlowDown | StoreError::Unavailable(_)) => StoreError::SlowDown.into(),
-            ManifestError::Store(error @ StoreError::Key(_)) => error.into(),
-            ManifestError::Store(error) if error.class() != store::Class::Absent => {
-                tracing::error!(%error, "a request failed");
-                Fault::Broken
-            }
-            _ => Fault::Broken,
-        })
+        stored
+            .map(|segments| Some((segments, access)))
+            .map_err(|error| match error {
+                ManifestError::Store(StoreError::SlowDown | StoreError::Unavailable(_)) => StoreError::SlowDown.into(),
+                ManifestError::Store(error @ StoreError::Key(_)) => error.into(),
+                ManifestError::Store(error) if error.class() != store::Class::Absent => {
+                    tracing::error!(%error, "a request failed");
+                    Fault::Broken
+                }
+                _ => Fault::Broken,
+            })
     }
 
     /// The segments of a dynamic large object.
@@ -296,6 +315,7 @@ impl Source {
     fn read(
         source: Arc<Self>,
         segments: &Segments,
+        access: WriterAccess,
         range: Range<u64>,
         depth: usize,
     ) -> BoxFuture<'static, Result<BodyStream, Fault>> {
@@ -304,11 +324,11 @@ impl Source {
             let Some(first) = pieces.next() else {
                 return Ok(futures::stream::empty().boxed());
             };
-            let first = source.open_segment(first, depth).await?;
+            let first = source.open_segment(first, access, depth).await?;
             let rest = futures::stream::iter(pieces).then(move |piece| {
                 let source = Arc::clone(&source);
                 async move {
-                    let opened = source.open_segment(piece, depth).await;
+                    let opened = source.open_segment(piece, access, depth).await;
                     opened.unwrap_or_else(|_| futures::stream::iter([Err(manifest::segment_failed())]).boxed())
                 }
             });
@@ -317,7 +337,12 @@ impl Source {
         .boxed()
     }
 
-    async fn open_segment(self: &Arc<Self>, segment: Segment, depth: usize) -> Result<BodyStream, Fault> {
+    async fn open_segment(
+        self: &Arc<Self>,
+        segment: Segment,
+        access: WriterAccess,
+        depth: usize,
+    ) -> Result<BodyStream, Fault> {
         let reference = match segment {
             Segment::Data(bytes) => return Ok(futures::stream::iter([Ok(bytes)]).boxed()),
             Segment::Object(reference) => reference,
@@ -331,7 +356,7 @@ impl Source {
             _ => Fault::Broken,
         };
         let reader = self
-            .open(&reference.container, &reference.object)
+            .open(&reference.container, &reference.object, access)
             .await
             .map_err(missing)?;
         let reader = self.follow(reader).await.map_err(missing)?;
@@ -339,9 +364,9 @@ impl Source {
             return Err(Fault::Broken);
         }
         if reference.manifest
-            && let Some(segments) = self.segments(&reader).await?
+            && let Some((segments, access)) = self.segments(&reader).await?
         {
-            return Self::read(Arc::clone(self), &segments, reference.range, depth + 1).await;
+            return Self::read(Arc::clone(self), &segments, access, reference.range, depth + 1).await;
         }
         Ok(read_with_key(reader, reference.range, None).await?)
     }

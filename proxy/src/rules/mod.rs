@@ -17,6 +17,7 @@ pub mod quota;
 pub(crate) mod segments;
 pub(crate) mod settings;
 pub mod website;
+pub(crate) mod writer_access;
 pub(crate) mod writing;
 
 pub use expirer::Expirer;

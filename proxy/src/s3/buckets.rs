@@ -83,6 +83,7 @@ async fn page(
     limit: usize,
 ) -> S3Result<(Vec<BucketInfo>, Option<String>)> {
     let mut found: Vec<BucketInfo> = Vec::new();
+    let scope = caller.principal.as_ref().and_then(|own| own.identity.scope.as_ref());
     loop {
         let want = PAGE.min(limit - found.len());
         let round = edge
@@ -91,7 +92,9 @@ async fn page(
             .await;
         let (buckets, more) = round.map_err(from_store)?;
         after = buckets.last().filter(|_| more).map(|last| last.name.clone());
-        found.extend(buckets.into_iter().filter(|bucket| check_bucket_name(&bucket.name)));
+        let is_in_scope = |name: &str| scope.is_none_or(|scope| scope.covers_bucket(name, true));
+        let is_shown = |bucket: &BucketInfo| check_bucket_name(&bucket.name) && is_in_scope(&bucket.name);
+        found.extend(buckets.into_iter().filter(is_shown));
         if after.is_none() || found.len() >= limit {
             return Ok((found, after));
         }

@@ -216,7 +216,7 @@ pub(crate) async fn object(
     )?;
     let replaced = attributes(headers, &caller)?;
     let input = request.input;
-    let condition = caller.conditions.for_write()?;
+    let condition = caller.write_condition()?;
     let bucket = caller.bucket()?;
     let source = Source::find(edge, &caller, !tags).await?;
     let mut changes = CopyChanges {

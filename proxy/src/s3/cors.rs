@@ -6,7 +6,7 @@ use s3s::dto::{self, CORSRule};
 use s3s::{Body, S3Request, S3Response, S3Result};
 use serde::{Deserialize, Serialize};
 
-use super::errors::{error, error_with, invalid_request};
+use super::errors::{error, error_with, invalid_request, malformed};
 use super::request::Caller;
 use super::service::Edge;
 
@@ -208,7 +208,7 @@ fn rule(rule: CORSRule) -> S3Result<Rule> {
         )));
     }
     if rule.allowed_methods.is_empty() || rule.allowed_origins.is_empty() {
-        return Err(error("MalformedXML"));
+        return Err(malformed("each CORSRule needs an AllowedMethod and an AllowedOrigin"));
     }
     Ok(Rule {
         id: rule.id,
@@ -240,7 +240,7 @@ pub(crate) async fn put_bucket(
     let caller = Caller::of(&request)?;
     let rules = request.input.cors_configuration.cors_rules;
     if rules.is_empty() || rules.len() > RULES_MAX {
-        return Err(error("MalformedXML"));
+        return Err(malformed(format_args!("CORSRule must occur 1 to {RULES_MAX} times")));
     }
     let rules: Vec<Rule> = rules.into_iter().map(rule).collect::<S3Result<_>>()?;
     let document = serde_json::to_vec(&rules).map_err(|_| error("InternalError"))?;

@@ -9,7 +9,7 @@ use tokio::time::{Duration, Instant};
 use super::access::Check;
 use super::auditing;
 use super::conditions::Conditions;
-use super::errors::{error, from_store, not_implemented};
+use super::errors::{error, from_store, malformed, not_implemented};
 use super::names::{parse_etag, version_selector, version_text};
 use super::objects::from_archive;
 use super::request::Caller;
@@ -96,14 +96,17 @@ fn failed(asked: &ObjectIdentifier, cause: &S3Error) -> dto::Error {
 }
 
 /// Authorizes each entry. If all are denied and no policy could have told them apart, the request fails as a whole.
-async fn authorize_each(caller: &Caller, objects: &[ObjectIdentifier]) -> S3Result<Vec<S3Result<()>>> {
+async fn authorize_each(edge: &Edge, caller: &Caller, objects: &[ObjectIdentifier]) -> S3Result<Vec<S3Result<()>>> {
     let (guarded, _) = caller.check()?;
     let mut results = Vec::with_capacity(objects.len());
     let mut resumed = Instant::now();
     for object in objects {
         let check = Check::object(S3Action::DeleteObject, &object.key, object.version_id.as_deref());
         let compares_etag = object.e_tag.as_ref().is_some_and(|tag| tag.value() != "*");
-        results.push(caller.require_delete(guarded, check, compares_etag));
+        results.push(match caller.require_delete(guarded, check, compares_etag) {
+            Ok(()) => edge.require_own_object(caller, check).await.map(drop),
+            denied => denied,
+        });
         if resumed.elapsed() > UNINTERRUPTED_MAX {
             tokio::task::yield_now().await;
             resumed = Instant::now();
@@ -129,9 +132,9 @@ pub(crate) async fn many(
     }
     let dto::Delete { objects, quiet } = request.input.delete;
     if objects.is_empty() || objects.len() > KEYS_MAX {
-        return Err(error("MalformedXML"));
+        return Err(malformed(format_args!("Object must occur 1 to {KEYS_MAX} times")));
     }
-    let allowed = authorize_each(&caller, &objects).await?;
+    let allowed = authorize_each(edge, &caller, &objects).await?;
     let bucket = caller.bucket()?;
     let (store, cx) = (&edge.store, &caller.cx);
     let container = archive::find(store, cx, &bucket).await.map_err(from_store)?;

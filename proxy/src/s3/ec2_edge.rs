@@ -36,6 +36,8 @@ const EC2: Dialect = Dialect {
     },
     parameters_max: 2048,
     audited: |action| (!action.starts_with("Describe") && !action.starts_with("Get")).then_some("ec2"),
+    service_of: |_| identity::Service::Ec2,
+    forbidden: "UnauthorizedOperation",
     translate: ec2_error,
     error_document: ec2_error_document,
 };

@@ -9,7 +9,7 @@ use md5::{Digest, Md5};
 use s3s::{S3Request, S3Response, S3Result, dto};
 use store::{BucketEncryption, Encrypt, Encryption, EncryptionMethod as Method, SecretKey, UploadRow};
 
-use super::errors::{error, from_store, invalid_argument, not_implemented};
+use super::errors::{error, from_store, invalid_argument, malformed, not_implemented};
 use super::lock::take;
 use super::objects::DEFAULT_CHECKSUM;
 use super::request::Caller;
@@ -244,13 +244,17 @@ fn read_rule(rule: &Element) -> S3Result<BucketEncryption> {
         [] => None,
         ["NONE"] => Some(false),
         ["SSE-C"] => Some(true),
-        _ => return Err(error("MalformedXML")),
+        _ => {
+            return Err(malformed(
+                "BlockedEncryptionTypes must have one EncryptionType, NONE or SSE-C",
+            ));
+        }
     };
     let method = match rule.child("ApplyServerSideEncryptionByDefault") {
         Some(default) => {
             let mode = text(default, "SSEAlgorithm").filter(|mode| mode == AES || mode.starts_with(KMS));
             parse_method(
-                Some(&mode.ok_or_else(|| error("MalformedXML"))?),
+                Some(&mode.ok_or_else(|| malformed("SSEAlgorithm must be AES256 or aws:kms"))?),
                 text(default, "KMSMasterKeyID"),
                 None,
             )?
@@ -259,7 +263,7 @@ fn read_rule(rule: &Element) -> S3Result<BucketEncryption> {
         None => (!rule.children.is_empty()).then_some(Method::Cluster),
     };
     Ok(BucketEncryption {
-        method: method.ok_or_else(|| error("MalformedXML"))?,
+        method: method.ok_or_else(|| malformed("Rule must not be empty"))?,
         bucket_key: text(rule, "BucketKeyEnabled").is_some_and(|text| text == "true"),
         blocks_customer_keys,
     })
@@ -293,7 +297,7 @@ pub(crate) async fn put(
     let caller = Caller::of(&request)?;
     let bucket = caller.bucket()?;
     let rule = caller.bucket_configuration.as_ref().and_then(|root| root.child("Rule"));
-    let setting = read_rule(rule.ok_or_else(|| error("MalformedXML"))?)?;
+    let setting = read_rule(rule.ok_or_else(|| malformed("Rule is required"))?)?;
     let set = edge.store.set_bucket_encryption(&caller.cx, &bucket, Some(setting));
     set.await.map_err(from_store)?;
     Ok(S3Response::new(Default::default()))

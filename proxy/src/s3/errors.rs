@@ -11,6 +11,11 @@ pub(crate) fn error(code: &'static str) -> S3Error {
     error_with(code, message(code))
 }
 
+/// A refused document. The `reason` names the element at fault.
+pub(crate) fn malformed(reason: impl std::fmt::Display) -> S3Error {
+    error_with("MalformedXML", format!("{}: {reason}.", message("MalformedXML")))
+}
+
 /// An error with a text of its own.
 pub(crate) fn error_with(code: &'static str, text: impl Into<std::borrow::Cow<'static, str>>) -> S3Error {
     let code: S3ErrorCode = code

@@ -20,7 +20,7 @@ use quick_xml::escape::escape;
 use s3s::{Body, S3Result, StdError};
 
 use super::auth::Signature;
-use super::errors::{error, error_with, invalid_argument};
+use super::errors::{error, error_with, invalid_argument, malformed};
 use super::form::{self, Fields, FormError, FormFile};
 use super::form_policy::{FormPolicy, FormSigner, missing};
 use super::interpret::{BODY_BYTES_MAX, Interpreter, Verified};
@@ -185,6 +185,8 @@ impl Forms {
             return Err(error("SignatureDoesNotMatch"));
         }
         ticket.audit.identify(Some(signer.access_key()), &key.principal);
+        self.iam
+            .note_use(signer.access_key(), &key.principal, identity::Service::S3);
         Ok((key.principal.clone(), FormPolicy::parse(policy)?))
     }
 }
@@ -219,7 +221,10 @@ fn tags(document: &str) -> S3Result<String> {
         return Ok(String::new());
     }
     let root = xml_request::read(document.as_bytes(), xml_schema::TAGGING)?;
-    let tags = tagging::from_element(root.child("TagSet").ok_or_else(|| error("MalformedXML"))?)?;
+    let tags = tagging::from_element(
+        root.child("TagSet")
+            .ok_or_else(|| malformed("Tagging needs a TagSet"))?,
+    )?;
     let encoded = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
     let pairs = tags
         .iter()

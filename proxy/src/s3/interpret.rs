@@ -11,7 +11,7 @@ use http_server::{Admission, ByteRange, Permit};
 use iam::Principal;
 use percent_encoding::percent_decode_str;
 use s3s::service::S3Service;
-use s3s::{Body, S3Error, S3Result};
+use s3s::{Body, S3Result};
 use store::{RequestContext, Store, StoreError};
 
 use super::access::Facts;
@@ -145,6 +145,7 @@ impl Interpreter {
             trailers,
             is_signer,
             own_bytes_only: extensions.get::<super::OwnBytesOnly>().is_some(),
+            is_visitor: extensions.get::<super::website::Visitor>().is_some(),
             encryption,
             ..read(ticket.clone(), cx.clone(), facts, &query, &mut headers, address)?
         };
@@ -170,7 +171,7 @@ impl Interpreter {
             if let Some(schema) = xml_schema::of(&method, target.has_key, &query).filter(|_| !bytes.is_empty()) {
                 let root = match xml_request::read(&bytes, schema) {
                     Ok(root) => root,
-                    Err(malformed) if in_bucket => return Err(self.unless_no_bucket(&cx, &target, malformed).await),
+                    Err(_) if in_bucket && self.lacks_bucket(&cx, &target).await => return Err(error("NoSuchBucket")),
                     Err(malformed) => return Err(malformed),
                 };
                 let xml = root.to_xml();
@@ -200,8 +201,8 @@ impl Interpreter {
         } else {
             answer.await?
         };
-        if in_bucket && is_malformed(&response) {
-            return Err(self.unless_no_bucket(&cx, &target, error("MalformedXML")).await);
+        if in_bucket && is_malformed(&response) && self.lacks_bucket(&cx, &target).await {
+            return Err(error("NoSuchBucket"));
         }
         let mut response = if bare_etag {
             parts::with_bare_etag(response)
@@ -232,11 +233,11 @@ impl Interpreter {
     }
 
     /// AWS reports a missing bucket before an error in the document.
-    async fn unless_no_bucket(&self, cx: &RequestContext, target: &Target, malformed: S3Error) -> S3Error {
-        match self.store.bucket(cx, &target.bucket).await {
-            Err(StoreError::NoSuchBucket) => error("NoSuchBucket"),
-            _ => malformed,
-        }
+    async fn lacks_bucket(&self, cx: &RequestContext, target: &Target) -> bool {
+        matches!(
+            self.store.bucket(cx, &target.bucket).await,
+            Err(StoreError::NoSuchBucket)
+        )
     }
 
     /// Admission by count and bytes, fair per project (MEM-1).
@@ -246,7 +247,7 @@ impl Interpreter {
     }
 }
 
-/// Whether s3s could not read the request's document.
+/// Whether the request's document was refused.
 fn is_malformed(response: &Response<Body>) -> bool {
     let code = b"<Code>MalformedXML</Code>";
     let told = || {
@@ -319,6 +320,8 @@ fn read(
         facts,
         is_signer: false,
         own_bytes_only: false,
+        is_visitor: false,
+        own_object: None,
         target: None,
         expected_owner,
         expected_source_owner,

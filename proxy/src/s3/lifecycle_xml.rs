@@ -7,7 +7,7 @@ use s3s::dto::{self, ExpirationStatus};
 use store::lifecycle_rules::{Action, FilterForm, Predicate, Rule};
 use store::{Classes, DAY_MS, KEY_BYTES_MAX, RequestId, StorageClass, StoreError};
 
-use super::errors::{error, from_store, invalid_argument, invalid_request};
+use super::errors::{from_store, invalid_argument, invalid_request, malformed};
 use super::names::{length, milliseconds, timestamp};
 use super::tagging;
 
@@ -19,7 +19,7 @@ const KEPT_VERSIONS_MAX: u8 = 100;
 /// Validates a document's rules. A rule without an id gets one that is derived from the request's.
 pub(crate) fn read(given: Vec<dto::LifecycleRule>, request: RequestId, classes: &Classes) -> S3Result<Vec<Rule>> {
     if given.is_empty() {
-        return Err(error("MalformedXML"));
+        return Err(malformed("LifecycleConfiguration needs at least one Rule"));
     }
     if given.len() > RULES_MAX {
         return Err(invalid_request(format!(
@@ -47,7 +47,7 @@ fn read_rule(id: String, given: dto::LifecycleRule, classes: &Classes) -> S3Resu
     let enabled = match given.status.as_str() {
         ExpirationStatus::ENABLED => true,
         ExpirationStatus::DISABLED => false,
-        _ => return Err(error("MalformedXML")),
+        _ => return Err(malformed("Status must be Enabled or Disabled")),
     };
     let actions = read_actions(&given, classes)?;
     check_order(&actions)?;
@@ -70,7 +70,7 @@ fn read_rule(id: String, given: dto::LifecycleRule, classes: &Classes) -> S3Resu
 }
 
 fn days(given: Option<i32>, name: &str) -> S3Result<u32> {
-    let given = given.ok_or_else(|| super::errors::error_with("MalformedXML", format!("'{name}' is required.")))?;
+    let given = given.ok_or_else(|| malformed(format_args!("{name} is required")))?;
     let days = u32::try_from(given).ok();
     days.filter(|days| *days > 0)
         .ok_or_else(|| invalid_argument(format!("'{name}' must be a positive integer.")))
@@ -95,7 +95,9 @@ fn read_transitions(given: &dto::LifecycleRule, classes: &Classes) -> S3Result<V
         days.map_err(|_| invalid_argument("The days of a transition cannot be negative."))
     };
     let class = |name: Option<&dto::TransitionStorageClass>| match name.map(|name| StorageClass::named(name.as_str())) {
-        None | Some(Some(StorageClass::Standard | StorageClass::ReducedRedundancy)) => Err(error("MalformedXML")),
+        None | Some(Some(StorageClass::Standard | StorageClass::ReducedRedundancy)) => Err(malformed(
+            "a transition needs a StorageClass other than STANDARD and REDUCED_REDUNDANCY",
+        )),
         Some(Some(class)) if classes.contains_key(&class) => Ok(class),
         Some(_) => Err(from_store(StoreError::unmapped_class(classes))),
     };
@@ -105,7 +107,7 @@ fn read_transitions(given: &dto::LifecycleRule, classes: &Classes) -> S3Result<V
         actions.push(match (transition.days, &transition.date) {
             (after, None) => Action::MoveAfter(days(after)?, class?),
             (None, Some(date)) => Action::MoveAt(midnight(date)?, class?),
-            _ => return Err(error("MalformedXML")),
+            _ => return Err(malformed("Transition cannot have both Days and Date")),
         });
     }
     for transition in given.noncurrent_version_transitions.iter().flatten() {
@@ -162,7 +164,11 @@ fn read_actions(given: &dto::LifecycleRule, classes: &Classes) -> S3Result<Vec<A
             (Some(_), None, None | Some(false)) => actions.push(Action::ExpireAfter(days(expiration.days, "Days")?)),
             (None, Some(date), None | Some(false)) => actions.push(Action::ExpireAt(midnight(date)?)),
             (None, None, Some(_)) => {}
-            _ => return Err(error("MalformedXML")),
+            _ => {
+                return Err(malformed(
+                    "Expiration needs exactly one of Days, Date and ExpiredObjectDeleteMarker",
+                ));
+            }
         }
         actions.extend(markers.map(Action::ExpireLoneMarkers));
     }
@@ -199,7 +205,7 @@ fn read_filter(
     let mut prefixes: BTreeSet<String> = [prefix, filter.prefix, and.prefix].into_iter().flatten().collect();
     let prefix = prefixes.pop_last();
     if prefixes.iter().any(|other| !other.is_empty()) {
-        return Err(error("MalformedXML"));
+        return Err(malformed("a Rule can have only one Prefix"));
     }
     if prefix.as_ref().is_some_and(|prefix| prefix.len() > KEY_BYTES_MAX) {
         return Err(invalid_request(format!(
@@ -207,7 +213,9 @@ fn read_filter(
         )));
     }
     let size = |outer: Option<i64>, inner: Option<i64>| match (outer, inner) {
-        (Some(_), Some(_)) => Err(error("MalformedXML")),
+        (Some(_), Some(_)) => Err(malformed(
+            "ObjectSizeGreaterThan and ObjectSizeLessThan cannot be both in Filter and in And",
+        )),
         _ => outer
             .or(inner)
             .map(u64::try_from)

@@ -6,7 +6,7 @@ use s3s::{S3Request, S3Response, S3Result};
 use store::object_lock::{BucketLock, LockChange, LockRefusal, Mode, ObjectLock, Period, Retention};
 use store::{Bucket, Created, Extensions, StoreError, Totals};
 
-use super::errors::{error, error_with, from_store, invalid_argument};
+use super::errors::{error, error_with, from_store, invalid_argument, malformed};
 use super::names::{milliseconds, timestamp, version_selector};
 use super::request::Caller;
 use super::service::Edge;
@@ -152,14 +152,16 @@ pub(crate) async fn enable_at_creation(
 }
 
 fn default_retention(rule: dto::ObjectLockRule) -> S3Result<(Mode, Period)> {
-    let given = rule.default_retention.ok_or_else(|| error("MalformedXML"))?;
+    let given = rule
+        .default_retention
+        .ok_or_else(|| malformed("Rule needs DefaultRetention"))?;
     let mode = given.mode.and_then(|mode| parse_mode(mode.as_str()));
-    let mode = mode.ok_or_else(|| error("MalformedXML"))?;
+    let mode = mode.ok_or_else(|| malformed("Mode must be GOVERNANCE or COMPLIANCE"))?;
     let within = |count: i32, most| u16::try_from(count).ok().filter(|count| (1..=most).contains(count));
     let period = match (given.days, given.years) {
         (Some(days), None) => within(days, YEARS_MAX * 365).map(Period::Days),
         (None, Some(years)) => within(years, YEARS_MAX).map(Period::Years),
-        _ => return Err(error("MalformedXML")),
+        _ => return Err(malformed("DefaultRetention needs either Days or Years")),
     };
     Ok((mode, period.ok_or_else(|| error("InvalidRetentionPeriod"))?))
 }
@@ -179,7 +181,7 @@ pub(crate) async fn put_configuration(
         .object_lock_enabled
         .is_none_or(|state| state.as_str() != dto::ObjectLockEnabled::ENABLED)
     {
-        return Err(error("MalformedXML"));
+        return Err(malformed("ObjectLockEnabled must be Enabled"));
     }
     let default = given.rule.map(default_retention).transpose()?;
     let set = edge.store.set_bucket_lock(&caller.cx, &bucket, BucketLock { default });
@@ -223,7 +225,7 @@ pub(crate) async fn put_retention(
     let caller = Caller::of(&request)?;
     let input = request.input;
     let bucket = caller.bucket()?;
-    let given = input.retention.ok_or_else(|| error("MalformedXML"))?;
+    let given = input.retention.ok_or_else(|| malformed("Retention is required"))?;
     let change = LockChange::Retention(
         match (
             given.mode.map(|mode| parse_mode(mode.as_str())),
@@ -231,7 +233,11 @@ pub(crate) async fn put_retention(
         ) {
             (None, None) => None,
             (Some(Some(mode)), Some(until)) => Some(retention(mode, until, caller.cx.request.made_ms())?),
-            _ => return Err(error("MalformedXML")),
+            _ => {
+                return Err(malformed(
+                    "Retention needs both RetainUntilDate and a Mode of GOVERNANCE or COMPLIANCE, or neither",
+                ));
+            }
         },
     );
     let version = version_selector(input.version_id.as_deref())?;
@@ -251,7 +257,7 @@ pub(crate) async fn put_legal_hold(
     let input = request.input;
     let bucket = caller.bucket()?;
     let is_on = hold_in(input.legal_hold.as_ref());
-    let change = LockChange::LegalHold(is_on.ok_or_else(|| error("MalformedXML"))?);
+    let change = LockChange::LegalHold(is_on.ok_or_else(|| malformed("the Status of LegalHold must be ON or OFF"))?);
     let version = version_selector(input.version_id.as_deref())?;
     let changed = edge
         .store

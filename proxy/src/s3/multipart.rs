@@ -7,7 +7,7 @@ use store::{
 };
 
 use super::checksums::{self, Promise, algorithm_dto, kind_dto, name, parse_kind, parse_value, show_checksum};
-use super::errors::{error, error_with, from_store, invalid_argument, invalid_request};
+use super::errors::{error, error_with, from_store, invalid_argument, invalid_request, malformed};
 use super::names::{etag, md5_etag, parse_etag, version_text};
 use super::objects::{DEFAULT_CHECKSUM, attributes, declared, prepare};
 use super::request::Caller;
@@ -143,9 +143,12 @@ fn named_parts(
 ) -> S3Result<Vec<CompletedPart>> {
     let parts = parts
         .filter(|parts| !parts.is_empty())
-        .ok_or_else(|| error("MalformedXML"))?;
+        .ok_or_else(|| malformed("CompleteMultipartUpload needs at least one Part"))?;
     if parts.len() > usize::from(store::PARTS_MAX) {
-        return Err(error("MalformedXML"));
+        return Err(malformed(format_args!(
+            "Part can occur at most {} times",
+            store::PARTS_MAX
+        )));
     }
     let mut named: Vec<CompletedPart> = Vec::with_capacity(parts.len());
     for part in parts {
@@ -164,8 +167,14 @@ fn named_parts(
 }
 
 fn named_part(part: dto::CompletedPart, row: &UploadRow, others: &mut Vec<OtherChecksum>) -> S3Result<CompletedPart> {
-    let number = part_number(part.part_number.ok_or_else(|| error("MalformedXML"))?)?;
-    let tag = part.e_tag.as_ref().ok_or_else(|| error("MalformedXML"))?;
+    let number = part_number(
+        part.part_number
+            .ok_or_else(|| malformed("each Part needs a PartNumber"))?,
+    )?;
+    let tag = part
+        .e_tag
+        .as_ref()
+        .ok_or_else(|| malformed("each Part needs an ETag"))?;
     let tag = parse_etag(tag.value().trim_matches('"')).filter(|tag| tag.parts == 0);
     let given = [
         (ChecksumAlgorithm::Crc32, part.checksum_crc32),
@@ -276,7 +285,7 @@ pub(crate) async fn complete(
     let headers = request.headers;
     let input = request.input;
     let id = upload_id(&input.upload_id)?;
-    let condition = caller.conditions.for_write()?;
+    let condition = caller.write_condition()?;
     let bucket = caller.bucket()?;
     let key = input.key.clone().into_bytes();
     let row = edge

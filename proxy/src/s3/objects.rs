@@ -66,7 +66,7 @@ pub(crate) async fn put(
     let input = request.input;
     let check = promise.finish(caller.trailers.clone(), Some(keep));
     let put = PutObject {
-        condition: caller.conditions.for_write()?,
+        condition: caller.write_condition()?,
         attributes,
         user: caller.stored.user()?,
         tags: tagging::from_header(caller.tagging.as_deref())?,

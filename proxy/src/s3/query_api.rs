@@ -14,7 +14,8 @@ use http_body_util::BodyExt;
 use http_server::{Admission, Permit};
 use iam::query::{self, QueryApi};
 use iam::{Iam, Principal};
-use s3s::{Body, S3Error, S3Result};
+use identity::Service;
+use s3s::{Body, S3Error, S3ErrorCode, S3Result};
 use sha2::{Digest, Sha256};
 
 use super::edge::Incoming;
@@ -55,6 +56,10 @@ pub(crate) struct Dialect {
     pub(crate) parameters_max: usize,
     /// An action's API in the audit log; none if it only reads.
     pub(crate) audited: fn(&str) -> Option<&'static str>,
+    /// The service that an action belongs to.
+    pub(crate) service_of: fn(&str) -> Service,
+    /// The code of the error for an action that the caller may not use.
+    pub(crate) forbidden: &'static str,
     /// The status, code and message for an error of the shared S3 code.
     pub(crate) translate: fn(&S3Error) -> (StatusCode, &str, &str),
     /// An error's body from its code, message and request id.
@@ -75,6 +80,12 @@ pub(crate) const IAM: Dialect = Dialect {
         _ if action.starts_with("Get") || action.starts_with("List") => None,
         _ => Some("iam"),
     },
+    service_of: |action| match action {
+        "GetSessionToken" | "GetCallerIdentity" => Service::Sts,
+        _ if action.starts_with("AssumeRole") => Service::Sts,
+        _ => Service::Iam,
+    },
+    forbidden: "AccessDenied",
     translate: iam_error,
     error_document: |code, message, id| query::error_document(None, code, message, id),
 };
@@ -161,6 +172,9 @@ impl QueryEdge {
         let permit = if let Some(principal) = &principal {
             trail.identify(|| auditing::actor(access_key.as_deref(), principal));
             let _ = ticket.project.set(principal.project.clone());
+            if let Some(access_key) = &access_key {
+                self.check_key(access_key, principal, &parameters)?;
+            }
             admit(&self.admission, &principal.project)?
         } else {
             admit(&self.anonymous, UNSIGNED)?
@@ -179,6 +193,23 @@ impl QueryEdge {
             parameters,
             permit,
         })
+    }
+
+    /// Notes the use of a key, and refuses an action outside its scope.
+    fn check_key(&self, access_key: &str, principal: &Principal, parameters: &[(String, String)]) -> S3Result<()> {
+        let actions = parameters.iter().filter(|(name, _)| name == "Action");
+        let mut actions = actions.map(|(_, action)| action.as_str()).peekable();
+        let service = (self.dialect.service_of)(actions.peek().copied().unwrap_or_default());
+        self.iam.note_use(access_key, principal, service);
+        match &principal.identity.scope {
+            Some(scope) if actions.peek().is_none() || !actions.all(|action| scope.allows_call(action)) => {
+                let message = format!("This action is outside the access key's scope: {scope}.");
+                let mut refused = S3Error::with_message(S3ErrorCode::Custom(self.dialect.forbidden.into()), message);
+                refused.set_status_code(StatusCode::FORBIDDEN);
+                Err(refused)
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn read(&self, mut body: Incoming, claimed_project: &str) -> S3Result<Vec<u8>> {

@@ -78,6 +78,10 @@ pub(crate) struct Caller {
     pub(crate) is_signer: bool,
     /// See [`OwnBytesOnly`](super::OwnBytesOnly).
     pub(crate) own_bytes_only: bool,
+    /// Whether a website looks the object up for its visitor.
+    pub(crate) is_visitor: bool,
+    /// Set if it may write the key only while that is absent or its own.
+    pub(crate) own_object: Option<store::Condition>,
     /// Set by authorization, unless the operation has no bucket yet.
     pub(crate) target: Option<Target>,
     /// `x-amz-expected-bucket-owner`.

@@ -5,7 +5,7 @@ use s3s::dto::{self, Tag, Tagging};
 use s3s::{S3Request, S3Response, S3Result};
 use store::{Attributes, Bucket};
 
-use super::errors::{error, error_with, from_store, invalid_argument};
+use super::errors::{error, error_with, from_store, invalid_argument, malformed};
 use super::names::{version_selector, version_text};
 use super::request::Caller;
 use super::service::Edge;
@@ -91,7 +91,7 @@ fn decoded(text: &str) -> Option<String> {
 pub(crate) fn from_document(tagging: Tagging, max: usize) -> S3Result<Attributes> {
     let pair = |tag: Tag| {
         Ok((
-            tag.key.ok_or_else(|| error("MalformedXML"))?,
+            tag.key.ok_or_else(|| malformed("each Tag needs a Key"))?,
             tag.value.unwrap_or_default(),
         ))
     };
@@ -102,7 +102,7 @@ pub(crate) fn from_document(tagging: Tagging, max: usize) -> S3Result<Attributes
 pub(crate) fn from_element(list: &Element) -> S3Result<Attributes> {
     let pair = |tag: &Element| {
         let text = |name| tag.child(name).map(|child| child.text.clone());
-        let key = text("Key").ok_or_else(|| error("MalformedXML"))?;
+        let key = text("Key").ok_or_else(|| malformed("each Tag needs a Key"))?;
         Ok((key, text("Value").unwrap_or_default()))
     };
     checked(

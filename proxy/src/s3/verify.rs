@@ -136,6 +136,7 @@ impl Unverified {
             }
         };
         ticket.audit.identify(Some(access_key), &key.principal);
+        iam.note_use(access_key, &key.principal, identity::Service::S3);
         Ok(Sender {
             principal: Some(key.principal.clone()),
             signature: Some(signature),

@@ -4,7 +4,7 @@ use s3s::dto::{self, BucketVersioningStatus};
 use s3s::{S3Request, S3Response, S3Result};
 use store::{Bucket, Key, ListVersions, Page, Seq, VersionFound, VersionSelector, Versioning};
 
-use super::errors::{error, from_store, invalid_argument, not_implemented};
+use super::errors::{from_store, invalid_argument, malformed, not_implemented};
 use super::list::{delimiter_bytes, last_of, page_size, url_encoded};
 use super::list_entries;
 use super::names::{listed, parse_seq, version_text};
@@ -47,7 +47,7 @@ pub(crate) async fn put(
     let versioning = match configuration.status.as_ref().map(BucketVersioningStatus::as_str) {
         Some(BucketVersioningStatus::ENABLED) => Versioning::Enabled,
         Some(BucketVersioningStatus::SUSPENDED) => Versioning::Suspended,
-        Some(_) => return Err(error("MalformedXML")),
+        Some(_) => return Err(malformed("Status must be Enabled or Suspended")),
         None => {
             return Err(super::errors::error_with(
                 "IllegalVersioningConfigurationException",

@@ -9,7 +9,7 @@ use quick_xml::events::{BytesRef, BytesStart, Event};
 use quick_xml::name::ResolveResult;
 use s3s::S3Error;
 
-use super::errors::{error_with, message};
+use super::errors::malformed;
 use super::xml_schema::{self, Content, Schema};
 
 /// Enough for 10,000 parts with all their fields.
@@ -74,7 +74,7 @@ impl Element {
 pub(crate) fn read(bytes: &[u8], schema: Schema) -> Result<Element, S3Error> {
     let read = text::read(bytes).map_err(|cause| cause.to_string());
     read.and_then(|text| Parser::new(text).document(schema))
-        .map_err(|reason| error_with("MalformedXML", format!("{}: {reason}.", message("MalformedXML"))))
+        .map_err(malformed)
 }
 
 /// The events that matter, with references resolved and line ends normalized.

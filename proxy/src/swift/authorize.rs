@@ -10,9 +10,10 @@ use super::bucket_policy::{self, Grant};
 use super::principal::{AccountAccess, Principal};
 use super::reply::{Refused, refuse};
 use super::request::SwiftRequest;
-use super::routes;
 use super::work::Work;
-use crate::rules::settings::Settings;
+use super::{routes, sync};
+use crate::rules::archive::{HISTORY, STACK};
+use crate::rules::settings::{Changes, Settings};
 
 /// The container's list for readers.
 pub(crate) const READ: &str = "x-container-read";
@@ -52,13 +53,20 @@ pub(crate) async fn authorize(request: &SwiftRequest) -> Result<AccountAccess, R
         // Each of many things is judged when its turn comes, for whoever has a token.
         Work::BulkDelete | Work::Extract(_) if request.principal.is_some() => return Ok(request.access),
         Work::BulkDelete | Work::Extract(_) => return Err(denied(request)),
+        _ if !within_scope(request) => return Err(denied(request)),
         _ => {}
     }
     match routes::find(&request.method, &request.path) {
         Some(route) => {
             let (access, grant) = permit(request, route.action).await?;
             bucket_policy::check(request, grant).await?;
-            Ok(access)
+            // An owner sees the keys of temporary URLs, which write.
+            let is_read_only = request.principal.as_ref().is_some_and(|who| who.is_read_only());
+            Ok(if is_read_only {
+                access.min(AccountAccess::Reader)
+            } else {
+                access
+            })
         }
         // Whoever has a token is told that there is no such request.
         None if request.principal.is_some() => Ok(request.access),
@@ -70,6 +78,27 @@ pub(crate) async fn authorize(request: &SwiftRequest) -> Result<AccountAccess, R
 /// enough: it tells the same and more.
 fn within_rules(request: &SwiftRequest) -> bool {
     request.within_rules(&request.method) || (request.method == Method::HEAD && request.within_rules(&Method::GET))
+}
+
+fn within_scope(request: &SwiftRequest) -> bool {
+    let (project, container) = (request.path.project().unwrap_or_default(), request.path.container());
+    let allows = |who: &Principal| who.covers(project, container) && (reads(&request.method) || !who.is_read_only());
+    request.principal.as_deref().is_none_or(allows)
+}
+
+/// Refuses the settings by which a key for some containers would move objects to or from another one.
+pub(crate) fn check_settings_in_scope(request: &SwiftRequest, changes: &Changes) -> Result<(), Refused> {
+    let Some(who) = request.principal.as_ref().filter(|who| who.is_for_some_containers()) else {
+        return Ok(());
+    };
+    let leaves_scope = |(name, value): &(String, Option<String>)| match (name.as_str(), value) {
+        (STACK | HISTORY, Some(archive)) => !who.covers(request.path.project().unwrap_or_default(), archive),
+        (name, _) => [sync::TO, sync::KEY].contains(&name),
+    };
+    match changes.iter().any(leaves_scope) {
+        true => Err(denied(request)),
+        false => Ok(()),
+    }
 }
 
 /// Refuses unless the policy table or a list grants an action on what the path names.

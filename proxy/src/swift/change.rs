@@ -19,8 +19,9 @@ use crate::rules::expiry::{self, has_expired};
 use crate::rules::settings::Container;
 
 /// What a POST leaves as it is: the type, and what makes the object a manifest or a link.
-const KEPT: [&str; 10] = [
+const KEPT: [&str; 11] = [
     "content-type",
+    crate::rules::writer_access::WRITER_ACCESS,
     SLO,
     SLO_ETAG,
     SLO_SIZE,
@@ -37,7 +38,8 @@ pub(crate) async fn post(request: &Arc<SwiftRequest>) -> Answer {
     if request.header("x-symlink-target").is_some() {
         return Err(bad_request("A PUT request is required to set a symlink target"));
     }
-    let said = ObjectHeaders::of(&request.headers, request.now_ms)?;
+    let mut said = ObjectHeaders::of(&request.headers, request.now_ms)?;
+    super::writer_access::record(request, &mut said.attributes).await?;
     let seen = read::open_itself(request).await?;
     let row = &seen.reader.head.object;
     if said.get(DLO).is_some() {

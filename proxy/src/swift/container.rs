@@ -120,6 +120,7 @@ async fn changes(request: &SwiftRequest) -> Result<Changes, Refused> {
     if !request.is_owner() {
         changes.retain(|(name, _)| !OWNERS_ONLY.contains(&name.as_str()));
     }
+    super::authorize::check_settings_in_scope(request, &changes)?;
     bucket_policy::check_new_acls(request, &changes).await?;
     for (name, value) in &changes {
         if let (STACK | HISTORY, Some(archive)) = (name.as_str(), value) {

@@ -248,8 +248,10 @@ async fn share(
         key: target.path.object().as_bytes().to_vec(),
         condition: place.condition.clone(),
     };
+    let mut attributes = said.attributes.clone();
+    super::writer_access::record(target, &mut attributes).await?;
     let changes = CopyChanges {
-        metadata: Some((said.attributes.clone(), said.user.clone())),
+        metadata: Some((attributes, said.user.clone())),
         ..CopyChanges::default()
     };
     let done = target

@@ -22,11 +22,13 @@ use super::path::Path;
 use super::read::{self, Seen};
 use super::reply::{Refused, bad_request, from_store, refuse};
 use super::request::{Query, SwiftRequest};
+use super::writer_access;
 use crate::object_text::unquote;
 use crate::rules::attributes::{DLO, SLO, SLO_ETAG, attribute, told_etag};
 use crate::rules::indirect::read_with_key;
 use crate::rules::manifest::{DYNAMIC_SEGMENTS_MAX, SUB_DEPTH_MAX, listed, segment_failed, stored};
 use crate::rules::segments::{Gathering, Reference, Segment, Segments};
+use crate::rules::writer_access::WriterAccess;
 
 /// A large object's pieces.
 #[derive(Clone, Debug)]
@@ -36,6 +38,7 @@ pub(crate) struct Large {
     pub(crate) etag: String,
     /// The account of its segments.
     pub(crate) account: String,
+    access: WriterAccess,
 }
 
 /// One of a large object's pieces.
@@ -65,8 +68,9 @@ pub(crate) fn is_large(row: &ObjectRow) -> bool {
 pub(crate) async fn open(request: &Arc<SwiftRequest>, seen: &Seen) -> Result<Large, Refused> {
     let row = &seen.reader.head.object;
     let account = seen.account.clone();
+    let access = writer_access::of(request, seen).await?;
     if let Some(place) = attribute(row, DLO) {
-        return dynamic(request, place, account).await;
+        return dynamic(request, place, account, access).await;
     }
     let segments = stored(seen.reader.clone(), &request.swift.store, request.memory.project()).await?;
     let etag = attribute(row, SLO_ETAG).unwrap_or_default().to_owned();
@@ -74,10 +78,16 @@ pub(crate) async fn open(request: &Arc<SwiftRequest>, seen: &Seen) -> Result<Lar
         segments,
         etag,
         account,
+        access,
     })
 }
 
-async fn dynamic(request: &Arc<SwiftRequest>, place: &str, account: String) -> Result<Large, Refused> {
+async fn dynamic(
+    request: &Arc<SwiftRequest>,
+    place: &str,
+    account: String,
+    access: WriterAccess,
+) -> Result<Large, Refused> {
     let (container, prefix) = place.split_once('/').unwrap_or((place, ""));
     let decoded = |text: &str| unquote(text).unwrap_or_else(|| text.to_owned());
     let (container, prefix) = (decoded(container), decoded(prefix));
@@ -109,6 +119,7 @@ async fn dynamic(request: &Arc<SwiftRequest>, place: &str, account: String) -> R
         segments: segments.finish(),
         etag,
         account,
+        access,
     })
 }
 
@@ -129,16 +140,16 @@ impl Large {
         depth: usize,
     ) -> BoxFuture<'static, Result<BodyStream, Refused>> {
         let mut pieces = self.segments.pieces(range);
-        let (request, account) = (Arc::clone(request), self.account.clone());
+        let (request, account, access) = (Arc::clone(request), self.account.clone(), self.access);
         async move {
             let Some(first) = pieces.next() else {
                 return Ok(futures::stream::empty().boxed());
             };
-            let first = open_segment(&request, &account, first, depth).await?;
+            let first = open_segment(&request, &account, first, access, depth).await?;
             let rest = futures::stream::iter(pieces).then(move |piece| {
                 let (request, account) = (Arc::clone(&request), account.clone());
                 async move {
-                    match open_segment(&request, &account, piece, depth).await {
+                    match open_segment(&request, &account, piece, access, depth).await {
                         Ok(stream) => stream,
                         Err(_) => futures::stream::iter([Err(segment_failed())]).boxed(),
                     }
@@ -154,6 +165,7 @@ fn open_segment<'a>(
     request: &'a Arc<SwiftRequest>,
     account: &'a str,
     segment: Segment,
+    access: WriterAccess,
     depth: usize,
 ) -> BoxFuture<'a, Result<BodyStream, Refused>> {
     let conflict = || refuse(StatusCode::CONFLICT);
@@ -178,7 +190,7 @@ fn open_segment<'a>(
         let inner = request.subrequest(Method::GET, path, query, headers).await;
         let inner = inner.map_err(missing)?;
         let seen = read::find(&inner).await.map_err(missing)?;
-        if !reference.fits(&seen.reader.head.object) {
+        if !reference.fits(&seen.reader.head.object) || !writer_access::opens(access, &seen) {
             return Err(conflict());
         }
         if reference.manifest {

@@ -68,6 +68,7 @@ mod timestamp;
 mod v1;
 mod versions;
 mod work;
+mod writer_access;
 
 use std::time::Duration;
 

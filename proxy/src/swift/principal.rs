@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use identity::DEFAULT_DOMAIN;
 use identity::policy::{self, Action, Target};
 use identity::token::TokenContext;
+use identity::{DEFAULT_DOMAIN, KeyScope};
 
 /// A verified caller.
 #[derive(Clone, Debug)]
@@ -15,6 +15,8 @@ pub(crate) struct Principal {
     pub(crate) named: Vec<String>,
     /// What the policy table is asked with.
     pub(crate) context: Arc<TokenContext>,
+    /// The limits of the access key that its token was made with.
+    pub(crate) scope: Option<Arc<KeyScope>>,
 }
 
 /// What somebody may do in an account without being named by a list.
@@ -45,7 +47,13 @@ impl Principal {
             named = pairs(&projects, &users);
             named.retain(|pair| !groups.contains(pair));
         }
-        Self { groups, named, context }
+        let scope = None;
+        Self {
+            groups,
+            named,
+            context,
+            scope,
+        }
     }
 
     /// Its roles in a project, lower case, as lists may name them. A role says nothing beyond the project that it was given
@@ -61,9 +69,26 @@ impl Principal {
         policy::allowed(action, Some(&self.context), &Target::project(project))
     }
 
+    /// Whether its key opens only named containers.
+    pub(crate) fn is_for_some_containers(&self) -> bool {
+        self.scope.as_ref().is_some_and(|scope| scope.buckets.is_some())
+    }
+
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.scope.as_ref().is_some_and(|scope| scope.read_only)
+    }
+
+    /// Whether its key's scope includes a container of a project; the empty name stands for the account.
+    pub(crate) fn covers(&self, project: &str, container: &str) -> bool {
+        let is_own = self.context.project().is_some_and(|own| own.id == project);
+        self.scope
+            .as_ref()
+            .is_none_or(|scope| scope.covers_bucket(container, is_own))
+    }
+
     /// What it may do in a project's account.
     pub(crate) fn in_project(&self, project: &str) -> AccountAccess {
-        if self.may(Action::ObjectStoreWriteContainer, project) {
+        if self.may(Action::ObjectStoreWriteContainer, project) && !self.is_read_only() {
             AccountAccess::Owner
         } else if self.may(Action::ObjectStoreReadContainer, project) {
             AccountAccess::Reader

@@ -10,7 +10,7 @@ use super::limits::OBJECT_NAME_MAX;
 use super::reply::{Answer, Refused, Reply, bad_request, from_store, not_found, refuse, refuse_with};
 use super::request::SwiftRequest;
 use super::timestamp::http_date;
-use super::{conditions, quota, symlink};
+use super::{conditions, quota, symlink, writer_access};
 use crate::object_text::seconds;
 use crate::rules::settings::Container;
 use crate::rules::writing::Writing;
@@ -93,9 +93,10 @@ pub(crate) async fn commit(
     request: &Arc<SwiftRequest>,
     target: &Target,
     said: &ObjectHeaders,
-    put: PutObject,
+    mut put: PutObject,
     body: Body,
 ) -> Result<PutOutcome, Refused> {
+    writer_access::record(request, &mut put.attributes).await?;
     let container = &target.container;
     let writing = Writing {
         bucket: &container.bucket,

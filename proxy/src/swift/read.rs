@@ -15,6 +15,7 @@ use super::path::{Path, is_of_service};
 use super::ranges::{self, Wanted};
 use super::reply::{Answer, Content, Refused, Reply, TEXT, from_store, not_found, put, refuse, refuse_with};
 use super::request::{Query, SwiftRequest};
+use super::writer_access;
 use crate::object_text::container_and_object;
 use crate::rules::archive::DELETED_TYPE;
 use crate::rules::attributes::{LINK, LINK_ACCOUNT, LINK_ETAG, SLO, attribute, link_etag};
@@ -94,6 +95,7 @@ fn follow(request: &Arc<SwiftRequest>, links: usize) -> futures::future::BoxFutu
             let why = format!("Too many levels of symbolic links, maximum allowed is {LINKS_MAX}");
             return Err(refuse_with(StatusCode::CONFLICT, why));
         }
+        let access = writer_access::of(request, &seen).await?;
         let (container, object) = container_and_object(target).ok_or_else(not_found)?;
         let path = Path {
             account: attribute(row, LINK_ACCOUNT).unwrap_or(&seen.account).to_owned(),
@@ -122,6 +124,9 @@ fn follow(request: &Arc<SwiftRequest>, links: usize) -> futures::future::BoxFutu
             .await;
         let inner = inner.map_err(located)?;
         let found = enter(&inner, expected.as_deref(), links + 1).await.map_err(located)?;
+        if !writer_access::opens(access, &found) {
+            return Err(super::authorize::denied(request));
+        }
         Ok(Seen {
             followed: true,
             ..found

@@ -160,6 +160,7 @@ pub(crate) struct SwiftRequest {
     pub(crate) scheme: &'static str,
     /// Whether the client uses TLS. Unlike `scheme`, it cannot be forged.
     pub(crate) over_tls: bool,
+    pub(crate) tls_version: Option<&'static str>,
     /// The client's address.
     pub(crate) peer: Option<std::net::IpAddr>,
     /// Who asks; nobody without a token.
@@ -218,6 +219,7 @@ impl SwiftRequest {
             bare,
             scheme: reached::scheme(&parts.extensions, &parts.headers),
             over_tls: reached::over_tls(&parts.extensions),
+            tls_version: reached::tls_version(&parts.extensions),
             headers: parts.headers,
             peer,
             principal: None,
@@ -277,6 +279,7 @@ impl SwiftRequest {
             now_ms: self.now_ms,
             scheme: self.scheme,
             over_tls: self.over_tls,
+            tls_version: self.tls_version,
             peer: self.peer,
             principal: self.principal.clone(),
             elsewhere: None,

@@ -151,9 +151,13 @@ impl V1Auth {
         let Some(known) = self.user(&account, &user) else {
             // An access key's token is worth what whoever acts with the key is.
             let key = self.access_key(&account, &user).await?;
+            if let Some(keys) = self.access_keys.as_ref().filter(|_| key.is_some()) {
+                keys.note_use(&user, identity::Service::Swift);
+            }
             return Ok(key.map(|key| Principal {
                 groups: vec![account.clone(), format!("{account}:{user}")],
                 named: Vec::new(),
+                scope: key.scope.clone(),
                 ..Principal::of(key.caller.clone())
             }));
         };
@@ -177,6 +181,7 @@ impl V1Auth {
             groups: names,
             named: Vec::new(),
             context: Arc::new(TokenContext::vouched(&user, scope, &given)),
+            scope: None,
         }))
     }
 

@@ -42,6 +42,19 @@ fn elements(document: &str) -> Vec<String> {
 }
 
 #[tokio::test]
+async fn a_malformed_rule_names_its_element() {
+    let edge = Edge::with_bucket().await;
+    let newer = xml("NoncurrentVersionExpiration/NewerNoncurrentVersions", "3");
+    for (rules, words) in [
+        (rule("r", &newer), "NoncurrentDays is required"),
+        (rule("r", DAILY).replace("Enabled", "On"), "Status must be"),
+    ] {
+        let reply = put_rules(&rules).send(&edge).await.is("400 MalformedXML");
+        assert!(reply.text().contains(words), "{}", reply.text());
+    }
+}
+
+#[tokio::test]
 async fn bad_rules_get_aws_error_codes_and_leave_the_old_ones() {
     let edge = Edge::with_bucket().await;
     let many = |count: u32| -> String { (0..count).map(|id| rule(&id.to_string(), DAILY)).collect() };

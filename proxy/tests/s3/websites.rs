@@ -103,6 +103,19 @@ async fn index_and_error_documents_are_served() {
 }
 
 #[tokio::test]
+async fn a_missing_page_is_404_where_everyone_may_read() {
+    let edge = site(&format!("{INDEX}<ErrorDocument><Key>error.html</Key></ErrorDocument>")).await;
+    let policy = r#"{"Statement":{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::bkt/open/*"}}"#;
+    let cases = [
+        (Call::put("/bkt").query("policy", "").body(policy), 204, ""),
+        (get("/open/absent.html"), 404, "error.html"),
+        (get("/closed/absent.html"), 403, "error.html"),
+        (get("/bkt/open/absent.html").host("localhost"), 403, "AccessDenied"),
+    ];
+    shows(&edge, cases).await;
+}
+
+#[tokio::test]
 async fn sec_1_a_website_serves_only_anonymous_reads_of_objects() {
     let edge = site(INDEX).await;
     let cases = [

@@ -5,6 +5,7 @@ import json
 import socket
 import subprocess
 
+import requests
 from kit import clients
 from kit.cluster import Cluster, own_environment, variables
 from kit.console import Console
@@ -24,6 +25,7 @@ def run(world):
     with variables(FIXED), supervised(cluster, "--nodes", "1", "--port-base", "0", "--tls", "--listen", "127.0.0.2") as process:
         assert cluster.s3["endpoint"].startswith("https://127.0.0.2:") and cluster.info["admin"]["endpoint"].startswith("http://127.0.0.1:")
         cluster.boto_of(KEY).create_bucket(Bucket="kept")
+        policies_see_the_tls_version(cluster)
         assert "hush" not in cluster.run("up", "--detach", *cluster.place).stdout
         assert "halo down" in cluster.run("up", "--detach", "--listen", "127.0.0.3", *cluster.place).stderr
         assert "halo down" in cluster.run("up", "--detach", "--console-allow-http", *cluster.place).stderr
@@ -52,6 +54,16 @@ def run(world):
         kill(cluster.process(1))
         assert process.wait(SECONDS_MAX) == 1
     return {}
+
+
+def policies_see_the_tls_version(cluster):
+    s3 = cluster.boto_of(KEY)
+    for least, expected in ((1.2, 404), (1.4, 403)):
+        deny = {"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::kept/*"}
+        s3.put_bucket_policy(Bucket="kept", Policy=json.dumps({"Statement": deny | {"Condition": {"NumericLessThan": {"s3:TlsVersion": least}}}}))
+        url = s3.generate_presigned_url("get_object", {"Bucket": "kept", "Key": "absent"})
+        assert requests.get(url, verify=cluster.ca, timeout=SECONDS_MAX).status_code == expected, least
+    s3.delete_bucket_policy(Bucket="kept")
 
 
 @contextlib.contextmanager

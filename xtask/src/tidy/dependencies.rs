@@ -50,7 +50,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     ("kms", &["clock", "text", "store"]),
     ("audit", &["clock", "tasks"]),
-    ("identity", &["clock", "tasks", "text", "store", "audit"]),
+    (
+        "identity",
+        &["clock", "tasks", "text", "store", "audit", "access-policy"],
+    ),
     ("http-server", &["clock", "text", "audit"]),
     (
         "openstack",

@@ -230,14 +230,18 @@ test.each(["reader", "member"])("a project's %s manages own keys, credentials an
   await submit(page, { "Date and local time": "2100-01-02T03:04" });
   const shown = (name: string): Promise<string> => page.getByRole("region", { name, exact: true }).innerText();
   const key = { access_key: await shown("Access key"), secret_key: await shown("Secret key") };
-  expect(await shown("EC2 endpoint")).toBe(cluster.info.ec2.endpoint);
   await click(page, "Done");
   expect(await (await listing).text()).not.toContain(key.secret_key);
   await run("aws", ["s3", "ls"], {
     env: { ...cluster.env, AWS_ACCESS_KEY_ID: key.access_key, AWS_SECRET_ACCESS_KEY: key.secret_key },
   });
   expect((await cluster.admin<{ keys: object[] }>("key", "list")).keys).toContainEqual(
-    expect.objectContaining({ access_key: key.access_key, description: "nightly", expires_ms: Date.parse("2100-01-02T03:04Z") }),
+    expect.objectContaining({
+      access_key: key.access_key,
+      description: "nightly",
+      expires_ms: Date.parse("2100-01-02T03:04Z"),
+      scope: { services: "storage", read_only: false },
+    }),
   );
   await choose(page, "nightly", "Delete");
   await submit(page);

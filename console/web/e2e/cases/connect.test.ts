@@ -26,7 +26,6 @@ async function backUp(cluster: Cluster, page: Page, select: (client: string) => 
     await select(client);
     const lines = await page.getByRole("region", { name: `Lines for ${client}` }).innerText();
     expect(lines).toContain(cluster.info.s3.endpoint);
-    expect(lines.includes(cluster.info.ec2.endpoint)).toBe(client === "aws");
     const upload = await page.getByRole("dialog").locator("code").innerText();
     writeFileSync(join(files, `by-${client}`), client);
     await shell(`${lines}\n${lines}\n${upload.replace("FOLDER", files)}`, { env: { HOME } });

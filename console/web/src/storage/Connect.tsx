@@ -60,15 +60,16 @@ function Lines({ connection }: { connection: Connection }): ReactNode {
 }
 
 export function Connect({ bucket }: { bucket: string }): ReactNode {
-  const { user, s3, ec2_url } = useSession();
+  const { user, s3 } = useSession();
   const api = useApi();
   const project = useProject();
   const create = async (values: Values): Promise<ReactElement> => {
     if (!s3.endpoint) throw new Error("The service catalog has no S3 endpoint. Ask an administrator to add it.");
     const ca = s3.private_ca ? await (await sessionApi.request("GET", "ca.pem")).text() : null;
     const hasRepository = (await headObject({ api, name: bucket }, "restic/config")) !== null;
-    const key = await createKey({ scope: project.scope, user: user.id, project: project.id, name: values.text("name") });
-    return <Lines connection={{ ...s3, ...key, ec2: ec2_url, bucket, ca, hasRepository }} />;
+    const [name, limits] = [values.text("name"), { buckets: [bucket] }];
+    const key = await createKey({ scope: project.scope, user: user.id, project: project.id, name, limits });
+    return <Lines connection={{ ...s3, ...key, bucket, ca, hasRepository }} />;
   };
   return (
     <FormDialog
@@ -82,7 +83,7 @@ export function Connect({ bucket }: { bucket: string }): ReactNode {
         name="name"
         required
         defaultValue={bucket}
-        hint={`The key has your rights on every bucket of ${visible(project.name)}, until you delete it.`}
+        hint={`The key opens only ${visible(bucket)}, with your rights, until you delete it.`}
       />
     </FormDialog>
   );

@@ -2,8 +2,6 @@ import { shellWord } from "../ui/format";
 
 export type Connection = {
   endpoint: string;
-  /** The EC2 endpoint, if the cluster has one. */
-  ec2: string | null;
   region: string;
   bucket: string;
   access: string;
@@ -22,7 +20,7 @@ function exported(prefix: string, variables: Record<string, string>): string[] {
 /** Lines for sh, bash and zsh. They have no comments, which an interactive zsh would run. */
 export function connectLines(
   client: Client,
-  { endpoint, ec2, region, bucket, access, secret, ca, hasRepository }: Connection,
+  { endpoint, region, bucket, access, secret, ca, hasRepository }: Connection,
 ): string {
   const url = endpoint.replace(/\/$/, "");
   const caFile = `"$HOME"/.config/halo/${new URL(url).host.replace(/[^\w.]/g, "-")}-ca.pem`;
@@ -41,7 +39,6 @@ export function connectLines(
     aws: [
       ...aws,
       ...exported("AWS_", { ENDPOINT_URL: url }),
-      ec2 && `export AWS_ENDPOINT_URL_EC2=${shellWord(ec2)}`,
       ca && `export AWS_CA_BUNDLE=${caFile}`,
       // Older versions ignore the variable and would contact Amazon.
       `aws --endpoint-url "$AWS_ENDPOINT_URL" s3 ls ${shellWord(`s3://${bucket}`)}`,

@@ -59,7 +59,15 @@ async fn project_line(parts: &AdminParts, project: identity::Project) -> Result<
 }
 
 pub(super) async fn keys(State(parts): Parts) -> Answer<Keys> {
+    let uses = parts.directory.key_uses().await?;
+    let uses_of = |key: &identity::KeyInfo| {
+        let mut uses = uses.get(&key.access_key).cloned().unwrap_or_default();
+        uses.retain(|_, at_ms| *at_ms >= key.created_ms);
+        uses
+    };
     let line = |key: identity::KeyInfo| KeyLine {
+        last_used_ms: uses_of(&key),
+        scope: key.scope,
         access_key: key.access_key,
         project: key.project,
         description: key.description,
@@ -82,7 +90,9 @@ pub(super) async fn create_key(State(parts): Parts, Document(wanted): Document<N
         secret_key,
         expires_ms,
         root,
+        scope,
     } = wanted;
+    let scope = scope.unwrap_or_default();
     if access_key.is_some() != secret_key.is_some() {
         let sentence = "give both access_key and secret_key, or neither";
         return Err(ApiError::new(StatusCode::BAD_REQUEST, sentence));
@@ -92,6 +102,7 @@ pub(super) async fn create_key(State(parts): Parts, Document(wanted): Document<N
     let owner = Owner {
         is_root: root,
         expires_ms,
+        scope: scope.clone(),
         ..Owner::default()
     };
     let (access_key, secret_key) = match access_key.zip(secret_key) {
@@ -114,6 +125,18 @@ pub(super) async fn create_key(State(parts): Parts, Document(wanted): Document<N
         expires_ms,
         root,
         account,
+        scope: scope.normalized(),
+    }))
+}
+
+pub(super) async fn narrow_key(
+    State(parts): Parts,
+    Path(access_key): Path<String>,
+    Document(scope): Document<identity::KeyScope>,
+) -> Answer<DoneLine> {
+    let scope = parts.directory.narrow_key(&access_key, scope).await?;
+    Ok(Json(DoneLine {
+        done: format!("{access_key} is limited to {scope} on every process of the cluster"),
     }))
 }
 

@@ -1,6 +1,7 @@
 //! What the admin API answers, as JSON. `halo admin` reads the same types; other programs may too.
 
 pub use halo_cli::admin_documents::DoneLine;
+use identity::KeyScope;
 use serde::{Deserialize, Serialize};
 use ts_rs::TS;
 
@@ -118,6 +119,9 @@ pub struct NewKey {
     /// Whether it acts as the account's root.
     #[serde(default)]
     pub root: bool,
+    /// What it is limited to.
+    #[serde(default)]
+    pub scope: Option<KeyScope>,
 }
 
 /// A key just made: the only time its secret is shown.
@@ -138,6 +142,9 @@ pub struct IssuedKeyLine {
     /// The project's account number.
     #[serde(default)]
     pub account: Option<String>,
+    /// What it is limited to.
+    #[serde(default)]
+    pub scope: Option<KeyScope>,
 }
 
 /// `GET /v1/keys`
@@ -170,6 +177,12 @@ pub struct KeyLine {
     /// The Keystone user whose roles it has. A manager's key acts as the account's root.
     #[serde(default)]
     pub user: Option<String>,
+    /// What it is limited to.
+    #[serde(default)]
+    pub scope: Option<KeyScope>,
+    /// When it was last used, by service, in milliseconds since the Unix epoch.
+    #[serde(default)]
+    pub last_used_ms: std::collections::BTreeMap<String, u64>,
 }
 
 /// `POST /v1/objects/where`

@@ -89,7 +89,7 @@ impl From<IdentityError> for ApiError {
                 StatusCode::NOT_FOUND
             }
             IdentityError::Taken => StatusCode::CONFLICT,
-            IdentityError::Invalid(_) => StatusCode::BAD_REQUEST,
+            IdentityError::Invalid(_) | IdentityError::NoSuchBucket(_) => StatusCode::BAD_REQUEST,
             IdentityError::Busy | IdentityError::Directory(_) | IdentityError::TooMany => {
                 StatusCode::SERVICE_UNAVAILABLE
             }

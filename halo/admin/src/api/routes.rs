@@ -59,6 +59,7 @@ routes! {
     post "/v1/projects" ClusterWrite => handlers::create_project;
     get "/v1/keys" ClusterRead => handlers::keys;
     post "/v1/keys" IdentityWriteCredential => handlers::create_key;
+    post "/v1/keys/{access_key}/scope" IdentityWriteCredential => handlers::narrow_key;
     delete "/v1/keys/{access_key}" IdentityWriteCredential => handlers::revoke_key;
     post "/v1/identity/bootstrap" IdentityWriteCredential => identity_admin::bootstrap;
     post "/v1/identity/rotate-keys" ClusterWrite => identity_admin::rotate_keys;

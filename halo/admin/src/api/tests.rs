@@ -404,6 +404,7 @@ async fn refusals_are_sentences() {
     let address = start().await;
     let client = client(address, TOKEN);
     let half = NewKey {
+        scope: None,
         project: "p".into(),
         description: String::new(),
         access_key: Some("A".into()),

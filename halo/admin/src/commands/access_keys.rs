@@ -1,11 +1,12 @@
-//! `halo admin key`: create, list and revoke S3 keys.
+//! `halo admin key`: create, list, narrow and revoke S3 keys.
 
 use anyhow::Context;
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use clock::{SystemClock, WallClock};
 use halo_cli::admin_client::AdminClient;
 use halo_cli::sigv4::{Slash, encode};
 use halo_cli::terminal;
+use identity::{KeyScope, Services};
 use openstack::form::parse_moment;
 
 use super::{Shown, tables};
@@ -13,7 +14,9 @@ use crate::api::model::{DoneLine, IssuedKeyLine, Keys, NewKey};
 
 #[derive(Subcommand, Debug)]
 pub(super) enum KeyAction {
-    /// Create an access key. Its secret is shown only once.
+    /// Create an access key. Its secret is shown only once. Without a limit, it can also start and delete the project's VMs.
+    #[command(after_help = "Examples:\n  halo admin key create --name restic --bucket backup\n  \
+                            halo admin key create --name reports --storage-only --read-only")]
     Create {
         /// Project of the key: an id, or a name if it is unique.
         #[arg(long, default_value = "default")]
@@ -25,16 +28,57 @@ pub(super) enum KeyAction {
         #[arg(long, value_name = "WHEN", value_parser = |text: &str| expiry_ms(text, SystemClock.now_ms()))]
         expires: Option<u64>,
         /// Create a key of the account's root, which may use IAM and remove any bucket policy of the project.
-        #[arg(long)]
+        #[arg(long, conflicts_with = "Limits")]
         root: bool,
+        #[command(flatten)]
+        limits: Limits,
     },
-    /// List all access keys, without their secrets.
+    /// List all access keys with their scope and last use, without their secrets.
     List,
+    /// Limit an existing key. It keeps its id and secret, and cannot be widened again.
+    #[command(after_help = "Example:\n  halo admin key narrow HALO3F7KQ2M4XZ6BCD5A --bucket backup")]
+    #[command(mut_group("Limits", |group| group.required(true)))]
+    Narrow {
+        /// Access key id.
+        access_key: String,
+        #[command(flatten)]
+        limits: Limits,
+    },
     /// Revoke an access key, and wait until every process rejects it.
     Revoke {
         /// Access key id.
         access_key: String,
     },
+}
+
+#[derive(Args, Debug)]
+pub(super) struct Limits {
+    /// Allow only this bucket of the key's project, over S3 and Swift. It must exist. May be repeated.
+    #[arg(long = "bucket", value_name = "NAME")]
+    buckets: Vec<String>,
+    /// Allow only S3 and Swift: not IAM, STS, EC2 or Keystone.
+    #[arg(long)]
+    storage_only: bool,
+    /// Allow only requests that change nothing.
+    #[arg(long)]
+    read_only: bool,
+}
+
+impl Limits {
+    /// `present` with these limits added.
+    fn on(self, present: KeyScope) -> KeyScope {
+        KeyScope {
+            services: if self.storage_only {
+                Services::Storage
+            } else {
+                present.services
+            },
+            buckets: (!self.buckets.is_empty())
+                .then(|| self.buckets.into_iter().collect())
+                .or(present.buckets),
+            read_only: self.read_only || present.read_only,
+        }
+    }
 }
 
 pub(super) async fn run(client: &AdminClient, action: KeyAction, shown: &Shown) -> anyhow::Result<()> {
@@ -44,6 +88,7 @@ pub(super) async fn run(client: &AdminClient, action: KeyAction, shown: &Shown) 
             description,
             expires,
             root,
+            limits,
         } => {
             let wanted = NewKey {
                 project,
@@ -52,6 +97,7 @@ pub(super) async fn run(client: &AdminClient, action: KeyAction, shown: &Shown) 
                 secret_key: None,
                 expires_ms: expires,
                 root,
+                scope: limits.on(KeyScope::default()).normalized(),
             };
             let made = create(client, &wanted).await?;
             shown.show(&made, || {
@@ -65,12 +111,23 @@ pub(super) async fn run(client: &AdminClient, action: KeyAction, shown: &Shown) 
                 if let Some(account) = made.account.as_ref().filter(|_| made.root) {
                     terminal::line(format!("account     {account}"));
                 }
+                if let Some(scope) = &made.scope {
+                    terminal::line(format!("scope       {scope}"));
+                }
                 terminal::note("The secret is not shown again.");
             })
         }
         KeyAction::List => {
             let keys: Keys = client.get("/v1/keys").await?;
             shown.show(&keys, || terminal::line(tables::keys(&keys)))
+        }
+        KeyAction::Narrow { access_key, limits } => {
+            let Keys { keys } = client.get("/v1/keys").await?;
+            let present = keys.into_iter().find(|key| key.access_key == access_key);
+            let scope = limits.on(present.and_then(|key| key.scope).unwrap_or_default());
+            let path = format!("/v1/keys/{}/scope", encode(&access_key, Slash::Encoded));
+            let done: DoneLine = client.post(&path, &scope).await?;
+            shown.show(&done, || terminal::line(&done.done))
         }
         KeyAction::Revoke { access_key } => {
             revoke(client, &access_key).await?;
@@ -82,13 +139,13 @@ pub(super) async fn run(client: &AdminClient, action: KeyAction, shown: &Shown) 
     }
 }
 
-/// A server of release 0.1 or 0.2 ignores the expiry and `root`, so the response must confirm them.
+/// A server of an earlier release ignores the expiry, `root` or the scope, so the response must confirm them.
 async fn create(client: &AdminClient, wanted: &NewKey) -> anyhow::Result<IssuedKeyLine> {
     let made: IssuedKeyLine = client.post("/v1/keys", wanted).await?;
-    if made.expires_ms != wanted.expires_ms || made.root != wanted.root {
+    if made.expires_ms != wanted.expires_ms || made.root != wanted.root || made.scope != wanted.scope {
         let revoked = revoke(client, &made.access_key).await;
         revoked.with_context(|| format!("the server created {} as an ordinary key; revoke it", made.access_key))?;
-        anyhow::bail!("the server's release does not support keys that expire or root keys; upgrade it first");
+        anyhow::bail!("the server's release does not support this kind of key; upgrade it first");
     }
     Ok(made)
 }

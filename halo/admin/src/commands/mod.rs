@@ -42,7 +42,7 @@ const UPLOADS_MAX: Duration = Duration::from_secs(600);
 
 const EXAMPLES: &str = "Examples:
   halo admin status
-  halo admin key create --name backups --expires 90d
+  halo admin key create --name backups --bucket backup --expires 90d
   halo admin bucket list --json
   halo admin audit --action delete --last 20";
 

@@ -247,8 +247,19 @@ fn number(count: Option<u64>) -> String {
 }
 
 pub(super) fn keys(keys: &Keys) -> String {
-    let mut table = terminal::table(&["access key", "project", "created", "expires", "kind", "name"]);
+    let mut table = terminal::table(&[
+        "access key",
+        "project",
+        "created",
+        "expires",
+        "kind",
+        "name",
+        "scope",
+        "last used",
+    ]);
     for key in &keys.keys {
+        let uses = key.last_used_ms.iter();
+        let uses = Vec::from_iter(uses.map(|(service, at_ms)| format!("{service} {}", terminal::date(*at_ms))));
         table.add_row([
             &key.access_key,
             &key.project,
@@ -261,6 +272,12 @@ pub(super) fn keys(keys: &Keys) -> String {
                 (false, _) => "plain",
             }),
             &super::repair::printable(key.description.as_bytes()),
+            &super::repair::printable(key.scope.clone().unwrap_or_default().to_string().as_bytes()),
+            &if uses.is_empty() {
+                "-".to_owned()
+            } else {
+                uses.join(", ")
+            },
         ]);
     }
     table.to_string()

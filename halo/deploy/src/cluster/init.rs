@@ -178,7 +178,7 @@ fn show(first: &FirstAdmin, folder: &Path, as_json: bool) -> anyhow::Result<()> 
     terminal::note(
         "\nThese are the administrator's credentials, as are `awsrc` and `openrc` in the plan's folder clients/. Give \
          every other client clients/ca.crt and a key for its own project:\n  halo admin project create web\n  halo \
-         admin key create --project web",
+         admin key create --project web --storage-only",
     );
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use access_policy::IdentityKind;
 use iam::Role;
-use iam::session::{AssumedRole, Claims, Session, Subject};
+use iam::session::{AssumedRole, Claims, ParentKey, Session, Subject};
 
 use super::request::{Attributes, RoleRequest};
 use super::trust::{Attempt, Caller, WebIdentity};
@@ -74,7 +74,16 @@ async fn assume(
 ) -> Result<Xml, Error> {
     call.note("session_name", request.session_name);
     // A missing role looks like a forbidden one, so that other accounts cannot probe for names.
-    let denied = |action: &str| Error::denied(format!("Not authorized to perform {action} on {}.", request.arn));
+    let hint = match caller {
+        Caller::Signed(caller) if caller.identity.kind == IdentityKind::Member => {
+            format!(
+                " The role's trust policy must name {} as a principal.",
+                caller.identity.arn
+            )
+        }
+        _ => String::new(),
+    };
+    let denied = |action: &str| Error::denied(format!("Not authorized to perform {action} on {}.{hint}", request.arn));
     let role = call.iam.role(request.account, request.name).await?;
     let role = role
         .filter(|role| role.principal.identity.arn == request.arn)
@@ -120,6 +129,7 @@ async fn assume(
                 Caller::Signed(_) => None,
                 Caller::Web(web) => Some(web.provider_arn.clone()),
             },
+            parent_key: parent_key(call, caller).await?,
             source_identity: attributes.source_identity,
             transitive_tags: [attributes.transitive, attributes.inherited].concat(),
             ..starting_now(call, request.seconds)
@@ -134,6 +144,19 @@ async fn assume(
         .child("AssumedRoleUser", user)
         .text("PackedPolicySize", percent_used)
         .optional("SourceIdentity", claims.session.source_identity))
+}
+
+async fn parent_key(call: &Call<'_>, caller: Caller<'_>) -> Result<Option<ParentKey>, Error> {
+    let Caller::Signed(caller) = caller else {
+        return Ok(None);
+    };
+    if let Some(session) = &caller.session {
+        return Ok(session.parent_key.clone());
+    }
+    let access_key = signing_key(call)?;
+    let key = call.iam.credential(access_key).await?;
+    let key = key.ok_or_else(|| Error::denied("The access key was revoked."))?;
+    Ok(Some(ParentKey::new(access_key, &key.secret)))
 }
 
 async fn managed_policies(call: &Call<'_>, role: &Role, arns: &[&str]) -> Result<Vec<(String, String)>, Error> {

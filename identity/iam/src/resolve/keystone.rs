@@ -55,10 +55,11 @@ impl Iam {
         let Some(project) = key.caller.project() else {
             return Ok(None);
         };
-        let principal = match key.is_root {
+        let mut principal = match key.is_root {
             true => Principal::root(project, self.account_of(&project.id).await?),
             false => self.by_roles(project, &key.caller).await?,
         };
+        principal.identity.scope.clone_from(&key.scope);
         let credential = Arc::new(Credential {
             secret: key.secret.clone(),
             principal: Arc::new(principal),

@@ -37,6 +37,13 @@ impl Iam {
         self.plain_credential(access_key).await
     }
 
+    /// Notes that a request was signed with a key. Sessions are left out.
+    pub fn note_use(&self, access_key: &str, principal: &Principal, service: identity::Service) {
+        if principal.session.is_none() && principal.identity.kind != IdentityKind::User {
+            self.keys.note_use(access_key, service);
+        }
+    }
+
     /// A role; `None` also if its project is disabled.
     ///
     /// # Errors

@@ -16,28 +16,43 @@ pub struct Claims {
 #[derive(Serialize, Deserialize)]
 pub enum Subject {
     /// The key that called GetSessionToken.
-    Key {
-        /// Its id.
-        access_key: String,
-        /// A hash of its secret, since an id can be imported again with a new one.
-        fingerprint: [u8; 32],
-    },
+    Key(ParentKey),
     /// An assumed role.
     Role(AssumedRole),
+}
+
+/// The long-term key that a session ends with.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ParentKey {
+    pub(super) access_key: String,
+    /// A hash of its secret, since an id can be imported again with a new one.
+    fingerprint: [u8; 32],
+}
+
+impl ParentKey {
+    /// Of a key's id and secret.
+    #[must_use]
+    pub fn new(access_key: &str, secret: &str) -> Self {
+        Self {
+            access_key: access_key.to_owned(),
+            fingerprint: fingerprint(secret),
+        }
+    }
+
+    pub(super) fn has_secret(&self, secret: &str) -> bool {
+        self.fingerprint == fingerprint(secret)
+    }
 }
 
 impl Subject {
     /// A long-term key.
     #[must_use]
     pub fn key(access_key: &str, secret: &str) -> Self {
-        Self::Key {
-            access_key: access_key.to_owned(),
-            fingerprint: fingerprint(secret),
-        }
+        Self::Key(ParentKey::new(access_key, secret))
     }
 }
 
-pub(super) fn fingerprint(secret: &str) -> [u8; 32] {
+fn fingerprint(secret: &str) -> [u8; 32] {
     blake3::derive_key("halo session parent key v1", secret.as_bytes())
 }
 
@@ -73,6 +88,9 @@ pub struct Session {
     pub source_identity: Option<String>,
     /// The session tags that pass on to further roles.
     pub transitive_tags: Vec<(String, String)>,
+    /// The key that began its chain of sessions; none for a web identity. In a token it follows the claims.
+    #[serde(skip)]
+    pub parent_key: Option<ParentKey>,
 }
 
 impl Session {

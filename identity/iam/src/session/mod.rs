@@ -1,4 +1,4 @@
-//! Temporary credentials. Every request looks up the session's role or key, so a session follows their changes.
+//! Temporary credentials. Every request looks up the session's role and key, so a session follows their changes.
 
 mod claims;
 mod token;
@@ -9,7 +9,7 @@ use access_policy::{IdentityKind, Policy, PolicyKind, equal_ignoring_case};
 use identity::{Directory, IdentityError};
 use zeroize::Zeroizing;
 
-pub use claims::{AssumedRole, Claims, Session, Subject};
+pub use claims::{AssumedRole, Claims, ParentKey, Session, Subject};
 pub use token::Issued;
 use token::TokenKey;
 
@@ -112,22 +112,19 @@ impl Iam {
             return Err(SessionError::Expired);
         }
         let (parent, mut principal) = match &opened.claims.subject {
-            Subject::Key {
-                access_key,
-                fingerprint,
-            } => {
-                let key = self.credential(access_key).await?.ok_or(SessionError::Revoked)?;
+            Subject::Key(parent) => {
+                let key = self.parent_key(parent).await?;
                 if let Some(cached) = cached
                     && matches!(&cached.parent, Parent::Key(old) if old.as_ptr() == Arc::as_ptr(&key))
                 {
                     return Ok(cached.credential.clone());
                 }
-                if claims::fingerprint(&key.secret) != *fingerprint {
-                    return Err(SessionError::Revoked);
-                }
                 (Parent::Key(Arc::downgrade(&key)), Principal::clone(&key.principal))
             }
             Subject::Role(assumed) => {
+                if let Some(parent) = &opened.claims.session.parent_key {
+                    self.parent_key(parent).await?;
+                }
                 let role = self
                     .role(assumed.account, &assumed.name)
                     .await?
@@ -158,6 +155,13 @@ impl Iam {
             .by_access_key
             .insert(access_key.to_owned(), (bytes, Arc::new(cached)));
         Ok(credential)
+    }
+
+    /// A key with a scope begins no session, so one that was narrowed since ends its sessions too.
+    async fn parent_key(&self, parent: &ParentKey) -> Result<Arc<Credential>, SessionError> {
+        let key = self.credential(&parent.access_key).await?;
+        key.filter(|key| parent.has_secret(&key.secret) && key.principal.identity.scope.is_none())
+            .ok_or(SessionError::Revoked)
     }
 
     async fn role_session(

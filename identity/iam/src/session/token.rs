@@ -1,10 +1,11 @@
 //! Session tokens. A token holds the whole session, so the cluster stores nothing for it.
 //!
 //! ```text
-//! token        = base64url( version = 1 | salt (16 random bytes) | AES-256-GCM( postcard(Claims) ) )
+//! token        = base64url( version = 1 | salt (16 random bytes) | AES-256-GCM( postcard(Claims) | postcard(ParentKey) ) )
 //! key | secret = 32 | 30 bytes of BLAKE3, keyed by the cluster's session key, over version | salt | access key
 //! ```
 //! Each key encrypts once, so the nonce is zero. Tokens appear in presigned URLs, hence the encryption.
+//! Only a role's session that a key began has the parent key. Release 0.3 neither writes nor reads it.
 
 use aes_gcm::aead::Aead;
 use aes_gcm::{Aes256Gcm, KeyInit, Nonce};
@@ -12,7 +13,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use zeroize::Zeroizing;
 
-use super::{ACCESS_KEY_PREFIX, Claims};
+use super::{ACCESS_KEY_PREFIX, Claims, Subject};
 
 const VERSION: u8 = 1;
 const HEAD_BYTES: usize = 17;
@@ -37,9 +38,13 @@ pub(super) struct TokenKey(pub(super) Zeroizing<[u8; 32]>);
 impl TokenKey {
     /// `None` if the claims are too large.
     pub(super) fn issue(&self, claims: &Claims, random: &[u8; 32]) -> Option<Issued> {
-        let plain = postcard::to_stdvec(claims)
+        let mut plain = postcard::to_stdvec(claims)
             .ok()
             .filter(|plain| plain.len() <= CLAIMS_BYTES_MAX)?;
+        let percent_used = (100 * plain.len()).div_ceil(CLAIMS_BYTES_MAX);
+        if let Some(parent) = &claims.session.parent_key {
+            plain = postcard::to_extend(parent, plain).ok()?;
+        }
         let (salt, id) = random.split_at(HEAD_BYTES - 1);
         let id = id.iter().map(|byte| char::from(BASE32[usize::from(byte % 32)]));
         let access_key: String = ACCESS_KEY_PREFIX.chars().chain(id).collect();
@@ -50,7 +55,7 @@ impl TokenKey {
             access_key,
             secret,
             token: URL_SAFE_NO_PAD.encode([head, encrypted].concat()),
-            percent_used: (100 * plain.len()).div_ceil(CLAIMS_BYTES_MAX),
+            percent_used,
         })
     }
 
@@ -62,7 +67,13 @@ impl TokenKey {
             .filter(|(head, _)| head[0] == VERSION)?;
         let (cipher, secret) = self.derive(head, access_key);
         let plain = cipher.decrypt(&Nonce::from([0; 12]), encrypted).ok()?;
-        Some((postcard::from_bytes(&plain).ok()?, secret))
+        let (mut claims, rest): (Claims, _) = postcard::take_from_bytes(&plain).ok()?;
+        claims.session.parent_key = match &claims.subject {
+            Subject::Key(parent) => Some(parent.clone()),
+            Subject::Role(_) if rest.is_empty() => None,
+            Subject::Role(_) => Some(postcard::from_bytes(rest).ok()?),
+        };
+        Some((claims, secret))
     }
 
     fn derive(&self, head: &[u8], access_key: &str) -> (Aes256Gcm, Zeroizing<String>) {
@@ -79,7 +90,7 @@ impl TokenKey {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::session::{Session, Subject};
+    use crate::session::Session;
 
     #[test]
     fn sec_1_a_token_opens_only_unchanged_with_its_access_key_in_its_cluster() {

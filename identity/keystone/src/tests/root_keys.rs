@@ -89,3 +89,26 @@ async fn sec_1_a_root_key_is_not_listed_gives_no_token_and_goes_with_its_project
         [(format!("{tenant}2/user/a"), json!({}))]
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn sec_1_a_system_reader_sees_no_totp_seed() {
+    const SEED: &str = "GEZDGNBVGY3TQOJQ";
+    let service = Service::start().await;
+    let admin = service.admin().await;
+    let (tenant, _) = service.tenant(&admin, "owner", "member").await;
+    let (_, auditor) = service.tenant(&admin, "auditor", "reader").await;
+    let role = service.role(&admin, "reader").await;
+    let grant = format!("/v3/system/users/{auditor}/roles/{role}");
+    service.ask(&admin, "PUT", &grant, None).await;
+    let reader = service.token("auditor", PASSWORD, system()).await;
+    let owner = service.token("owner", PASSWORD, project(&tenant)).await;
+    let body = json!({ "credential": { "type": "totp", "blob": SEED } });
+    let created = service.ask(&owner, "POST", "/v3/credentials", Some(body)).await.body;
+    let id = created["credential"]["id"].as_str().unwrap();
+    for path in ["/v3/credentials".into(), format!("/v3/credentials/{id}")] {
+        for (token, sees) in [(&owner, true), (&reader, false)] {
+            let shown = service.get(token, &path).await.body.to_string();
+            assert_eq!((shown.contains(id), shown.contains(SEED)), (true, sees), "{path}");
+        }
+    }
+}

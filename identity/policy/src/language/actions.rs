@@ -12,18 +12,23 @@ static LOWER_CASE_NAMES: LazyLock<Vec<(String, u128)>> = LazyLock::new(|| {
     S3Action::ALL.iter().map(entry).collect()
 });
 
+/// The services other than S3 whose requests are authorized by policies.
+const SERVICES: [&str; 4] = ["*", "ec2", "iam", "sts"];
+
 #[derive(Clone, Debug)]
 pub(super) struct Actions {
     s3: u128,
     /// In lower case.
     others: Box<[Pattern]>,
     is_negated: bool,
+    /// No request to Halo can match them, as with `kms:Decrypt`.
+    pub(super) are_foreign: bool,
 }
 
 impl Actions {
     pub(super) fn parse(elements: &Elements<'_>, parser: &mut Parser) -> Parsed<Self> {
         let (list, is_negated) = elements.negatable("Action")?;
-        let (mut s3, mut others) = (0, Vec::new());
+        let (mut s3, mut others, mut are_foreign) = (0, Vec::new(), !is_negated);
         for text in json::texts(list, "Action")? {
             let invalid = |advice| Err(format!("invalid action {}: {advice}", quote(text)));
             let name = text.to_ascii_lowercase();
@@ -38,6 +43,7 @@ impl Actions {
                 PolicyKind::Trust if !matches!(service, "sts" | "*") => return invalid("use an action of STS"),
                 _ => s3 |= bits,
             }
+            are_foreign &= bits == 0 && !SERVICES.contains(&service);
             if service != "s3" {
                 others.push(pattern);
             }
@@ -46,6 +52,7 @@ impl Actions {
             s3,
             others: others.into(),
             is_negated,
+            are_foreign,
         })
     }
 

@@ -183,10 +183,15 @@ struct Parser {
     has_variables: bool,
     keys: Vec<Key<'static>>,
     wildcards: usize,
+    /// The current statement is never evaluated, so its keys may be those of other services.
+    is_foreign: bool,
 }
 
 impl Parser {
     fn key(&mut self, name: &str) -> Parsed<OwnedKey> {
+        if self.is_foreign {
+            return Ok(OwnedKey::parse(name).unwrap_or_else(OwnedKey::foreign));
+        }
         let key = OwnedKey::parse(name).ok_or_else(|| format!("unsupported condition key {}", quote(name)))?;
         if matches!(key.kind, Key::Claim { .. }) && self.kind != PolicyKind::Trust {
             return Err(format!("only trust policies can use the condition key {}", quote(name)));
@@ -218,6 +223,7 @@ fn parse(text: &str, kind: PolicyKind) -> Parsed<Policy> {
         has_variables,
         keys: Vec::new(),
         wildcards: 0,
+        is_foreign: false,
     };
     let mut statements: Vec<Statement> = Vec::new();
     let sources = json::one_or_more(elements.get("Statement").ok_or("Statement is missing")?, "Statement")?;

@@ -52,15 +52,19 @@ impl Statement {
             _ => elements.negatable("Resource")?,
         };
         let resources = json::texts(resources, "Resource")?.into_iter();
+        let sid = elements.text("Sid")?.filter(|sid| !sid.is_empty()).map(Box::from);
+        let principals = match parser.kind {
+            PolicyKind::Identity => None,
+            kind => Some(Principals::parse(&elements, effect, kind)?),
+        };
+        let actions = Actions::parse(&elements, parser)?;
+        parser.is_foreign = actions.are_foreign;
         Ok(Self {
             index,
-            sid: elements.text("Sid")?.filter(|sid| !sid.is_empty()).map(Box::from),
+            sid,
             effect,
-            principals: match parser.kind {
-                PolicyKind::Identity => None,
-                kind => Some(Principals::parse(&elements, effect, kind)?),
-            },
-            actions: Actions::parse(&elements, parser)?,
+            principals,
+            actions,
             resources: resources
                 .map(|text| ArnPattern::resource(text, parser))
                 .collect::<Parsed<_>>()?,

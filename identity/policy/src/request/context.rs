@@ -105,6 +105,7 @@ keys! {
     AuthType "s3:authType",
     SignatureVersion "s3:signatureversion",
     SignatureAge "s3:signatureAge",
+    TlsVersion "s3:TlsVersion",
     RequestObjectTagKeys "s3:RequestObjectTagKeys",
     ObjectLockMode "s3:object-lock-mode",
     ObjectLockLegalHold "s3:object-lock-legal-hold",
@@ -207,6 +208,14 @@ impl OwnedKey {
             kind,
             parameter: parameter.into(),
         })
+    }
+
+    /// Stands for a key of a service that Halo lacks. No request has it.
+    pub(crate) fn foreign() -> Self {
+        Self {
+            kind: Key::Header(""),
+            parameter: Box::default(),
+        }
     }
 
     pub(crate) fn value<'a>(&self, context: &'a dyn Context) -> Option<Value<'a>> {

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::context::equal_ignoring_case;
-use crate::{Account, AccountNumber, Key, Policy};
+use crate::{Account, AccountNumber, Key, KeyScope, Policy};
 
 /// The sender of a request.
 #[derive(Clone, Copy, Debug)]
@@ -52,6 +52,8 @@ pub struct Identity {
     pub boundary: Option<Arc<Policy>>,
     /// One of these must allow a request too. `None` does not restrict; an empty list allows nothing.
     pub session_policies: Option<Vec<Arc<Policy>>>,
+    /// The limits of the access key that signed.
+    pub scope: Option<Arc<KeyScope>>,
 }
 
 /// The kinds of principals in an account.

@@ -78,7 +78,7 @@ pub(crate) fn split_arn(text: &str) -> Option<(&str, &str)> {
 pub(crate) struct Evaluation<'a> {
     pub(crate) requester: Requester<'a>,
     pub(crate) action: Action<'a>,
-    resource: Resource<'a>,
+    pub(crate) resource: Resource<'a>,
     pub(crate) context: &'a dyn Context,
     owner: Account<'a>,
     /// `BUCKET/KEY`. Plain keys, whose policies name the resource `*`, never allocate it.

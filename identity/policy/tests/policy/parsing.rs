@@ -54,7 +54,7 @@ const MISTAKES: &str = r#"
     StringLike | BinaryEquals | not base64
     aws:Referer | aws:Referrer | unsupported condition key
     aws:Referer | aws:SourceVpc | unsupported condition key
-    aws:Referer | s3:TlsVersion | unsupported condition key
+    aws:Referer | kms:ViaService | unsupported condition key
     aws:Referer | s3:ExistingObjectTag/ | unsupported condition key
     aws:Referer | aws:ResourceTag/a | bucket policies cannot
     aws:Referer | ci.example:sub | only trust policies
@@ -86,6 +86,30 @@ fn mistakes_are_refused_with_their_reason() {
     let twice = [r#"{"Sid":"id","Effect":"Allow","Action":"*","Resource":"*"}"#; 2].join(",");
     assert_refused(parse(&twice, PolicyKind::Identity), "same Sid");
     parse(&twice.replace("\"id\"", "\"\""), PolicyKind::Identity).unwrap();
+}
+
+#[test]
+fn only_a_statement_that_is_never_evaluated_may_have_unknown_keys() {
+    let statement = |actions: &str| {
+        format!(
+            r#"{{"Effect":"Allow",{actions},"Resource":"*","Condition":{{"StringLike":{{"kms:ViaService":"s3.*"}}}}}}"#
+        )
+    };
+    let foreign = statement(r#""Action":["kms:Decrypt","kms:Generate*","s3:GetAccessGrant"]"#);
+    parse(&foreign, PolicyKind::Identity).unwrap();
+    for actions in [
+        r#""Action":["kms:Decrypt","s3:GetObject"]"#,
+        r#""Action":"*""#,
+        r#""Action":"ec2:RunInstances""#,
+        r#""Action":"IAM:*""#,
+        r#""NotAction":"kms:Decrypt""#,
+    ] {
+        let both = format!("{foreign},{}", statement(actions));
+        assert_refused(
+            parse(&both, PolicyKind::Identity),
+            "statement 2: unsupported condition key",
+        );
+    }
 }
 
 #[test]

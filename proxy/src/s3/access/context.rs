@@ -23,6 +23,7 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 pub(crate) struct Facts {
     client: Option<IpAddr>,
     over_tls: bool,
+    tls_version: Option<&'static str>,
     signature: Option<Signature>,
     headers: Vec<(HeaderName, HeaderValue)>,
     pub(super) region: Option<Arc<str>>,
@@ -54,10 +55,16 @@ impl Facts {
         Self {
             client: http_server::client_address(extensions),
             over_tls: reached::over_tls(extensions),
+            tls_version: reached::tls_version(extensions),
             signature,
             headers: headers.map(|(name, value)| (name.clone(), value.clone())).collect(),
             region: None,
         }
+    }
+
+    pub(super) fn is_presigned(&self) -> bool {
+        self.signature
+            .is_some_and(|signature| signature.auth_type == Signature::QUERY)
     }
 
     /// Otherwise a condition could see one value and the handler another.
@@ -153,6 +160,7 @@ impl Context for Values<'_> {
         match key {
             Key::CurrentTime => number(now_ms / 1000),
             Key::SecureTransport => Some(facts.over_tls.into()),
+            Key::TlsVersion => text(facts.tls_version),
             Key::SourceIp => facts.client.map(Value::Ip),
             Key::Referer => facts.header("referer"),
             Key::UserAgent => facts.header("user-agent"),

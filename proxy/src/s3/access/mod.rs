@@ -99,6 +99,11 @@ impl<'a> Check<'a> {
         count("s3", decision);
         Err(match refusal {
             Refusal::OwnerOnly => error("MethodNotAllowed"),
+            Refusal::KeyScope => {
+                let action = self.exact_action().name();
+                let message = format!("Access Denied: {action} on this resource is outside the access key's scope");
+                error_with("AccessDenied", message)
+            }
             _ => {
                 let action = self.exact_action().name();
                 error_with(

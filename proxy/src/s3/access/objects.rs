@@ -2,19 +2,34 @@
 
 use std::sync::Arc;
 
-use access_policy::{Decision, Key, Refusal, S3Action};
+use access_policy::{Account, Basis, Decision, Key, Refusal, S3Action};
 use s3s::{S3Error, S3Result};
-use store::{Bucket, Class, ObjectHead, ObjectReader, ObjectRow, StoreError};
+use store::{Bucket, Class, Condition, ObjectHead, ObjectReader, ObjectRow, StoreError, VersionSelector};
 
 use super::{Check, Details, Guarded};
 use crate::rules::expiry::has_expired;
 use crate::rules::indirect::ReadGuard;
+use crate::rules::object_acl;
 use crate::s3::errors::{error, from_store};
 use crate::s3::names::version_selector;
 use crate::s3::request::Caller;
 use crate::s3::service::Edge;
 
 impl Caller {
+    /// The condition of a write: the request's own, and [`Edge::require_own_object`]'s.
+    pub(crate) fn write_condition(&self) -> S3Result<Condition> {
+        Ok(match (self.conditions.for_write()?, self.own_object.clone()) {
+            (asked, None) | (asked @ (Condition::Absent | Condition::ETagIn(_)), _) => asked,
+            // These hold for every object, and must not meet one that the bucket's owner has written meanwhile.
+            (Condition::Present, Some(Condition::Absent)) => Condition::ETagIn(Vec::new()),
+            (Condition::ETagNotIn(tags), Some(Condition::ETagIn(mut own))) => {
+                own.retain(|tag| !tags.contains(tag));
+                Condition::ETagIn(own)
+            }
+            (_, Some(own)) => own,
+        })
+    }
+
     /// Whether the object must be read before a decision.
     pub(super) fn needs_row(&self, guarded: &Guarded) -> bool {
         guarded.access.ownership().acls_enabled() || self.depends_on(guarded, Key::ExistingObjectTag(""))
@@ -35,9 +50,9 @@ impl Caller {
         self.may(guarded, check)
     }
 
-    /// Whether the caller could find out by listing that the key is missing.
+    /// Whether the caller could find out by listing that the key is missing. On a website, the right to read the key is enough.
     pub(super) fn may_see_absence(&self, guarded: &Guarded, check: Check<'_>) -> bool {
-        self.may_list(guarded, check.key.unwrap_or_default())
+        self.may_list(guarded, check.key.unwrap_or_default()) || (self.is_visitor && self.may(guarded, check))
     }
 
     /// Authorizes the result of a lookup. To a caller who may not list, a missing object looks like a forbidden one.
@@ -81,6 +96,40 @@ impl Edge {
         found.map_err(from_store)
     }
 
+    /// WRITE in a bucket's ACL does not let another account replace or delete an object that it does not own. Returns the
+    /// condition under which that still holds at the commit.
+    pub(crate) async fn require_own_object(&self, caller: &Caller, check: Check<'_>) -> S3Result<Option<Condition>> {
+        let (guarded, _) = caller.check()?;
+        let (owner, access) = (&guarded.bucket.info.project, &guarded.access);
+        let Some(project) = caller.project().filter(|project| project != owner) else {
+            return Ok(None);
+        };
+        let acl = access
+            .controls(Account {
+                id: owner,
+                number: None,
+            })
+            .bucket_acl;
+        let by_policy = |decision: &Decision<'_>| matches!(decision, Decision::Allow(Basis::Statement(_)));
+        if !access.ownership().acls_enabled()
+            || !acl.is_some_and(|acl| acl.lets_only_some_write(project))
+            || caller.decide(guarded, check, by_policy)
+        {
+            return Ok(None);
+        }
+        let found = self
+            .store
+            .object(&caller.cx, &guarded.bucket, key_of(check)?, VersionSelector::Latest);
+        match found.await.map(|head| head.object) {
+            Ok(row) if object_acl::read(&row.extensions).is_some_and(|acl| acl.owner == project) => {
+                Ok(Some(Condition::ETagIn(vec![row.etag])))
+            }
+            Ok(_) => check.enforce(&Decision::Deny(Refusal::ObjectOwner)).map(|()| None),
+            Err(cause) if cause.class() == Class::Absent => Ok(Some(Condition::Absent)),
+            Err(cause) => Err(from_store(cause)),
+        }
+    }
+
     /// Opens an object for reading. The outer error is a refusal; the inner one may be shown to the caller.
     pub(crate) async fn open(
         &self,
@@ -120,5 +169,9 @@ impl ReadGuard for References {
     async fn may_list(&self, bucket: &Bucket, prefix: &str) -> Result<bool, StoreError> {
         let guarded = self.edge.guard(&self.caller, bucket.clone()).await?;
         Ok(self.caller.may_list(&guarded, prefix))
+    }
+
+    fn is_signed_url(&self) -> bool {
+        self.caller.facts.is_presigned()
     }
 }

@@ -107,6 +107,14 @@ impl Edge {
                 }
                 caller.target = Some(Target { guarded, operation });
                 self.authorize_target(caller, headers).await?;
+                let (guarded, check) = caller.check()?;
+                // Like a temporary URL of Swift, a share link is open to anybody who has it, for months.
+                if caller.own_bytes_only && guarded.access.block().restrict_public_buckets {
+                    return Err(error("AccessDenied"));
+                }
+                if check.key.is_some() && matches!(check.action, S3Action::PutObject | S3Action::DeleteObject) {
+                    caller.own_object = self.require_own_object(caller, check).await?;
+                }
             }
         }
         caller.encryption.invalid.take().map_or(Ok(()), Err)

@@ -11,7 +11,7 @@ use s3s::S3Result;
 use store::{Attributes, ObjectRow};
 
 pub(crate) use self::configuration::{delete, get, put};
-pub(crate) use self::visit::Websites;
+pub(crate) use self::visit::{Visitor, Websites};
 use super::errors::error_with;
 use super::{S3Edge, S3Options};
 

@@ -31,6 +31,10 @@ static PAGE_HEADERS: [HeaderName; 6] = [
     header::IF_UNMODIFIED_SINCE,
 ];
 
+/// Marks a website's lookups.
+#[derive(Clone, Copy)]
+pub(crate) struct Visitor;
+
 /// Serves the websites of all buckets.
 pub(crate) struct Websites {
     pub(crate) interpreter: Arc<Interpreter>,
@@ -178,6 +182,7 @@ impl Visit<'_> {
             .uri(format!("/{}/{}", self.bucket, quote(key)));
         let (mut parts, ()) = request.body(()).map_err(|_| error("InvalidURI"))?.into_parts();
         parts.extensions = self.parts.extensions.clone();
+        parts.extensions.insert(Visitor);
         for name in VISITOR_HEADERS.iter().chain(headers) {
             for value in self.parts.headers.get_all(name) {
                 parts.headers.append(name, value.clone());

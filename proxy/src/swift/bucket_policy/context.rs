@@ -22,6 +22,7 @@ impl Context for RequestFacts<'_> {
         match key {
             Key::CurrentTime => seconds(request.now_ms),
             Key::SecureTransport => Some(request.over_tls.into()),
+            Key::TlsVersion => request.tls_version.map(Value::from),
             Key::SourceIp => request.peer.map(|peer| peer.to_canonical().into()),
             Key::Referer => request.header("referer").map(Value::from),
             Key::UserAgent => request.header("user-agent").map(Value::from),

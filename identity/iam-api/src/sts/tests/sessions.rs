@@ -5,7 +5,11 @@ fn allowing(action: &str) -> Value {
 }
 
 fn trusting_both() -> Value {
-    json!({"Action": "sts:*", "Principal": {"AWS": [OWN, OTHER]}})
+    json!({"Action": "sts:*", "Principal": {"AWS": [OWN, OTHER, plain_key(OWN), plain_key(OTHER)]}})
+}
+
+fn plain_key(account: &str) -> String {
+    format!("arn:aws:sts::{account}:federated-user/{account}")
 }
 
 impl World {
@@ -79,7 +83,7 @@ async fn session_policies_only_narrow_the_role() {
 #[tokio::test(start_paused = true)]
 async fn sec_1_only_trusted_callers_assume_a_role_or_learn_that_it_exists() {
     let condition = json!({"StringEquals": {"sts:ExternalId": "id", "sts:RoleSessionName": "run"}});
-    let trust = json!({"Action": "sts:AssumeRole", "Principal": {"AWS": OTHER}, "Condition": condition});
+    let trust = json!({"Action": "sts:AssumeRole", "Principal": {"AWS": plain_key(OTHER)}, "Condition": condition});
     let (world, caller) = World::with_role(trust).await;
     assert_eq!(world.assume(&caller, "ExternalId=id").await.error, None);
     let console = Caller {
