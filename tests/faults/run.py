@@ -103,6 +103,7 @@ CASES = {
     "upgrade_waits": upgrades.waits,
     "upgrade_with_old_proxy": upgrades.old_proxy,
     "upgrade_access_with_old_proxy": upgrade_access.old_proxy,
+    "scoped_key_with_old_proxy": upgrade_access.scoped_key,
     "upgrade_finished": upgrades.finished,
     "downgrade_too_late": versions.too_late,
     "downgrade_of_one_away": versions.missed_it,

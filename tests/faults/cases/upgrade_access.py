@@ -1,10 +1,12 @@
-"""Bucket policies, public access blocks and IAM keys in a cluster that still has a proxy of release 0.2."""
+"""Bucket policies, public access blocks and IAM keys in a cluster that still has a proxy of an earlier release."""
+
+import subprocess
 
 import requests
-from kit.cluster import ONCE, SWIFT_KEYS, Cluster, variables
-from kit.iam import Account, allow
+from kit.cluster import ONCE, SEPARATE, SWIFT_KEYS, Cluster, variables
+from kit.iam import Account, allow, deny, policy
 from kit.locks import refused
-from kit.runner import Figures, OwnClusters
+from kit.runner import Figures, OwnClusters, Skipped
 from kit.waiting import wait_for
 
 from cases.upgrades import BLOCK, SECONDS_MAX, copy, deny_deletes, get, multipart, put, replace, restart, upgraded
@@ -62,3 +64,29 @@ def old_proxy(world: OwnClusters) -> Figures:
         restart(cluster, cluster.halo)
         wait_for(lambda: "blocked" in str(cluster.status().get("closed_containers")), SECONDS_MAX, "the closed container in the status")
     return {"S3": said, "Swift": statuses}
+
+
+def scoped_key(world: OwnClusters) -> Figures:
+    """Release 0.3 refuses a key that has a scope, also one that was narrowed later, and a bucket whose policy it cannot read."""
+    old = next((halo for halo in world.options.previous if " 0.3." in subprocess.check_output([halo, "--version"], text=True)), None)
+    if old is None:
+        raise Skipped("release 0.3 is not given (`cargo xtask faults --full` builds it, --previous names it)")
+    with world.cluster("scopes", extra=SEPARATE) as cluster:
+        account = Account(cluster, "team")
+        for bucket in ("own", "modern"):
+            account.s3.create_bucket(Bucket=bucket)
+        old_tls = deny("s3:ListBucket", "arn:aws:s3:::modern", Principal="*", Condition={"NumericLessThan": {"s3:TlsVersion": 1.2}})
+        account.s3.put_bucket_policy(Bucket="modern", Policy=policy(old_tls))
+        plain, scoped, narrowed = account.key(), account.key("--bucket", "own"), account.key()
+        cluster.admin("key", "narrow", narrowed.access, "--read-only")
+
+        replace(cluster, cluster.process(role="proxy"), old)
+        plain.client("s3").list_objects_v2(Bucket="own")
+        for key in (scoped, narrowed):
+            refused("InvalidAccessKeyId", key.client("s3").list_objects_v2, Bucket="own")
+        refused("InternalError", plain.client("s3").list_objects_v2, Bucket="modern")
+
+        replace(cluster, cluster.process(role="proxy"), cluster.halo)
+        for key in (scoped, narrowed):
+            key.client("s3").list_objects_v2(Bucket="own")
+    return {}
