@@ -122,10 +122,18 @@ impl Departures {
 }
 
 impl Shards {
-    /// Asks whether shards have gone on without this node, and removes the replicas that others have replaced.
-    pub async fn look_for_departures(&self) {
+    /// Asks whether shards have gone on without this node, and removes the replicas that others have replaced. `nodes` are those
+    /// of the cluster.
+    pub async fn look_for_departures(&self, nodes: &[NodeId]) {
         let Ok(running) = self.running() else { return };
         let me = running.node.identity.node;
+        if let Some(group) = running.groups.iter().find(|group| group.may_have_left()) {
+            // After a recovery, only a node that this one has never talked to may know that its store was abandoned.
+            let is_unknown = |node: &NodeId| *node != me && running.node.peers.incarnation(*node).is_none();
+            let unknown: Vec<NodeId> = nodes.iter().copied().filter(is_unknown).collect();
+            let asked = futures::stream::iter(unknown).map(|node| group.members_told_by(node));
+            asked.buffer_unordered(ASKED_AT_ONCE).count().await;
+        }
         let looks = running.groups.iter().map(|group| async move {
             if group.may_have_left()
                 && let Err(e) = group.went_on_without(me).await

@@ -7,6 +7,7 @@ use super::WorkContext;
 pub(super) async fn run(context: WorkContext) {
     loop {
         tokio::time::sleep(context.options.seats_pause).await;
-        context.shards.look_for_departures().await;
+        let nodes = context.client.book().nodes();
+        context.shards.look_for_departures(&nodes).await;
     }
 }

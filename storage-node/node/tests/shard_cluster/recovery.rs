@@ -339,7 +339,7 @@ async fn dur_5_nothing_is_recovered_from_a_replica_that_was_left_behind() {
     let replica = |node| cluster.node(node).status().shards.remove(0);
     let stands = || (replica(left).role == ShardRole::Candidate).then_some(());
     cluster.until("it stands for election", stands).await;
-    behind.look_for_departures().await;
+    behind.look_for_departures(&[]).await;
     let term = replica(left).term;
     cluster.put("key-0", "after").await;
     let comes = NodeId(4);

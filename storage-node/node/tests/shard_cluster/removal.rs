@@ -49,7 +49,7 @@ async fn replaced(leader_leaves: bool) -> (Cluster, NodeId, BTreeSet<NodeId>) {
 /// Has a node look for departures until it has noted one; returns whether its replica is still there then.
 async fn keeps_replica(cluster: &Cluster, node: NodeId) -> bool {
     let noted = || async {
-        cluster.node(node).look_for_departures().await;
+        cluster.node(node).look_for_departures(&[]).await;
         let StoreReport::Read(survey) = cluster.node(node).survey().await else {
             return None;
         };
