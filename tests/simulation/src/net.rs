@@ -129,6 +129,11 @@ impl Net {
         self.inner.lock().cuts.clear();
     }
 
+    pub(crate) fn drop_messages(&self) {
+        let dropped = std::mem::take(&mut self.inner.lock().under_way);
+        drop(dropped);
+    }
+
     pub(crate) fn attach(&self, machine: MachineId, endpoint: Endpoint) {
         self.inner.lock().endpoints.insert(machine, endpoint);
     }

@@ -96,6 +96,8 @@ impl World {
         let all: Vec<MachineId> = self.nodes.keys().chain(self.proxies.keys()).copied().collect();
         all.into_iter().for_each(|machine| self.die(machine, Death::PowerCut));
         self.end_site_faults();
+        // A restore takes longer than any message. A late write would look like a part of the backup.
+        self.net.drop_messages();
         self.nodes.values().for_each(|node| node.backends.lose_metadata());
         self.look_at_backups();
         let backup = self.folders().newest().ok_or("all backups were deleted")?;
