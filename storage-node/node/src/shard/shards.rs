@@ -451,6 +451,8 @@ impl Running {
     /// Stops every Raft in good order.
     pub(super) async fn end(&self) {
         self.stop.cancel();
+        // On a slow disk, one election after another would keep Raft from seeing the signal.
+        self.groups.iter().for_each(|group| group.allow_elections(false));
         for group in self.groups.iter() {
             group.exports.close_all();
             if let Err(e) = group.raft.shutdown().await {
