@@ -4,7 +4,7 @@
 //! had (k+1, or all), or survive the loss of any one domain: k are left then. Neither alone would do. Few nodes with many
 //! disks each have no k+1 domains, and asking for all of them would stop writes with the first node that is down.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Code;
 
@@ -40,8 +40,34 @@ impl FragmentRule {
             left.map(|(number, _)| *number).collect::<BTreeSet<u8>>().len()
         };
         let survives = || domains.iter().all(|lost| without(Some(*lost)) >= self.data);
-        without(None) > self.data && (domains.len() >= self.domains || survives())
+        without(None) > self.data && (spanned(&held, &domains) >= self.domains || survives())
     }
+}
+
+/// How many domains can each contribute a different fragment. A slow device and its handoff both get the same one.
+fn spanned<D: Ord + Copy>(held: &BTreeSet<(u8, D)>, domains: &BTreeSet<D>) -> usize {
+    let mut contributors = BTreeMap::new();
+    for domain in domains {
+        assign(*domain, held, &mut contributors, &mut BTreeSet::new());
+    }
+    contributors.len()
+}
+
+/// One step of a bipartite matching: gives `domain` a fragment, if need be one whose domain can take another.
+fn assign<D: Ord + Copy>(
+    domain: D,
+    held: &BTreeSet<(u8, D)>,
+    contributors: &mut BTreeMap<u8, D>,
+    tried: &mut BTreeSet<u8>,
+) -> bool {
+    for (fragment, _) in held.iter().filter(|(_, home)| *home == domain) {
+        let other = contributors.get(fragment).copied();
+        if tried.insert(*fragment) && other.is_none_or(|other| assign(other, held, contributors, tried)) {
+            contributors.insert(*fragment, domain);
+            return true;
+        }
+    }
+    false
 }
 
 #[cfg(test)]
@@ -57,6 +83,13 @@ mod tests {
         assert!(!met(6, &[(0, 0), (1, 1), (2, 2), (3, 3)]));
         assert!(!met(6, &[(0, 0), (1, 1), (2, 2), (3, 3), (3, 4)]));
         assert!(met(6, &[(0, 0), (1, 1), (2, 2), (3, 3), (4, 4)]));
+    }
+
+    #[test]
+    fn dur_1_a_second_copy_of_a_fragment_adds_no_domain() {
+        let rule = FragmentRule::new(Code::new(2, 1).unwrap(), 4);
+        assert!(!rule.met([(0, 2), (1, 2), (2, 3), (2, 4)]));
+        assert!(rule.met([(0, 2), (1, 2), (2, 3), (0, 4)]));
     }
 
     #[test]
