@@ -78,7 +78,7 @@ impl Elections {
         }
     }
 
-    /// This replica's own candidacy, `vote`, has defeated a candidate with a longer log.
+    /// This replica's own candidacy, `vote`, has defeated a leader, or a candidate with a longer log.
     pub(super) fn refuse_longer_log(&self, vote: Vote) {
         let mut state = self.0.lock();
         // That candidate may be unable to win, so this replica gets its turn between two pauses.

@@ -49,6 +49,9 @@ impl ShardGroup {
             .append_entries(message.request)
             .await
             .map_err(|e| stopped(&e))?;
+        if let AppendEntriesResponse::HigherVote(vote) = &response {
+            self.note_defeat_of_better(*vote);
+        }
         if let (AppendEntriesResponse::Conflict, Some(confirmed)) = (&response, confirmed) {
             let noted = self.was_put_back(confirmed).await;
             noted.map_err(|e| RaftFault::Stopped(e.to_string()))?;
@@ -61,6 +64,13 @@ impl ShardGroup {
             return Err(RaftFault::Behind);
         }
         Ok(response)
+    }
+
+    /// A leader, or a candidate with a longer log, was refused because of `vote`.
+    fn note_defeat_of_better(&self, vote: Vote) {
+        if vote == Vote::new(vote.leader_id.term, self.node.identity.node.0) {
+            self.contacts.elections.refuse_longer_log(vote);
+        }
     }
 
     /// Waits briefly until few enough of the committed entries before the request's are still to be applied.
@@ -89,9 +99,8 @@ impl ShardGroup {
             VoteMessage::Vote(request) => {
                 let asked = request.last_log_id;
                 let response = self.raft.vote(request).await.map_err(|e| stopped(&e))?;
-                let is_candidate = response.vote == Vote::new(response.vote.leader_id.term, self.node.identity.node.0);
-                if is_candidate && !response.vote_granted && asked > response.last_log_id {
-                    self.contacts.elections.refuse_longer_log(response.vote);
+                if !response.vote_granted && asked > response.last_log_id {
+                    self.note_defeat_of_better(response.vote);
                 }
                 Ok(VoteAnswer::Vote(response))
             }
