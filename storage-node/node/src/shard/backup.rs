@@ -227,7 +227,7 @@ impl Shards {
         let shards = views.len() as u64;
         let mut kept_open = Instant::now();
         for (at, (view, first)) in views.iter().enumerate() {
-            let mut part = first.clone();
+            let (mut part, mut next) = (first.clone(), 0);
             loop {
                 let begun = Instant::now();
                 let is_last = matches!(part, Part::End { .. });
@@ -243,6 +243,11 @@ impl Shards {
                 }
                 let failed = |why| Failure::Source(format!("shard {} on node {}: {why}", view.shard, view.node));
                 part = self.part(*view, ExportStep::Next).await.map_err(failed)?;
+                // A request that arrives twice takes two parts from the view.
+                match part {
+                    Part::Rows { number, .. } | Part::End { parts: number, .. } if number == next => next += 1,
+                    _ => return Err(failed("a part is missing".to_owned())),
+                }
                 tokio::time::sleep((begun.elapsed() / 2).min(PART_PAUSE_MAX)).await;
             }
         }
