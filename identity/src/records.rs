@@ -374,7 +374,6 @@ impl Records {
         }
     }
 
-    /// A context for one question or change of identity's own.
     /// Whether a project has a bucket of this name.
     pub(crate) async fn has_bucket(&self, project: &str, name: &str) -> Result<bool, IdentityError> {
         let cx = self.context().acting_for(project.to_owned());
@@ -385,6 +384,7 @@ impl Records {
         }
     }
 
+    /// A context for one question or change of identity's own.
     fn context(&self) -> RequestContext {
         let id = RequestId::new(self.clock.now_ms(), self.dice.u128());
         RequestContext::new(id, OWNER.to_owned(), DEADLINE)

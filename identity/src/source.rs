@@ -80,16 +80,6 @@ impl StaticKeys {
         keys
     }
 
-    /// Adds the key of a member, limited to a scope.
-    #[must_use]
-    pub fn with_scope(self, access_key: &str, secret: &str, project: &str, scope: KeyScope) -> Self {
-        let mut keys = self.with(access_key, secret, project);
-        if let Some(key) = keys.0.get_mut(access_key).and_then(Arc::get_mut) {
-            key.scope = Some(Arc::new(scope));
-        }
-        keys
-    }
-
     /// Adds the key of somebody who has just these roles in the project.
     #[must_use]
     pub fn with_roles(self, access_key: &str, secret: &str, project: &str, roles: &[&str]) -> Self {

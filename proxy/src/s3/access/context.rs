@@ -171,10 +171,8 @@ impl Context for Values<'_> {
             Key::VersionId => text(self.check.version),
             Key::ExistingObjectTag(name) => tag(&self.check.row?.tags, name),
             Key::Header(name @ "x-amz-content-sha256") => {
-                let is_presigned = facts
-                    .signature
-                    .is_some_and(|signature| signature.auth_type == "REST-QUERY-STRING");
-                facts.header(name).or(text(is_presigned.then_some("UNSIGNED-PAYLOAD")))
+                let implied = facts.is_presigned().then_some("UNSIGNED-PAYLOAD");
+                facts.header(name).or(text(implied))
             }
             Key::Header(name) if self.is_unguarded_write(name) => None,
             Key::Header(name) => detail().or_else(|| facts.header(name)),
