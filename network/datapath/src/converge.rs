@@ -62,8 +62,15 @@ impl State {
     }
 
     fn take(&mut self, plan: &Plan, confirmed: bool) -> Result {
+        let layout = Layout::new(plan);
+        if self.plan.is_none() {
+            // After an upgrade, the new filters would drop what the previous release's table lets in from peers.
+            self.attempt(Namespace::Host, |state| {
+                host::apply(&state.settings, &layout, &mut state.steps)
+            });
+        }
         (self.plan, self.confirmed) = (Some(Arc::new(plan.clone())), confirmed);
-        self.converge(plan, &Layout::new(plan));
+        self.converge(plan, &layout);
         self.outcome()
     }
 

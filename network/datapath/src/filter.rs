@@ -18,6 +18,7 @@ use crate::layout::LocalNetwork;
 use crate::names::{self, tap};
 use crate::nft::{self, LINK_LOCAL};
 use crate::tables::Table;
+use crate::tunnel::FROM_PEER;
 use crate::{TUNNEL_PORT, groups};
 
 const DHCP_REQUEST: &str = "udp sport 68 udp dport 67";
@@ -82,6 +83,7 @@ fn bridge_chains(local: &LocalNetwork) -> String {
             type filter hook prerouting priority -200
             ether type {{ ip6, 0x8100, 0x88a8 }} drop
             iifname @disabled drop
+            iifname "vx-*" meta priority != {FROM_PEER} drop
             iifname != "halo*" accept
             iifname @orphans ip saddr @taken drop
             iifname @orphans arp saddr ip @taken drop

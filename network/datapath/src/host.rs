@@ -13,6 +13,7 @@ use crate::namespace::Namespace::Host;
 use crate::nft::{self, LINK_LOCAL};
 use crate::steps::{Step, Steps};
 use crate::tables::{self, Table};
+use crate::tunnel::FROM_PEER;
 use crate::{Error, Result, Settings, TUNNEL_PORT, Uplink, files, forwarding, names, transit, tunnel, uplink};
 
 fn table(settings: &Settings) -> String {
@@ -103,7 +104,8 @@ fn tunnel_guard(settings: &Settings, layout: &Layout) -> String {
         };
         let (vni, peers) = (tunnel::wire_vni(settings, vni), nft::list(&local.hosts));
         let own = settings.tunnel_address.filter(|_| !peers.is_empty());
-        let accept = own.map(|own| format!("ip daddr {own} ip saddr {{ {peers} }} accept; "));
+        let accept =
+            own.map(|own| format!("ip daddr {own} ip saddr {{ {peers} }} meta priority set {FROM_PEER} accept; "));
         text += &format!("chain vni_{vni} {{ {}drop; }}\n", accept.unwrap_or_default());
         jumps.push(format!("{vni} : jump vni_{vni}"));
     }

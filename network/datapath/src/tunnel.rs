@@ -13,6 +13,9 @@ use crate::steps::{Step, Steps};
 use crate::{Error, Result, Settings, TUNNEL_PORT};
 
 const FLOOD: Mac = Mac([0; 6]);
+/// The host's table gives this priority to packets from peers, and a network's filter drops tunnel frames without it. So
+/// a tunnel is closed while the host's rules are flushed. Unlike a mark, the priority survives the move to another namespace.
+pub(crate) const FROM_PEER: &str = "4a10:0";
 
 /// Clusters on one computer share the UDP port, and number their networks alike. All hosts must compute the same value.
 pub(crate) fn wire_vni(settings: &Settings, vni: u32) -> u32 {

@@ -77,6 +77,20 @@ fn replies_never_leave_with_a_tenant_address() {
 }
 
 #[test]
+fn tunnel_packets_do_not_leave_a_router() {
+    if !isolated() {
+        return;
+    }
+    let (host, plan) = (Host::new(1), routed());
+    let [a, _] = host.start(&plan);
+    a.sh("ping -c1 -w10 10.0.0.1");
+    let capture = host.place.capture();
+    a.send("192.0.2.1", datapath::TUNNEL_PORT, b"<<tunnel>>");
+    a.send("192.0.2.1", 7, b"<<end>>");
+    assert_eq!(labels(&capture), [""; 0]);
+}
+
+#[test]
 fn dhcp_replies_do_not_leave_a_router() {
     if !isolated() {
         return;

@@ -197,6 +197,13 @@ fn the_tunnel_accepts_only_peers() {
     }
     one.place.send("192.0.2.2", TUNNEL_PORT, &packet("<<end>>"));
     assert_eq!(labels(&sink), [""; 0]);
+
+    // Until the agent restores the host's rules, the tunnel is closed.
+    two.place.sh("nft flush ruleset");
+    OUTSIDE.send("192.0.2.2", TUNNEL_PORT, &packet("<<after the flush>>"));
+    two.call(Datapath::repair).unwrap();
+    one.place.send("192.0.2.2", TUNNEL_PORT, &packet("<<end>>"));
+    assert_eq!(labels(&sink), [""; 0]);
 }
 
 #[test]

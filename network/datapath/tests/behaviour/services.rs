@@ -150,7 +150,10 @@ fn outside_names_resolve_only_behind_a_gateway() {
     host.apply(&plan);
     eventually(|| resolve(&a, "renamed").is_some());
     plan.routers[0].gateway = None;
+    plan.ports[1].hostname = "wpad".into();
     host.apply(&plan);
+    eventually(|| resolve(&a, "renamed").is_none());
+    assert_eq!(resolve(&a, "wpad"), None);
     assert_eq!(resolve(&a, "far.example"), None);
 }
 
