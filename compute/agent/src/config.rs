@@ -121,13 +121,12 @@ pub enum ConfigError {
         source: std::io::Error,
     },
     /// It is no such TOML.
-    #[error("{path} is not a valid halo-agent configuration")]
+    #[error("{path} is not a valid halo-agent configuration: {reason}")]
     Syntax {
         /// The file.
         path: PathBuf,
         /// Where and why.
-        #[source]
-        source: toml::de::Error,
+        reason: String,
     },
     /// A physical network cannot be used.
     #[error(transparent)]
@@ -153,9 +152,9 @@ impl Config {
 
     /// Checks `text` as the content of the file at `path`.
     pub(crate) fn parse(text: &str, path: &Path) -> Result<Self, ConfigError> {
-        let mut config: Self = toml::from_str(text).map_err(|source| ConfigError::Syntax {
+        let mut config: Self = toml::from_str(text).map_err(|error| ConfigError::Syntax {
             path: path.to_owned(),
-            source,
+            reason: text::toml_error(&error),
         })?;
         let file = std::path::absolute(path).map_err(|source| ConfigError::Read {
             path: path.to_owned(),

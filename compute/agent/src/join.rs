@@ -111,7 +111,9 @@ fn configuration(token: &Token, options: &Options, path: &Path) -> anyhow::Resul
     } else {
         String::new()
     };
-    let mut file: DocumentMut = before.parse().with_context(|| path.display().to_string())?;
+    let mut file: DocumentMut = before
+        .parse()
+        .map_err(|error| anyhow::anyhow!("{}: {}", path.display(), text::toml_error(&error)))?;
     for (key, new) in [("cluster", &token.cluster), ("host", &token.host)] {
         if let Some(old) = file.get(key).and_then(|old| old.as_str()).filter(|old| old != new) {
             bail!(

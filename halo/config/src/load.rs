@@ -33,16 +33,9 @@ pub enum ConfigError {
         #[source]
         source: text::NotUtf8,
     },
-    /// Not TOML, a wrong type or a missing key.
-    #[error("the configuration {} is invalid", path.display())]
-    Malformed {
-        path: PathBuf,
-        #[source]
-        source: Box<toml::de::Error>,
-    },
-    /// The values contradict each other.
+    /// Not TOML, a wrong type, a missing key, or values that contradict each other.
     #[error("the configuration {} is invalid: {reason}", path.display())]
-    Contradiction { path: PathBuf, reason: String },
+    Invalid { path: PathBuf, reason: String },
 }
 
 /// A configuration and the keys in it that nobody knows.
@@ -73,15 +66,11 @@ pub fn load(path: &Path, environment: impl Iterator<Item = (String, String)>) ->
         source,
     })?;
     let base = absolute.parent().unwrap_or_else(|| Path::new("/"));
-    parse(text, environment, base).map_err(|fault| match fault {
-        Fault::Toml(source) => ConfigError::Malformed {
-            path: path.to_owned(),
-            source,
-        },
-        Fault::Contradiction(reason) => ConfigError::Contradiction {
+    parse(text, environment, base).map_err(|(Fault::Toml(reason) | Fault::Contradiction(reason))| {
+        ConfigError::Invalid {
             path: path.to_owned(),
             reason,
-        },
+        }
     })
 }
 
@@ -92,20 +81,19 @@ pub fn load(path: &Path, environment: impl Iterator<Item = (String, String)>) ->
 pub fn unknown_keys(text: &str) -> Result<Vec<String>, String> {
     match parse(text, std::iter::empty(), Path::new("/")) {
         Ok(loaded) => Ok(loaded.unknown),
-        Err(Fault::Toml(error)) => Err(error.to_string()),
-        Err(Fault::Contradiction(reason)) => Err(reason),
+        Err(Fault::Toml(reason) | Fault::Contradiction(reason)) => Err(reason),
     }
 }
 
 #[derive(Debug)]
 pub enum Fault {
-    Toml(Box<toml::de::Error>),
+    Toml(String),
     Contradiction(String),
 }
 
 impl From<toml::de::Error> for Fault {
     fn from(error: toml::de::Error) -> Self {
-        Self::Toml(Box::new(error))
+        Self::Toml(text::toml_error(&error))
     }
 }
 

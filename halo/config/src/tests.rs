@@ -114,6 +114,24 @@ fn a_variable_for_a_role_this_process_lacks_is_not_for_it() {
 }
 
 #[test]
+fn an_error_names_the_line_and_quotes_no_value() {
+    for line in [
+        "node = \"amqp://halo:hunter2@host",
+        "node = \"hunter2\"",
+        "node = \"a\\\", expected hunter2\"",
+        "node = 1 hunter2",
+        "hunter2==",
+        "\"hunter2 =\"",
+    ] {
+        let Err(Fault::Toml(error)) = read(&GOOD.replace("node = 1", line), &[]) else {
+            panic!("{line} was accepted");
+        };
+        assert!(error.contains(" at line ") && !error.contains("hunter2"), "{error}");
+        assert_eq!(error.contains("| node = ..."), line.starts_with("node"), "{error}");
+    }
+}
+
+#[test]
 fn wrong_types_and_missing_keys_are_errors() {
     assert!(matches!(
         read(&GOOD.replace("node = 1", "node = \"one\""), &[]),

@@ -402,9 +402,9 @@ fn a_wrong_value_is_refused_with_its_place() {
         ("identity.ldap.timeout_ms", "u64"),
         ("image.import_ports", "a sequence"),
     ] {
-        let fault = format!("invalid type: string \"much\", expected {expected}\n");
+        let fault = format!("invalid type: string, expected {expected}");
         let refused = |text: &str, environment| match read(text, environment) {
-            Err(Fault::Toml(error)) => error.to_string(),
+            Err(Fault::Toml(error)) => error,
             _ => panic!("{name} was taken"),
         };
         let key = name.rsplit('.').next().expect("a key");
@@ -412,13 +412,13 @@ fn a_wrong_value_is_refused_with_its_place() {
         let line = EVERY_KEY.lines().find(|line| line.starts_with(&start));
         let text = EVERY_KEY.replace(line.expect("it is there"), &format!("{start}\"much\""));
         let told = refused(&text, Vec::new());
-        let shown = format!(" | {start}\"much\"\n");
+        let shown = format!(" | {start}...\n");
         assert!(told.contains(&shown) && told.ends_with(&fault), "{name}: {told}");
         // Directories are a list, whose entries have no variables.
         if !name.contains("ldap") {
             let variable = format!("HALO_{}", name.to_uppercase().replace('.', "__"));
             let told = refused(EVERY_KEY, vec![(variable, "much".to_owned())]);
-            assert_eq!(told, format!("{fault}in `{name}`\n"));
+            assert_eq!(told, format!("{fault}\nin `{name}`"));
         }
     }
 }
@@ -439,7 +439,7 @@ fn a_missing_key_and_a_section_that_is_none_are_refused() {
         let Err(Fault::Toml(error)) = refused else {
             panic!("{line} was not missed");
         };
-        assert!(error.message().starts_with(told), "{error}");
+        assert!(error.contains(told), "{error}");
     }
 }
 

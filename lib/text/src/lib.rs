@@ -3,6 +3,10 @@
 //! Knows: byte-order marks, and how to tell the encodings that editors write. Must not know: what the text says.
 //! Secrets that two sides compare do not come this way: they do so byte by byte, and a mark before one is part of it.
 
+mod toml_error;
+
+pub use toml_error::toml_error;
+
 /// The mark that some editors put before UTF-8.
 const MARK: &[u8] = b"\xef\xbb\xbf";
 /// The marks of the other encodings, the longer ones first: one begins with another.

@@ -235,7 +235,8 @@ impl Hosts {
     /// # Errors
     /// With a sentence that names what to correct.
     pub fn read(bytes: &[u8]) -> anyhow::Result<Self> {
-        let hosts: Self = toml::from_str(text::read(bytes)?)?;
+        let hosts: Self =
+            toml::from_str(text::read(bytes)?).map_err(|error| anyhow::Error::msg(text::toml_error(&error)))?;
         hosts_check::check(&hosts).map_err(anyhow::Error::msg)?;
         Ok(hosts)
     }

@@ -21,5 +21,6 @@ pub(super) fn read<T: FromStr<Err: Display>>(path: &Path) -> Result<T, CreateErr
         reason,
     };
     let text = text::read(&bytes).map_err(|error| malformed(error.to_string()))?;
-    text.parse().map_err(|error: T::Err| malformed(error.to_string()))
+    text.parse()
+        .map_err(|error: T::Err| malformed(text::toml_error(&error)))
 }
