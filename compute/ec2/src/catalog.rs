@@ -163,17 +163,28 @@ pub(crate) async fn instance_types(call: &Call<'_>) -> Result<Value> {
         Page::read(call, TYPE_FILTERS, false)?,
         call.params.list("InstanceType")?,
     );
+    call.params.flag("IncludeUnsupportedInRegion")?;
     let items = narrow(call, all_types(call).await?, &names, "InvalidInstanceType")?;
     page.respond(call, "instanceTypeSet", &items).await
 }
 
-/// The id of the flavor that an instance type stands for.
-pub(crate) async fn flavor(call: &Call<'_>, name: &str) -> Result<String> {
+pub(crate) struct Flavor {
+    pub(crate) id: String,
+    pub(crate) vcpus: u64,
+}
+
+/// The flavor that an instance type stands for.
+pub(crate) async fn flavor(call: &Call<'_>, name: &str) -> Result<Flavor> {
     let types = all_types(call).await?;
-    let id = types
+    let flavor = |kind: &Item| {
+        Some(Flavor {
+            id: kind.document["_flavor"].as_str()?.to_owned(),
+            vcpus: kind.document["vCpuInfo"]["defaultVCpus"].as_u64()?,
+        })
+    };
+    types
         .iter()
         .find(|kind| kind.id == name)
-        .and_then(|kind| kind.document["_flavor"].as_str());
-    id.map(str::to_owned)
+        .and_then(flavor)
         .ok_or_else(|| unknown(crate::error::INVALID, name, types.iter().map(|kind| kind.id.as_str())))
 }

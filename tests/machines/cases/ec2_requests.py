@@ -1,6 +1,7 @@
 """The EC2 API with simulated hosts: bad signatures and parameters, rights, DryRun, filters, paging and client tokens."""
 
 import dataclasses
+import ipaddress
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
@@ -109,6 +110,43 @@ def parameters(tenant: Tenant) -> None:
     assert tenant.owned() == (0, 0)
     off = {name: "false" for name in ("DisableApiTermination", "EbsOptimized", "HibernationOptions.Configured", "Monitoring.Enabled")}
     assert ec2.signed(tenant.root, "RunInstances", tiny | off | {"Placement.AvailabilityZone": ""}).outcome() == (200, None)
+
+
+def defaults(tenant: Tenant) -> None:
+    """What Rancher's driver sends, and the other values that ask for what Halo does anyway."""
+    api = tenant.api
+    (attribute,) = api.describe_account_attributes(AttributeNames=["default-vpc"])["AccountAttributes"]
+    (subnet,) = api.describe_subnets(Filters=[{"Name": "vpc-id", "Values": [attribute["AttributeValues"][0]["AttributeValue"]]}])["Subnets"]
+    address = str(ipaddress.ip_network(subnet["CidrBlock"])[77])
+    interface = {"DeviceIndex": 0, "SubnetId": subnet["SubnetId"], "Ipv6AddressCount": 0, "PrimaryIpv6": False}
+    interface |= {"AssociatePublicIpAddress": True, "PrivateIpAddresses": [{"PrivateIpAddress": address, "Primary": True}]}
+    interface |= {"EnaSrdSpecification": {"EnaSrdEnabled": False, "EnaSrdUdpSpecification": {"EnaSrdUdpEnabled": False}}}
+    vm = tenant.start(
+        NetworkInterfaces=[interface],
+        TagSpecifications=ec2.tagged("network-interface", team="a"),
+        CpuOptions={"CoreCount": 1, "ThreadsPerCore": 1, "AmdSevSnp": "disabled"},
+        Placement={"AvailabilityZoneId": "nova", "Affinity": "default", "PartitionNumber": 0},
+        NetworkPerformanceOptions={"BandwidthWeighting": "default"},
+        InstanceMarketOptions={"MarketType": "on-demand"},
+    )
+    (port,) = api.describe_network_interfaces(IncludeManagedResources=True)["NetworkInterfaces"]
+    assert (port["PrivateIpAddress"], port["TagSet"]) == (address, [{"Key": "team", "Value": "a"}]), port
+    assert ec2.instance(api, vm)["PublicIpAddress"] == port["Association"]["PublicIp"]
+
+    def keep(is_deleted: bool) -> dict:
+        attachment = {"AttachmentId": port["Attachment"]["AttachmentId"], "DeleteOnTermination": is_deleted}
+        return {"NetworkInterfaceId": port["NetworkInterfaceId"], "Attachment": attachment}
+
+    api.modify_network_interface_attribute(**keep(True))
+    refused("UnsupportedOperation", api.modify_network_interface_attribute, **keep(False))
+    refused("UnsupportedOperation", api.run_instances, **tenant.tiny, CpuOptions={"CoreCount": 2})
+    api.modify_instance_attribute(InstanceId=vm, EnaSupport={"Value": False})
+    api.describe_instance_types(IncludeUnsupportedInRegion=True)
+    api.allocate_address(PublicIpv4Pool="amazon")
+    volume = api.create_volume(Size=1, AvailabilityZoneId="nova", VolumeInitializationRate=0)["VolumeId"]
+    ec2.wait_volume(api, volume, "available")
+    api.create_snapshot(VolumeId=volume, Location="regional")
+    refused("DryRunOperation", api.attach_volume, VolumeId=volume, InstanceId=vm, Device="/dev/sdf", EbsCardIndex=0, DryRun=True)
 
 
 def markup_in_tags(tenant: Tenant) -> None:
@@ -328,4 +366,5 @@ def tokens(tenant: Tenant) -> None:
     assert tenant.owned() == (0, 1)
 
 
-PARTS = (signatures, parameters, markup_in_tags, limits, states, other_project, rights, neighbours, key_pairs, dry_run, filters, paging, tokens)
+PARTS = (signatures, parameters, defaults, markup_in_tags, limits, states, other_project)
+PARTS += (rights, neighbours, key_pairs, dry_run, filters, paging, tokens)

@@ -21,10 +21,11 @@ use crate::volumes::VOLUME;
 const RESIZE_POLL: Duration = Duration::from_millis(100);
 const RESIZE_POLLS_MAX: usize = 450;
 /// Attributes that have one value here.
-const CONSTANTS: [(&str, &str); 4] = [
+const CONSTANTS: [(&str, &str); 5] = [
     ("InstanceInitiatedShutdownBehavior.Value", "stop"),
     ("DisableApiStop.Value", "false"),
     ("EbsOptimized.Value", "false"),
+    ("EnaSupport.Value", "false"),
     ("SourceDestCheck.Value", "true"),
 ];
 
@@ -202,7 +203,7 @@ async fn change_type(call: &Call<'_>, instance: &Instance, name: &str) -> Result
     };
     let is_wanted = |instance: &Instance| instance.next_flavor.as_ref().unwrap_or(&instance.flavor) == name;
     let begun = match (is_wanted(instance), &instance.next_flavor, instance.task) {
-        (false, ..) => call.compute.resize(instance.id, &flavor).await,
+        (false, ..) => call.compute.resize(instance.id, &flavor.id).await,
         // The host has failed to confirm it.
         (true, Some(_), None) => {
             let (route, body) = (

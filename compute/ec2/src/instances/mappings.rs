@@ -70,6 +70,7 @@ pub(super) async fn read(call: &Call<'_>, image: &Item, tags: &Tags) -> Result<M
 /// `defaults` is what the image has for the same device.
 async fn volume(call: &Call<'_>, ebs: &Params, defaults: &Value, tags: &Tags) -> Result<(Value, VolumeLabels)> {
     volumes::check_options(ebs)?;
+    ebs.only(&[("EbsCardIndex", "0")])?;
     let snapshot = ebs
         .text("SnapshotId")
         .or(defaults["snapshotId"].as_str().map(str::to_owned));

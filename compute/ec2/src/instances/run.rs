@@ -24,7 +24,13 @@ use crate::{catalog, key_pairs};
 /// As in EC2.
 const DEFAULT_TYPE: &str = "m1.small";
 /// Options that clients send with their default.
-const CONSTANTS: [(&str, &str); 17] = [
+const CONSTANTS: [(&str, &str); 23] = [
+    ("CpuOptions.AmdSevSnp", "disabled"),
+    ("CpuOptions.ThreadsPerCore", "1"),
+    ("InstanceMarketOptions.MarketType", "on-demand"),
+    ("NetworkPerformanceOptions.BandwidthWeighting", "default"),
+    ("Placement.Affinity", "default"),
+    ("Placement.PartitionNumber", "0"),
     ("MetadataOptions.HttpPutResponseHopLimit", "1"),
     ("EnablePrimaryIpv6", "false"),
     ("MetadataOptions.HttpEndpoint", "enabled"),
@@ -45,16 +51,18 @@ const CONSTANTS: [(&str, &str); 17] = [
 ];
 
 /// The same for an interface.
-const OF_INTERFACES: [(&str, &str); 10] = [
+const OF_INTERFACES: [(&str, &str); 12] = [
     ("AssociateCarrierIpAddress", "false"),
     ("DeviceIndex", "0"),
     ("EnaSrdSpecification.EnaSrdEnabled", "false"),
+    ("EnaSrdSpecification.EnaSrdUdpSpecification.EnaSrdUdpEnabled", "false"),
     ("InterfaceType", "interface"),
     ("Ipv4PrefixCount", "0"),
     ("Ipv6AddressCount", "0"),
     ("Ipv6PrefixCount", "0"),
     ("NetworkCardIndex", "0"),
     ("PrimaryIpv6", "false"),
+    ("PrivateIpAddresses.1.Primary", "true"),
     ("SecondaryPrivateIpAddressCount", "0"),
 ];
 
@@ -97,9 +105,11 @@ pub(crate) async fn run(call: &Call<'_>) -> Result<Value> {
         ));
     }
     let mappings = mappings::read(call, &image, &volume_tags).await?;
+    let flavor = catalog::flavor(call, &instance_type).await?;
+    params.only(&[("CpuOptions.CoreCount", &flavor.vcpus.to_string())])?;
     let mut server = json!({
         "imageRef": image_id,
-        "flavorRef": catalog::flavor(call, &instance_type).await?,
+        "flavorRef": flavor.id,
         "min_count": least,
         "max_count": most.min(COUNT_MAX),
         "block_device_mapping_v2": mappings.list,
@@ -108,6 +118,7 @@ pub(crate) async fn run(call: &Call<'_>) -> Result<Value> {
     if let Some(name) = &key {
         key_pairs::named(call, name).await?;
     }
+    params.rename("Placement.AvailabilityZoneId", "Placement.AvailabilityZone");
     let zone = params.text("Placement.AvailabilityZone");
     if let Some(zone) = &zone {
         catalog::check_zone(call, zone).await?;
@@ -269,6 +280,7 @@ async fn connect(call: &Call<'_>, server: &mut Value, tags: &Tags, options: &mut
     }
     server["security_groups"] = groups.iter().map(|id| json!({ "name": id })).collect();
 
+    given.rename("PrivateIpAddresses.1.PrivateIpAddress", "PrivateIpAddress");
     let address = given.parsed::<Ipv4Addr>("PrivateIpAddress", "an IPv4 address")?;
     let subnet = match given.text("SubnetId") {
         Some(id) => Some(SUBNET.parse(&id)?),

@@ -126,8 +126,11 @@ pub(crate) async fn attribute(call: &Call<'_>) -> Result<Value> {
 }
 
 pub(crate) async fn allocate(call: &Call<'_>) -> Result<Value> {
-    call.params
-        .only(&[("Domain", "vpc"), ("NetworkBorderGroup", &call.ec2.services.region)])?;
+    call.params.only(&[
+        ("Domain", "vpc"),
+        ("PublicIpv4Pool", "amazon"),
+        ("NetworkBorderGroup", &call.ec2.services.region),
+    ])?;
     let [tags] = tags::specified(call, [&ADDRESSES])?;
     call.authorize_new(&ADDRESS, "*", &tags, None)?;
     call.proceed()?;

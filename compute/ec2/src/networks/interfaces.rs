@@ -43,6 +43,10 @@ pub(crate) const INTERFACE: Names = Names {
     ],
 };
 
+fn attachment_id(port: Uuid) -> String {
+    format!("eni-attach-{}", port.simple())
+}
+
 /// The part that an instance's document has too.
 pub(crate) fn document(call: &Call<'_>, port: &Port, state: &State) -> Value {
     let association = |fixed: &FixedIp| {
@@ -75,7 +79,7 @@ pub(crate) fn document(call: &Call<'_>, port: &Port, state: &State) -> Value {
     document["privateIpAddressesSet"] = port.fixed_ips.iter().enumerate().map(address).collect();
     if let Some(binding) = port.binding() {
         document["attachment"] = json!({
-            "attachmentId": format!("eni-attach-{}", port.base.id.simple()),
+            "attachmentId": attachment_id(port.base.id),
             "deviceIndex": state.ports_of(binding.server).iter().position(|other| other.base.id == port.base.id),
             "status": "attached",
             "deleteOnTermination": !binding.preserve,
@@ -136,8 +140,19 @@ async fn update(call: &Call<'_>, port: Uuid, attributes: Value) -> Result {
 
 pub(crate) async fn modify(call: &Call<'_>) -> Result<Value> {
     let (id, params) = (INTERFACE.take(call, "NetworkInterfaceId")?, &call.params);
-    let is_checked = with_instance(call, &current(call).await?, id).await?.port_security;
-    let is_same = params.only(&[("SourceDestCheck.Value", &is_checked.to_string())])?;
+    let state = current(call).await?;
+    let port = with_instance(call, &state, id).await?;
+    let mut is_same = params.only(&[
+        ("SourceDestCheck.Value", &port.port_security.to_string()),
+        ("EnaSrdSpecification.EnaSrdEnabled", "false"),
+        ("EnaSrdSpecification.EnaSrdUdpSpecification.EnaSrdUdpEnabled", "false"),
+    ])?;
+    if let Some(binding) = port.binding() {
+        is_same |= params.only(&[
+            ("Attachment.AttachmentId", &attachment_id(id)),
+            ("Attachment.DeleteOnTermination", &(!binding.preserve).to_string()),
+        ])?;
+    }
     match (
         &GROUP.take_all(params, "SecurityGroupId")?[..],
         params.raw("Description.Value"),

@@ -184,6 +184,7 @@ impl Permission {
             ));
         }
         if let Some(name) = call.params.text("SourceSecurityGroupName") {
+            call.params.only(&[("SourceSecurityGroupOwnerId", &call.account)])?;
             let peer = Peer::Group(groups::by_name(call, state, &name)?);
             all.push((
                 Self {

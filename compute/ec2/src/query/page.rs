@@ -110,6 +110,8 @@ pub(crate) struct Page {
 impl Page {
     pub(crate) fn read(call: &Call<'_>, filters: FilterNames, has_tags: bool) -> Result<Self> {
         let limit = call.params.number("MaxResults", 1..=usize::from(u16::MAX))?;
+        // AWS hides what its own services manage. Halo has no such resources.
+        call.params.flag("IncludeManagedResources")?;
         let decode = |token: String| {
             let cursor = token
                 .strip_prefix(TOKEN_VERSION)

@@ -62,6 +62,7 @@ pub(super) async fn documents(call: &Call<'_>, volumes: &[Volume]) -> Result<Vec
 
 pub(crate) async fn attach(call: &Call<'_>) -> Result<Value> {
     let (volume, device) = (named(call).await?, super::device(&call.params, "Device")?);
+    call.params.only(&[("EbsCardIndex", "0")])?;
     let instance = instances::one(call, INSTANCE.take(call, "InstanceId")?).await?;
     call.proceed()?;
     if volume.attachment.is_some() {

@@ -83,7 +83,11 @@ pub(crate) fn labels(mut tags: Tags, alias: Option<String>) -> VolumeLabels {
 
 /// Accepts the options that clients send with their default.
 pub(crate) fn check_options(params: &Params) -> Result {
-    params.only(&[("Encrypted", "false"), ("MultiAttachEnabled", "false")])?;
+    params.only(&[
+        ("Encrypted", "false"),
+        ("MultiAttachEnabled", "false"),
+        ("VolumeInitializationRate", "0"),
+    ])?;
     for (name, baseline) in GP3_BASELINE {
         if params
             .parsed(name, "a number")?
@@ -253,6 +257,7 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Value> {
         return created(call, id).await;
     }
     check_options(params)?;
+    params.rename("AvailabilityZoneId", "AvailabilityZone");
     let zone = params.required("AvailabilityZone")?;
     let (volume_type, alias) = type_of(call, params.text("VolumeType")).await?;
     catalog::check_zone(call, &zone).await?;

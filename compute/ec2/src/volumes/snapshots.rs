@@ -122,6 +122,7 @@ pub(crate) async fn describe(call: &Call<'_>) -> Result<Value> {
 
 pub(crate) async fn create(call: &Call<'_>) -> Result<Value> {
     let (volume, [tags]) = (named(call).await?, tags::specified(call, [&Snapshots])?);
+    call.params.only(&[("Location", "regional")])?;
     call.authorize_new(&SNAPSHOT, "*", &tags, None)?;
     let description = call.params.text("Description");
     if description
