@@ -33,13 +33,13 @@ CASES += ("server_actions", "opentofu_changes", "evacuation", "action_kills", "u
 CASES += ("guest_disks", "vnc", "action_commands", "snapshots", "mirror_kills", "image_formats")
 CASES += ("everyday_changes", "list_speed", "scheduling", "host_figures", "many_hosts")
 CASES += ("flavors", "queue_setup", "queue_kills", "queue_losses")
-CASES += ("ansible_twice", "read_only", "doctor_vm")
+CASES += ("ansible_twice", "packer", "read_only", "doctor_vm")
 CASES += ("volumes", "volume_two_hosts", "volume_evacuation", "volume_actions", "volume_images", "volume_postgres", "opentofu_volumes")
 CASES += ("deleted_project", "device_names", "volume_hot_plug", "upgrade_volumes", "restore_postgres", "restore_moved")
 CASES += ("ec2", "ec2_requests", "ec2_commands", "ec2_kills", "ec2_opentofu", "ec2_speed")
 # It must leave nothing of what the cases had made.
 LAST = "halo down"
-DEBIAN_IMAGE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "halo/debian-12.qcow2")
+DEBIAN_IMAGE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "halo/debian-12-networkd.qcow2")
 
 
 class World(runner.World):

@@ -1,4 +1,4 @@
-"""Debian's cloud-init sets a VM up from the config drive, and again from the metadata service."""
+"""Debian's cloud-init sets a VM up from the config drive, and again from the metadata service. systemd-resolved finds other VMs."""
 
 import base64
 import shutil
@@ -26,6 +26,9 @@ def run(world) -> None:
     project.allow_ssh()
     guest = Guest(world.key, project.floating_ip(project.port(server))["floating_ip_address"], "debian")
     check(guest, "DataSourceConfigDrive")
+    peer = project.boot("db", cluster.image(bytes(1 << 20), "raw"))
+    (fixed,) = project.port(peer)["fixed_ips"]
+    guest.wait(f"getent hosts db | grep -wF {fixed['ip_address']} && resolvectl query db.halo.internal", BOOT_SECONDS_MAX)
     guest.run("sudo sh -e", FORGET.encode())
     cluster.openstack("server", "reboot", "--hard", server)
     check(guest, "DataSourceOpenStack")

@@ -5,6 +5,8 @@ import json
 import host
 from computing import BOOT_SECONDS_MAX
 from kit.apart import command
+from kit.keystone import Service
+from networking import Project
 
 
 def run(world) -> None:
@@ -23,6 +25,13 @@ def run(world) -> None:
 
     assert not failures("--image", image)
     assert "--image" in failures("--image", "no-such-image")["test VM"]
+    tenant = Project(cluster, world.public_key, "tenant")
+    images = Service(cluster.info["keystone"], "image")
+    theirs = images.must("POST", "/v2/images", {"name": "theirs", "disk_format": "raw", "container_format": "bare"}, tenant.nova.token)
+    upload = cluster.open_upload(theirs["id"], 512)
+    upload.send(bytes(512))
+    assert upload.getresponse().status == 204
+    assert "no image theirs" in failures("--image", "theirs")["test VM"]
     assert [*failures("--image", image, "--host", "no-such-host")] == ["test VM"]
     command("nft", "add table ip test { chain out { type filter hook output priority 0; tcp dport 22 drop; }; }")
     try:

@@ -6,6 +6,8 @@ import firewalls
 from computer import DEBIAN_12
 from vm import Vm
 
+NO_MODULE = "/etc/modprobe.d/missing.conf"
+
 
 def run(world, release=DEBIAN_12):
     computer = world.start_computer(release)
@@ -13,7 +15,9 @@ def run(world, release=DEBIAN_12):
     world.install_node()
     world.restic("init")
     world.back_up_and_restore()
+    computer.run(f"echo 'install br_netfilter /bin/false' > {NO_MODULE}")
     world.install_agent()
+    without_a_module(world)
     world.say("a VM")
     vm = Vm(world)
     assert_confined(computer)
@@ -24,6 +28,21 @@ def run(world, release=DEBIAN_12):
     world.back_up_and_restore()
     remove(world, vm)
     return {"until the computer is back from a reboot": f"{seconds:.0f} s"}
+
+
+def without_a_module(world):
+    """The host names the module and takes no VM, whose packets it could not filter."""
+    world.say("a missing kernel module")
+    computer = world.computer
+    assert "br_netfilter" in computer.attempt("halo doctor").stdout
+    assert "br_netfilter" in computer.run("halo admin compute list")
+    world.shell("truncate -s 1M empty.raw && openstack image create --disk-format raw --file empty.raw empty")
+    world.shell("! openstack server create --image empty --flavor m1.tiny --wait unfiltered")
+    assert world.shell("openstack server show unfiltered -f value -c status") == "ERROR"
+    assert computer.attempt("pgrep qemu-system").returncode == 1
+    world.shell("openstack server delete --wait unfiltered")
+    computer.run(f"rm {NO_MODULE} && systemctl restart halo-agent")
+    computer.wait("! halo admin compute list | grep br_netfilter")
 
 
 def assert_confined(computer):
