@@ -37,7 +37,7 @@ SMALL_CASE_SECONDS_MAX = 900
 def main() -> int:
     if apart.entered():
         enclosed(Path(sys.argv[1]), sys.argv[2:])
-    frame = runner.Runner("console", __doc__, list(FILES), SMALL)
+    frame = runner.Runner("console", __doc__, list(FILES), SMALL, SMALL_CASE_SECONDS_MAX)
     frame.flags.add_argument("--test", metavar="PATTERN", help="only the tests whose names match")
     frame.flags.add_argument("--bail", action="store_true", help="end a case at its first failed test")
     frame.flags.add_argument("--dist", type=runner.resolved, help="take /assets/ from this output of `vite build`, not from the program")
@@ -51,8 +51,6 @@ def main() -> int:
         frame.flags.error(f"{options.dist} has no folder assets: run `npx vite build --outDir {options.dist}` in console/web")
     if options.screenshots:
         options.only, options.slow, options.timeout = ["tour"], [], runner.FULL_CASE_SECONDS_MAX
-    if not options.full and not options.timeout:
-        options.timeout = SMALL_CASE_SECONDS_MAX
     chromium = shutil.which(os.environ.get("HALO_TEST_CHROMIUM", "chromium"))
     if not chromium:
         return frame.left_out(options, "Chromium is not installed (HALO_TEST_CHROMIUM names another program)")

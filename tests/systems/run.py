@@ -36,12 +36,10 @@ def prepare(options, folder: Path) -> None:
 
 
 def main() -> int:
-    frame = runner.Runner("systems", __doc__, CASES, SMALL)
+    frame = runner.Runner("systems", __doc__, CASES, SMALL, SMALL_CASE_SECONDS_MAX)
     frame.flags.add_argument("--previous", type=runner.resolved, help="the halo of release 0.3, with its halo-agent in the same folder")
     frame.flags.add_argument("--cuts", type=int, help="how often each case of power cuts does it (default: 1, or 20 with --full)")
     options = frame.options()
-    if not options.full and not options.timeout:
-        options.timeout = SMALL_CASE_SECONDS_MAX
     if not apart.entered():
         if why := packages.missing():
             return frame.left_out(options, why)

@@ -12,27 +12,14 @@ use crate::cargo::{Profile, build_programs, root, step};
 use crate::released;
 use crate::report::{Outcome, Report};
 
-/// All suites, in two lanes that take about equally long. Cases mostly wait, so `./dev test` runs the lanes side by side.
-pub const LANES: [&[&str]; 2] = [
-    &["acceptance", "faults", "operations", "console"],
-    &[
-        "machines",
-        "openstack",
-        "swift",
-        "package",
-        "hosts",
-        "monitoring",
-        "systems",
-    ],
+/// All suites, in lanes that take about equally long. Cases mostly wait, so `./dev test` runs the lanes side by side.
+pub const LANES: [&[&str]; 3] = [
+    &["faults", "operations", "swift"],
+    &["machines", "hosts", "package", "monitoring", "systems"],
+    &["openstack", "acceptance", "console"],
 ];
-/// The lanes of `./dev test --full`, whose cases would take over two hours one after the other.
-pub const FULL_LANES: [&[&str]; 3] = [
-    &["faults", "operations"],
-    &["machines", "hosts", "package", "monitoring"],
-    &["openstack", "acceptance", "swift", "console"],
-];
-/// The cases that need idle cores, by suite, and therefore run after the lanes: `logins` queues password hashes, which run
-/// at low priority, the others measure, and an emulated computer takes two cores. An empty list means the whole suite, which is then in no full lane.
+/// The cases that need idle cores, by suite, and therefore run after the lanes of `--full`: `logins` queues password hashes,
+/// which run at low priority, the others measure, and an emulated computer takes two cores. An empty list means the whole suite.
 pub const ALONE: [(&str, &[&str]); 3] = [
     ("openstack", &["judging", "logins"]),
     ("console", &["numbers", "open-pages"]),
@@ -351,7 +338,7 @@ with runner.folder(options) as folder:
         for folder in folders.filter(|folder| folder.join("run.py").exists()) {
             let name = folder.file_name().unwrap().to_str().unwrap();
             assert!(
-                LANES.concat().contains(&name) && (FULL_LANES.concat().contains(&name) != ALONE.contains(&(name, &[]))),
+                LANES.concat().contains(&name),
                 "./dev test never runs tests/{name}/run.py"
             );
         }

@@ -8,7 +8,7 @@ use clap::Args;
 use crate::cargo::{Profile, build, build_programs, cargo, need_subcommand, root, step, within};
 use crate::kept::Kept;
 use crate::report::{ONLY_FULL, Outcome, Report};
-use crate::suites::{self, ALONE, FULL_LANES, HOURS_IN_FULL_SIZE, LANES, SuiteArgs};
+use crate::suites::{self, ALONE, HOURS_IN_FULL_SIZE, LANES, SuiteArgs};
 use crate::tidy::TrackedFile;
 use crate::{lint, released, sim, tidy, unit_tests, web};
 
@@ -87,15 +87,14 @@ fn end_to_end(halo: &Path, full: bool, kept: &Kept) -> Report {
     };
     let run_lane = |lane: &[&str]| {
         let mut report = Report::default();
-        for suite in lane {
+        for suite in lane.iter().filter(|suite| !(full && ALONE.contains(&(suite, &[])))) {
             report.extend(run_suite(suite, suite, SuiteArgs::of_dev_test(suite, full)));
         }
         report
     };
-    let lanes = if full { &FULL_LANES[..] } else { &LANES[..] };
     let mut report = Report::default();
     std::thread::scope(|scope| {
-        let running: Vec<_> = lanes.iter().map(|lane| scope.spawn(|| run_lane(lane))).collect();
+        let running: Vec<_> = LANES.iter().map(|lane| scope.spawn(|| run_lane(lane))).collect();
         for lane in running {
             report.extend(lane.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
         }
