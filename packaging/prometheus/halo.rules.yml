@@ -243,7 +243,7 @@ groups:
           severity: warning
         annotations:
           summary: VM host {{ $labels.host }} is down
-          description: Check the computer and its halo-agent, or disable the host. See docs/compute-hosts.md#watching-hosts
+          description: Check the computer and its halo-agent, or disable the host. See docs/vm-host-operations.md#watching-hosts
 
       - alert: HaloVolumeDamaged
         expr: max by (job, volume) (halo_volume_damaged) > 0

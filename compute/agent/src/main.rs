@@ -267,7 +267,7 @@ async fn agent(config: &Config, libvirtd: &Libvirtd) -> anyhow::Result<Arc<Agent
     if matches!(libvirtd, Libvirtd::Own(_)) {
         tracing::warn!(
             "the agent's own libvirtd runs QEMU as root, unconfined: a guest that breaks out owns this host; \
-             for untrusted guests use the system's libvirtd (docs/hosts.md)"
+             for untrusted guests use the system's libvirtd (docs/vm-host-setup.md)"
         );
     }
     if !capabilities.uefi {

@@ -40,7 +40,7 @@ fn isolation(system_libvirtd: bool, own_libvirtd: bool) -> Finding {
         (_, true) => Finding::poor(
             ISOLATION,
             "an agent here has its own libvirtd, which runs QEMU as root, unconfined",
-            "for untrusted guests, move to the system's libvirtd: docs/hosts.md",
+            "for untrusted guests, move to the system's libvirtd: docs/vm-host-setup.md",
         ),
         (false, false) => Finding::poor(
             ISOLATION,
