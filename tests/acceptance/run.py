@@ -3,7 +3,7 @@
 
   run.py --halo PATH            small sizes, for every change
   run.py --halo PATH --all      every case, in small sizes
-  run.py --halo PATH --full     the sizes of docs/acceptance.md
+  run.py --halo PATH --full     every case, with the largest data sets
   run.py --halo PATH --only races --only backups
 """
 

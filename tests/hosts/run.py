@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A cluster on several machines, made, used, broken and mended by the commands of docs/cluster.md.
+"""A cluster on several machines, made, used, broken and mended by the commands of docs/cluster.md and docs/cluster-changes.md.
 
   run.py --halo PATH                        what every change is tested with
   run.py --halo PATH --full                 every case

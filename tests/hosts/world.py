@@ -1,4 +1,4 @@
-"""What a case is given: an operator's computer, machines with addresses of their own, and the page that says what to do with them."""
+"""What a case is given: an operator's computer, machines with addresses of their own, and the pages that say what to do with them."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from kit.system import PATH, ROOT, System, without_halo
 from machines import Machine, Operator
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "cluster.md"
+PAGES = (PAGE, PAGE.with_name("cluster-changes.md"), PAGE.with_name("upgrades.md"))
 RECOVERY_PAGE = PAGE.with_name("disaster-recovery.md")
 #: What the page calls it.
 PACKAGE = "halo.deb"
@@ -34,7 +35,12 @@ class World(runner.World):
         #: With the package, for cases that begin later than that.
         self.installed = System("installed", self.bare)
         self.installed.install(self.package)
-        self.sections = page.sections(PAGE.read_text())
+        self.sections: dict[str, list[page.Block]] = {}
+        self.page_of: dict[str, Path] = {}
+        for file in PAGES:
+            for heading, blocks in page.sections(file.read_text()).items():
+                assert heading not in self.sections, f"two pages have commands under {heading}"
+                self.sections[heading], self.page_of[heading] = blocks, file
         self.machines: dict[str, Machine] = {}
         self.operator: Operator
 
@@ -91,10 +97,10 @@ class World(runner.World):
         machines.name_all(addresses, [self.operator, *self.machines.values()], self.folder / "hosts")
 
     def follow(self, *headings: str) -> str:
-        """Runs the commands of these sections of the page, as the operator would; returns what the last block printed."""
+        """Runs the commands of these sections of the pages, as the operator would; returns what the last block printed."""
         printed = ""
         for heading in headings:
-            printed = self.type_in(self.sections[heading])
+            printed = self.type_in(self.sections[heading], self.page_of[heading])
         return printed
 
     def recover(self, *headings: str, names: Sequence[str] = "abc") -> None:
@@ -105,7 +111,7 @@ class World(runner.World):
 
     def repeat(self, heading: str) -> None:
         """Runs the commands of a section that were run before, all or some: they may print something else."""
-        self.type_in([replace(block, shown=[]) for block in self.sections[heading]])
+        self.type_in([replace(block, shown=[]) for block in self.sections[heading]], self.page_of[heading])
 
     def paste(self, heading: str) -> str:
         """Follows a section that ends with `halo cluster plan`, and then the commands which that has printed. Returns those."""

@@ -1,4 +1,4 @@
-//! `cargo xtask sim`: builds the simulation and runs many seeds of it, each in a process of its own (docs/simulation.md).
+//! `cargo xtask sim`: builds the simulation and runs many seeds of it, each in a process of its own (CONTRIBUTING.md).
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};

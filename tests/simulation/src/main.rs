@@ -1,5 +1,5 @@
 //! Simulation of a whole cluster in one process and on one thread: real proxies' engines, nodes, shards, devices and
-//! repair, over a network, disks and clocks that one seed decides (docs/simulation.md).
+//! repair, over a network, disks and clocks that one seed decides (CONTRIBUTING.md).
 //!
 //! Knows: everything that `store` and `storage-node` let be passed in. Must not know: what the promises are kept by.
 //!

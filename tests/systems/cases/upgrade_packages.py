@@ -57,7 +57,7 @@ def upgrade_under_load(world, vm):
             world.shell("scp halo-compute.deb root@a: && ssh root@a dpkg --unpack ./halo-compute.deb")
             assert vm.is_filtered()
             computer.run("apt-get install -y ./halo-compute.deb")
-            world.follow("cluster.md", "Upgrade")
+            world.follow("upgrades.md", "Upgrade")
             computer.run("systemctl restart halo-agent")
             computer.wait("halo admin compute list | grep -w up")
             written = len(counts)
