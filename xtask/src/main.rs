@@ -8,6 +8,7 @@
 )]
 
 mod bench;
+mod book;
 mod cargo;
 mod expected;
 mod kept;
@@ -52,6 +53,8 @@ enum Task {
     },
     /// Check the house rules: sizes of files, names, first paragraphs, directions of dependencies.
     Tidy,
+    /// Build the manual with mdBook, into the folder `book` of the target folder.
+    Book,
     /// Check the console's pages without a browser: types, lints, unit tests, and that console/dist is their build.
     Web {
         /// Only rebuild console/dist.
@@ -70,7 +73,7 @@ enum Task {
     Machines(SuiteArgs),
     /// Alert rules and dashboard, by a real Prometheus that watches a cluster.
     Monitoring(SuiteArgs),
-    /// A cluster on several machines, by the commands of docs/cluster.md. Needs root.
+    /// A cluster on several machines, by the commands of the manual. Needs root.
     Hosts(SuiteArgs),
     /// Every command block of docs/operations.md, against a real cluster; with --full also the backup and MinIO guides.
     Operations(SuiteArgs),
@@ -101,6 +104,7 @@ fn main() -> ExitCode {
         Task::Fix => done(cargo::fix()),
         Task::Up { options } => done(cargo::up(&options)),
         Task::Tidy => done(tidy::run()),
+        Task::Book => done(book::build()),
         Task::Web { write: true } => done(web::build()),
         Task::Web { write: false } => Ok(summarize(web::verify())),
         Task::Console(args) => suite("console", args),

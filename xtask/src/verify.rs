@@ -10,7 +10,7 @@ use crate::kept::Kept;
 use crate::report::{ONLY_FULL, Outcome, Report};
 use crate::suites::{self, ALONE, FULL_LANES, HOURS_IN_FULL_SIZE, LANES, SuiteArgs};
 use crate::tidy::TrackedFile;
-use crate::{lint, released, sim, tidy, unit_tests, web};
+use crate::{book, lint, released, sim, tidy, unit_tests, web};
 
 const FUZZ_SECONDS_MAX: u32 = 600;
 
@@ -67,6 +67,7 @@ fn checks(tree: &[TrackedFile], report: &mut Report) {
     let mut format = cargo(&["fmt", "--all", "--check"]);
     report.add("checks", "format", step("format", &mut format));
     report.add("checks", "tidy", tidy::run());
+    report.add("checks", "book", book::build());
     lint::run(tree, report);
     report.extend(web::verify());
     report.add("checks", "cargo deny", deny());

@@ -1,5 +1,6 @@
 //! The house rules, as a test: `cargo xtask tidy`, and also run by the ordinary tests.
 
+mod book;
 mod dependencies;
 mod files;
 mod imports;
@@ -43,6 +44,7 @@ fn complaints() -> anyhow::Result<Vec<String>> {
     complaints.extend(workspace::check(&tree)?);
     complaints.extend(promises::check(&tree));
     complaints.extend(links::check(&tree));
+    complaints.extend(book::check(&tree));
     Ok(complaints)
 }
 
