@@ -2,7 +2,7 @@
 //!
 //! Every chunk of an upload is some MiB that live for a moment. Memory that went back to the system in between has to be cleared
 //! again, and what comes back is often in small pages, from which a direct write was half as fast as from huge ones. Keeping it
-//! makes PUTs of 1 MiB a quarter faster, and larger ones in their first seconds; docs/benchmarks.md has the figures.
+//! makes PUTs of 1 MiB a quarter faster, and larger ones in their first seconds; docs/design/planes.md has the figures.
 
 use std::ffi::c_long;
 
