@@ -17,6 +17,10 @@ use crate::namespace::Namespace;
 use crate::{Error, Result, files, names};
 
 const NOTES: &str = "/run/halo-forwarding";
+/// An agent's routing rules have two priorities of their own: one in the second block of this size, and one in the third.
+const PRIORITIES: u64 = 10_000;
+/// Tells them from other programs' rules.
+const PROTOCOL: u8 = 248;
 const LOCK_WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// Excludes the other agents of this computer. Only root can open the file, so no user can hold the lock.
@@ -66,6 +70,29 @@ pub(crate) fn set(agent: &str, needed: bool, guard: impl FnOnce(&BTreeSet<String
     }
     guard(&opened)?;
     opened.iter().try_for_each(|link| switch(link, true))
+}
+
+/// Lets the opened interfaces forward only to these networks. Unlike the host's table, routing rules survive a reload of
+/// the firewall, which would otherwise make the host a router for its neighbours.
+pub(crate) fn confine(agent: &str, opened: &BTreeSet<String>, destinations: &[String]) -> Result {
+    let allow = PRIORITIES + names::hash(agent) % PRIORITIES;
+    let deny = allow + PRIORITIES;
+    let mut commands = String::new();
+    let present = Namespace::Host.run("ip", &["-4", "-Numeric", "rule", "show"], "")?;
+    for priority in [deny, allow] {
+        let own = present
+            .lines()
+            .filter(|rule| rule.starts_with(&format!("{priority}:")) && rule.contains(&format!("proto {PROTOCOL}")));
+        commands.extend(own.map(|_| format!("rule delete priority {priority} protocol {PROTOCOL}\n")));
+    }
+    for link in opened {
+        for destination in destinations {
+            commands +=
+                &format!("rule add priority {allow} protocol {PROTOCOL} iif {link} to {destination} lookup main\n");
+        }
+        commands += &format!("rule add priority {deny} protocol {PROTOCOL} iif {link} blackhole\n");
+    }
+    Namespace::Host.ip(&commands)
 }
 
 fn is_on(link: &str) -> bool {

@@ -25,6 +25,7 @@ fn arp_table(settings: &Settings) -> String {
 }
 
 fn remove_tables(settings: &Settings) -> Result {
+    forwarding::confine(&names::agent(&settings.cluster), &BTreeSet::new(), &[])?;
     Host.nft(&(tables::removal(&table(settings)) + &tables::removal(&arp_table(settings))))
 }
 
@@ -48,7 +49,10 @@ pub(crate) fn apply(settings: &Settings, layout: &Layout, steps: &mut Steps) -> 
             Table::new(&arp_table(settings), &arp_guard(layout)),
         ];
         steps.run(Host, Step::Rules, &tables::versions(&rules), || {
-            tables::load(Host, &rules)
+            tables::load(Host, &rules)?;
+            let gateways = settings.gateways().map(|(_, gateway)| gateway.cidr.to_string());
+            let of_vms: Vec<_> = gateways.chain([transit::RANGE.to_string()]).collect();
+            forwarding::confine(&names::agent(&settings.cluster), opened, &of_vms)
         })
     })?;
     bridges(settings, steps)

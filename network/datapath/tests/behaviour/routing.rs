@@ -144,16 +144,18 @@ fn the_host_forwards_for_its_vms_only() {
         "172.24.4.1"
     );
     OUTSIDE.sh("ip address add 169.254.1.1 dev lo; ip route add 172.24.4.0/24 via 192.0.2.1");
-    host.place
-        .sh("ip route add default via 192.0.2.254 mtu 1300 table 7; ip rule add to 198.51.100.1 table 7");
+    host.place.sh(
+        "ip route add default via 192.0.2.254 mtu 1300 table 7; ip rule add priority 32000 to 198.51.100.1 table 7",
+    );
     let sink = OUTSIDE.udp(7);
     for guest in [&a, &b] {
         assert_eq!(guest.connect(&OUTSIDE, FAR, 0).carries(LARGE).source(), "192.0.2.1");
         guest.send("169.254.1.1", 7, b"<<link-local>>");
     }
-    host.place.sh("nft flush ruleset");
-    host.call(Datapath::repair).unwrap();
     neighbour.sh("ip route replace default via 192.0.2.1; ping -c1 -w10 192.0.2.1");
+    host.place.sh("nft flush ruleset");
+    neighbour.send(FAR, 7, b"<<after the flush>>");
+    host.call(Datapath::repair).unwrap();
     neighbour.send(FAR, 7, b"<<neighbour>>");
     b.send(FAR, 7, b"<<end>>");
     assert_eq!(labels(&sink), [""; 0]);
