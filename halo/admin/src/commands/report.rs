@@ -4,12 +4,12 @@ use std::fs::{File, OpenOptions};
 use std::io::{Cursor, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::Context;
 use clap::Args;
 use futures::future::join_all;
 use halo_cli::terminal;
+use halo_deploy::doctor::output;
 use halo_deploy::reach::{AGENT_FILE, Reach, has_only_agent};
 use rustix::fs::{Mode, OFlags};
 use serde_json::json;
@@ -46,7 +46,7 @@ pub(super) struct ReportArgs {
 }
 
 pub(super) async fn run(reach: &Reach, args: &ReportArgs, shown: &Shown) -> anyhow::Result<()> {
-    let versions: String = VERSIONS.iter().map(|words| output(words)).collect();
+    let versions: String = VERSIONS.iter().map(|words| output(words[0], &words[1..])).collect();
     let mut files = vec![(
         "versions.txt".to_owned(),
         format!("halo {}\n{versions}", env!("CARGO_PKG_VERSION")),
@@ -59,7 +59,6 @@ pub(super) async fn run(reach: &Reach, args: &ReportArgs, shown: &Shown) -> anyh
         None => {
             configurations.push(AGENT_FILE.into());
             let units = [
-                "journalctl",
                 "--no-pager",
                 "-o",
                 "short-iso",
@@ -69,7 +68,7 @@ pub(super) async fn run(reach: &Reach, args: &ReportArgs, shown: &Shown) -> anyh
                 "halo-agent",
                 JOURNAL_LINES,
             ];
-            files.push(("journal.log".to_owned(), output(&units)));
+            files.push(("journal.log".to_owned(), output("journalctl", &units)));
         }
     }
     for file in configurations.iter().filter(|file| file.exists()) {
@@ -113,18 +112,8 @@ fn write(out: &Path, files: &[(String, String)], secrets: &Secrets) -> anyhow::R
 fn doctor(data: Option<&Path>) -> String {
     let program = std::env::current_exe().unwrap_or_default();
     let data = data.map(|data| format!("--data={}", data.display()));
-    let words = [&*program.to_string_lossy(), "doctor", "--json"].map(str::to_owned);
-    output(&words.iter().chain(&data).map(String::as_str).collect::<Vec<_>>())
-}
-
-/// Nothing if the program is missing.
-fn output(words: &[&str]) -> String {
-    let output = words
-        .split_first()
-        .and_then(|(program, rest)| Command::new(program).args(rest).output().ok());
-    output.map_or_else(String::new, |output| {
-        String::from_utf8_lossy(&output.stdout).into_owned()
-    })
+    let words: Vec<_> = ["doctor", "--json"].into_iter().chain(data.as_deref()).collect();
+    output(&program.to_string_lossy(), &words)
 }
 
 /// The last whole lines of a log. A line that was cut could begin inside a secret.

@@ -12,6 +12,8 @@ mod firewall;
 mod machine;
 mod machines;
 
+pub use firewall::output;
+
 use std::path::{Path, PathBuf};
 
 use clap::Args;

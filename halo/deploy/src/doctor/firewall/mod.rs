@@ -109,7 +109,9 @@ fn check(subject: &'static str, needed: &[Opening]) -> Vec<Finding> {
     judge(subject, &firewalls, needed, &computer)
 }
 
-fn output(program: &str, arguments: &[&str]) -> String {
+/// What a program prints; nothing if it is missing.
+#[must_use]
+pub fn output(program: &str, arguments: &[&str]) -> String {
     let output = find(program, &program_folders()).and_then(|path| Command::new(path).args(arguments).output().ok());
     output.map_or_else(String::new, |output| {
         String::from_utf8_lossy(&output.stdout).into_owned()
