@@ -2,6 +2,7 @@
 
 import base64
 import contextlib
+import copy
 import hashlib
 import http.client
 import json
@@ -46,6 +47,14 @@ class Agent:
         text = response.read()
         assert response.status < 300, (path, response.status, text)
         return json.loads(text or "{}")
+
+    def report_networks(self, *physical: str) -> None:
+        """Says that the host is connected to these physical networks."""
+        other = copy.copy(self)
+        other.connection = http.client.HTTPConnection(self.connection.host, self.connection.port, timeout=SECONDS_MAX)
+        status = {"digest": "", "tunnel_address": None, "physical_networks": physical, "vlans": False, "applied": [], "error": None}
+        with contextlib.closing(other.connection):
+            other.send("network", status)
 
     def start(self) -> None:
         self.stopped = False

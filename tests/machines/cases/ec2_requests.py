@@ -114,7 +114,11 @@ def parameters(tenant: Tenant) -> None:
 
 def defaults(tenant: Tenant) -> None:
     """What Rancher's driver sends, and the other values that ask for what Halo does anyway."""
-    api = tenant.api
+    api, networks = tenant.api, tenant.cluster.networks
+    tenant.cluster.agents["a"].report_networks("lan")
+    public = {"router:external": True, "is_default": True, "provider:network_type": "flat", "provider:physical_network": "lan"}
+    public = networks.post("/v2.0/networks", {"network": public})[1]["network"]["id"]
+    networks.post("/v2.0/subnets", {"subnet": {"network_id": public, "cidr": "192.0.2.0/24", "ip_version": 4, "enable_dhcp": False}})
     (attribute,) = api.describe_account_attributes(AttributeNames=["default-vpc"])["AccountAttributes"]
     (subnet,) = api.describe_subnets(Filters=[{"Name": "vpc-id", "Values": [attribute["AttributeValues"][0]["AttributeValue"]]}])["Subnets"]
     address = str(ipaddress.ip_network(subnet["CidrBlock"])[77])
@@ -366,5 +370,5 @@ def tokens(tenant: Tenant) -> None:
     assert tenant.owned() == (0, 1)
 
 
-PARTS = (signatures, parameters, defaults, markup_in_tags, limits, states, other_project)
-PARTS += (rights, neighbours, key_pairs, dry_run, filters, paging, tokens)
+PARTS = (signatures, parameters, markup_in_tags, limits, states, other_project)
+PARTS += (rights, neighbours, key_pairs, dry_run, filters, paging, tokens, defaults)
