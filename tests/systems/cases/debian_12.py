@@ -35,14 +35,14 @@ def without_a_module(world):
     world.say("a missing kernel module")
     computer = world.computer
     assert "br_netfilter" in computer.attempt("halo doctor").stdout
-    assert "br_netfilter" in computer.run("halo admin compute list")
+    assert "cannot enforce security groups" in computer.run("halo admin compute list 2>&1")
     world.shell("truncate -s 1M empty.raw && openstack image create --disk-format raw --file empty.raw empty")
     world.shell("! openstack server create --image empty --flavor m1.tiny --wait unfiltered")
     assert world.shell("openstack server show unfiltered -f value -c status") == "ERROR"
     assert computer.attempt("pgrep qemu-system").returncode == 1
     world.shell("openstack server delete --wait unfiltered")
     computer.run(f"rm {NO_MODULE} && systemctl restart halo-agent")
-    computer.wait("! halo admin compute list | grep br_netfilter")
+    computer.wait("halo admin compute list --json | grep network=filtered")
 
 
 def assert_confined(computer):

@@ -3,6 +3,7 @@
 import json
 import random
 import shlex
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -25,6 +26,8 @@ WantedBy=multi-user.target
 """
 # The cut comes at a random moment of this time.
 LOAD_SECONDS_MAX = 5
+# The relay disconnects from a server that stalls for seconds, as an emulated one may. QEMU then connects again, and so do the writers.
+ATTEMPTS_MAX = 3
 
 
 class RemoteCluster(Cluster):
@@ -69,7 +72,7 @@ def cut_repeatedly(world, cluster, cuts):
             s3 = cluster.boto(retries=ONCE, read_timeout=BOOT_SECONDS_MAX / 10)
             writers = [*(Objects(s3, kind, dice.random()) for kind in Objects.KINDS), Blocks(relay, dice.random())]
             for number in range(cuts):
-                write_and_cut(world.computer, writers, relay, dice.uniform(0, LOAD_SECONDS_MAX))
+                write_and_cut(world, writers, relay, dice.uniform(0, LOAD_SECONDS_MAX))
                 cluster.wait_ready()
                 relay.restart()
                 for writer in writers:
@@ -79,10 +82,19 @@ def cut_repeatedly(world, cluster, cuts):
     return {"cuts": cuts} | {writer.kind: writer.acknowledged for writer in writers}
 
 
-def write_and_cut(computer, writers, relay, seconds):
-    before = [writer.acknowledged for writer in writers]
+def write_and_cut(world, writers, relay, seconds):
+    computer, is_cut, before = world.computer, threading.Event(), [writer.acknowledged for writer in writers]
+
+    def write(writer):
+        for _ in range(ATTEMPTS_MAX):
+            error = writer.write()
+            if is_cut.is_set():
+                break
+            world.say(f"{writer.kind} before the cut: {error!r}; the relay's problem: {relay.status()['problem']}")
+        return error
+
     with ThreadPoolExecutor(len(writers)) as pool:
-        running = [pool.submit(writer.write) for writer in writers]
+        running = [pool.submit(write, writer) for writer in writers]
 
         def errors():
             return [one.result() for one in running if one.done()]
@@ -95,6 +107,7 @@ def write_and_cut(computer, writers, relay, seconds):
             time.sleep(seconds)
             assert not errors(), errors()
         finally:
+            is_cut.set()
             computer.cut_power()
             relay.close()
             computer.power_on()
