@@ -1,7 +1,7 @@
-//! What one entry of the shard's log changes: everything that belongs to a machine, or nothing.
+//! Builds the log entry that changes all records of a VM atomically.
 //!
-//! A machine is made, changed, moved and removed here and nowhere else, so its row, its places in the lists, its ports'
-//! host, its project's counters and its host's room can never contradict each other.
+//! Only this module creates, changes, moves and removes a VM. So its row, its list entries, its ports' host, its project's
+//! counters and its host's allocated capacity are always consistent.
 
 use std::ops::{Deref, DerefMut};
 

@@ -1,5 +1,5 @@
-//! Turns an image's properties into a VM's hardware. A property without which the guest cannot work is honoured or refused
-//! by name; all others are hints, and never a reason to refuse.
+//! Derives a VM's hardware from its image's properties. A property that the guest needs in order to work is either honoured or
+//! rejected with an error that names it. All other properties are hints, and never cause a rejection.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What a machine calls itself.
+//! Derives a VM's hostname.
 
 /// The longest label of a DNS name.
 const LABEL_BYTES_MAX: usize = 63;

@@ -1,19 +1,19 @@
-//! Machines: the Compute API v2.1 over rows of one shard, and the hosts that make what the rows say.
+//! The compute service: the Compute API v2.1, backed by the rows of one shard, and the endpoints for the hosts that run the VMs.
 //!
-//! Knows: what a user may order, which host has room, what one entry changes ([`mod@entry`]), what a report of a host
-//! means, and how each answer looked in older microversions. Must not know: libvirt and QEMU (the agent on each host
-//! does), where the bytes of images lie, passwords, disks, Raft.
+//! Knows: what a user may request, which host has capacity, what one log entry changes ([`mod@entry`]), what a host's report
+//! means, and how each response differed in older microversions. Must not know: libvirt and QEMU (the agent on each host does),
+//! where image data is stored, passwords, disks, Raft.
 //!
 //! ```text
-//! client --Compute API--> api --order, wish--> servers --one entry--> ledger --> shard
+//! client --Compute API--> api ----request----> servers --one entry--> ledger --> shard
 //!                                                 |                      ^
 //!                                                 | wake                 | one entry
 //! agent  --long poll----> hosts: poll <-----------+       hosts: report -+ <--report-- agent
 //! ```
-//! Nobody is told to do anything. A user's wish is written down, the host is told what it should have, and it reports what
-//! is. Read [`mod@rows`] for what is kept, then [`mod@wishes`] and [`mod@report`] for how a machine goes through its life.
-//! [`mod@operations`] has the rules of snapshot, rebuild, resize, rescue and evacuation.
-//! [`mod@volumes`] keeps attachments in step with the volume service.
+//! The service sends no commands. It stores the desired state that a user requests, the host receives that state, and the host
+//! reports the actual state. Read [`mod@rows`] for the stored records, then [`mod@wishes`] and [`mod@report`] for a VM's
+//! lifecycle. [`mod@operations`] has the rules of snapshot, rebuild, resize, rescue and evacuation.
+//! [`mod@volumes`] keeps attachments in sync with the volume service.
 
 mod api;
 mod authorized_keys;

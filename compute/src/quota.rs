@@ -1,4 +1,4 @@
-//! How much a project may have: identity's limits for the service `compute`, and Nova's numbers where it has none.
+//! Project quotas: the identity service's limits for the service `compute`, or Nova's defaults where none are set.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! What a host's report changes about a machine: a plain function. Reports come late, twice or not at all, so each is
-//! judged by what the row says now.
+//! A pure function that applies a host's report to a VM's row. Reports can be late, duplicated or lost, so each is validated
+//! against the current row.
 
 use compute_protocol::{Event, Power, Report, StopCause};
 use uuid::Uuid;

@@ -1,4 +1,4 @@
-//! The service's state, and what every part of it asks: one machine, the hosts, who hears when something is gone.
+//! The service's state, and the helpers that its modules share for reading a VM's row and committing a log entry.
 
 use std::sync::{Arc, OnceLock};
 

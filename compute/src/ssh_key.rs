@@ -1,4 +1,5 @@
-//! The bytes of SSH keys: checked before they are put into a VM, and made for clients that cannot make their own.
+//! The binary format of SSH keys. Keys are validated before they reach a VM, and generated for clients that cannot generate their
+//! own.
 //!
 //! ```text
 //! a public key is one line    KIND BASE64 [COMMENT]

@@ -1,4 +1,4 @@
-//! What a machine is in, and the one word that the API has for it.
+//! A VM's state and task state, and the single status that the API derives from them.
 
 use serde::{Deserialize, Serialize};
 

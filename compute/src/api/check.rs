@@ -1,4 +1,4 @@
-//! Values of requests against the forms that Nova gives them.
+//! Validates request values against Nova's schemas.
 
 use openstack::Refusal;
 use serde_json::{Map, Value};

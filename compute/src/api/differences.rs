@@ -1,8 +1,8 @@
-//! How answers differed in older microversions.
+//! Converts responses to older microversions.
 //!
-//! Every answer is made in its newest form. The table below says what each microversion changed, the newest first; for a
-//! request that speaks an older one, the changes are undone in that order. So a new microversion is one more line, and no
-//! handler knows about versions.
+//! Handlers build every response in its newest form. The table below lists what each microversion changed, newest first. For a
+//! request with an older microversion, the changes are undone in that order. So a new microversion needs one more line, and no
+//! handler has to build older forms.
 
 use serde_json::{Map, Value, json};
 

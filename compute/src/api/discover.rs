@@ -1,4 +1,4 @@
-//! The API's versions.
+//! Version discovery for the Compute API.
 
 use std::sync::Arc;
 

@@ -1,5 +1,4 @@
-//! Regular expressions that clients send. They are prepared and matched on threads that others wait for, so both are
-//! bounded.
+//! Regular expressions that clients send. They are compiled and matched on shared threads, so the cost of both is limited.
 
 use std::convert::Infallible;
 

@@ -1,4 +1,4 @@
-//! Which machines a listing asks for.
+//! The filters of a server list.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What was done to a machine, and how long each part of it took.
+//! Instance actions: the actions performed on a VM, and the duration of each step.
 
 use std::sync::Arc;
 

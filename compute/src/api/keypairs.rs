@@ -1,4 +1,4 @@
-//! Key pairs of users. The private half is never kept.
+//! Users' key pairs. The private key is never stored.
 
 use std::sync::Arc;
 

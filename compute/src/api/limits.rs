@@ -1,4 +1,4 @@
-//! What a project may have, and has.
+//! A project's limits and current usage.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The Compute API v2.1: requests to operations, rows to answers.
+//! The Compute API v2.1: translates requests into operations, and rows into responses.
 
 mod actions;
 mod aliases;

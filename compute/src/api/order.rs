@@ -1,5 +1,5 @@
-//! Reads the body of a request for new machines: every field that Nova knows is honoured or refused with a sentence,
-//! every other one is refused.
+//! Parses the body of a request to create servers. Each field that Nova defines is either honoured or rejected with an
+//! explanation. All other fields are rejected.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -1,4 +1,4 @@
-//! Parts of a VM under paths of their own, which clients read beside the VM itself.
+//! Sub-resources of a server, such as its metadata and tags, which clients read under separate paths.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Machines: list, show, make, change, delete.
+//! Servers: list, show, create, update, delete.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Machines, flavors and the rest as clients see them, in their newest form.
+//! Renders servers, flavors and other resources for responses, in the newest microversion's form.
 
 use network::State;
 use openstack::form::moment_seconds;

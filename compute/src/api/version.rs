@@ -1,4 +1,4 @@
-//! Which microversion a request speaks.
+//! Determines a request's microversion.
 
 use http::HeaderMap;
 use openstack::Refusal;

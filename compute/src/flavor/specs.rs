@@ -1,4 +1,5 @@
-//! What extra specs mean. One in a namespace of Nova's is honoured or refused when it is set; all others are labels.
+//! Interprets extra specs. A spec in one of Nova's namespaces is either honoured or rejected when it is set; all others are
+//! labels.
 
 use std::ops::RangeInclusive;
 

@@ -1,6 +1,6 @@
-//! Who is there: what this process has heard of each host's agent.
+//! Tracks which hosts are up, from the polls that this process has received from their agents.
 //!
-//! All of it is in memory. Nothing is written for a sign of life, and whoever polls lives.
+//! This state is in memory only. A host that polls counts as up, and no heartbeat is written.
 
 use std::collections::HashMap;
 use std::time::Duration;

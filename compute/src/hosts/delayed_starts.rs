@@ -1,7 +1,7 @@
-//! Delays the start of a VM that may run elsewhere after a restore or recovery.
+//! Delays the start of a VM that may be running on another host after a restore or recovery.
 //!
-//! No VM starts until all hosts are surveyed. But the rows do not know a host that joined in the lost changes, and a VM may have
-//! moved there. So a VM that no host has reported as running waits for an administrator too.
+//! No VM starts until all hosts are surveyed. But a host that joined during the lost changes is missing from the rows, and a VM
+//! may have moved there. So a VM that no host has reported as running also waits for an administrator's confirmation.
 
 use std::collections::BTreeSet;
 

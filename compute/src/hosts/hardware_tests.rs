@@ -1,4 +1,4 @@
-//! A VM reaches only hosts that have the hardware which its image asks for.
+//! Tests that a VM is placed only on hosts with the hardware that its image requires.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The paths that agents use. Each request shows the host's name and key: `Authorization: Bearer HOST:KEY`.
+//! The HTTP endpoints for agents. A request authenticates with the host's name and key: `Authorization: Bearer HOST:KEY`.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,7 +3,8 @@
 //! ```text
 //! inventory    16 random bytes, rewritten by every entry that changes a host or an aggregate
 //! ```
-//! Each use of the cache reads this record first. Its version alone would not do, because restored records count anew.
+//! Each use of the cache reads this record first. Its version alone is not enough, because version numbers repeat after a
+//! restore.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

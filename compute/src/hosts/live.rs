@@ -1,4 +1,4 @@
-//! The figures that agents send with every poll. They stay in memory.
+//! The statistics that agents send with every poll. They are kept in memory only.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

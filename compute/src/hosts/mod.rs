@@ -1,4 +1,4 @@
-//! The agents' side: hosts that dial in, hear what they should have, and report what is.
+//! The agent-facing side of the service: hosts connect, receive their desired state, and report their actual state.
 
 mod admin;
 mod aggregates;

@@ -1,11 +1,11 @@
-//! Tells a host what it should have: at once when there is news for it, else after a while with nothing.
+//! Responds to a host's long poll: immediately if its desired state has changed, otherwise with no changes after a timeout.
 //!
 //! ```text
-//! revision   = version of news/HOST, read before the assignments: all that is older is seen by reading them afterwards
+//! revision   = version of news/HOST, read before the assignments: so that read includes every older change
 //! machines   = assignments whose version is above the poll's revision, the oldest change first
 //! ```
-//! Restored records count anew from an older revision. An agent that knows a newer one is told revision 0: it forgets what
-//! it knows, and asks for everything.
+//! After a restore, revisions continue from an older value. An agent that has a newer revision receives revision 0, which makes
+//! it discard the desired state that it has and request all of it again.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! The URLs of all compute processes. Agents must poll each one, because a process takes a host that it does not hear for down.
+//! The URLs of all compute processes. Agents must poll each one, because a process considers a host down if it receives no polls
+//! from it.
 //!
 //! ```text
 //! process/URL    a row: { renewed_ms }

@@ -1,4 +1,4 @@
-//! Takes a host's report about one machine, and answers only when the rows have it.
+//! Handles a host's report about one VM, and responds only after the change is committed.
 
 use compute_protocol::{Event, Report, Verdict, plan};
 use ledger::LedgerError;

@@ -1,17 +1,18 @@
-//! Keeps a VM from running twice after the rows went back in a restore or recovery.
+//! Prevents a VM from running on two hosts after a restore or recovery has rolled the rows back.
 //!
-//! A VM may have moved in the lost changes. So each host's first poll afterwards is compared with the rows, and no VM starts
-//! until every host is surveyed, or is forced down after the restore (`delayed_starts`).
+//! A VM may have moved during the lost changes. So each host's first poll afterwards is compared with the rows (the survey), and
+//! no VM starts until every host is surveyed, or is forced down after the restore (`delayed_starts`).
 //!
-//! A host keeps a VM that the rows place elsewhere only if all of this holds. Otherwise the VM is an evacuated copy: it is powered
-//! off, and its disks stay.
+//! A host keeps a VM that the rows assign to another host only if all of these conditions hold. Otherwise the VM is treated as an
+//! evacuated copy: it is powered off, and its disks are kept.
 //!
 //! - The host is in the restored rows, and no VM has started since the restore.
-//! - The row's host is forced down, or has reported that it lacks the VM or has it off. Until then the decision waits.
-//! - Its generation is later than the one that the row's host reported, and than the one with which it left this host.
+//! - The row's host is forced down, or has reported that the VM is absent or powered off there. Until then the decision is
+//!   deferred.
+//! - The copy's generation is later than both the one that the row's host reported and the one with which the VM left this host.
 //!
-//! Every move raises the generation, so the latest copy wins. The row's own generation says nothing, because users' actions and
-//! failed starts raise it during the survey.
+//! Every move increases the generation, so the latest copy wins. The row's own generation is no evidence, because users' actions
+//! and failed starts increase it during the survey.
 
 use compute_protocol::{Observed, Power};
 use ledger::LedgerError;

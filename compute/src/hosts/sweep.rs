@@ -1,6 +1,6 @@
-//! Looks after machines whose host went silent before it started them: another host does it, or their user is told.
+//! Handles VMs whose host became unreachable before starting them: each is rescheduled, or its user sees an error.
 //!
-//! A machine that was started is never touched here, because it may run. Nothing is written while all hosts are there.
+//! A VM that was started is never changed here, because it may be running. The sweep writes nothing while all hosts are up.
 
 use std::time::Duration;
 

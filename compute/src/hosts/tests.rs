@@ -1,4 +1,4 @@
-//! Hosts that are silent, doubled, slow or wrong.
+//! Tests with hosts that are unreachable, duplicated, slow or faulty.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Whether a server can boot an image, and what its host is told about it.
+//! Decides whether a server can boot an image, and builds the image description that its host receives.
 
 use compute_protocol::DiskFormat;
 use identity::token::{DomainRef, ProjectRef, Scope, TokenContext};

@@ -1,4 +1,4 @@
-//! The image service as VMs need it: facts about images, images for snapshots, and tickets for hosts.
+//! The interface to the image service: image details, images for snapshots, and tickets for hosts.
 
 mod bootable;
 mod snapshot;

@@ -1,4 +1,4 @@
-//! Calls that wait for their replies.
+//! Tracks the calls that are waiting for a reply.
 
 use std::collections::HashMap;
 

@@ -1,6 +1,6 @@
-//! The default transport: a message ends the poll that this process holds for a host.
+//! The default transport: a message completes the long poll that this process holds for a host.
 //!
-//! Another process's cast does not arrive here, so the held polls take turns at scanning all hosts' revisions.
+//! A cast from another process does not arrive here, so the pending polls take turns scanning all hosts' revisions.
 
 use std::collections::HashMap;
 use std::time::Duration;

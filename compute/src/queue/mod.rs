@@ -1,7 +1,7 @@
 //! The message queue from this process to the agents: `call`, `cast` and `fanout`.
 //!
-//! The agents' long polls always work. RabbitMQ, if configured, also reaches an agent whose poll another process holds.
-//! No message carries desired state, so a lost, doubled or late one only costs time.
+//! The agents' long polls are always available. RabbitMQ, if configured, also reaches an agent whose poll another process holds.
+//! No message carries desired state, so a lost, duplicated or late message only causes a delay.
 
 mod calls;
 mod long_polls;

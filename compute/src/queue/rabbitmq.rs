@@ -1,4 +1,4 @@
-//! The RabbitMQ transport. The crate `broker` draws its exchanges and queues.
+//! The RabbitMQ transport. The crate `broker` documents its exchanges and queues.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,4 @@
-//! The clock is paused, so durations are exact.
+//! Tests of the message queue. The clock is paused, so durations are exact.
 
 use broker::{Delivery, Event};
 use compute_protocol::Answer;

@@ -1,4 +1,4 @@
-//! What was done to a machine, for the API's instance actions.
+//! The log of actions performed on a VM, for the API's instance actions.
 #![allow(missing_docs)]
 
 use compute_protocol::bounds::beginning;

@@ -1,4 +1,4 @@
-//! What only the EC2 API sets and shows of a server.
+//! The attributes of a server that only the EC2 API sets and shows.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Hosts, and what each should do with its machines.
+//! The rows of hosts, and of the assignments that hold each VM's desired state on its host.
 #![allow(missing_docs)]
 
 use compute_protocol::{Reboots, Room};

@@ -1,4 +1,4 @@
-//! What a server keeps of its image.
+//! The image attributes that are stored with a server.
 
 use compute_protocol::{DiskFormat, Hardware};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Key pairs: only ever the public half.
+//! Key pairs. Only the public key is stored.
 #![allow(missing_docs)]
 
 use std::collections::BTreeMap;

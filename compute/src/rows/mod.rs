@@ -1,34 +1,33 @@
-//! What the shard keeps of VMs and hosts.
+//! The stored records of VMs and hosts.
 //!
-//! All of it are records of the bucket `machines` of the project `:compute`, which no edge can name. They lie in one key
-//! shard, so one entry changes as many of them as belong together. Names are text, with slashes between their parts:
+//! All are records of the bucket `machines` of the project `:compute`, which no S3 or Swift request can address. They are stored
+//! in one key shard, so one log entry can change all related records. Names are text, with slashes between their parts:
 //!
 //! ```text
-//! server/ID                      Server      a machine, whole but for its user data
-//! list/PROJECT/NEWEST/ID         Server      the same value: a project's machines, newest first
-//! all/NEWEST/ID                  -           every project's machines, newest first
-//! actions/ID                     Actions     what was done to the machine, and how long it took
-//! data/ID                        text        the machine's user data, in Base64
-//! migration/ID/SLOT              Migration   its latest resizes and evacuations
+//! server/ID                      Server      a VM, complete except for its user data
+//! list/PROJECT/NEWEST/ID         Server      the same value: a project's VMs, newest first
+//! all/NEWEST/ID                  -           every project's VMs, newest first
+//! actions/ID                     Actions     the actions performed on the VM, and their durations
+//! data/ID                        text        the VM's user data, in Base64
+//! migration/ID/SLOT              Migration   its latest resizes, cold migrations and evacuations
 //! snapshot/IMAGE                 Pending     a snapshot whose image may still lack its data
 //! copies/ID                      -           it has copies on hosts that it was evacuated from
-//! used/PROJECT/instances         counter     what a project's machines take of its quota
+//! used/PROJECT/instances         counter     the quota that a project's VMs use
 //! used/PROJECT/cores             counter
 //! used/PROJECT/ram               counter     in MiB
 //!
 //! key/USER/NAME                  Keypair
 //! used/USER/key_pairs            counter
 //!
-//! host/NAME                      Host        a host, the hash of its agent's key, and what machines can use there
-//! room/NAME/vcpus                counter     what machines take of it
+//! host/NAME                      Host        a host, the hash of its agent's key, and its capacity for VMs
+//! room/NAME/vcpus                counter     the capacity that VMs use
 //! room/NAME/memory_mib           counter
 //! room/NAME/disk_gib             counter
-//! here/NAME/ID                   Assignment  what the host should do with a machine
+//! here/NAME/ID                   Assignment  a VM's desired state on the host
 //! surveyed                       number      the timeline for which all hosts have reported their VMs; see `hosts::survey`
 //! news/NAME                      -           written with every assignment: its version is the host's revision
 //! ```
-//!
-//! NEWEST is made of the time of creation and the place in the request, turned round so that the newest sorts first.
+//! NEWEST consists of the creation time and the VM's position in the request, inverted so that the newest sorts first.
 //! `history` and `servers::list` describe the records of deleted servers, usage and sort indexes.
 //! `volumes` describes those of unfinished changes to attachments.
 //! The crate `ledger` encodes the values. The crate `network` has further records in this bucket.

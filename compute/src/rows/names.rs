@@ -1,4 +1,4 @@
-//! The names of records; the page above draws them.
+//! The names of records; the parent module documents their layout.
 
 use std::fmt::Display;
 

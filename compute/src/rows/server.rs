@@ -1,4 +1,4 @@
-//! A machine.
+//! The row of a VM.
 #![allow(missing_docs)]
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Chooses a server's host. It is a plain function of the request and the hosts:
+//! Chooses a server's host, as a pure function of the request and the hosts:
 //!
 //! ```text
 //! all hosts -> filters (hard rules) -> preferences (recent failures, soft groups) -> strategy -> one host

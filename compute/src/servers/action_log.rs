@@ -1,4 +1,4 @@
-//! Writes a server's action log, and measures the actions that end.
+//! Writes a server's action log, and measures the duration of completed actions.
 
 use std::time::Duration;
 

@@ -1,8 +1,9 @@
-//! Makes machines: the rows, places in the lists, addresses, the project's counters and the hosts' room in one entry.
+//! Creates VMs. One log entry writes their rows, list entries and addresses, the project's counters and the hosts' allocations.
 //!
-//! Hosts are chosen by what was true a moment ago, and the entry says how much each may have at most. When others took
-//! the room meanwhile it is refused as a whole, and hosts are chosen anew; so none is ever overfilled. A machine that no
-//! host has room for is made too, in the state ERROR with the reason: its user sees it, and it counts until it is deleted.
+//! Hosts are chosen from data that may be slightly stale, so the entry states each host's capacity limit. If other requests have
+//! used the capacity meanwhile, the whole entry is rejected and hosts are chosen again, so no host exceeds its limit. A VM that
+//! fits on no host is still created, in the state ERROR with the reason: its user sees it, and it counts against the quota until
+//! it is deleted.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};

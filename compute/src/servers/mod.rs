@@ -1,5 +1,5 @@
-//! What happens to machines on behalf of their users. Each operation reads rows, lets plain functions decide, and commits
-//! one entry; when somebody else was faster, it looks again.
+//! Operations on VMs that users request. Each one reads rows, decides with pure functions, and commits one log entry. It retries
+//! if a concurrent change was committed first.
 
 mod action_log;
 mod create;

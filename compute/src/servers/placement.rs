@@ -1,4 +1,4 @@
-//! Reads what the scheduler needs, and makes the entry depend on it.
+//! Reads the scheduler's inputs, and makes the log entry conditional on them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Machines come and go in any order and at once, and no counter, room or address is ever wrong.
+//! Tests that counters, host capacity and addresses stay correct when VMs are created and deleted in any order and concurrently.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

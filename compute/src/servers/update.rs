@@ -1,4 +1,4 @@
-//! The loop that changes one server: read the row, decide, commit, and start again if another request was faster.
+//! The loop that changes one server: read the row, decide, commit, and retry on a conflict with another request.
 
 use openstack::Refusal;
 use uuid::Uuid;

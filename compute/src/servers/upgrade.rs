@@ -1,4 +1,4 @@
-//! Keeps new features off while a compute process or an agent of release 0.2 could lose or ignore them.
+//! Keeps new features disabled while a compute process or an agent of release 0.2 could lose or ignore them.
 
 use compute_protocol::ACTIONS_FEATURE;
 use ledger::LedgerError;

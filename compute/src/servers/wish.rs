@@ -1,4 +1,4 @@
-//! Starts, stops, reboots and deletes machines: writes down what their user wants, and lets their host make it so.
+//! Starts, stops, reboots and deletes VMs by storing the desired state, which their host then applies.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A host whose agent does at once what it is told, over the same paths as a real one.
+//! A simulated agent that applies its desired state immediately, through the same endpoints as a real one.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Looks at every record at once and compares what must agree.
+//! Reads all records and checks that they are consistent with each other.
 
 use std::collections::{BTreeMap, BTreeSet};
 

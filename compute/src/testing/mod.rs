@@ -1,5 +1,5 @@
-//! A whole service in memory for tests: a cluster's records, an image service of fixed images, and hosts whose agents do
-//! what they are told.
+//! A complete in-memory service for tests: a cluster's records, an image service with fixed images, and simulated agents that
+//! apply their desired state.
 
 mod agent;
 mod consistency;

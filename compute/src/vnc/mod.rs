@@ -1,4 +1,4 @@
-//! A VM's screen in a browser.
+//! The VNC console, which shows a VM's screen in a browser.
 //!
 //! ```text
 //! browser --WebSocket, one-time token--> any compute process <--tunnel-- agent --Unix socket--> QEMU

@@ -1,4 +1,4 @@
-//! Copies between a browser's WebSocket and a host's tunnel, without interpreting RFB. A slow side slows the other down.
+//! Copies bytes between a browser's WebSocket and a host's tunnel, with backpressure and without interpreting RFB.
 
 use std::time::Duration;
 

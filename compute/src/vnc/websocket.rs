@@ -1,4 +1,5 @@
-//! The WebSocket of a screen. Halo's page sends the token in the only header that a page can set; other clients use Nova's form.
+//! The WebSocket of a VNC console. Halo's page sends the token in the only header that a page can set; other clients use Nova's
+//! form.
 //!
 //! ```text
 //! GET /vnc/socket

@@ -1,9 +1,9 @@
-//! Lets the requests with one client token reserve volumes in turn, in all processes.
+//! Serializes the volume reservations of requests with the same client token, across all processes.
 //!
-//! Only one of them could commit anyway, but together their volumes, or those of one that was killed, could exhaust the quota.
+//! Only one such request can commit anyway, but their combined volumes, or those of a killed request, could exhaust the quota.
 //!
 //! ```text
-//! volumes/claim/SERVER    time    until when the request for this first server has its turn; it keeps renewing that
+//! volumes/claim/SERVER    time    expiry of the lease that the request keeps renewing; SERVER is its first server
 //! ```
 
 use std::time::Duration;

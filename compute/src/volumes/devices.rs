@@ -1,7 +1,7 @@
-//! The two names of a server's volume.
+//! The two device names of a server's volume.
 //!
 //! ```text
-//! label       what the request asked for, or a free one. EC2 shows it, and an image's mappings are overridden by it
+//! label       the requested name, or a free one. EC2 shows it, and it selects the image mapping to override
 //! guest name  what Linux calls the disk. Nova and Cinder show it. It is predicted here, until the host reports it
 //! ```
 

@@ -1,4 +1,4 @@
-//! What a host is told about a VM's volumes, and what its reports change.
+//! Builds the volume list that a host receives for a VM, and applies the host's reports about those volumes.
 
 use std::time::Duration;
 

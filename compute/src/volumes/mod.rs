@@ -1,7 +1,7 @@
-//! Volumes of servers. The server's row says what should be attached, and the volume service is made to agree.
+//! Volumes of servers. The server's row defines what should be attached, and the volume service is updated to match.
 //!
-//! The two services keep their records in different buckets, so no log entry covers both. Instead, the entry that
-//! changes a server also records the work that is left, and any compute process finishes it:
+//! The two services store their records in different buckets, so no log entry covers both. Instead, the entry that changes a
+//! server also records the remaining work, and any compute process can finish it:
 //!
 //! ```text
 //! volumes/sync/SERVER          -          its volumes, their states or its host have changed
@@ -9,7 +9,7 @@
 //!
 //! attach   release record, due later -> volume reserved -> one entry adds the mapping and removes the record
 //! detach   mapping `detaching` -> the host's report -> one entry removes the mapping and adds a release record
-//! move     new host in the row -> old host fenced -> new host told about the VM
+//! move     new host in the row -> old host fenced -> new host receives the VM
 //! ```
 
 mod attach;

@@ -1,4 +1,4 @@
-//! Ends the attachments that no server has: after a detach, a deletion, or a request that failed or was killed.
+//! Releases attachments that belong to no server: after a detach, a deletion, or a request that failed or was killed.
 
 use ledger::LedgerError;
 use openstack::Refusal;

@@ -1,13 +1,13 @@
-//! Restarts the servers whose volumes went back in a restore or recovery. A guest that continued would write what its caches
-//! hold over an older file system.
+//! Restarts the servers whose volumes were rolled back by a restore or recovery. A guest that kept running would write its cached
+//! data over an older file system.
 //!
 //! ```text
-//! ticket is void, guest is paused -> all hosts are surveyed -> the host is told `evacuated` -> it reports -> new ticket -> start
+//! ticket is invalid, guest is paused -> all hosts are surveyed -> the host gets `evacuated` -> it reports -> new ticket -> start
 //! ```
-//! `evacuated` is the one desired state that ends QEMU at once, drops saved memory, keeps the disks and is always reported,
-//! also by agents of release 0.3.
+//! `evacuated` is the only desired state that terminates QEMU immediately, discards saved memory, keeps the disks and is always
+//! reported, even by agents of release 0.3.
 //!
-//! One shard can go back alone, so the attachments of the two services are compared as well.
+//! A single shard can be rolled back on its own, so the attachments of the two services are compared as well.
 
 use std::time::Duration;
 

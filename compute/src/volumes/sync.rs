@@ -1,4 +1,4 @@
-//! Makes the volume service agree with a server's row, and the row with the volumes' sizes.
+//! Updates the volume service to match a server's row, and the row to match the volumes' sizes.
 
 use bytes::Bytes;
 use compute_protocol::Power;

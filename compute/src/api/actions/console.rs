@@ -1,4 +1,4 @@
-//! The end of a server's serial console, which its host has.
+//! Returns the tail of a server's serial console log, which is stored on its host.
 
 use compute_protocol::{QuestionKind, Reply};
 use openstack::{Answer, Refusal};

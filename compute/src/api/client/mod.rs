@@ -1,4 +1,5 @@
-//! The service for the EC2 API: Nova's handlers with the caller's rights, and the few things that Nova has no field for.
+//! The interface that the EC2 API uses: Nova's handlers with the caller's permissions, plus the few values that Nova has no field
+//! for.
 
 mod instance;
 mod key_pairs;

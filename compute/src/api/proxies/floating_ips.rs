@@ -1,4 +1,4 @@
-//! `/os-floating-ips`, their pools, and the actions that give one to a server.
+//! `/os-floating-ips`, their pools, and the actions that associate one with a server.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
-//! Nova's old paths for images, networks, floating IPs, security groups and volumes.
+//! Nova's legacy paths for images, networks, floating IPs, security groups and volumes.
 //!
-//! Each request is translated into one of the service that owns the resource, which authorizes the caller as usual.
+//! Each request is translated into a request to the service that owns the resource, which authorizes the caller as usual.
 
 pub(super) mod floating_ips;
 pub(super) mod images;

@@ -1,4 +1,4 @@
-//! `/os-networks` and `/os-tenant-networks`, which only read.
+//! `/os-networks` and `/os-tenant-networks`, which are read-only.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Nobody gets further than the policy table lets them, on any path.
+//! Tests that every path enforces the policy table for every caller.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

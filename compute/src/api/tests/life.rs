@@ -1,4 +1,4 @@
-//! A machine from its order to its end.
+//! Tests of a VM's lifecycle, from creation to deletion.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Lists, pages, and who sees what.
+//! Tests of lists, pagination and visibility.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The HTTP surface, over a cluster in memory and hosts that do what they are told.
+//! Tests of the HTTP API, with an in-memory cluster and simulated hosts that apply their desired state.
 
 mod actions;
 mod edits;

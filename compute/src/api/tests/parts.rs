@@ -1,4 +1,4 @@
-//! What clients read beside VMs, flavors and key pairs.
+//! Tests of the secondary resources that clients read along with VMs, flavors and key pairs.
 
 use http::StatusCode;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! Versions, flavors, key pairs, limits: what clients ask around a machine.
+//! Tests of the smaller endpoints: versions, flavors, key pairs and limits.
 
 use axum::body::Body;
 use http::{Request, StatusCode};

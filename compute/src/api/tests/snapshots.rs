@@ -1,4 +1,4 @@
-//! `createImage`: the image that it creates, and that none is left without data.
+//! Tests of `createImage`: the image that it creates, and that no image is left without data.
 
 use compute_protocol::{Event, OperationKind, Power};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! What the EC2 API asks of the service beyond Nova's requests.
+//! Tests of what the EC2 API needs from the service beyond Nova's requests.
 
 use futures::future::join_all;
 

@@ -1,4 +1,4 @@
-//! Servers after their rows, their attachments or their volumes' blocks went back.
+//! Tests of servers whose rows, attachments or volume blocks were rolled back.
 
 use std::collections::BTreeMap;
 

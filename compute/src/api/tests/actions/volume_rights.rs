@@ -1,4 +1,4 @@
-//! Properties that one user writes must not be followed with the rights of another.
+//! Tests that properties written by one user are never acted on with another user's permissions.
 
 use volume::NewSnapshot;
 
