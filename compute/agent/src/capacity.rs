@@ -1,4 +1,4 @@
-//! What this host has for machines.
+//! The resources that this host offers to VMs.
 
 use std::fs::{self, File};
 use std::io;

@@ -10,7 +10,7 @@
 //! [physical_networks]                    # only for flat and VLAN networks
 //! physnet1 = { bridge = "br-ex" }
 //! ```
-//! The rest has defaults; [`Config`] names them. Relative paths start from the folder of this file.
+//! All other keys have defaults; see [`Config`]. Relative paths are resolved against the configuration file's folder.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,4 +1,4 @@
-//! What a guest wrote to its serial port: the end of it for whoever asks, and never more on the disk than a bound.
+//! The log of a guest's serial console: returns its tail on request, and limits its size on disk.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};

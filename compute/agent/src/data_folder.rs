@@ -1,20 +1,20 @@
-//! The agent's folder: what lies where, and who may read it.
+//! The layout and permissions of the agent's data folder.
 //!
 //! ```text
-//! DATA/                          0711: QEMU's and dnsmasq's users pass through, and list nothing
+//! DATA/                          0711: QEMU's and dnsmasq's users can traverse it, but not list it
 //!   mark                         see the module folder_mark
 //!   images/                      see the module images
-//!   machines/ID/record.json      what the agent has to remember (reconcile::Record), version 1 or 2
+//!   machines/ID/record.json      the agent's persistent state (reconcile::Record), version 1 or 2
 //!              disk.qcow2        the root disk, on top of an image
 //!              ephemeral.raw, swap.raw, rescue.qcow2     other disks, if it has them
 //!              *.new, *.old      disks that an operation has staged or replaced; see the module disks
 //!              kernel, ramdisk   its own copies, for a direct boot
 //!              config.iso        the config drive
 //!              nvram.fd          the UEFI variables, which libvirt creates; rescue-nvram.fd during a rescue
-//!              console.log       what the guest writes to its serial port, and console.old, what it wrote before
+//!              console.log       the guest's serial console output; console.old has the older output
 //!              metadata.json     see the module metadata
 //!   plan.json                    see the module networks
-//!   processes.json               the compute processes that the service named: {"version": 1, "urls": [URL]}
+//!   processes.json               the compute processes that the service listed: {"version": 1, "urls": [URL]}
 //!   networks/                    see the crate datapath
 //!   libvirt/                     settings and state of the agent's own libvirtd
 //! ```

@@ -1,6 +1,7 @@
-//! The end of all machines of this host, for `halo down`: asked to shut down, ended after a while, nothing left but files.
+//! Stops all VMs of this host, for `halo down`. Guests get a shutdown request and are powered off after a timeout. Only files
+//! remain.
 //!
-//! The compute service is not told: its rows want the machines running, so the next agent starts them again.
+//! The agent does not report this to the compute service. The desired state stays "running", so the next agent restarts the VMs.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

@@ -1,10 +1,11 @@
-//! Whether the data folder is the one that this host has served, or an empty place where its file system is not mounted.
+//! Detects whether the data folder is the one that this host has been using, or an empty mount point whose file system is
+//! missing.
 //!
 //! ```text
-//! DATA/mark      a random word, drawn when the folder is first served
-//! KEY.data       the same beside the host's key
+//! DATA/mark      a random id, generated when the folder is first used
+//! KEY.data       a copy, next to the host's key file
 //! ```
-//! In an empty place the agent would find nothing of a machine that is deleted, report it as gone, and leave its disk.
+//! In an empty mount point, the agent would find no files of a VM that is being deleted, report it as deleted, and leak its disk.
 
 use std::ffi::OsString;
 use std::fs;

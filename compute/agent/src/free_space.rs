@@ -1,4 +1,4 @@
-//! The disk space that downloads, conversions, snapshots, resizes and suspends leave to running VMs.
+//! Reserves free disk space for running VMs, which downloads, conversions, snapshots, resizes and suspends must not use.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,20 +1,21 @@
-//! The agent on a host: it makes the host's machines be what the compute service wants.
+//! The agent that runs on each host and brings its VMs to the desired state that the compute service sends.
 //!
 //! Knows: libvirt, disks, networks and files of one host. Must not know: the cluster's records, its secret, a user's token,
-//! another host's VMs beyond their addresses. It listens only inside its VMs' networks, for metadata requests.
+//! another host's VMs beyond their addresses. The agent listens only inside its VMs' networks, for metadata requests.
 //!
 //! ```text
-//! compute service  <--- polls, reports ---  agent  --->  machine, one task each:
-//!                                                          look -> reconcile::next -> one step -> look again
+//! compute service  <--- polls, reports ---  agent  --->  one task for each VM:
+//!                                                          observe -> reconcile::next -> one step -> repeat
 //!                                                             |           |              |
 //!                                                          driver     images          networks
 //! ```
-//! The rules that never bend, each kept in one place:
+//! Invariants, each enforced in one place:
 //!
 //! - A domain starts only after the compute service accepted `starting` for its generation (`machine::start`).
 //! - A NIC's link is down until its tap is behind the port's filter (`machine::nics`).
-//! - A disk is removed only for a row that says `deleted`, or by an operation, which happens once (`reconcile`).
-//! - After a kill of the agent or of libvirtd at any moment it compares and goes on (`reconcile`, `data_folder`).
+//! - A disk is removed only if the VM's row says `deleted`, or by an operation, which runs once (`reconcile`).
+//! - If the agent or libvirtd is killed at any point, the agent compares actual with desired state and continues (`reconcile`,
+//!   `data_folder`).
 
 pub mod agent;
 pub mod capacity;

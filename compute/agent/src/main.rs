@@ -1,6 +1,6 @@
-//! `halo-agent`, the program: reads its configuration, puts the parts together, and ends in order.
+//! The `halo-agent` program: reads the configuration, assembles the components, and shuts down cleanly.
 //!
-//! Knows: arguments, signals, which parts there are. Must not know: what any of them does.
+//! Knows: arguments, signals, which components exist. Must not know: what any of them does.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Programs that go on when the terminal is closed from which they were started.
+//! Starts programs in a session of their own, so that they keep running when the terminal is closed.
 
 use std::ffi::OsStr;
 use std::io;

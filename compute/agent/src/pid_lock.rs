@@ -1,4 +1,4 @@
-//! A file that one process holds, and that tells others which process to talk to.
+//! A lock file that one process holds, and from which other processes read the id of the process to signal.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, Write};

@@ -1,10 +1,10 @@
-//! What to do next for one machine: a plain function from what is wanted and what is there.
+//! Decides the next step for one VM, as a pure function of its desired and observed state.
 //!
-//! It is asked again after every step, so a step that was cut short, by a kill at any moment, is found and finished.
+//! The function is called again after every step, so a step that a kill interrupted at any point is detected and completed.
 //!
-//! - A domain is started by [`Next::Start`] alone, which asks first; a domain that is already there is never started.
-//! - A disk is removed only for a row that says `deleted`, or by an operation in the [`Journal`].
-//! - A machine that went off by itself is not started again until somebody wants that.
+//! - Only [`Next::Start`] starts a domain, and it first requests permission. A domain that already exists is never started.
+//! - A disk is removed only if the VM's row says `deleted`, or by an operation in the [`Journal`].
+//! - A VM that powered off by itself is not restarted until a user requests it.
 
 mod journal;
 

@@ -1,4 +1,4 @@
-//! An `agent.toml` written for a release means what it meant, and the records that its agent left are read.
+//! Tests that each release's `agent.toml` keeps its meaning, and that the records its agent wrote can still be read.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Carries a VM's VNC socket to the compute service, over a connection that this host opens.
+//! Tunnels a VM's VNC socket to the compute service, over a connection that this host opens.
 
 use std::os::fd::AsRawFd;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! The whole agent but libvirt and the network: its real polls against a small compute service, machines in memory.
+//! Tests of the whole agent except libvirt and networking: real polls against a mock compute service, with in-memory VMs.
 
 #[cfg(test)]
 mod actions;

@@ -1,4 +1,4 @@
-//! All machines of this host: who is wanted here, who is here, and one task for each.
+//! Tracks the desired and the existing VMs of this host, and runs one task for each.
 
 mod plans;
 mod poll;

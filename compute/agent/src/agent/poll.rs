@@ -1,4 +1,4 @@
-//! The long poll to one compute process, and the answers to its questions.
+//! The long poll to one compute process, and the replies to the calls that it delivers.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

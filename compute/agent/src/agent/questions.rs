@@ -1,4 +1,4 @@
-//! Replies to the compute service's calls, whichever transport brought them.
+//! Replies to the compute service's calls, regardless of the transport that delivered them.
 
 use compute_protocol::bounds::{REASON_BYTES_MAX, beginning};
 use compute_protocol::{Question, QuestionKind, Reply};

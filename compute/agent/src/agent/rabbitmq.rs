@@ -1,4 +1,4 @@
-//! Messages from RabbitMQ. They can make the agent poll sooner, or read something; desired state comes only by HTTPS.
+//! Handles messages from RabbitMQ. They can trigger an early poll or a read; desired state arrives only over HTTPS.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What happens without anybody's wish: domains end and consoles grow.
+//! Periodic tasks: detecting state changes of domains, and limiting the size of console logs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What the agent says to the compute service, and how: HTTP/1.1 that it dials itself.
+//! The agent's client for the compute service. It uses HTTP/1.1, over connections that the agent opens.
 
 mod processes;
 mod transport;

@@ -1,4 +1,4 @@
-//! The compute processes to poll: those in `agent.toml`, and those that the service names.
+//! The compute processes to poll: those in `agent.toml`, and those that the service lists.
 
 use std::collections::{BTreeMap, BTreeSet};
 

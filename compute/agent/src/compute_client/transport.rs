@@ -1,5 +1,5 @@
-//! One request, one connection: requests are few, and a connection that the other side has just closed is never taken
-//! for a refusal.
+//! Opens a new connection for each request. Requests are few, and this way a connection that the server has just closed is never
+//! mistaken for a refusal.
 
 use std::convert::Infallible;
 use std::io;

@@ -1,13 +1,14 @@
-//! A CD with a small tree of files, as ECMA-119 (ISO 9660) and its extension Joliet have it.
+//! Writes a CD image with a small file tree, in ECMA-119 (ISO 9660) format with the Joliet extension.
 //!
 //! ```text
-//! block  0 … 15   nothing
-//!       16, 17    a volume descriptor for each naming: label, sizes, where its tables and its root folder are
+//! block  0 … 15   unused
+//!       16, 17    a volume descriptor for each name format: label, sizes, locations of its tables and root folder
 //!       18        end of descriptors
-//!       19 …      for each naming: its path tables in little and in big endian, then one block for each folder
-//!       …         the files, each from the beginning of a block
+//!       19 …      for each name format: its path tables in little and in big endian, then one block for each folder
+//!       …         the files, each starting at a block boundary
 //! ```
-//! Plain names are capitals (`META-DATA.JSON;1`), which not every reader shows in lower case again. Joliet's are exact.
+//! ISO 9660 names are upper case (`META-DATA.JSON;1`), and not every reader converts them back to lower case. Joliet names are
+//! exact.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What a VM is told about itself: a CD labelled `config-2`, laid out as Nova's.
+//! The config drive: a CD labelled `config-2` that holds a VM's metadata, in Nova's layout.
 //!
 //! ```text
 //! openstack/VERSION/meta_data.json       id, names, keys, metadata, a random seed
@@ -8,7 +8,7 @@
 //!                   vendor_data2.json    empty; from 2016-10-06
 //! ec2/VERSION/meta-data.json, user-data
 //! ```
-//! Fields were only ever added to these documents, so every version holds the latest ones.
+//! Later versions of these documents only add fields, so every version's folder holds the latest documents.
 
 mod iso9660;
 

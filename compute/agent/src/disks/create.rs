@@ -1,4 +1,4 @@
-//! Creates disks under their [`staged`] names. Formats are stated, so nothing is probed. Every function blocks.
+//! Creates disks under their [`staged`] names. Formats are always explicit, so none is probed. Every function blocks.
 
 use std::fs::{self, File};
 use std::io;

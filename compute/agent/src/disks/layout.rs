@@ -1,4 +1,4 @@
-//! What a VM's disks were created from, and how its domain gets them.
+//! Records what a VM's disks were created from, and how they are attached to its domain.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! What this host's libvirt and QEMU can do, read from libvirt's documents when the agent starts.
+//! The capabilities of this host's libvirt and QEMU, read from libvirt's XML when the agent starts.
 
 use compute_protocol::{Bus, Choice, Firmware, MachineType, NicModel, ScsiModel, VideoModel, VirtType};
 

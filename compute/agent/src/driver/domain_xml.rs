@@ -1,10 +1,10 @@
-//! A machine as libvirt's domain XML.
+//! Generates libvirt's domain XML for a VM.
 //!
-//! The whole chain of disks stands in it with formats, so that nothing is ever probed: a guest that writes a qcow2
-//! header over its disk gains nothing. The image under a disk is shared, so libvirt leaves its owner alone.
+//! The XML lists each disk's whole backing chain with explicit formats, so no format is probed, and a qcow2 header that a guest
+//! writes to its disk has no effect. A disk's base image is shared, so libvirt does not change its owner.
 //!
-//! A domain is defined anew at every start, and libvirt hands out PCI addresses in the order of the devices. Guests name
-//! their NICs and disks after those, so a device that a later release adds gets a fixed address of its own.
+//! A domain is redefined at every start, and libvirt assigns PCI addresses in device order. Guests name their NICs and disks
+//! after those addresses, so a device that a later release adds gets a fixed address of its own.
 
 use std::fmt::Write;
 use std::path::Path;

@@ -1,6 +1,6 @@
-//! Machines run by libvirt.
+//! The driver that runs VMs with libvirt.
 //!
-//! A domain is named `halo-CLUSTER-ID`, which is how the agent finds its own among others.
+//! A domain is named `halo-CLUSTER-ID`, which lets the agent distinguish its own domains from others.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};

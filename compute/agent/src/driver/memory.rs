@@ -1,4 +1,4 @@
-//! Machines that exist in memory: for tests, which also break them.
+//! An in-memory driver for tests, with fault injection.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

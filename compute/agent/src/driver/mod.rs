@@ -1,6 +1,6 @@
-//! The seam to whatever runs machines.
+//! The interface to the hypervisor.
 //!
-//! Calls block: they are made on threads that may. Every call may be repeated.
+//! Calls block, so they are made on threads that may block. Every call is safe to repeat.
 
 mod capabilities;
 mod counters;

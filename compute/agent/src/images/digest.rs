@@ -1,4 +1,4 @@
-//! The digests that images are known by, in hexadecimal: their length tells the algorithm.
+//! The hexadecimal digests that identify images. A digest's length determines its algorithm.
 
 use sha2::digest::DynDigest;
 use sha2::{Sha256, Sha512};

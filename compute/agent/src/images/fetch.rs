@@ -1,4 +1,4 @@
-//! One image on its way: bytes from the image service are written, digested and inspected as they pass.
+//! Downloads one image from the image service. The bytes are written, hashed and inspected as they arrive.
 
 use std::fs::{self, File};
 use std::io::Write;

@@ -1,11 +1,11 @@
-//! The images that machines on this host stand on: fetched once for all of them, checked, and converted if need be.
+//! The cache of base images for this host's VMs. Each image is downloaded once, validated, and converted if necessary.
 //!
 //! ```text
 //! DATA/images/DIGEST.67108864.qcow2     an image: the digest of its download, the size of the disk in it, its format
 //!             DIGEST.part               one that is being fetched or converted
 //! ```
-//! A file is there only when its digest was right and the inspector had no objection. It is never written again. It is
-//! removed when no machine stands on it and others were used later; [`Base`] holds it until the machine's record names it.
+//! An image file exists only if its digest matched and it passed inspection. It is never modified. It is evicted when no VM is
+//! based on it and other images were used more recently; [`Base`] pins it until the VM's record refers to it.
 
 mod convert;
 mod digest;

@@ -1,12 +1,12 @@
-//! Which libvirtd starts the machines: the system's as it is, or one of the agent's own.
+//! Selects the libvirtd that runs the VMs: the system's, unmodified, or a private one that the agent starts.
 //!
 //! ```text
-//! DATA/libvirt/etc lib cache log      what the own one sees as /etc/libvirt, /var/lib/libvirt …, by mounts that only it has
-//! RUNTIME/libvirt/                    … as /run/libvirt; its socket is there
-//! RUNTIME/libvirtd.lock               held by the process that looks after it (`supervisor`), names libvirtd
+//! DATA/libvirt/etc lib cache log      the private libvirtd's /etc/libvirt, /var/lib/libvirt …, in its mount namespace
+//! RUNTIME/libvirt/                    its /run/libvirt, which holds its socket
+//! RUNTIME/libvirtd.lock               held by its `supervisor`; contains libvirtd's process id
 //! ```
-//! The system's settings are neither read nor written. An own one lives on when the agent is killed, and the next agent
-//! finds it; it ends when the agent ends in order. Machines outlive both.
+//! The system's settings are neither read nor written. A private libvirtd keeps running if the agent is killed, and the next
+//! agent finds it; it exits when the agent shuts down cleanly. VMs outlive both.
 
 mod supervisor;
 

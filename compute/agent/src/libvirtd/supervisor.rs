@@ -1,8 +1,8 @@
-//! The process around an own libvirtd: it makes the mounts, and collects machines that end.
+//! The parent process of a private libvirtd: it sets up the mounts, and reaps QEMU processes that exit.
 //!
-//! QEMU detaches from libvirtd. Where nobody collects it quickly, libvirt waits for every machine that ends: two seconds on
-//! a usual system, and more than a minute in a container without an init. So this process stays as long as a machine runs
-//! that it has seen start, also when libvirtd is gone.
+//! QEMU detaches from libvirtd. Unless an exited QEMU is reaped promptly, libvirt waits for it: two seconds on a typical system,
+//! and more than a minute in a container without an init. So this process keeps running as long as any VM that started under it,
+//! even after libvirtd has exited.
 
 use std::fs;
 use std::io;

@@ -1,6 +1,6 @@
-//! One machine of this host, in the hands of one task: look, decide, do one step, look again.
+//! The task that manages one VM of this host, in a loop: observe, decide, run one step.
 //!
-//! A step that is cut short by a kill leaves something that the next look finds. What a step writes down, and when:
+//! If a kill interrupts a step, the next observation detects what it left. Each step persists its progress in this order:
 //!
 //! ```text
 //! Prepare      disks -> record (made for generation N, on image B)

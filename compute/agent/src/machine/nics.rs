@@ -1,10 +1,10 @@
-//! Makes a domain's NICs follow the VM's ports.
+//! Keeps a domain's NICs in sync with the VM's ports.
 //!
 //! ```text
 //! attach    plug with the link down -> tap behind its filter -> link up
-//! detach    link down -> ask the guest to release the NIC, until it does
+//! detach    link down -> send unplug requests until the guest releases the NIC
 //! ```
-//! libvirt knows each link's state, so a new agent continues after any step. No failure here stops the VM. A detached
+//! libvirt stores each link's state, so a restarted agent can continue after any step. No failure here stops the VM. A detached
 //! NIC keeps its tap until the guest releases it, because QEMU spins on a deleted tap.
 
 use std::sync::Arc;

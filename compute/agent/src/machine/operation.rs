@@ -1,4 +1,4 @@
-//! Does the work of each stage of an operation; `reconcile::Journal` has their order.
+//! Runs each stage of an operation; `reconcile::Journal` defines their order.
 
 use std::io;
 use std::sync::Arc;

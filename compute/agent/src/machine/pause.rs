@@ -1,4 +1,4 @@
-//! Pause and suspend. A suspended VM comes back through an ordinary start, in which libvirt loads its memory.
+//! Pause and suspend. A suspended VM resumes through an ordinary start, in which libvirt loads its saved memory.
 
 use compute_protocol::{Event, Machine, Power, StepKind};
 use uuid::Uuid;

@@ -1,4 +1,4 @@
-//! From images to a VM's disks and config drive.
+//! Creates a VM's disks from images, and its config drive.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What the compute service is told of the machine, and what follows from its word.
+//! Reports a VM's events to the compute service, and acts on the responses.
 
 use compute_protocol::bounds::{REASON_BYTES_MAX, beginning};
 use compute_protocol::{Event, Machine, Report, StopCause, Verdict};

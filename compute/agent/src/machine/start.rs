@@ -1,4 +1,4 @@
-//! From disks to a running VM.
+//! Starts a VM whose disks are prepared.
 
 use std::sync::Arc;
 

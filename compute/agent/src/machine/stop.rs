@@ -1,4 +1,4 @@
-//! From a running machine to one that is off, starts again, or is gone.
+//! Stops, reboots or removes a running VM.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What a VM can read about itself, and the service at 169.254.169.254 that needs only this host's files.
+//! The metadata that a VM can read about itself, and the service at 169.254.169.254, which needs only this host's files.
 //!
 //! ```text
 //! DATA/machines/ID/metadata.json    {"version": 1, the fields of compute_protocol::Machine}, without tickets or password

@@ -1,7 +1,7 @@
 //! `network_data.json`: a link for each NIC, and a network for each fixed IP.
 //!
-//! DHCP offers one address for each NIC; all others are static. A static default route is given only if no earlier address
-//! brings one, because ifupdown fails on a second.
+//! DHCP offers one address for each NIC; all others are static. A static default route is included only if no earlier address
+//! provides one, because ifupdown fails on a second.
 
 use std::net::Ipv4Addr;
 

@@ -1,4 +1,4 @@
-//! Passes on the password that a guest posts. cloudbase-init encrypts it with the VM's key pair first.
+//! Forwards the password that a guest posts. cloudbase-init first encrypts it with the VM's key pair.
 
 use compute_protocol::bounds::PASSWORD_BYTES_MAX;
 use compute_protocol::{Event, Reboots, Report};

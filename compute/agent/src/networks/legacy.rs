@@ -1,7 +1,7 @@
-//! A plan for the time when only compute processes of release 0.2 respond, which send none.
+//! Derives a network plan while only compute processes of release 0.2 respond, because those send no plans.
 //!
-//! It is the current plan, plus the ports that such a process has named, minus those of deleted VMs. So no port loses its
-//! filter. Once the upgrade is finished, those processes cannot send states, and nothing is derived.
+//! The derived plan is the current plan, plus the ports that such a process has listed, minus the ports of deleted VMs. So no
+//! port loses its filter. Once the upgrade is finished, those processes cannot send desired state, and no plan is derived.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The host's network plan: which one the agent has, and how much of it works.
+//! Tracks the host's current network plan, and how much of it has been applied successfully.
 //!
 //! ```text
 //! DATA/plan.json    {"version": 1, "plan": Plan, "tunnel_address": IP or null}

@@ -1,4 +1,4 @@
-//! How far a VM's operation has come, and how earlier ones ended. It is part of the VM's record.
+//! The progress of a VM's current operation, and the results of earlier ones. The journal is part of the VM's record.
 //!
 //! ```text
 //! rebuild, resize, rescue, unrescue    Prepare -> Install -> Start -> CleanUp -> result
@@ -6,7 +6,7 @@
 //! revert                               Restore -> Start -> CleanUp -> result
 //! snapshot, confirm                    Prepare -> CleanUp -> result
 //! ```
-//! A stage is on disk before its work begins, and its work can be repeated.
+//! Each stage is persisted before its work begins, and that work is safe to repeat.
 
 use compute_protocol::{Event, Machine, Operation, OperationKind, Power, Wanted};
 use serde::{Deserialize, Serialize};

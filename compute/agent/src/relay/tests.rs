@@ -1,4 +1,4 @@
-//! A relay between a Unix socket and volume servers that echo.
+//! Tests of a relay between a Unix socket and mock volume servers that echo.
 
 use bytes::Bytes;
 use http_body_util::Full;

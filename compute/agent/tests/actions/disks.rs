@@ -1,4 +1,4 @@
-//! What operations and images do to disks.
+//! Tests of how operations and images affect disks.
 
 use compute_protocol::{Firmware, Hardware};
 

@@ -1,5 +1,5 @@
-//! libvirt goes away at its first call, then at its second and so on, and the agent is killed. Every step begins with
-//! a call, so this interrupts an action before and within each.
+//! Makes libvirt fail at its first call, then at its second and so on, and kills the agent each time. Every step begins with a
+//! call, so this interrupts an action before and within each step.
 
 use super::*;
 

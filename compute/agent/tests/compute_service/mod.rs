@@ -1,4 +1,4 @@
-//! A small compute service with an image service beside it, on loopback, which keeps its side of the protocol.
+//! A mock compute service and image service on loopback, which implement the server side of the protocol.
 
 pub(crate) mod wishes;
 

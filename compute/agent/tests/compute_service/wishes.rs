@@ -1,4 +1,4 @@
-//! Machines and networks as the compute service would describe them.
+//! The desired state of VMs and networks, as the compute service would send it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;

@@ -1,4 +1,4 @@
-//! The metadata service, with loopback addresses standing in for VMs.
+//! Tests of the metadata service, in which loopback addresses represent VMs.
 
 use compute_protocol::Port;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -1,4 +1,4 @@
-//! Plans, and NICs that follow a VM's ports.
+//! Tests of network plans, and of keeping NICs in sync with a VM's ports.
 
 use compute_protocol::{Port, plan};
 

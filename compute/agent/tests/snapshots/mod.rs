@@ -1,4 +1,4 @@
-//! Snapshots: their content, their failures, and what a kill or a delete leaves.
+//! Tests of snapshots: their content, their failures, and what remains after a kill or a delete.
 
 use compute_protocol::{Operation, OperationKind, Upload};
 use halo_agent::driver::Mirror;

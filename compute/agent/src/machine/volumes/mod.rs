@@ -1,11 +1,11 @@
-//! Makes a domain's disks follow the VM's volumes.
+//! Keeps a domain's disks in sync with the VM's volumes.
 //!
 //! ```text
 //! attach    relay reaches a volume server -> plug -> report
-//! detach    ask the guest to release the disk, until it does -> report -> the relay stops
-//! extend    the relay disconnects -> QEMU reconnects -> tell the guest
+//! detach    send unplug requests until the guest releases the disk -> report -> the relay stops
+//! extend    the relay disconnects -> QEMU reconnects -> notify the guest
 //! ```
-//! libvirt knows what is plugged, so a new agent continues after any step. No failure here stops the VM.
+//! libvirt stores which disks are plugged in, so a restarted agent can continue after any step. No failure here stops the VM.
 
 mod change;
 mod names;

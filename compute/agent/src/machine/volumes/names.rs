@@ -1,11 +1,11 @@
-//! Follows the names that a Linux guest gives its volumes. Plain functions.
+//! Pure functions that track the device names that a Linux guest gives its volumes.
 //!
 //! ```text
 //! boot       virtio disks are named in the order of their PCI addresses. SCSI disks are probed in parallel, in no fixed order
 //! plug       the disk gets the lowest free name
 //! unplug     the other disks keep their names until the next boot
 //! ```
-//! Where the agent may have missed a boot, a name is known only if a boot would not have changed it.
+//! If the agent may have missed a boot, a name counts as known only if a boot would not have changed it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

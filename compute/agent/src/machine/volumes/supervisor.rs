@@ -1,7 +1,7 @@
-//! Keeps a VM's relays running, resumes its guest after a failed request, and reports why it waits.
+//! Keeps a VM's relays running, resumes its guest after a failed I/O request, and reports why the guest is waiting.
 //!
-//! It runs beside the VM's steps, because a snapshot or a download takes minutes. It resumes only what QEMU paused for an
-//! I/O error, and never a VM that its user wants paused.
+//! The supervisor runs in parallel with the VM's steps, because a snapshot or a download takes minutes. It resumes only a VM that
+//! QEMU paused for an I/O error, never one that its user has paused.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
