@@ -1,4 +1,4 @@
-//! A connection to the broker that is opened again whenever it fails.
+//! A connection to the broker that reconnects after every failure.
 
 use std::convert::Infallible;
 use std::io;

@@ -1,7 +1,7 @@
-//! Reads the broker's frames; [`crate::encode`] draws them.
+//! Decodes the broker's frames; [`crate::encode`] documents their format.
 //!
-//! A host chooses the properties and size of its replies, and the process that reads them also stores objects. So nested
-//! header tables are skipped without being parsed, and an oversized body is never held in memory.
+//! A host controls the properties and size of its replies, and the process that reads them also stores objects. So nested header
+//! tables are skipped without being parsed, and an oversized body is never held in memory.
 
 use std::io;
 

@@ -6,7 +6,7 @@
 //! header  = class u16 | 0 u16 | body length u64 | flags u16 | one property for each flag
 //! message = method frame | header frame | body frames
 //! ```
-//! Declarations ask for no response. If one fails, the broker closes the channel and says why.
+//! Declarations request no response. If one fails, the broker closes the channel and reports the reason.
 
 use serde::Serialize;
 

@@ -1,7 +1,8 @@
-//! The records of the compute and network services. They share one bucket, so one log entry can change both.
-//! The volume service keeps its records in the same way, in a bucket of its own.
+//! The records of the compute and network services. They share one bucket, so one log entry can change both. The volume service
+//! stores its records in the same way, in a bucket of its own.
 //!
-//! Knows: the bucket, the encoding of rows, an entry's limits, and which hosts an entry concerns. Must not know: what the rows mean.
+//! Knows: the bucket, the encoding of rows, a log entry's limits, and which hosts an entry affects.
+//! Must not know: what the rows mean.
 //!
 //! Every read fails with a [`LedgerError`] when the shard is not available or a row cannot be decoded.
 

@@ -1,4 +1,4 @@
-//! Addresses that are checked when they are read, so that they can stand in a configuration as they are.
+//! Address types that are validated when parsed, so that they can be written into a configuration without escaping.
 
 use std::fmt;
 use std::net::Ipv4Addr;

@@ -1,4 +1,4 @@
-//! How much one message holds, and the readers that refuse more.
+//! The size limits of messages, and the deserializers that enforce them.
 
 use std::collections::BTreeMap;
 use std::fmt;

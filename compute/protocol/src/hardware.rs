@@ -1,8 +1,8 @@
-//! The virtual hardware that a VM's image asks for, and the features that a host needs to provide it.
+//! The virtual hardware that a VM's image requires, and the features that a host needs to provide it.
 //!
-//! A feature is an image property with its value, such as `hw_firmware_type=uefi`. An agent lists those that its host has
-//! in every [`Poll`](crate::Poll). Defaults and hints need none, so an agent of release 0.2, which lists none and ignores
-//! [`Hardware`], gets the VMs that boot without it.
+//! A feature is an image property with its value, such as `hw_firmware_type=uefi`. An agent lists its host's features in every
+//! [`Poll`](crate::Poll). Defaults and hints need no feature. So an agent of release 0.2, which lists none and ignores
+//! [`Hardware`], gets only VMs that boot without it.
 
 use serde::{Deserialize, Serialize};
 

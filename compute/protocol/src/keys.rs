@@ -1,8 +1,8 @@
-//! How the keys of a key pair reach a guest: each under its own name, `NAME`, `NAME-2` and so on. cloud-init takes an entry
-//! for one key: it drops one that begins with a comment, and restricts only an entry's first key for root.
+//! Passes the keys of a key pair to a guest, each under its own name: `NAME`, `NAME-2` and so on. cloud-init treats an entry as
+//! one key: it drops an entry that begins with a comment, and restricts only an entry's first key for root.
 //!
-//! A message holds [`KEYS_MAX`] entries, so the service [`pack`]s further keys into the last one, and the agent
-//! [`unpack`]s them. An agent of release 0.2 passes the entries on as they are.
+//! A message holds at most [`KEYS_MAX`] entries, so the service [`pack`]s further keys into the last one, and the agent
+//! [`unpack`]s them. An agent of release 0.2 forwards the entries unchanged.
 
 use crate::Key;
 use crate::bounds::KEYS_MAX;

@@ -1,11 +1,12 @@
-//! What a compute process and the agent on a host say to each other: JSON over HTTP, version 1.
+//! The protocol between a compute process and the agent on a host: JSON over HTTP, version 1.
 //!
-//! Knows: the messages, their bounds, their paths. Must not know: records, libvirt, HTTP libraries.
+//! Knows: the messages, their size limits, their paths. Must not know: records, libvirt, HTTP libraries.
 //!
-//! The agent dials; nothing listens on its host. Every request but a join carries `Authorization: Bearer HOST:KEY`.
+//! The agent opens every connection, so its host needs no open port. Every request except a join carries
+//! `Authorization: Bearer HOST:KEY`.
 //!
 //! ```text
-//! POST /agent/v1/poll     Poll    -> State     at once when there is news, else after POLL_WAIT_SECONDS
+//! POST /agent/v1/poll     Poll    -> State     at once if the state has changed, else after POLL_WAIT_SECONDS
 //! POST /agent/v1/report   Report  -> Verdict   at once, after the records changed
 //! POST /agent/v1/answer   Answer  -> 204
 //! POST /agent/v1/network  plan::Request -> plan::Response   see [`plan`]
@@ -13,21 +14,19 @@
 //! GET  /agent/v1/vnc/SESSION      -> 101       see [`vnc`]
 //! GET  Image::url                 -> the image's bytes, for the ticket in the header TICKET_HEADER
 //! ```
+//! The agent receives desired state, never commands, so a lost, late or duplicated message is harmless:
 //!
-//! What the agent gets is a state, never an order, so a lost, late or doubled message changes nothing:
+//! - A domain is started only after a [`Verdict`] accepted [`Event::Starting`] with the VM's generation. A partitioned host whose
+//!   VMs still run is indistinguishable from one that is down, and if two hosts run one VM, neither of its two disks can be kept.
+//!   So a VM whose start was never accepted may move to another host at once; any other VM stays on its host.
+//! - A VM that a [`State`] omits is unchanged, so restoring a cluster from an old backup destroys no VM. Only [`Wanted::Deleted`]
+//!   destroys one, and its row remains until the agent has reported [`Event::Deleted`].
+//! - Reboots are counted: the agent reboots a VM until its own count reaches the desired count.
+//! - Only an [`Operation`] replaces a disk that a VM has run on, and the agent executes each operation once.
 //!
-//! - A domain is started only after a [`Verdict`] accepted [`Event::Starting`] with the machine's generation. A host that is
-//!   cut off with its machines running looks from outside like one that is down, and two hosts that run one machine leave
-//!   two disks of which neither can be kept. So a machine that was never accepted may go to another host at once; one that
-//!   was stays where it is.
-//! - A machine that a [`State`] does not name is unchanged, so a cluster that was restored from an old backup destroys none.
-//!   Only [`Wanted::Deleted`] destroys one, and its row stays until the agent has reported [`Event::Deleted`].
-//! - Reboots are counted: the agent reboots until its own count has reached the wanted one.
-//! - Only an [`Operation`] replaces a disk that has run, and the agent carries out each one once.
-//!
-//! Compatibility: unknown fields are ignored, a new field has a default, an unknown name in an enum becomes its `Other`,
-//! on which the receiver does nothing. What cannot be said that way needs `/agent/v2/`. The reader refuses texts and
-//! lists past their bounds, so the writer keeps them.
+//! Compatibility: unknown fields are ignored, a new field has a default, and an unknown enum variant is read as `Other`, on which
+//! the receiver takes no action. A change that cannot be expressed this way needs `/agent/v2/`. The receiver rejects strings and
+//! lists that exceed their limits, so the sender must respect them.
 
 mod addresses;
 pub mod bounds;

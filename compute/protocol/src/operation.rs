@@ -1,4 +1,4 @@
-//! Changes to a VM that happen once, unlike its desired state.
+//! One-time changes to a VM, as opposed to its desired state.
 //!
 //! A [`Machine`](crate::Machine) carries an operation until the agent has reported its result, and meanwhile describes
 //! the VM as it should be afterwards. The agent remembers results, so a repeated operation only repeats the report.

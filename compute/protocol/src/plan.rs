@@ -1,8 +1,8 @@
 //! A host's network plan: the networks, routers and security groups that its VMs need, and nothing else.
 //!
-//! The agent long-polls every compute process with the digest of its plan, and gets a whole new plan when that differs.
-//! It accepts a response only while it still has the plan that the request named. A process reads the newest records for
-//! each request, so plans never go back in time, and restored metadata needs no special case.
+//! The agent long-polls every compute process with the digest of its plan, and receives a complete new plan when the digest
+//! differs. It accepts a response only if it still has the plan that the request named. A process reads the newest records for
+//! each request, so an older plan never replaces a newer one, and restored metadata needs no special case.
 //!
 //! A process of release 0.2 responds with 404. Lists are sorted, so an unchanged part of a plan compares equal.
 

@@ -1,4 +1,4 @@
-//! What the agent says about its host.
+//! The poll request, in which the agent describes its host.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;

@@ -1,4 +1,4 @@
-//! What somebody waits to hear from a host, and the answer. The API request that asked holds until its own deadline.
+//! Calls from the compute service to a host, and their replies. The API request that caused a call waits until its own deadline.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;

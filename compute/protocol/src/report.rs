@@ -1,5 +1,4 @@
-//! What happened to one machine. A report is repeated until a [`Verdict`] came back, so its receiver sees it once or
-//! more often.
+//! Reports of events on one VM. The agent retries a report until it receives a [`Verdict`], so delivery is at least once.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;

@@ -1,4 +1,4 @@
-//! What a host should have.
+//! The desired state of a host.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;

@@ -1,4 +1,4 @@
-//! The tunnel through which an agent carries a VM's VNC socket. The agent opens it, so its host needs no open port.
+//! The tunnel for a VM's VNC socket. The agent opens it, so its host needs no open port.
 //!
 //! ```text
 //! service -> agent   QuestionKind::Vnc { session }

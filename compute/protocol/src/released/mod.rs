@@ -1,10 +1,10 @@
-//! What the agents and compute processes of each release send: either side may be the older one.
+//! Compatibility tests with the messages that each release's agents and compute processes send. Either side may be the older one.
 //!
 //! ```text
 //! messages-RELEASE.txt    line = a message's type and its JSON, or a constant's name and its value; no line ever changes
 //! ```
-//! Each name of each enum is in some line, and each option with and without a value. A later release's file has only
-//! what is new. Bounds are pinned both ways: a reader refuses more, and a writer may send as much.
+//! Every enum variant appears in some line, and every optional field appears with and without a value. A later release's file has
+//! only what is new. Size limits can neither grow nor shrink: a receiver rejects more, and a sender may send up to the limit.
 
 use recordings::{lists, values};
 use serde::Serialize;
