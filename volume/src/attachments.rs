@@ -1,7 +1,7 @@
-//! Which host may open a volume.
+//! Controls which host may open a volume.
 //!
-//! Taking a volume from a host has two steps in two shards: the record changes, so that the host cannot open it again, and then
-//! the disk's epoch is raised, so that its open connection cannot write. The first step records a job for the second.
+//! Revoking a host's access takes two steps in two shards. First the record changes, so that the host cannot reopen the volume.
+//! Then the disk's epoch is raised, so that the host's open connection cannot write. The first step records a job for the second.
 
 use std::ops::ControlFlow;
 

@@ -1,6 +1,7 @@
-//! Finds the volumes and snapshots that have lost data, and marks their rows, so that showing the damage costs a request nothing.
+//! Finds the volumes and snapshots that have lost data, and marks their rows, so that requests can show the damage at no extra
+//! cost.
 //!
-//! While nothing is lost or marked, a round reads no row.
+//! While nothing is lost or marked, a pass reads no rows.
 
 use std::ops::ControlFlow;
 use std::time::Duration;

@@ -7,9 +7,9 @@
 //! snapshot-of/VOLUME/ID         index -> ID
 //! attachment/ID                 index -> volume
 //! transfer/ID                   index -> volume
-//! resized/ID                    index -> ID    extended, and its VM does not know yet
+//! resized/ID                    index -> ID    extended, and its VM is not yet notified
 //! damaged/KIND/ID               index -> ID    is marked as damaged
-//! job/KIND/ID                   index -> ID    has unfinished work; whoever does it keeps rewriting this record
+//! job/KIND/ID                   index -> ID    has unfinished work; the process that runs it keeps rewriting this record
 //! used/PROJECT/RESOURCE         counter for the quota
 //! snapshots/VOLUME              counter
 //! copies/ID                     counter of snapshots and clones that are being made from it

@@ -1,4 +1,4 @@
-//! Quotas: identity's limits for the service, and Cinder's defaults where it has none.
+//! Quotas: the identity service's limits for this service, or Cinder's defaults where none are set.
 
 use std::collections::BTreeMap;
 

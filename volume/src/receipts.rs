@@ -1,4 +1,4 @@
-//! Receipts, with which a repeated request does not create its volume again, even after that was deleted.
+//! Receipts, which keep a retried request from creating its volume again, even after the volume was deleted.
 
 use ledger::{Changes, Stored, stored_rows};
 use openstack::Refusal;

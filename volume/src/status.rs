@@ -1,7 +1,7 @@
 //! A status that an administrator has set with `os-reset_status`.
 //!
-//! It decides which requests are accepted, as in Cinder, and changes neither data nor attachments. So a status that says the
-//! data can be used is refused unless it is true.
+//! As in Cinder, this status decides which requests are accepted, and changes neither data nor attachments. So a status that
+//! claims the data is usable is rejected unless it is the actual status.
 
 use openstack::Refusal;
 

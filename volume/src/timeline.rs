@@ -1,4 +1,4 @@
-//! Whether volumes went back to an earlier state, in a restore or a recovery of a shard.
+//! Detects whether a restore or a recovery of a shard has rolled volumes back to an earlier state.
 
 use openstack::Refusal;
 

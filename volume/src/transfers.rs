@@ -1,4 +1,4 @@
-//! Gives a volume and its snapshots to another project. The owner offers it, and whoever has the offer's key accepts it.
+//! Transfers a volume and its snapshots to another project. The owner creates an offer, and any user with its key can accept it.
 
 use identity::token::TokenContext;
 use ledger::Changes;

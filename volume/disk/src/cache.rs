@@ -1,7 +1,7 @@
-//! The process's cache of map pages, and what its open handles of one family share.
+//! The process's cache of map pages, and the state that its open handles of one family share.
 //!
-//! Entries belong to one handle. Only that handle changes the disk's contents, so an entry can be out of date only in where
-//! the blocks are: a commit is then refused, or an object is gone, and the page is loaded again.
+//! Each entry belongs to one handle. Only that handle changes the disk's contents, so only an entry's block locations can be
+//! stale. In that case a commit is rejected or an object is missing, and the page is reloaded.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};

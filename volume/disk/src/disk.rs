@@ -1,4 +1,4 @@
-//! An open disk: the requests of a block device.
+//! An open disk, which serves block device requests.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Errors of disks, by what the caller does next.
+//! Disk errors, classified by what the caller should do next.
 
 use store::StoreError;
 

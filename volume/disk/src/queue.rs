@@ -1,7 +1,7 @@
 //! Decides which waiting writes form the next batch.
 //!
-//! Small writes wait for the batch in flight and then go together. Large ones gain nothing by waiting, so several batches
-//! run at once, but never two that change the same page.
+//! Small writes wait for the batch in flight and are then committed together. Large ones gain nothing by waiting, so several
+//! batches run concurrently, but never two that change the same page.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;

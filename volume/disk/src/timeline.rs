@@ -1,4 +1,4 @@
-//! Tells whether disks went back to an earlier state. Their epochs go back with them, so those cannot show it.
+//! Detects whether disks were rolled back to an earlier state. Their epochs cannot show this, because they are rolled back too.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
-//! Commits batches. A write is answered after its commit (DUR-1).
+//! Commits batches. A write is acknowledged only after its commit (DUR-1).
 //!
-//! Workers are tasks of their own: a cancelled request must not leave a commit whose outcome nobody learns.
+//! Workers run as separate tasks, so that a cancelled request cannot leave a commit whose outcome is never observed.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Conversations with a device in memory. Numbers are written out, so that a wrong constant fails.
+//! Protocol tests against an in-memory device. They use literal numbers, so that a wrong constant fails a test.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,7 +1,7 @@
 //! The connections of one server: their limits (MEM-1), and the volumes whose requests have just failed.
 //!
-//! A full cluster still accepts tickets. To keep the guest paused with a reason, the server tells its relay to back off,
-//! and then lets the next connection fail at its first error.
+//! A full cluster still accepts tickets. To keep the guest paused with a reason, the server makes its relay back off, and then
+//! lets the next connection fail at its first error.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! An open disk as an NBD device: retries, what the client learns of errors, and metrics.
+//! An open disk as an NBD device: retries, the errors that the client sees, and metrics.
 //!
-//! Only damage becomes an I/O error. Any other failure ends the connection without a reply, and the host repeats the request
-//! on a new one, whose open fences whatever is left of the first attempt.
+//! Only damaged data causes an I/O error. Any other failure closes the connection without a reply, and the host retries the
+//! request on a new connection. Opening that connection fences whatever remains of the first attempt.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

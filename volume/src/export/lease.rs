@@ -1,7 +1,8 @@
-//! Ends a connection that has outlasted a restore or recovery of its disk's shard.
+//! Closes a connection that was opened before a restore or recovery of its disk's shard.
 //!
-//! The shard refuses such a connection's commits, but a read would not notice. A request therefore starts, and is answered,
-//! only shortly after the shard's timeline was read. A shard is unavailable for longer than that before it goes back.
+//! The shard rejects such a connection's commits, but a read would not detect the rollback. So the server starts a request, and
+//! replies to it, only shortly after reading the shard's timeline. Before a rollback, a shard is unavailable for longer than
+//! that.
 
 use std::time::Duration;
 

@@ -8,7 +8,7 @@
 //!   403    the ticket is not that of the current attachment, or is from before a restore
 //!   503    try another server, or later
 //! ```
-//! The body of an error is a sentence for the VM's owner.
+//! The body of an error response is a message for the VM's owner.
 
 mod connections;
 mod device;

@@ -1,7 +1,7 @@
-//! Runs the work that a volume's or snapshot's state calls for.
+//! Runs the background work that a volume's or snapshot's state requires.
 //!
-//! The process that records a job runs it, and keeps rewriting the job's record. Any process takes over a job whose record has
-//! not changed for [`LEASE`] on its own clock. The lease only saves work: two processes may run the same job.
+//! The process that records a job runs it, and periodically rewrites the job's record. Any process takes over a job whose record
+//! has not changed for [`LEASE`] on its own clock. The lease only avoids duplicate work: two processes may run the same job.
 
 mod steps;
 

@@ -1,4 +1,4 @@
-//! Requests one after another.
+//! Tests of sequential API requests.
 
 use store::PolicyKind;
 

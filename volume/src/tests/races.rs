@@ -1,4 +1,4 @@
-//! Requests at the same time, and processes that die between two steps.
+//! Tests of concurrent requests, and of processes that crash between two steps.
 
 use std::time::Duration;
 

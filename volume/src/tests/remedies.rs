@@ -1,4 +1,4 @@
-//! The errors that a new user meets first say what to do.
+//! Tests that the errors a new user is likely to hit first explain how to fix the problem.
 
 use super::World;
 

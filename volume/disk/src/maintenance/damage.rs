@@ -1,4 +1,4 @@
-//! Finds the disks that refer to lost objects. Restored metadata does if it is older than the data that was reclaimed.
+//! Finds the disks that refer to lost objects. This happens when restored metadata refers to data that has since been reclaimed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

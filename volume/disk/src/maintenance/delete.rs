@@ -1,4 +1,5 @@
-//! Deleting a disk or snapshot: its record goes at once, and the pages that only it may have read are queued for pruning later.
+//! Deletes a disk or snapshot. Its record is removed immediately, and the pages that only it may have read are queued for
+//! pruning.
 
 use std::ops::RangeInclusive;
 

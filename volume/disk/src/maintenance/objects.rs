@@ -1,10 +1,10 @@
-//! Decides what becomes of objects that are new or have lost blocks, and deletes the dead ones.
+//! Decides what to do with objects that are new or have fewer live blocks than before, and deletes the dead ones.
 //!
-//! Repacking at a live share of `u` writes `1 / (1 - u)` bytes for each byte of random writes. So a busy family waits for
-//! 50 %, which costs 2 bytes. An idle one is packed to 70 %, and then takes at most 1.43 times its data.
+//! Repacking at a live share of `u` writes `1 / (1 - u)` bytes for each byte of random writes. So a busy family is repacked at 50
+//! %, which costs 2 bytes. An idle one is packed to 70 %, and then takes at most 1.43 times the size of its data.
 //!
-//! Repacking must store before it can free, so full disks have a reserve for it. Merging small objects frees nothing there, and
-//! waits: single blocks, which lie on the metadata disks, would otherwise fill the reserve.
+//! Repacking must write before it can free space, so full disks have a reserve for it. On full disks, merging small objects frees
+//! nothing and is deferred: single blocks, which are stored on the metadata disks, would otherwise fill the reserve.
 
 use futures::{StreamExt, TryStreamExt};
 use store::Record;

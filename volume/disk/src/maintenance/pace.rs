@@ -1,7 +1,7 @@
 //! Schedules early passes for families that are overwritten within seconds.
 //!
-//! A metadata backup names dead objects until a pass has deleted them, and keeps their data until the next backup. Early passes
-//! keep that garbage smaller than the family itself, however fast it is written.
+//! A metadata backup refers to dead objects that no pass has deleted yet, and retains their data until the next backup. Early
+//! passes keep that garbage smaller than the family itself, at any write rate.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

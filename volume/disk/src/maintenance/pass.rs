@@ -1,7 +1,7 @@
 //! One pass of maintenance over a family.
 //!
-//! A pass writes the family's lease, and all its commits are conditional on that version. It therefore races only with
-//! writers: not with another process's pass, nor with a late commit of an earlier one. Clocks only decide who tries.
+//! A pass writes the family's lease, and all its commits are conditional on that version. It therefore races only with writers:
+//! not with another process's pass, nor with a late commit of an earlier pass. Clocks only decide which process attempts a pass.
 
 use std::collections::BTreeMap;
 
