@@ -1,4 +1,4 @@
-//! The S3 edge over an in-memory cluster, for trying clients against it. Nothing is kept.
+//! The S3 edge over an in-memory cluster, for testing clients. Nothing is persisted.
 //!
 //! ```text
 //! memory_s3 [PORT]      prints one line of JSON: endpoint and keys

@@ -1,6 +1,6 @@
-//! The Swift edge over a cluster in memory, for clients and conformance tests: `cargo run --release --example memory_swift`.
+//! The Swift edge over an in-memory cluster, for clients and conformance tests: `cargo run --release --example memory_swift`.
 //!
-//! Users are those of the file named by `USERS`, in the form that `proxy::swift::V1Auth` documents. Nothing is kept.
+//! Users come from the file named by `USERS`, in the format that `proxy::swift::V1Auth` documents. Nothing is persisted.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

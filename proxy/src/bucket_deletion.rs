@@ -1,5 +1,5 @@
-//! The deletion of a bucket, over whichever API. Unfinished uploads keep none alive, as in AWS: Swift's clients do not even see
-//! them.
+//! Deletes a bucket, for both APIs. As on AWS, incomplete multipart uploads do not prevent the deletion: Swift clients cannot
+//! even see them.
 
 use store::{Bucket, ListUploads, RequestContext, Store, StoreError};
 

@@ -1,5 +1,5 @@
-//! What the heads of a browser's form say, over both edges: the boundary of its fields, and a field's names. How the fields
-//! themselves are read differs: a form of S3 has one file behind short fields, one of Swift has many.
+//! Parses the headers of a browser form, for both edges: the multipart boundary and a field's names. Each edge reads the fields
+//! itself, because an S3 form has one file after some short fields, while a Swift form has many files.
 
 /// The longest boundary, in bytes; RFC 2046 has 70.
 const BOUNDARY_BYTES_MAX: usize = 200;

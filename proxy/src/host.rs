@@ -1,5 +1,5 @@
-//! What a `Host` header names before a domain of ours: over S3 a bucket (virtual-hosted style), over Swift an account or a
-//! container.
+//! Extracts the part of a `Host` header before a configured domain: a bucket for S3 (virtual-hosted style), an account or a
+//! container for Swift.
 
 /// The domains whose subdomains are names.
 #[derive(Clone, Debug, Default)]

@@ -1,9 +1,9 @@
-//! The edges: what clients of the cluster speak to.
+//! The edges: the S3 and Swift APIs that the cluster's clients use.
 //!
-//! Knows: the S3 protocol ([`s3`]) and Swift's ([`swift`]); how to parse a request, authenticate it, ask [`store`], and
-//! render the answer. Must not know: the listener and its TLS, disks, Raft, the ring, where bytes lie. Container sync
-//! alone is a client, and opens sockets. No rule of the object model is decided here: conditions, versions and uploads are
-//! the store's. What both APIs obey beyond that is in [`rules`].
+//! Knows: the S3 protocol ([`s3`]) and the Swift protocol ([`swift`]); how to parse a request, authenticate it, call [`store`],
+//! and render the response. Must not know: the listener and its TLS, disks, Raft, the ring, where data is stored. Only container
+//! sync acts as a client and opens sockets. The store decides all rules of the object model: conditions, versions and uploads.
+//! Other rules that both APIs share are in [`rules`].
 //!
 //! ```text
 //! socket -> http_server::Server (TLS, limits, slow clients) -> s3::S3Edge, swift::SwiftEdge -> store::Store

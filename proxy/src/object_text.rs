@@ -1,4 +1,4 @@
-//! How an object's version, entity tag and dates are written, the same over every API: what one names, the other finds.
+//! The text formats of an object's version id, entity tag and dates. All APIs share them, so a value from one works in the other.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use store::{ETag, Seq};

@@ -1,4 +1,4 @@
-//! How a client reached an edge, for the URLs that answers tell.
+//! The scheme, host and TLS state of a client's connection to an edge, for the URLs in responses and for TLS checks.
 
 use http::{Extensions, HeaderMap};
 use http_server::{ConnectionInfo, Forwarded, TlsVersion};

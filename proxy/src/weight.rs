@@ -1,4 +1,4 @@
-//! What a request counts for when it asks to be admitted.
+//! Estimates a request's memory use, which is its weight in admission control.
 
 use http::HeaderMap;
 use store::SMALL_CHUNK_BYTES;

@@ -1,12 +1,13 @@
-//! Old versions in another container (`X-Versions-Location`, `X-History-Location`), for clients older than versions in
-//! the container itself.
+//! Keeps old versions in another container (`X-Versions-Location`, `X-History-Location`), for clients that predate versioning
+//! within the container.
 //!
 //! ```text
 //! archived name = length of the name in hex, three digits | name | / | time of the version
-//! stack         DELETE brings the newest archived version back
-//! history       DELETE archives the object and a marker of its deletion
+//! stack         DELETE restores the newest archived version
+//! history       DELETE archives the object and a delete marker
 //!
-//! table "swift-archives", key = project     there is such a container in it: only then S3 asks a bucket's shard for its settings
+//! table "swift-archives", key = project     the project has such a container; only then does S3 read a bucket's settings
+//!                                           from its shard
 //! ```
 
 use bytes::Bytes;

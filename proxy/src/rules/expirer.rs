@@ -1,7 +1,7 @@
-//! The one background task that removes expired data: by lifecycle rules, by `X-Delete-At`, and by `unfinished_upload_days`.
+//! The single background task that removes expired data: by lifecycle rules, by `X-Delete-At`, and by `unfinished_upload_days`.
 //!
-//! Every proxy runs it. It only proposes deletions, which the shards decide, so several can work at once and any can crash.
-//! It also moves objects between storage classes, beside the deletions, which a large object must not delay.
+//! Every proxy runs it. It only proposes deletions, which the shards decide, so several can run at once and any can crash. It
+//! also moves objects between storage classes, in parallel with the deletions, so that a large object does not delay them.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,15 +1,16 @@
-//! Objects that end by themselves (`X-Delete-At`).
+//! Expiring objects (`X-Delete-At`).
 //!
-//! A read refuses an object whose time is over; the sweeper removes it. Before an object with an end is written, a note
-//! goes into a queue: a bucket of a project of its own, one for each key shard, so that notes do not meet in one place.
+//! Reads refuse an expired object, and the expirer removes it. Before an object with an expiry time is written, an entry is added
+//! to a queue. The queues are buckets of a dedicated project, one for each key shard, so that no shard gets all entries.
 //!
 //! ```text
 //! project ".expiry", bucket "due-<shard>"
-//! key     end in seconds, 20 digits | / | hash of bucket and name
+//! key     expiry time in seconds, 20 digits | / | hash of bucket and name
 //! body    JSON {project, container, bucket id, object}
 //! ```
-//! A note is only a hint: the object is deleted by a command that its shard decides, and only while it still carries that
-//! very end. So an object written anew meanwhile stays, and a note whose object was never written does no harm.
+//! An entry is only a hint: the object's shard decides the delete command, and applies it only if the object still has exactly
+//! that expiry time. So an object that was overwritten in the meantime stays, and an entry whose object was never written is
+//! harmless.
 
 use bytes::Bytes;
 use futures::StreamExt;

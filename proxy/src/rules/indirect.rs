@@ -1,7 +1,7 @@
-//! Large objects and links as the S3 edge reads them: put together from their segments, followed to their targets.
+//! Reads large objects and symlinks for the S3 edge: assembles the segments and follows links to their targets.
 //!
-//! The manifests are those of [`super::manifest`]. Segments and targets must be in the project of the bucket's owner, and each
-//! is authorized as a read of its own (SEC-1).
+//! [`super::manifest`] defines the manifests. Segments and targets must be in the project of the bucket's owner, and each is
+//! authorized as a separate read (SEC-1).
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,7 +1,8 @@
-//! The rules that both APIs obey: access settings, expiry, archiving of old versions, quotas, and how large objects and symlinks read.
+//! The rules that both APIs share: access settings, expiry, archiving of old versions, quotas, and reads of large objects and
+//! symlinks.
 //!
-//! Knows: the store, and the settings and attributes kept there. Their stored names are Swift's, where a bucket is a
-//! container and a project an account. Must not know: `s3` or `swift`, which turn these errors into responses.
+//! Knows: the store, and the settings and attributes kept there. Their stored names follow Swift, where a bucket is a container
+//! and a project is an account. Must not know: `s3` or `swift`, which turn this module's errors into responses.
 //! `cargo xtask tidy` checks that.
 
 pub mod access;

@@ -1,5 +1,4 @@
-//! Quotas of containers and accounts: how they are set, and how the store and its shards learn of them, which hold every
-//! API to them.
+//! Container and account quotas: how they are set, and how they reach the store and its shards, which enforce them for every API.
 //!
 //! ```text
 //! container   its settings -> the bucket's document "quota", which its shard reads with each write

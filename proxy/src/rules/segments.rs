@@ -1,7 +1,7 @@
-//! The pieces of a large object, and the list of them that a download holds to its end (MEM-1).
+//! The segments of a large object, and the list of them that a download keeps in memory until it finishes (MEM-1).
 //!
-//! Slow readers hold theirs for long, so it is short: some 40 bytes a piece, a tenth of what the manifest says of it. Of a name
-//! it has what differs from the one before, of a tag the digest.
+//! Slow clients hold their lists for a long time, so the list is compact: about 40 bytes per segment, a tenth of its manifest
+//! entry. It stores only the part of a name that differs from the previous name, and only the digest of an entity tag.
 
 use std::ops::Range;
 

@@ -1,11 +1,12 @@
-//! What an account or a container is told about itself: metadata, access lists, locations. A map from the header's name
-//! (lower case) to its value, changed by compare-and-set so that two POSTs never lose each other's items.
+//! The settings of an account or container: metadata, ACLs, locations. They are a map from lower-case header name to value,
+//! updated by compare-and-set so that concurrent POSTs never lose each other's items.
 //!
 //! ```text
 //! container   document "swift" of its bucket        JSON {header: value, "swift/modified": when it was last set, in ms}
 //! account     table "swift-accounts", its project   JSON {header: value}
 //! ```
-//! The keys of signed URLs and of container sync lie there as they are, as in Swift: their owners read them back.
+//! As in Swift, the keys of signed URLs and of container sync are stored there in plain text, because their owners read them
+//! back.
 
 use std::collections::BTreeMap;
 

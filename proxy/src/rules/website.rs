@@ -1,4 +1,4 @@
-//! A bucket's website configuration, as its access record stores it, and where it sends a visitor.
+//! A bucket's website configuration, as stored in its access record, and the redirects that follow from it.
 
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde::{Deserialize, Serialize};

@@ -1,15 +1,17 @@
-//! How far a signed URL follows a symlink or a large object's manifest: no further than its writer could read (SEC-1).
+//! Restricts a signed URL that follows a symlink or a large object's manifest to what that object's writer could read (SEC-1).
 //!
-//! The signer of a URL may read more than the one who can write its key. So the object records what its writer could read:
+//! A URL's signer may have more read access than a user who can write to its object key. So the object records what its writer
+//! could read:
 //!
 //! ```text
 //! attribute "swift/writer-access"       of a symlink or a static large object     "account", "target" or "none"
 //! attribute "swift/dlo-writer-access"   of a dynamic large object, which a POST can replace by itself
 //! ```
-//! Objects of release 0.3 have neither. They are followed unless others than the account's members can write to their container.
+//! Objects written by release 0.3 have neither attribute. They are followed unless users outside the account can write to their
+//! container.
 //!
-//! Dynamic segments, and what lies beyond a second link or manifest, were not read as the writer. Those are opened only if no
-//! Deny of their bucket's policy may keep them from the writer.
+//! Dynamic segments, and objects behind a second link or manifest, were not read with the writer's permissions. They are opened
+//! only if no Deny statement in their bucket's policy could apply to the writer.
 
 use std::sync::Arc;
 

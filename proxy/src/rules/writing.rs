@@ -1,5 +1,5 @@
-//! What comes before an object is written, over whichever API and however its bytes come: when it ends is noted, and the
-//! version that it replaces goes where the container keeps old ones.
+//! The steps before any object write, for every API and kind of upload: queue the object's expiry, and archive the version that
+//! it replaces if the container archives old versions.
 
 use store::{Attributes, Bucket, Condition, RequestContext, Store};
 

@@ -1,4 +1,4 @@
-//! The last touch on every answer: request ids, complete error documents, no body where none may be.
+//! Finalizes every response: adds request ids, completes error documents, and removes the body where none is allowed.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;

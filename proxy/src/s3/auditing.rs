@@ -1,6 +1,6 @@
-//! What the audit log says about S3's requests.
+//! Audit log entries for S3 requests.
 //!
-//! A change is named from the request's head, since a refused request never reaches its operation.
+//! A change is identified from the request line and headers, because a refused request never reaches its operation.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

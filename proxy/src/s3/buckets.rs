@@ -1,4 +1,4 @@
-//! Buckets: made, listed, looked at, deleted.
+//! The operations that create, list, inspect and delete buckets.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;

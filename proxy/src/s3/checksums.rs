@@ -1,5 +1,5 @@
-//! Content-MD5 and `x-amz-checksum-*`: what a client promises about its bytes, how the promise is checked, and how a
-//! checksum is shown.
+//! Content-MD5 and `x-amz-checksum-*`: parses the checksums that a client declares, verifies them, and formats them for
+//! responses.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;

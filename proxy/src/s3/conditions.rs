@@ -1,5 +1,5 @@
-//! `If-Match`, `If-None-Match`, `If-Modified-Since`, `If-Unmodified-Since`: read leniently as AWS reads them, decided
-//! for reads here, handed to `apply` for writes (CON-1).
+//! `If-Match`, `If-None-Match`, `If-Modified-Since` and `If-Unmodified-Since`, parsed as leniently as AWS does. This module
+//! evaluates them for reads and passes them to `apply` for writes (CON-1).
 
 use http::HeaderMap;
 use s3s::S3Result;

@@ -1,7 +1,7 @@
 //! CopyObject and UploadPartCopy.
 //!
-//! A plain object is copied by the store, inside a shard without moving a byte. What Swift's large objects and links stand for
-//! is read and written anew: a copy outlives their segments and targets.
+//! The store copies a plain object, and moves no data within a shard. The content of a Swift large object or symlink is read and
+//! written again, so that the copy outlives the segments or the target.
 
 use std::ops::Range;
 use std::sync::Arc;

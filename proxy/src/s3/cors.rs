@@ -1,4 +1,4 @@
-//! CORS: the configuration of a bucket, preflight requests, and the headers of real answers.
+//! CORS: a bucket's configuration, preflight requests, and the headers of actual responses.
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, header};

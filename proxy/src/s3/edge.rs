@@ -1,4 +1,4 @@
-//! One request from its first byte to its last: the order of the layers.
+//! Handles one S3 request from start to finish, and defines the order of the layers.
 
 use std::future::Future;
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! What clients are told: one table from the store's errors to S3's codes, and AWS's text for each code.
+//! Error responses: one table that maps the store's errors to S3 error codes, and AWS's message for each code.
 
 use s3s::{S3Error, S3ErrorCode};
 use store::object_lock::LockRefusal;

@@ -1,12 +1,13 @@
-//! `multipart/form-data` as browsers send it: short fields first, read whole; then the file, as a stream.
+//! Parses `multipart/form-data` as browsers send it: first the short fields, which are buffered, then the file, which is
+//! streamed.
 //!
 //! ```text
 //! form    = ["--" boundary CRLF] field* file "--" …
 //! field   = head CRLF CRLF content CRLF "--" boundary CRLF
-//! file    = the field named "file"; what follows it does not count
+//! file    = the field named "file"; anything after it is ignored
 //! ```
-//! Bounded (MEM-1): heads, single fields and all fields together, and of the file what may be the beginning of a
-//! boundary.
+//! Memory is bounded (MEM-1): field headers, each field and all fields together have limits. Of the file, the parser holds back
+//! only the bytes that could be the start of a boundary.
 
 use std::collections::VecDeque;
 use std::pin::Pin;

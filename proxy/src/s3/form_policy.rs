@@ -1,4 +1,4 @@
-//! The policy of a browser form: who signed it, until when it holds, and what it allows.
+//! The policy of a browser form: who signed it, when it expires, and what it allows.
 //!
 //! ```text
 //! policy     = base64 of {"expiration": ISO 8601, "conditions": [condition…]}

@@ -1,8 +1,8 @@
-//! PostObject: a browser's form becomes a PUT, once its policy is verified.
+//! PostObject: turns a browser form into a PUT after verifying its policy.
 //!
 //! ```text
 //! fields -> signer, policy (verified with the signer's secret) -> conditions -> headers of a PUT
-//! file   -> its body, held to the policy's content-length-range
+//! file   -> the PUT's body, checked against the policy's content-length-range
 //! ```
 
 use std::pin::Pin;

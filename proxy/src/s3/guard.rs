@@ -1,5 +1,5 @@
-//! What must hold of a request before its signature is computed (SEC-1): every `x-amz-*` header and `host` is signed; one
-//! mechanism only; dates within their bounds; version 2 only when it is switched on.
+//! Validates a request before its signature is computed (SEC-1): `host` and every `x-amz-*` header must be signed, only one
+//! authentication mechanism may be used, dates must be within their limits, and version 2 is accepted only if it is enabled.
 
 use std::collections::HashSet;
 

@@ -1,5 +1,5 @@
-//! Between the verified signature and the operation: admission, refusals, and the parts of a request that are read here
-//! because s3s reads them more strictly than AWS does, or not at all.
+//! The step between signature verification and the operation: admission control, refusal of unsupported requests, and parsing of
+//! the parts of a request that s3s parses more strictly than AWS does, or not at all.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,10 +1,10 @@
-//! Copies and Completes that take long: the answer begins before the work ends, so that the client does not hang up.
+//! Slow copies and CompleteMultipartUpload: the response starts before the work finishes, so that the client does not time out.
 //!
 //! ```text
-//! at once   nothing; what ends within `Timing::after` is answered with its own status and headers
-//! later     200, `<?xml …?>`, a space every `Timing::every`, and at last the document, an error's as well
+//! at first  nothing; work that finishes within `Timing::after` gets its own status and headers
+//! later     200, `<?xml …?>`, a space every `Timing::every`, and finally the result or error document
 //! ```
-//! That is AWS's own way; clients look for an error inside the 200.
+//! AWS does the same, so clients look for an error in the body of the 200 response.
 
 use std::future::Future;
 use std::pin::Pin;

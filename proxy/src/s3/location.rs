@@ -1,4 +1,4 @@
-//! Where an object is found again: the `Location` of a finished upload.
+//! The `Location` of a completed upload: the URL of the new object.
 
 use http::{Extensions, HeaderMap, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};

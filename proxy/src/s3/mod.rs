@@ -1,15 +1,15 @@
-//! The S3 edge, on `s3s`.
+//! The S3 edge, built on `s3s`.
 //!
 //! ```text
 //! request -> edge      request id, access log; preflights go to `unsigned`, IAM and STS to `query_api`
-//!         -> guard     the signature's form: everything that must be signed is (SEC-1); dates, mechanisms
+//!         -> guard     the signature's form: all required headers are signed (SEC-1); dates, mechanisms
 //!         -> verify    the signature, if any (`auth`, `sigv4`, `sigv2`); `chunked` decodes and verifies aws-chunked bodies
-//!         -> interpret admission; what is not implemented is refused (CON-3); headers and XML that s3s would misread or
-//!                      refuse are read here (`stored_headers`, `empty_options`, `xml_request`)
+//!         -> interpret admission; unimplemented features are refused (CON-3); headers and XML that s3s would misread or
+//!                      refuse are parsed here (`stored_headers`, `empty_options`, `xml_request`)
 //!         -> s3s       path and query to operation, typed input and output
-//!         -> service   one method per operation: authorization first, then the module of its subject -> store
-//! form                 a browser's form instead: its policy is verified, and it goes on as a PUT at `interpret`
-//! answer <- answer     error documents completed, XML in AWS's order (`xml_response`), HEAD and 304 without bodies
+//!         -> service   one method per operation: authorization first, then the operation's module -> store
+//! form                 a browser form instead: its policy is verified, and it continues as a PUT at `interpret`
+//! response <- answer   error documents completed, XML in AWS's order (`xml_response`), HEAD and 304 without bodies
 //! ```
 
 mod access;

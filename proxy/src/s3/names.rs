@@ -1,4 +1,4 @@
-//! How the store's values are written in S3's words: version ids, entity tags, dates, owners, key encoding.
+//! Converts the store's values to S3's formats: version ids, entity tags, dates, owners, key encoding.
 
 use s3s::dto;
 use store::{ETag, VersionSelector};

@@ -1,4 +1,4 @@
-//! PutObject, and what PutObject, Copy and CreateMultipartUpload read alike from a request's headers.
+//! PutObject, and the header parsing that PutObject, CopyObject and CreateMultipartUpload share.
 
 use http::HeaderMap;
 use s3s::{S3Error, S3Request, S3Response, S3Result, dto};

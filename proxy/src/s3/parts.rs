@@ -1,4 +1,4 @@
-//! What is told of parts: ListParts of an upload, GetObjectAttributes of an object.
+//! The operations that report parts: ListParts for an upload, GetObjectAttributes for an object.
 
 use access_policy::S3Action;
 use s3s::dto::{self, ObjectAttributes};

@@ -1,5 +1,6 @@
-//! The storage policy that CreateBucket names: in `x-amz-storage-class`, or in its location constraint behind the region, as in
-//! `us-east-1:ec-4-2`. Ceph's gateway has that form for its placement targets, and clients can send it that have no option for a header.
+//! The storage policy that CreateBucket selects: in `x-amz-storage-class`, or after the region in the location constraint, as in
+//! `us-east-1:ec-4-2`. Ceph's gateway uses that form for its placement targets, and it works for clients that cannot add a
+//! header.
 
 use s3s::dto::{BucketLocationConstraint, CreateBucketConfiguration, CreateBucketInput};
 use s3s::{S3Error, S3Request, S3Result};

@@ -1,5 +1,5 @@
-//! Ranges of bytes as S3 has them: a `Range` header that is none of one range does not count, and a copy's must have
-//! both ends.
+//! S3 byte ranges: a `Range` header is ignored unless it is a single valid range, and a copy's range must have both a start and
+//! an end.
 
 use std::ops::Range;
 

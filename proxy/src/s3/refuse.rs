@@ -1,4 +1,4 @@
-//! CON-3: what a request asks for and this edge does not do is refused, never ignored.
+//! CON-3: a request for a feature that this edge does not implement is refused; the feature is never silently ignored.
 
 use http::{HeaderMap, Method};
 use s3s::S3Result;

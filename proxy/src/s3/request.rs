@@ -1,4 +1,4 @@
-//! What travels beside a request: a ticket from its first byte on, a caller once its signature is verified.
+//! Per-request state: a ticket from the request's first byte on, and a caller once its signature is verified.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};

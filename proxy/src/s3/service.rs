@@ -1,4 +1,4 @@
-//! The operations: one method each, in the module of its subject. What is not listed here answers 501 by s3s's default.
+//! The S3 operations: one method each, which calls the module that implements it. For any other operation, s3s returns 501.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The shape of a version 4 signature, as it stands in the `Authorization` header or in the query.
+//! Parses a version 4 signature from the `Authorization` header or the query.
 
 use super::errors::error_with;
 use super::query::Query;

@@ -1,5 +1,5 @@
-//! XML documents of requests: read whole within a bound, and verified, before s3s parses them. s3s verifies neither
-//! Content-MD5 nor `x-amz-checksum-*`.
+//! Buffers a request's XML document, up to a size limit, and verifies it before s3s parses it. s3s verifies neither Content-MD5
+//! nor `x-amz-checksum-*`.
 
 use std::sync::atomic::Ordering;
 

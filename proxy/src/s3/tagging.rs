@@ -1,4 +1,5 @@
-//! Tags of objects and buckets: read from XML and from the `x-amz-tagging` header, checked against AWS's limits, kept.
+//! Object and bucket tags: parses them from XML or the `x-amz-tagging` header, validates them against AWS's limits, and stores
+//! them.
 
 use bytes::Bytes;
 use s3s::dto::{self, Tag, Tagging};

@@ -1,8 +1,8 @@
-//! What is answered whoever asks: preflights, that a bucket is absent, and the headers that let pages of other origins read an
-//! answer. It is looked up for no one in particular, so it is admitted as every request is, with one part of the room for all
-//! of them, and names that nobody here knows are asked about a few at a time (MEM-1).
+//! Responses that need no authentication: CORS preflights, the error for a missing bucket, and CORS response headers. Their
+//! lookups belong to no project, so they all share one part of the normal admission capacity. Bucket names that this process does
+//! not know are looked up in the system shard only a few at a time (MEM-1).
 //!
-//! Anonymous requests to public buckets have an [`Admission`] of their own, so that they take no room from signed ones.
+//! Anonymous requests to public buckets have a separate [`Admission`], so that they take no capacity from signed requests.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The body of a PUT on its way from s3s to the store.
+//! Passes the body of a PUT from s3s to the store.
 
 use std::pin::Pin;
 use std::sync::Arc;

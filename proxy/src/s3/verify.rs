@@ -1,4 +1,4 @@
-//! Finds out who sent an S3 request, and removes the framing of its body.
+//! Authenticates an S3 request, and removes the framing of its body.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Accounts: what is told of them, their containers, their metadata.
+//! Account requests: statistics, container listings and metadata.
 
 use std::collections::BTreeMap;
 

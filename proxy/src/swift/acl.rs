@@ -1,11 +1,11 @@
-//! Container and account access lists: their text, and whom they let in. [`authorize`](super::authorize) asks them, and judges.
+//! Container and account ACLs: their syntax, and which callers they match. [`authorize`](super::authorize) uses them to decide.
 //!
 //! ```text
-//! .r:*  .r:host  .r:.domain  .r:-host   whoever comes from such a page (Referer)
-//! .rlistings                            those may list, too
+//! .r:*  .r:host  .r:.domain  .r:-host   requests with a matching Referer
+//! .rlistings                            those requests may also list
 //! project:user  project:*  *:user       a user by ids or names, of one or any project
-//! group                                 whoever is in it
-//! role                                  whoever has it in the container's own project
+//! group                                 the group's members
+//! role                                  users with that role in the container's own project
 //! ```
 
 use serde::{Deserialize, Serialize};

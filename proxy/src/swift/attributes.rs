@@ -1,7 +1,7 @@
-//! What an object's row says in Swift's words, and the other way round.
+//! Converts between an object's row and Swift's headers.
 //!
-//! Standard headers stand in the row under their own names, so that both APIs show them. What only Swift knows stands
-//! under names with a slash, which no header can have: the S3 edge neither shows nor sets them.
+//! The row stores standard headers under their own names, so that both APIs return them. Swift-only attributes have names with a
+//! slash, which no header name can contain, so the S3 edge neither returns nor sets them.
 
 use http::HeaderMap;
 use store::{Attributes, DELETE_AT, ObjectRow, Seq, VersionSelector};

@@ -1,4 +1,4 @@
-//! What the audit log says about Swift's requests. Resources are named `container/object`, as over S3.
+//! Audit log entries for Swift requests. Resources are named `container/object`, as for S3.
 
 use audit::{Actor, Change, Importance, Trail};
 use http::{HeaderMap, Method, StatusCode};

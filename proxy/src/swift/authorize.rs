@@ -1,5 +1,5 @@
-//! Whether a request may be (SEC-1): whoever identity's policy table grants it, whoever the account's lists name, whoever
-//! holds a signed URL; unless the bucket's policy or public access block forbids it.
+//! Authorizes Swift requests (SEC-1). Identity's policy table, the account's ACLs or a signed URL can allow a request, unless the
+//! bucket's policy or public access block forbids it.
 
 use http::{Method, StatusCode};
 use identity::DEFAULT_DOMAIN;

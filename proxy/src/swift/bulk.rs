@@ -1,4 +1,4 @@
-//! Many deletions in one request. The status is always 200; what went wrong stands in the answer's body.
+//! Bulk delete: many deletions in one request. The status is always 200, and the response body reports errors.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! bzip2 as it streams in, one stream after the other, unpacked in bounded steps off the runtime's workers.
+//! Decompresses concatenated bzip2 streams as they arrive, in bounded steps outside the async runtime's worker threads.
 
 use bytes::{Buf, Bytes};
 use bzip2::{Decompress, Status};

@@ -1,4 +1,4 @@
-//! `If-*` of reads, and what of them a write can have decided by the key's shard.
+//! `If-*` headers: evaluates them for reads, and converts those that writes support into conditions for the key's shard.
 
 use http::{HeaderMap, StatusCode};
 use store::Condition;

@@ -1,4 +1,4 @@
-//! Containers: birth, death, settings, and what is told of them.
+//! Container requests: creation, deletion, settings and statistics.
 
 use http::{Method, StatusCode};
 use store::{Created, StoreError, Versioning};

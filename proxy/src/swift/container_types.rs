@@ -1,4 +1,4 @@
-//! Content types by the end of a name, for objects that come without one.
+//! Guesses the content type from the name's extension, for objects that are uploaded without one.
 
 /// Names' ends and their types; sorted by end.
 const TYPES: [(&str, &str); 49] = [

@@ -1,4 +1,4 @@
-//! What every request of the edge shares.
+//! The state that all requests of the edge share.
 
 use std::sync::Arc;
 

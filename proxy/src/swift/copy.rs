@@ -1,7 +1,7 @@
 //! COPY, and PUT with `X-Copy-From`.
 //!
-//! A plain object is copied by the store, inside a shard without moving a byte. A range, and a large object that is not
-//! copied as its manifest, are read and written anew.
+//! The store copies a plain object, and moves no data within a shard. A range is read and written again, and so is a large object
+//! unless only its manifest is copied.
 
 use std::ops::Range;
 use std::sync::Arc;

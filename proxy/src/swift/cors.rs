@@ -1,4 +1,4 @@
-//! Pages of other origins: what a container lets them do.
+//! CORS: the cross-origin requests that a container allows.
 
 use http::{HeaderMap, Method, StatusCode};
 

@@ -1,11 +1,11 @@
-//! Where the newest version of an object is deleted, its name is gone, as in Swift. The store brings the version before it
-//! forward, which is S3's rule; so a delete marker covers that one first.
+//! In Swift, deleting an object's newest version makes the object disappear. The store follows S3's rule and makes the previous
+//! version current, so this module first hides that version behind a delete marker, called a cover.
 //!
 //! ```text
 //! v2 v1  --DELETE v2-->  marker v1  --DELETE v1-->  nothing
 //! ```
-//! Such markers are the edge's own: Swift's listings do not show them, and they go with the last version that they cover.
-//! Over S3 they are delete markers like others.
+//! Covers are internal to this edge: Swift listings omit them, and they are removed with the last version that they hide. S3
+//! shows them as ordinary delete markers.
 
 use store::{
     Condition, ListVersions, ObjectRow, RequestContext, StoreError, VersionFound, VersionSelector, Versioning,

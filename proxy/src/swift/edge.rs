@@ -1,4 +1,4 @@
-//! One request from its first byte to its last: the order of the layers.
+//! Handles one Swift request from start to finish, and defines the order of the layers.
 
 use std::pin::Pin;
 use std::sync::Arc;

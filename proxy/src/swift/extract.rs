@@ -1,5 +1,5 @@
-//! `PUT ?extract-archive=tar|tar.gz|tar.bz2`: every file of an archive becomes an object. The status is always 200; what went
-//! wrong stands in the answer's body.
+//! `PUT ?extract-archive=tar|tar.gz|tar.bz2`: every file of an archive becomes an object. The status is always 200, and the
+//! response body reports errors.
 
 use std::collections::HashMap;
 use std::io::Write;

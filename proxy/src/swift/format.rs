@@ -1,4 +1,4 @@
-//! In which form a listing is answered: `format=`, else `Accept`.
+//! Chooses the format of a listing: by `format=`, otherwise by `Accept`.
 
 use http::StatusCode;
 

@@ -1,10 +1,10 @@
-//! Forms that upload: a signed HTML form lets a browser store files below a path for a while.
+//! Form uploads: a signed HTML form lets a browser store files under a path until the signature expires.
 //!
 //! ```text
 //! signature = HMAC(key, PATH \n redirect \n max_file_size \n max_file_count \n expires)
 //! ```
-//! The fields that say so come before the files, and fields behind the first file do not count; each file becomes an object
-//! of its name below the path. Browsers send the files of a folder under their paths in it, and so they are stored.
+//! The signed fields must precede the files; fields after the first file are ignored. Each file becomes an object under the path,
+//! named after the file. Browsers send a folder's files with their relative paths, which the object names keep.
 
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Answers of long work. Clients and balancers hang up on silence, so blanks are sent until there is something to tell.
+//! Responses to slow operations. Clients and load balancers close idle connections, so whitespace is sent until the result is
+//! ready.
 
 use std::time::Duration;
 

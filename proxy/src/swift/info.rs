@@ -1,4 +1,4 @@
-//! `/info`: what this edge does, and its limits. What is not listed is not there.
+//! `/info`: the features and limits of this edge. A feature that it does not list is not available.
 
 use http::StatusCode;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
-//! Large objects as a sequence of segments: static ones from their manifest, dynamic ones from a listing.
+//! Reads large objects as a sequence of segments: static ones from their manifest, dynamic ones from a listing.
 //!
-//! A manifest is only a promise: every segment is looked at when its turn comes, and one that is missing, changed or not
-//! for this reader ends the answer (409 when it is the first, a cut body later).
+//! A manifest does not guarantee that its segments exist, so each segment is checked when the download reaches it. One that is
+//! missing, changed or forbidden to the caller fails the response: with 409 if it is the first, otherwise by truncating the body.
 //!
 //! ```text
 //! static    body of the object: JSON, see `Entry`; sub-manifests up to SUB_DEPTH_MAX deep

@@ -1,5 +1,5 @@
-//! The limits that `/info` tells, and the checks that keep them. Numbers are Swift's defaults, and the store's own where
-//! those are lower.
+//! The limits that `/info` reports, and the checks that enforce them. The values are Swift's defaults, or the store's limits
+//! where those are lower.
 
 use http::HeaderMap;
 

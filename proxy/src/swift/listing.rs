@@ -1,4 +1,4 @@
-//! Listings of containers and objects: their parameters, and their three forms.
+//! Listings of containers and objects: their parameters and their three formats.
 
 use std::fmt::Write;
 

@@ -3,18 +3,18 @@
 //! ```text
 //! request -> edge       request ids, access log, admission
 //!         -> path       account, container, object, decoded
-//!         -> work       what the request is, of all that it says: judged and done as that and nothing else
-//!         -> principal  the token's owner (identity's tokens, or the old ones of `v1`)
-//!         -> authorize  identity's policy table, access lists, signed URLs, other clusters' container sync (SEC-1)
+//!         -> work       classifies the whole request; it is authorized and executed as that operation only
+//!         -> principal  the token's owner (identity's tokens, or the legacy ones of `v1`)
+//!         -> authorize  identity's policy table, ACLs, signed URLs, other clusters' container sync (SEC-1)
 //!         -> bucket_policy     the bucket's Deny statements and public access block
-//!         -> account | container | put, read, change, copy …     one module a subject -> store
-//! answer <- cors        what a page's browser needs
+//!         -> account | container | put, read, change, copy …     one module per topic -> store
+//! response <- cors      CORS headers for browsers
 //! ```
-//! An account is a project's (`AUTH_<project id>`), a container one of its buckets, an object a key: the same ones as over
-//! S3. Containers take no global name. What only Swift knows of an object stands beside its standard headers
-//! ([`attributes`]), of a container in a document of its bucket, of an account in a record (`rules::settings`).
+//! An account is a project (`AUTH_<project id>`), a container is one of its buckets, and an object is a key: the same ones that
+//! S3 serves. Containers take no global name. Swift-only data is stored with the standard headers for an object ([`attributes`]),
+//! in a bucket document for a container, and in a record for an account (`rules::settings`).
 //!
-//! Knows: Swift's protocol. Must not know: how tokens are made, where bytes lie.
+//! Knows: the Swift protocol. Must not know: how tokens are issued, where data is stored.
 
 mod account;
 mod acl;

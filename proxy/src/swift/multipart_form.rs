@@ -1,4 +1,4 @@
-//! `multipart/form-data` as it streams in: heads of fields in memory, contents in pieces.
+//! A streaming parser for `multipart/form-data`: it buffers each field's headers and returns the content in pieces.
 //!
 //! ```text
 //! --boundary CRLF head CRLF CRLF content   for every field

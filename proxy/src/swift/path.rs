@@ -1,10 +1,10 @@
-//! What a request's path names.
+//! Parses a request's path.
 //!
 //! ```text
 //! /v1 / account [/ container [/ object, which may hold slashes]]
 //! ```
-//! Accounts of services' own projects (`AUTH_:images`) are answered as if they were not there, wherever they are named and
-//! whoever asks.
+//! The accounts of services' internal projects (`AUTH_:images`) are treated as nonexistent, for every caller and wherever a
+//! request names them.
 
 use http::StatusCode;
 use identity::policy::is_service_project;

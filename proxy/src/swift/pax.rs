@@ -1,4 +1,4 @@
-//! Pax headers of tar archives: what a file's own header has no room for.
+//! Pax headers of tar archives, which hold the values that do not fit in a file's own header.
 //!
 //! ```text
 //! record = LENGTH SPACE KEY "=" VALUE LF        LENGTH in decimal, of the whole record

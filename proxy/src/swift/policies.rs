@@ -1,4 +1,4 @@
-//! Storage policies as Swift's clients see them: a container names one at its birth and keeps it.
+//! Storage policies as Swift clients see them: a container's policy is chosen at creation and never changes.
 
 use serde_json::{Value, json};
 use store::{PolicyId, PolicyList};

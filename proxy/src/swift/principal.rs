@@ -1,4 +1,4 @@
-//! Who asks, and what that lets them do (SEC-1): identity's policy table says, of each account.
+//! The authenticated caller, and what identity's policy table allows it to do in each account (SEC-1).
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Swift's side of [`crate::rules::quota`]: its headers and errors, and the migration of settings made by earlier releases.
 //!
 //! ```text
-//! table "swift-upgrades", key "container-settings": everybody was told what had been set before somebody asked
+//! table "swift-upgrades", key "container-settings": the quotas and archive settings of existing containers have been migrated
 //! ```
 
 use std::sync::Arc;

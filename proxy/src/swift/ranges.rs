@@ -1,4 +1,4 @@
-//! The `Range` header with any number of ranges, and answers that carry several.
+//! The `Range` header with any number of ranges, and multi-range responses.
 //!
 //! ```text
 //! --boundary CRLF Content-Type: … CRLF Content-Range: bytes a-b/size CRLF CRLF bytes CRLF   for every range

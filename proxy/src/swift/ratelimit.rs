@@ -1,8 +1,8 @@
-//! Rate limits of accounts and containers, with the meaning of Swift's own: who asks too often waits, and who would have
-//! to wait too long is refused with 498.
+//! Rate limits for accounts and containers, with Swift's semantics: a request over the rate is delayed, or refused with 498 if
+//! the delay would be too long.
 //!
-//! Every process counts by itself, so a cluster of `n` proxies lets through up to `n` times the rate. A request is
-//! counted after it was allowed: strangers take nothing of an account's rate.
+//! Each process counts separately, so a cluster of `n` proxies allows up to `n` times the rate. A request counts only after it is
+//! authorized, so unauthorized clients cannot use up an account's rate.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};

@@ -1,4 +1,4 @@
-//! GET and HEAD of an object: the version meant, links followed, large objects put together, ranges, conditions.
+//! GET and HEAD of an object: selects the version, follows symlinks, assembles large objects, and applies ranges and conditions.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Accounts and containers that the host names instead of the path: `container.AUTH-account.domain`, for web sites under
-//! names of their own. The path is written anew before anything is judged, so all else sees an ordinary request.
+//! Takes the account and container from the host name instead of the path (`container.AUTH-account.domain`), for websites with
+//! their own names. The path is rewritten before authorization, so all other modules see an ordinary request.
 
 use http::header::HOST;
 use http::request::Parts;

@@ -1,4 +1,4 @@
-//! Answers in the making, and refusals as answers that cut a handler short.
+//! Builds responses. A refusal is a response that a handler returns early, as an error.
 
 use bytes::Bytes;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE};

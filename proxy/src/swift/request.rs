@@ -1,4 +1,4 @@
-//! One request: what was asked, by whom, and what is known of the container it names.
+//! The state of one request: its operation, its caller, and what is known about its container.
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};

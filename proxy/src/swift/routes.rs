@@ -1,6 +1,6 @@
-//! Every endpoint: level, method, its name in logs, and the action the policy table is asked for.
+//! The table of all endpoints: level, method, name in logs, and the action that is checked against the policy table.
 //!
-//! What is not listed here is answered to nobody.
+//! An endpoint that is not listed here is refused for every caller.
 
 use http::Method;
 use identity::policy::Action;

@@ -1,4 +1,4 @@
-//! Static large objects: making, showing and deleting their manifests.
+//! Static large objects: creating, returning and deleting their manifests.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Sparse files in tar archives: the archive holds only some parts of such a file, and a map of where they lie.
+//! Sparse files in tar archives: the archive holds only some parts of such a file, and a map of their offsets.
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,6 @@
-//! Containers as web sites: an index page for directories, listings, pages for errors. For visitors without a token, with
-//! `X-Web-Mode: true`, or with a URL that is signed for a prefix: its signature then stands in every link.
+//! Containers as static websites: index pages for directories, listings and error pages. They are served to requests without a
+//! token, with `X-Web-Mode: true`, or with a URL that is signed for a prefix. In the last case, every link includes the
+//! signature.
 
 use std::sync::Arc;
 

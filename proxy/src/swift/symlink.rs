@@ -1,4 +1,5 @@
-//! Links: objects without bytes that lead to another one. Static links also say which tag it must have.
+//! Symlinks: empty objects that point to another object. A static symlink also specifies the entity tag that its target must
+//! have.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Tar archives as they stream in: POSIX ustar, its pax headers, GNU's long names, and sparse files of both.
+//! A streaming tar parser: POSIX ustar, pax headers, GNU long names, and pax and GNU sparse files.
 //!
 //! ```text
 //! archive = (header 512 | content, padded to 512)* | two empty blocks

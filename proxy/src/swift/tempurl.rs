@@ -1,4 +1,5 @@
-//! Signed URLs: a key of the account or container lets whoever holds the URL do one thing for a while (SEC-1).
+//! Signed URLs: a signature by a key of the account or container lets the URL's holder perform one operation until it expires
+//! (SEC-1).
 //!
 //! ```text
 //! signature = HMAC(key, [ip=RANGE \n] METHOD \n EXPIRES \n PATH)         PATH as decoded, or prefix:PATH-PREFIX
@@ -6,9 +7,9 @@
 //! ```
 //! HEAD is allowed wherever GET, PUT or POST is. SHA-1 is not accepted.
 //!
-//! The signature covers method and path, so nothing else of a request may change what is done: of the query only the
-//! parameters of signed URLs are left, headers that lead elsewhere are refused, and what leads elsewhere by itself (links,
-//! manifests) is followed by reads alone. Whoever uploads by one URL can therefore be shown the result by another.
+//! The signature covers the method and path, so no other part of a request may change the operation. Only the query parameters of
+//! signed URLs are kept, headers that refer to other objects are refused, and only reads follow symlinks and manifests. A client
+//! that uploads with one URL can therefore safely be given another URL to read the result.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;

@@ -1,4 +1,4 @@
-//! Times as Swift writes them. All come from shard time, in milliseconds since the Unix epoch.
+//! Swift's timestamp formats. All values come from shard time, in milliseconds since the Unix epoch.
 
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;

@@ -1,10 +1,10 @@
-//! The old way to a token (`GET /auth/v1.0`), for clients older than identity services. Off unless it is configured.
+//! Legacy authentication (`GET /auth/v1.0`), for clients that predate identity services. It is off unless configured.
 //!
 //! ```text
 //! token = AUTH_tk | base64url(JSON {account, user, expires}) | . | hex(HMAC-SHA256 of that, under the cluster's key)
 //! ```
-//! Any process can judge a token without asking another. Users stand in a file, one line each:
-//! `account user key [.admin] [.reseller_admin] [group …]`. Access keys of projects open their project as well:
+//! Any process can validate a token without contacting another. Users are listed in a file, one per line:
+//! `account user key [.admin] [.reseller_admin] [group …]`. A project's access key also authenticates for that project:
 //! `X-Auth-User: project:access-key`.
 
 use std::sync::Arc;

@@ -1,12 +1,12 @@
-//! What a request is (SEC-1). It is decided here, once, of method, path, query and headers, before anybody is asked
-//! whether it may be: authorization judges this value and the handler follows from it, so that nothing is judged as one
-//! thing and done as another.
+//! Classifies a request (SEC-1). The operation is determined once, before authorization, from the method, path, query and
+//! headers. Authorization checks this value and the handler is chosen by it, so a request cannot be authorized as one operation
+//! and executed as another.
 //!
 //! ```text
-//! query = parameters that decide, read here and nowhere else | parameters that shape the answer, read by its handler
+//! query = parameters that select the operation, read only here | parameters that shape the response, read by its handler
 //! ```
-//! What a request leads to (the source of a copy, the target of a link, a segment, each name of a bulk delete) is such a
-//! value again, and is judged as if it were asked for alone (`SwiftRequest::subrequest`).
+//! Each object that a request refers to (a copy's source, a link's target, a segment, each name in a bulk delete) gets its own
+//! such value, and is authorized like a separate request (`SwiftRequest::subrequest`).
 
 use http::{HeaderMap, Method, StatusCode};
 

@@ -1,4 +1,4 @@
-//! Bodies: chunked, checked, cut off, too long, too large. Whatever is wrong, nothing is stored.
+//! Request bodies: chunked, checksummed, truncated, too long, too large. An invalid body stores nothing.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;

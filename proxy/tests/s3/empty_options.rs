@@ -1,4 +1,4 @@
-//! An empty option asks for nothing, and an empty guard never lets a write pass.
+//! An empty option selects the default, and an empty guard, such as a condition or checksum, never lets a write succeed.
 
 use crate::kit::{Call, Edge};
 use crate::sign::Signature;

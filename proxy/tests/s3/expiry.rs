@@ -1,4 +1,4 @@
-//! Objects that end by themselves, as over Swift.
+//! Expiring objects, which behave as in Swift.
 
 use std::sync::Arc;
 

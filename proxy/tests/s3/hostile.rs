@@ -1,5 +1,5 @@
-//! Requests that are signed and nonsense: whatever is asked, there is an answer, it is not "internal error", nothing
-//! panics, and what lies there stays as it was.
+//! Correctly signed but nonsensical requests: each gets a response other than "internal error", nothing panics, and stored data
+//! does not change.
 
 use crate::kit::{Call, Edge};
 use crate::sign::{Payload, Signature};

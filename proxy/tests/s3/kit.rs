@@ -1,4 +1,4 @@
-//! An edge on port 0, and requests against it.
+//! Test helpers: an edge on port 0, and requests to it.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

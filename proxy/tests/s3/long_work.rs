@@ -1,4 +1,5 @@
-//! Copies and Completes that take long: the answer begins, spaces keep the connection alive, the document ends it.
+//! Slow copies and CompleteMultipartUpload: the response starts early, spaces keep the connection alive, and the document comes
+//! last.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The S3 edge from outside: real sockets, hand-made requests, a cluster in memory behind it.
+//! Black-box tests of the S3 edge: real sockets, raw requests and an in-memory cluster.
 
 mod acls;
 mod anonymous;

@@ -1,4 +1,4 @@
-//! Multipart uploads and what is told of their parts.
+//! Multipart uploads, and the responses that describe their parts.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;

@@ -1,5 +1,5 @@
-//! SEC-1: every operation against those who may not use it: nobody, somebody of another project, somebody who only reads,
-//! and a key that was made with a credential for reading.
+//! SEC-1: tries every operation with callers who may not use it: an anonymous client, a user of another project, a read-only
+//! user, and a key that was created with a read-only credential.
 
 use crate::bucket_policy::{allow, alt, deny, set_policy};
 use crate::kit::{Call, Edge};

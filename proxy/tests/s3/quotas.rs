@@ -1,4 +1,4 @@
-//! Quotas that are set over Swift hold over S3, whichever way bytes come in.
+//! Quotas that are set through Swift apply to every kind of S3 write.
 
 use crate::kit::{Call, Edge};
 

@@ -1,4 +1,4 @@
-//! SEC-1: whatever a request says besides, nobody gets more by it: no parameter, no header, of all that the edge reads.
+//! SEC-1: no extra parameter or header, of all those that the edge reads, gives a caller more access.
 
 use bytes::Bytes;
 use http::Request;

@@ -1,4 +1,4 @@
-//! The server under the edge: TLS, limits, slow clients, the end.
+//! The HTTP server under the edge: TLS, limits, slow clients, shutdown.
 
 use std::sync::Arc;
 use std::time::Duration;

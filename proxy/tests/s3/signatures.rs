@@ -1,4 +1,4 @@
-//! Who is let in: SEC-1 and the "Bad input" of signatures.
+//! Authentication: SEC-1, and the "Bad input" cases for signatures.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

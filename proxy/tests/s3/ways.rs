@@ -1,5 +1,5 @@
-//! One rule, every way in: what is set for a container or an account holds however an object's bytes come, over Swift, over S3
-//! or from another cluster, and however it is deleted.
+//! Container and account settings apply to every kind of write (through Swift, through S3 or from another cluster) and to every
+//! kind of deletion.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

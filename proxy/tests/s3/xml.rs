@@ -1,4 +1,4 @@
-//! Request documents are read as XML says or refused whole, and responses have AWS's order of elements.
+//! Request documents are parsed by the rules of XML or refused entirely, and responses have AWS's order of elements.
 
 use crate::kit::{Call, Edge, Reply};
 use crate::sign::{Signature, encode};

@@ -1,4 +1,4 @@
-//! SEC-1: what a request leads to is judged as if it were asked for alone: copies, manifests, links, bulk requests.
+//! SEC-1: each object that a request refers to is authorized like a separate request: copies, manifests, links, bulk requests.
 
 use crate::kit::{Call, Edge, call, delete, get, head, post, put, tar};
 

@@ -1,4 +1,4 @@
-//! The Swift edge from outside: real sockets, hand-made requests, a cluster in memory behind it.
+//! Black-box tests of the Swift edge: real sockets, raw requests and an in-memory cluster.
 
 mod access;
 mod bad_input;

@@ -1,4 +1,4 @@
-//! Objects: bytes, metadata, ranges, conditions, copies, versions, ends.
+//! Objects: data, metadata, ranges, conditions, copies, versions, expiry.
 
 use crate::kit::{Edge, call, delete, get, head, post, put};
 

@@ -1,4 +1,4 @@
-//! SEC-1: every endpoint against those who may not use it: nobody, somebody of another project, somebody who only reads.
+//! SEC-1: tries every endpoint with callers who may not use it: an anonymous client, a user of another project, a read-only user.
 
 use identity::policy::Grant;
 use identity::token::ROLE_READER;

@@ -1,4 +1,4 @@
-//! Requests that must not be: each gets Swift's status, and afterwards everything is as it was.
+//! Invalid requests: each gets the status that Swift returns, and changes nothing.
 
 use proxy::swift::{SwiftOptions, SyncOptions};
 use store::PutObject;

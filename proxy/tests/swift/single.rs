@@ -1,4 +1,4 @@
-//! Single features that stand beside the large ones, each by an example.
+//! Smaller features, each tested with one example.
 
 use hmac::{Hmac, KeyInit, Mac};
 use proxy::swift::SwiftOptions;

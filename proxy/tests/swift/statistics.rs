@@ -1,4 +1,4 @@
-//! Counts and bytes never drift: after a random load of everything that changes them, a recount of all rows finds the same.
+//! Object and byte counts never drift: after a random mix of all operations that change them, they match a recount of all rows.
 
 use proxy::swift::SwiftOptions;
 use store::{ListObjects, ListVersions, VersionFound};

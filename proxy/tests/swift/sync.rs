@@ -1,5 +1,5 @@
-//! Container sync between two clusters: what is sent, in which time, what becomes of what came from elsewhere, and who may
-//! send.
+//! Container sync between two clusters: what is sent, with which timestamp, how incoming writes are applied, and who may send
+//! them.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! The ACL that a request asks for: by a canned name, grant headers or a document.
+//! The ACL that a request specifies: by a canned name, grant headers or a document.
 
 use access_policy::Grantee::{AllUsers, AuthenticatedUsers, LogDelivery};
 use access_policy::Permission::{FullControl, Read, ReadAcp, Write, WriteAcp};

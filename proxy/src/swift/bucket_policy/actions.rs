@@ -1,4 +1,4 @@
-//! The S3 actions that a Swift request amounts to. A copy's other side, link targets and segments are requests of their own.
+//! Maps a Swift request to S3 actions. The other side of a copy, link targets and segments are separate requests.
 
 use access_policy::S3Action::{self, *};
 use http::Method;

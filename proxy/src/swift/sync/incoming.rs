@@ -1,8 +1,8 @@
-//! Writes that were made elsewhere: who may send them, and what becomes of them (SEC-1).
+//! Authenticates and applies the writes that container sync receives (SEC-1).
 //!
-//! Whoever has the realm's key and the container's may look at an object, write it and delete it under the time of the
-//! original write: nothing else, and nowhere else. There is no list of nonces, as in Swift: a request that is sent again
-//! finds what is here as new, and changes nothing.
+//! A caller with the realm's key and the container's key may only HEAD, PUT and DELETE objects in that container, with the
+//! timestamp of the original write. As in Swift, nonces are not recorded: a replayed request is no newer than the stored state,
+//! so it changes nothing.
 
 use std::sync::Arc;
 

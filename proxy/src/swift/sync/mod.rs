@@ -1,18 +1,18 @@
-//! Container sync: a container's objects and deletions are sent to another container, of this cluster or of another one
-//! that speaks Swift, in the background.
+//! Container sync: sends a container's objects and deletions, in the background, to another container in this cluster or in
+//! another Swift-compatible cluster.
 //!
 //! ```text
-//! write over any API -> the bucket's shard notes the key (one entry of its log) ----+
-//! X-Container-Sync-To -> record of the container; its worker notes all keys --------+-> queue in the shard
+//! write over any API -> the bucket's shard queues the key (in one log entry) -------+
+//! X-Container-Sync-To -> record of the container; its worker queues all keys -------+-> queue in the shard
 //!                                                                                       |
-//!   worker   holds a lease, takes the queue in order, sends what each key is now  <-----+
-//!            PUT and DELETE under the time of the write, then the places are dropped
-//!   incoming signature -> the write takes that time, unless what is here is as new
+//!   worker   holds a lease, reads the queue in order, sends each key's state      <-----+
+//!            PUT and DELETE with the write's timestamp, then removes the queue entries
+//!   incoming signature -> the write gets that timestamp, unless the stored state is at least as new
 //! ```
-//! The queue and the record lie in the metadata plane, so that a worker that dies is succeeded by any other proxy's, which
-//! goes on where that one was. A change that is sent twice does no harm, because the second time it is not newer.
+//! The queue and the record are stored in the metadata plane, so if a worker dies, any other proxy's worker resumes where it
+//! stopped. Sending a change twice is harmless, because the second one is not newer.
 //!
-//! Knows: Swift's container sync. Must not know: how the queue is kept.
+//! Knows: Swift's container sync. Must not know: how the queue is stored.
 
 mod incoming;
 mod realms;

@@ -1,13 +1,14 @@
-//! Who may be sent to and who may send: realms of clusters that share a key, and hosts that plain URLs may name.
+//! The allowed destinations and senders of container sync: realms of clusters that share a key, and the hosts that plain URLs may
+//! name.
 //!
 //! ```text
 //! //REALM/CLUSTER/ACCOUNT/CONTAINER     endpoint of the cluster + /ACCOUNT/CONTAINER; requests are signed
-//! http[s]://HOST/v1/ACCOUNT/CONTAINER   one of the hosts lets it; requests carry the container's key itself
+//! http[s]://HOST/v1/ACCOUNT/CONTAINER   must match an allowed host; requests carry the container's key itself
 //!
 //! X-Container-Sync-Auth: REALM NONCE SIGNATURE
 //! SIGNATURE = hex HMAC-SHA1(realm key, METHOD \n PATH \n X-TIMESTAMP \n NONCE \n container's key)
 //! ```
-//! The digest is given by Swift's protocol. Names of realms and clusters are compared without case.
+//! Swift's protocol dictates the digest. Realm and cluster names are case-insensitive.
 
 use std::path::PathBuf;
 

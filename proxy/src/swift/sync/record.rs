@@ -1,10 +1,10 @@
-//! The containers that are sent somewhere, and how far each is: one record a container, changed by compare-and-set.
+//! The synced containers and their progress: one record per container, updated by compare-and-set.
 //!
 //! ```text
 //! table "swift-sync", key = bucket id    JSON, see `Synced`
 //! ```
-//! The record is made before the container says where it is sent to, so that no container is forgotten; a record whose
-//! container says nothing is dropped by a worker when it has been so for [`UNUSED_MS`].
+//! The record is created before the container's destination is set, so that no synced container is missed. If the container has
+//! no destination, a worker removes the record once it is older than [`UNUSED_MS`].
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! One change on its way: what the key is now, sent to the other container under the time of its write.
+//! Sends one change: the key's current state goes to the destination container, with the timestamp of its write.
 
 use http::{HeaderMap, Method, StatusCode};
 use store::{Bucket, Change, Class, KeyError, ObjectReader, RequestContext, StoreError, VersionSelector};

@@ -1,4 +1,4 @@
-//! As little HTTP client as container sync needs: connections to one place, kept while they are good.
+//! A minimal HTTP client for container sync: connections to one destination, reused while they work.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};

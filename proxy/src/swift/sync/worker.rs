@@ -1,7 +1,7 @@
-//! The work in the background: every proxy looks at all records; one at a time works on a container, under a lease.
+//! The background worker. Every proxy scans all records, and a lease gives each container to one worker at a time.
 //!
-//! A lease is no lock: a holder that was taken for dead may still send. Both send what is true, and the time of the write
-//! decides on the other side.
+//! A lease is not a lock: a holder that was presumed dead may still send. Both workers then send valid changes, and the
+//! destination orders them by the write's timestamp.
 
 use std::time::Duration;
 
