@@ -1,5 +1,5 @@
-//! Uploads that nobody finished: what they hold, and their end after a time that an operator chose. AWS ends them only
-//! when somebody asks for it, so that is what happens here.
+//! Incomplete multipart uploads: reports the space that they use, and aborts them after an age that the operator sets. As on AWS,
+//! they are aborted only if that is requested.
 
 use std::time::Duration;
 

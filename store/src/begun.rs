@@ -1,4 +1,4 @@
-//! Notes of streams that were begun and not committed ([`metadata::begun`]): written, and forgotten.
+//! Writes and removes the records of streams that were started but not committed ([`metadata::begun`]).
 
 use bytes::Bytes;
 use ids::WriteId;

@@ -1,4 +1,4 @@
-//! Buckets: birth, lookup, death in three steps, and what their key shard keeps of them.
+//! Buckets: creation, lookup, deletion in three steps, and the state that their key shard keeps for them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
-//! Records that a service keeps in a bucket, beside the objects that they describe: images, machines, quotas. Unlike those
-//! of `records`, no process has a copy of them: they lie in the bucket's key shard alone, and every read asks it. There may
-//! be hundreds of thousands, too many for a copy in every process.
+//! Records that a service keeps in a bucket, with the objects that they describe: images, VMs, quotas. Unlike those of `records`,
+//! they are stored only in the bucket's key shard, and every read queries that shard. There may be hundreds of thousands, too
+//! many for a copy in every process.
 
 use std::sync::atomic::Ordering;
 

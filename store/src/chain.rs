@@ -1,8 +1,8 @@
-//! Who reads along while a body comes in: its digests, and the taps of whoever puts it.
+//! Feeds an incoming body to its consumers: the digests, and the caller's taps (callbacks that inspect the bytes).
 //!
-//! Each has a chain of its own, in which it takes the bytes in order on the hashing threads, beside the I/O and beside the
-//! others; MD5 on threads that all bodies share ([`md5_lanes`]), CRCs in place. A chain is at most one piece behind: the body waits for the
-//! slowest. What is still being read holds its chunk's memory (MEM-1).
+//! Each consumer has its own chain, which processes the bytes in order on the hashing threads, in parallel with the I/O and the
+//! other chains. MD5 runs on threads that all bodies share ([`md5_lanes`]), and CRCs are computed inline. A chain is at most one
+//! piece behind, so the body waits for the slowest. A chunk's memory is held until every chain has read it (MEM-1).
 
 use std::future::poll_fn;
 use std::pin::Pin;

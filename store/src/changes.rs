@@ -1,4 +1,4 @@
-//! The queue of what changed in a bucket that notes it ([`BucketConfig::NOTE_CHANGES`](crate::BucketConfig)).
+//! The queue of changed keys, for buckets that record changes ([`BucketConfig::NOTE_CHANGES`](crate::BucketConfig)).
 
 use client::LEVEL_OF_CHANGES;
 use ids::{BucketId, NodeId, Seq, ShardId};

@@ -1,8 +1,9 @@
-//! Carries out one chunk's write: the decisions are [`WriteQuorum`]'s or [`FragmentQuorum`]'s, this is their clock and
-//! their network.
+//! Executes one chunk's write. [`WriteQuorum`] or [`FragmentQuorum`] makes the decisions; this module provides the timers and the
+//! network I/O.
 //!
-//! The task goes on after the quorum until every replica has answered or the laggards' time is over. A laggard then
-//! holds memory of the laggards' pool; when that is used up it keeps the body's own, for a shorter time.
+//! After the quorum is reached, the task continues until every replica has responded or the timeout for slow replicas expires. A
+//! slow replica's write then uses memory from a separate pool. If that pool is exhausted, it keeps the body's memory, with a
+//! shorter timeout.
 
 use std::pin::pin;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! One client request on its way through the store, and the ids its commands carry.
+//! The context of one client request in the store, and the ids of its commands.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,5 @@
-//! Copies: inside a shard an entry and no bytes, across shards (or for a new checksum, key or policy) the bytes anew.
+//! Copies objects. Within a shard, a copy is one log entry and moves no data. Across shards, or for a new checksum, key or
+//! policy, the data is written again.
 
 use ids::Seq;
 use metadata::apply::check_condition;

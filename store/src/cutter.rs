@@ -1,7 +1,7 @@
-//! Cuts a body into chunks, and holds it to its declared length.
+//! Splits a body into chunks, and enforces its declared length.
 //!
-//! A chunk is gathered in memory of its own, which a device of this process writes as it is. So it also costs no more than its
-//! bytes, in whatever pieces they come (MEM-1).
+//! Each chunk is collected in its own buffer, which a local device writes without copying. A chunk therefore uses no more memory
+//! than its length, however the input is fragmented (MEM-1).
 
 use blobs::{PayloadBuffer, Pieces};
 use bytes::Bytes;

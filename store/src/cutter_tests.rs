@@ -1,4 +1,4 @@
-//! The cutter against bodies in pieces of every size, of the declared length or another.
+//! Tests the cutter with bodies that arrive in pieces of every size, and that match or miss their declared length.
 
 use proptest::prelude::*;
 

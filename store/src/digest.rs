@@ -1,4 +1,4 @@
-//! The checksums that a client asks for beside MD5.
+//! The checksums that a client requests in addition to MD5.
 
 use blobs::Pieces;
 use crc_fast::CrcAlgorithm;

@@ -1,4 +1,4 @@
-//! Digests against published check values, and combination against the bytes themselves.
+//! Compares digests with published test vectors, and combined checksums with those computed from the whole data.
 
 use bytes::Bytes;
 use ids::{PolicyId, WriteId};

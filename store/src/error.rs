@@ -1,4 +1,4 @@
-//! What can go wrong, and what the caller does next.
+//! The store's errors, and how a caller should handle each.
 
 use client::PlaneError;
 use ids::Seq;

@@ -1,15 +1,16 @@
 //! Reads one slice of one chunk from the nearest good copy.
 //!
-//! Aim: one device's time for the reader, spread load for the cluster, and never a bad byte (INT-1).
-//! 1. A replica in this process is read first, then primaries whose node is thought to be up, in an order that depends
-//!    on the chunk, then the other primaries, then handoffs, then up to 64 other devices of the ring. While the ring changes,
-//!    primaries of both rings come first, then those of the new one, then those of the one before, and behind the
-//!    handoffs the holders that the shard has on record.
-//! 2. A copy that fails, is absent or does not verify is followed by the next at once; one that is slow gets company
-//!    after the hedge delay. The first good one wins. The shard is told of copies that want repair.
-//! 3. When all have failed and one could not be reached, the bytes may still be there: not available. When all have
-//!    answered, the shard is asked whether the stream still lives: a deleted one is gone, a live one is lost. It is searched
-//!    for twice before that, because repair can move a copy from a device that is asked later to one that was asked already.
+//! The goals are the latency of a single device, an even load on the cluster, and never returning corrupt data (INT-1).
+//!
+//! 1. A replica in this process is read first, then primaries whose node is believed to be up, in an order that depends on the
+//!    chunk, then the other primaries, then handoffs, then up to 64 other devices of the ring. During a ring change, devices that
+//!    are primaries in both rings come first, then primaries of the new ring, then those of the previous ring; the holders
+//!    recorded in the shard follow the handoffs.
+//! 2. If a copy fails, is missing or does not verify, the next is tried immediately. If it is slow, the next is read in parallel
+//!    after the hedge delay. The first good copy wins. Copies that need repair are reported to the shard.
+//! 3. If all copies fail and a device was unreachable, the data may still exist, so the result is "unavailable". If all devices
+//!    responded, the shard is queried: a deleted stream is gone, and an existing one is lost. The search runs twice before that,
+//!    because repair can move a copy from a device that has not been tried yet to one that already has.
 //!
 //! Erasure coded chunks are read by `fragments`.
 

@@ -1,10 +1,10 @@
-//! What readers find out about copies, told to the shard that queues the repair (`MarkShort`).
+//! Reports the bad copies that reads find to the shard that queues the repair (`MarkShort`).
 //!
-//! A reader meets one bad copy; what the shard is told replaces what it knew of the chunk. So before telling, the
-//! devices that may hold it are asked, in the background, what they have.
+//! A read finds one bad copy, but a report replaces everything that the shard knows about the chunk. So a background task first
+//! queries the devices that may hold the chunk.
 //!
-//! Telling is best effort: it never delays a reader, it is bounded, and the same chunk is told once in a while only.
-//! Scrub and the nodes' comparison of digests find what is not told.
+//! Reporting is best effort: it never delays a read, it is bounded, and reports of the same chunk are rate-limited. Scrub and the
+//! nodes' comparison of digests find what is not reported.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,11 +1,11 @@
-//! Decides one erasure coded write: event in, commands out. No clock, no socket, no lock.
+//! The state machine of one erasure coded write: it takes events and returns commands, and uses no clock, socket or lock.
 //!
-//! DUR-1  `Succeed` comes when the fragments that are synced meet the [`FragmentRule`]. A quorum that cannot be reached any
-//!        more is `GiveUp`, at once.
+//! DUR-1: it returns `Succeed` when the synced fragments satisfy the [`FragmentRule`], and `GiveUp` as soon as the quorum can no
+//! longer be reached.
 //!
-//! Fragment i goes to the device of slot i; a device that is down or slow is replaced by the next handoff, which gets the
-//! same fragment. No device is ever sent two fragments of a chunk. A device thought to be down is asked only when the
-//! quorum cannot be reached without it.
+//! Fragment i goes to the device of slot i. A device that is down or slow is replaced by the next handoff, which gets the same
+//! fragment. No device is ever sent two fragments of a chunk. A device that is believed to be down is tried only if the quorum
+//! cannot be reached without it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,10 +1,11 @@
 //! Reads one slice of one erasure coded chunk.
 //!
-//! 1. The data fragments that the slice lies in are asked for it at their homes: no decoding, no byte more than asked.
-//! 2. When one of them is away, damaged or slow, any k fragments give the window of blocks that is missing: others are
-//!    asked for it, as many as are needed, one more for each that fails or is slow. The slow ones may still win.
-//! 3. Fragments are looked for at their homes first, by the ring before while rings change, then at the holders that the
-//!    shard has on record, at handoffs, and everywhere.
+//! 1. The slice is read from the data fragments that contain it, on their primaries. This needs no decoding and reads no extra
+//!    bytes.
+//! 2. If one of them is unavailable, corrupt or slow, the missing range of blocks is decoded from any k fragments. As many other
+//!    fragments as needed are requested, plus one for each that fails or is slow. The slow reads may still finish first.
+//! 3. A fragment is looked for on its primary first, then on its primary in the previous ring during a ring change, then on the
+//!    holders recorded in the shard, on handoffs, and finally on all devices.
 //!
 //! Every fragment is verified before it is used (INT-1).
 

@@ -1,4 +1,4 @@
-//! Hashing beside the I/O: large chunks are hashed on blocking threads, no more at once than there are cores.
+//! Hashes in parallel with the I/O: large chunks are hashed on blocking threads, at most one per core at a time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

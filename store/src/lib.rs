@@ -1,17 +1,17 @@
-//! The object model: buckets, objects, versions, multipart uploads, copies, listings and small records; placement of
-//! their bytes by the ring and quorum I/O over the devices. The one door to the cluster for everything above.
+//! The object model: buckets, objects, versions, multipart uploads, copies, listings and small records. This crate also places
+//! data by the ring and does quorum I/O on the devices. It is the only interface to the cluster for the layers above.
 //!
-//! Knows: how a stream of bytes becomes chunks, where each chunk goes, when enough copies are synced (DUR-1), how a
-//! copy is chosen and verified before it is served (INT-1), and which command or query of the metadata plane each
-//! operation is. Must not know: HTTP, S3, Swift, passwords, disks, Raft. Nothing here is decided about a key: the
-//! conditions travel inside the commands and are decided by the key's shard (CON-1).
+//! Knows: how a stream is split into chunks, where each chunk goes, when enough copies are synced (DUR-1), how a copy is chosen
+//! and verified before it is served (INT-1), and which metadata command or query each operation needs. Must not know: HTTP, S3,
+//! Swift, passwords, disks, Raft. This crate makes no decision about a key: commands carry their conditions, and the key's shard
+//! evaluates them (CON-1).
 //!
 //! ```text
-//! PUT:  body -> cutter (chunks of 4 MiB, of slow clients 128 KiB; memory before bytes)
-//!            -> digests (MD5 and what was asked), frame CRCs and BLAKE3, each once, beside the I/O; so are taps
-//!            -> encryption, if the request or the bucket asks for it
-//!            -> chunk write: primaries at once, handoffs for the dead, on at quorum
-//!            -> one commit that names the stream, its chunks that lack copies, and records that change with it
+//! PUT:  body -> cutter (chunks of 4 MiB, or 128 KiB for slow clients; memory is reserved before reading)
+//!            -> digests (MD5 and those requested), frame CRCs, BLAKE3 and taps: each once, in parallel with the I/O
+//!            -> encryption, if the request or the bucket requires it
+//!            -> chunk write: all primaries in parallel, handoffs for failed ones; continues once a quorum has it
+//!            -> one commit with the stream, its under-replicated chunks, and the records that change with it
 //! GET:  one query -> slices read ahead from the nearest copies, hedged, verified -> body
 //! ```
 

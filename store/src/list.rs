@@ -1,4 +1,4 @@
-//! Listings: one linearizable query each, so that a listing begun after an acknowledgement shows it (CON-2).
+//! Listings. Each is one linearizable query, so it shows every write that was acknowledged before it started (CON-2).
 
 use metadata::model::{Key, ObjectRow, UploadRow};
 use metadata::query::{Found, ListObjects, ListUploads, ListVersions, Page, Query, VersionFound};

@@ -1,4 +1,4 @@
-//! The names of this crate's metrics; units last.
+//! The names of this crate's metrics. Each name has its unit last.
 
 /// Bytes of bodies stored, counted once whatever the number of copies.
 pub(crate) const WRITTEN_BYTES: &str = "halo_store_written_bytes";

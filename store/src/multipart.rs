@@ -1,4 +1,4 @@
-//! Multipart uploads: begin, parts, complete, abort, and what is listed of them.
+//! Multipart uploads: create, upload parts, complete, abort and list.
 
 use std::ops::Range;
 

@@ -1,4 +1,4 @@
-//! Objects: put, look at, open, delete, change what is said about them.
+//! Objects: put, read metadata, open, delete and update metadata.
 
 use std::ops::Range;
 

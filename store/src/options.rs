@@ -1,4 +1,4 @@
-//! The store's limits and times. Every queue, buffer and wait of this crate is bounded by one of them (MEM-1).
+//! The store's limits and timeouts. Every queue, buffer and wait of this crate is bounded by one of them (MEM-1).
 
 use std::sync::Arc;
 use std::time::Duration;

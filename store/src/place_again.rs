@@ -1,12 +1,12 @@
-//! A commit whose ring was retired while the body came in: the copies are placed again by the live ring,
-//! and the commit is repeated.
+//! Handles a commit whose ring was retired during the upload: places the copies again by the current ring, and retries the
+//! commit.
 //!
-//! Nothing is sent a second time that lies well enough: when the devices that have a chunk are a write quorum by the new
-//! ring too (DUR-1), the commit names them, and what its primaries lack goes through the shard's `short` queue. Else the
-//! chunk is copied to its new primaries first.
+//! Data that is already placed well enough is not sent again. If the devices that have a chunk are also a write quorum in the new
+//! ring (DUR-1), the commit lists them, and the copies missing from its primaries are repaired through the shard's `short` queue.
+//! Otherwise the chunk is first copied to its new primaries.
 //!
-//! The same is done for a body that took so long that an empty disk has taken the place of one with its chunks: repair passes
-//! over what is not committed, and calls the cluster healed without it.
+//! The same happens if an upload took so long that a disk with some of its chunks was replaced by an empty one, because repair
+//! skips uncommitted streams and reports the cluster as healthy without them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

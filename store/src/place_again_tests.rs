@@ -1,4 +1,4 @@
-//! Commits that a fence refuses (REB-1): placed by the ring before, committed under the one that follows.
+//! Commits that a fence refuses (REB-1): the data was placed by the previous ring and is committed under the next one.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -1,9 +1,9 @@
-//! Where the chunks of a stream belong, and whether the devices that have one are a quorum (DUR-1).
+//! Chooses the devices for a stream's chunks, and decides whether the devices that have a chunk form a quorum (DUR-1).
 //!
-//! The placement hash itself is `client::placement`, shared with repair; this file turns it into devices.
+//! The placement hash is `client::placement`, which repair also uses; this module maps it to devices.
 //!
-//! Which devices are in different domains, and how many a chunk needs: [`Domains`].
-//! Fragments of an erasure coded policy: [`FragmentRule`].
+//! [`Domains`] defines which devices are in different failure domains, and how many a chunk needs. [`FragmentRule`] is the rule
+//! for the fragments of an erasure coded policy.
 
 use std::collections::HashSet;
 use std::sync::Arc;

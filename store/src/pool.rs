@@ -1,8 +1,8 @@
-//! Named pools of memory: whoever holds bytes of a body holds a share of a pool (MEM-1).
+//! Named memory pools: any code that holds bytes of a body holds a share of a pool (MEM-1).
 //!
-//! A pool is fair to projects: none holds more than eight times of what is free, unless it is all that the project has. So
-//! one project alone has the use of eight ninths, a busy one is held back as soon as others come, and there is always room
-//! for one more. Waiters are served in the order they came, so that a large request is not overtaken for ever.
+//! A pool is fair between projects: no project holds more than eight times the free memory, unless that is its only share. So a
+//! single project can use eight ninths of the pool, a busy project is throttled as soon as others arrive, and there is always
+//! room for one more project. Waiters are served in order of arrival, so that large requests do not starve.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;

@@ -1,13 +1,12 @@
-//! Decides one replicated write: event in, commands out. No clock, no socket, no lock.
+//! The state machine of one replicated write: it takes events and returns commands, and uses no clock, socket or lock.
 //!
-//! DUR-1  `Succeed` comes when copies are synced in as many different failure domains as the ring asks for; two copies
-//!        in one domain count once. A quorum that cannot be reached any more is `GiveUp`, at once. How many domains that
-//!        are says `client::Domains`.
+//! DUR-1: it returns `Succeed` when copies are synced in as many failure domains as the ring requires (see `client::Domains`);
+//! two copies in one domain count once. It returns `GiveUp` as soon as the quorum can no longer be reached.
 //!
-//! Every primary that is down is replaced by the next handoff at once, before the quorum and after it, so that the chunk
-//! has all its copies. A device thought to be down is asked only when the quorum cannot be reached without it.
+//! Every primary that is down is immediately replaced by the next handoff, both before and after the quorum is reached, so that
+//! the chunk gets all its copies. A device that is believed to be down is tried only if the quorum cannot be reached without it.
 //!
-//! Fragments are decided by `fragment_quorum`; [`Decides`] is what both are to who carries them out.
+//! `fragment_quorum` does the same for fragments. [`Decides`] is the interface of both for the code that executes their commands.
 
 use std::collections::{HashSet, VecDeque};
 

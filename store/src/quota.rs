@@ -1,17 +1,16 @@
-//! How much may be stored.
+//! Enforces bucket and project quotas.
 //!
 //! ```text
-//! a bucket    decided by its shard, with the write itself; looked at here before a long body is taken, so that nobody
-//!             sends it for a refusal
-//! a project   decided here alone, before the body: its buckets lie in many shards. All of them together, and those under one
-//!             storage policy
+//! a bucket    enforced by its shard, atomically with the write; also checked here before a long body is read, so that the
+//!             client does not upload it only to be refused
+//! a project   enforced only here, before the body, because its buckets are in many shards. A quota covers all of them, or
+//!             those under one storage policy
 //! ```
-//! So writes that are under way at the same time may exceed a project's quota together by their own size, and never that of
-//! a bucket.
+//! So concurrent writes may together exceed a project's quota by their own size, but never a bucket's quota.
 //!
-//! An upload and each of its parts are asked here too. For them the parts of all unfinished uploads count beside the objects,
-//! since a shard counts together only those of one upload, and there may be any number of uploads. Whoever completes one, or
-//! puts an object, is asked about objects alone: a part that nobody needs any more keeps no object out.
+//! A new multipart upload and each of its parts are also checked here. For them, the parts of all incomplete uploads count in
+//! addition to the objects, because a shard only sums the parts of one upload, and the number of uploads is unlimited. When an
+//! upload is completed or an object is put, only objects count, so abandoned parts never block an object.
 
 use std::fmt;
 use std::sync::Arc;

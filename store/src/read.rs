@@ -1,9 +1,9 @@
-//! From an opened object to a stream of verified bytes.
+//! Turns an opened object into a stream of verified bytes.
 //!
-//! A range is cut into slices; a few are fetched ahead of the one that is sent. Read-ahead and long slices take only spare memory
-//! of the readers' pool and never wait for it, since stalled clients may hold it for hours. Without any, a download goes on at
-//! once in short slices, and only those wait. Bytes on their way to the client keep their share of the pool; `read_buffer` takes
-//! the rest back from clients that stall.
+//! A range is split into slices, and a few are fetched ahead of the one being sent. Read-ahead and long slices use only spare
+//! memory of the read pool and never wait for it, because stalled clients may hold it for hours. Without spare memory, a download
+//! continues immediately in short slices, and only those wait for memory. Bytes that are being sent to the client keep their
+//! share of the pool; `read_buffer` reclaims the rest from stalled clients.
 
 use std::collections::VecDeque;
 use std::ops::Range;

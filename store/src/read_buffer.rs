@@ -1,8 +1,9 @@
-//! What a download has read and not yet sent, and how that memory comes back when its client stalls (MEM-1).
+//! Buffers the data that a download has read but not yet sent, and reclaims that memory when the client stalls (MEM-1).
 //!
-//! A client that needs more than `read_idle` for one slice gains nothing from read-ahead. If the pool is scarce, its buffer is
-//! released and read again later. Bytes that the connection already has cannot be taken back. So long slices go out whole only
-//! within a budget for the process; beyond it they go out as short copies, and the rest stays here.
+//! A client that needs more than `read_idle` for one slice gains nothing from read-ahead. If the pool is low on memory, its
+//! buffer is released and the data is read again later. Bytes already passed to the connection cannot be reclaimed. So long
+//! slices are passed whole only within a per-process budget; beyond it they are passed as short copies, and the rest stays in
+//! this buffer.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};

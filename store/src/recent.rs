@@ -1,4 +1,4 @@
-//! Records out of this process's copy of the system shard, and waiting until all copies know of a change.
+//! Reads records from this process's copy of the system shard, and waits until all copies reflect a change.
 
 use metadata::model::Record;
 use metadata::query::{Found, Query};

@@ -1,4 +1,4 @@
-//! What callers hand in and get back besides rows: bodies, digests, and the answer to a PUT's last question.
+//! The store's inputs and outputs other than rows: bodies, digests, and the callback that approves a PUT before its commit.
 
 use std::pin::Pin;
 

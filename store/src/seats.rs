@@ -1,18 +1,18 @@
-//! Memory for bodies on their way in (MEM-1).
+//! Upload buffers: the memory for incoming bodies (MEM-1).
 //!
-//! Before its first byte a body takes a *seat*, memory for one chunk, and keeps it to its end. So a body that has begun
-//! waits for no other one, however slow that one's sender is.
+//! Before its first byte is read, an upload takes a buffer for one chunk (a *seat* in the code) and keeps it until it finishes.
+//! So an upload that has started never waits for another, however slow the other's client is.
 //!
 //! ```text
-//! a third   seats of a large chunk
-//! half      seats of a small chunk: for short bodies, and for those that got no large one in time;
-//!           while this half is nearly empty, those get a medium one
-//! the rest  a body's next chunks, while those before them are on their way to the devices
+//! a third   buffers for large chunks
+//! half      buffers for small chunks: for short bodies, and for uploads that got no large buffer in time;
+//!           while this half is mostly unused, those uploads get a medium buffer
+//! the rest  an upload's next chunks, while its previous ones are being written to the devices
 //! ```
-//! Small chunks cost three quarters more work for each byte, medium ones a twentieth (`docs/benchmarks.md`).
-//! Fast bodies leave their seats soon, so that long ones are cut small only
-//! when slow ones sit on all large seats. A stream names one size for all its chunks, so a body keeps the size that it began
-//! with; small ones are larger for a body of more than a million of them.
+//! Small chunks cost 75% more work per byte, and medium ones 5% more (`docs/benchmarks.md`). Fast uploads release their buffers
+//! quickly, so long bodies are split into small chunks only when slow uploads hold all large buffers. A stream has one size for
+//! all its chunks, so an upload keeps the size that it started with. Small chunks are enlarged for a body that would need more
+//! than a million of them.
 
 use std::sync::Arc;
 use std::time::Duration;

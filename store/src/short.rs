@@ -1,4 +1,4 @@
-//! Which chunks of a stream lack copies, told in as few words as possible.
+//! A compact list of a stream's under-replicated chunks: consecutive chunks on the same devices form one entry.
 
 use ids::DeviceId;
 use metadata::model::ShortChunks;

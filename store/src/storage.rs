@@ -1,4 +1,4 @@
-//! How new data is stored: the one decision, for every API, about its encryption and its storage class.
+//! Chooses the encryption and storage class of new data, in one place for every API.
 
 use metadata::class::{StorageClass, Tier};
 use metadata::encryption::{Encryption, Method};

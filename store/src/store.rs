@@ -1,4 +1,4 @@
-//! The handle to the cluster, and the two ways it asks the metadata plane.
+//! The handle to the cluster, and its two kinds of request to the metadata plane: commands and queries.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,8 @@
-//! Sums that quotas need, each made once for all writes that wait for it.
+//! Usage totals for quota checks. Each is computed once for all the writes that wait for it.
 //!
-//! A sum costs the project's buckets, or a bucket's unfinished uploads, and every write needs one. It counts what was stored
-//! when the write began; so one that begins later serves as well, and one is under way however many clients write.
+//! A total must scan the project's buckets or a bucket's incomplete uploads, and every write needs one. It has to include what
+//! was stored when the write started, so any computation that starts later will do. Only one computation of a total therefore
+//! runs at a time, however many clients write.
 
 use std::collections::HashMap;
 use std::future::Future;

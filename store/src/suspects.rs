@@ -1,8 +1,8 @@
-//! Bucket names that this process's copy of the system shard may know wrongly.
+//! Bucket names whose entries in this process's copy of the system shard may be stale.
 //!
-//! The copy may be as old as the staleness bound. Who creates or deletes a bucket through this process, or meets a
-//! bucket that its shard has sealed, makes the name suspect for twice that time: it is resolved by a linearizable read,
-//! so that a client that deletes a bucket and makes it again meets the new one.
+//! The copy may be as old as the staleness bound. When a request through this process creates or deletes a bucket, or finds that
+//! its shard has sealed it, the name is marked as suspect for twice that time. A suspect name is resolved by a linearizable read,
+//! so that a client that deletes and recreates a bucket gets the new one.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Tells whether the metadata of a bucket went back to an earlier state.
+//! Detects whether a bucket's metadata was rolled back to an earlier state.
 
 use bytes::Bytes;
 use client::TimelineSwitch;

@@ -1,9 +1,9 @@
-//! A body that is not committed yet: what was begun for it, and how it is taken back.
+//! Tracks the writes of an uncommitted body, and rolls them back.
 //!
-//! Dropping an [`Unfinished`] stops the chunks on their way and removes what they stored. That is safe without asking
-//! the metadata log (DUR-3), because the stream was never committed and no longer can be: the one task that could
-//! commit it owned the guard. When the outcome of a commit is unknown the guard is disarmed instead, and nothing is
-//! removed. Removal is only tidiness: what it misses is an orphan that the nodes condemn and collect.
+//! Dropping an [`Unfinished`] cancels the chunk writes in progress and removes what they stored. That is safe without checking
+//! the metadata log (DUR-3), because the stream was never committed and no longer can be: the only task that could commit it
+//! owned the guard. If the outcome of a commit is unknown, the guard is disarmed instead, and nothing is removed. Removal is best
+//! effort: any blob that it misses is an orphan, which the nodes detect and collect.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! An independent count: every version of a bucket against what the devices hold, a page at a time, so that the caller
-//! sets the pace and may go on where it was (HEAL-1).
+//! An independent check of every version in a bucket against what the devices hold (HEAL-1). It works a page at a time, so that
+//! the caller controls the rate and can resume.
 //!
-//! Nothing is believed but the object's own rows and the devices' own answers: neither the `short` queues nor the repair.
+//! It trusts only the object's rows and the devices' responses, and relies on neither the `short` queues nor repair.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! Which parts of a multipart object a range takes.
+//! The parts of a multipart object that a range covers.
 //!
-//! A slow reader holds the list to its end (MEM-1), and there may be ten thousand. Those of one size, as clients make them,
-//! are one entry.
+//! A slow download keeps this list in memory until it finishes (MEM-1), and there may be ten thousand parts. Clients usually
+//! upload parts of equal size, so a run of those is stored as one entry.
 
 use std::collections::VecDeque;
 use std::ops::Range;

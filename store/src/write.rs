@@ -1,12 +1,12 @@
-//! From a body to a stored stream.
+//! Writes a body as a stored stream.
 //!
 //! ```text
 //!  chunk n+1      chunk n                         chunk n-1
-//!  being read     BLAKE3, CRCs -> to the devices  quorum reached, laggards go on
-//!  taps           MD5 ... (beside it)
+//!  being read     BLAKE3, CRCs -> to the devices  quorum reached, slow replicas continue
+//!  taps           MD5 ... (in parallel)
 //! ```
-//! Memory for a chunk is taken whole before its first byte is read, so that bodies wait for memory and not memory for
-//! bodies ([`crate::seats`], MEM-1).
+//! All memory for a chunk is reserved before its first byte is read, so that uploads wait for memory up front and never hold part
+//! of a chunk while they wait for the rest of its memory ([`crate::seats`], MEM-1).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Bodies that come or go at the same time: none holds up the others, also where their MD5 is computed together.
+//! Concurrent uploads and downloads: none blocks the others, even when their MD5s are computed together.
 
 use std::time::Duration;
 

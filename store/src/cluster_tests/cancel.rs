@@ -1,4 +1,4 @@
-//! A PUT whose client goes away at any moment: nothing is visible, or all of it.
+//! A PUT whose client disconnects at any point: either the whole object is visible or none of it.
 
 use std::future::Future;
 use std::task::Poll;

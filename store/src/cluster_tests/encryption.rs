@@ -1,4 +1,4 @@
-//! Encrypted objects: borders, what is stored, keys, and the bucket's default.
+//! Encrypted objects: boundary sizes, stored data, keys, and the bucket's default.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

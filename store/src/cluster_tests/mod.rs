@@ -1,4 +1,4 @@
-//! The store over a whole cluster in memory, promise by promise.
+//! Tests the store's guarantees, one by one, on a complete in-memory cluster.
 
 mod access;
 mod at_once;

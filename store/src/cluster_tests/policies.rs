@@ -1,4 +1,4 @@
-//! Buckets under several policies side by side.
+//! Buckets with different policies in one cluster.
 
 use client::{PolicyKind, chunk_key};
 use ids::PolicyId;

@@ -1,4 +1,4 @@
-//! Quotas and uploads that nobody has finished: whatever API set the quota, their parts take its room.
+//! The parts of incomplete uploads count towards a quota, whichever API set it.
 
 use std::sync::Arc;
 use std::time::Duration;

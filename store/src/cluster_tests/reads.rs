@@ -1,4 +1,4 @@
-//! INT-1 and what a reader meets: damaged, lost, slow and unreachable copies, ranges, deletions.
+//! INT-1: reads with corrupt, lost, slow and unreachable copies, ranges, and deletions.
 
 use std::time::Duration;
 

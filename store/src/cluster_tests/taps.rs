@@ -1,4 +1,4 @@
-//! Taps on a body: what they see, what they may end, and what they cost.
+//! Taps on a body: which bytes they see, how they abort an upload, and how much memory they use.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};

@@ -1,4 +1,4 @@
-//! Counting all copies when the devices take their time.
+//! Counting all copies when the devices are slow.
 
 use std::time::Duration;
 

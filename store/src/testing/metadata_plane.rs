@@ -1,4 +1,4 @@
-//! Shards whose rows lie in memory; their decisions are the real ones.
+//! Shards that keep their rows in memory and use the real decision logic.
 
 use std::time::Duration;
 

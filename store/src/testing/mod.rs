@@ -1,8 +1,8 @@
-//! A whole cluster in memory, for the tests of this crate and of those above: real metadata decisions over rows in
-//! memory, real placement by a ring, devices in memory with switches for every fault.
+//! A complete in-memory cluster, for the tests of this crate and those above it: real metadata logic over in-memory rows, real
+//! placement by a ring, and in-memory devices with a switch for every fault.
 //!
-//! Nothing here is part of the product. Time is tokio's, so a test may pause it; the wall clock stands still until it is
-//! moved.
+//! Nothing here is part of the product. Timers use tokio's clock, so a test can pause them. The wall clock advances only when a
+//! test moves it.
 
 mod data;
 mod keys;
