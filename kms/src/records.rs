@@ -1,4 +1,4 @@
-//! What the system shard knows about keys. None of it is secret, so any process can list, create and rotate them.
+//! The system shard's records about keys. None of them is secret, so any process can list, create and rotate keys.
 //!
 //! ```text
 //! table "encryption",          key "roots"          = 01 | postcard(Roots)

@@ -1,4 +1,4 @@
-//! A proxy reads its key file again, and tells the status and Prometheus what is wrong with its keys.
+//! Reloads a proxy's key file, and reports problems with its keys to the cluster status and Prometheus.
 
 use std::sync::Arc;
 use std::time::Duration;

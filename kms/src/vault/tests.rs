@@ -1,4 +1,4 @@
-//! Against a mock on loopback, whose behaviour depends on the key's name.
+//! Tests against a mock Vault on loopback, whose behaviour depends on the key's name.
 
 use std::sync::Arc;
 
