@@ -1,4 +1,4 @@
-//! How many zips a process streams at once (MEM-1), and how many of them for one user.
+//! Limits how many zips a process streams at once (MEM-1), in total and per user.
 
 use std::sync::{Arc, Weak};
 

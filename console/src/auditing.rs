@@ -1,4 +1,4 @@
-//! Audit lines for the changes that no API sees: share links and logouts.
+//! Audit log entries for the changes that go through no API: share links and logouts.
 
 use audit::{AuditLog, Change, Importance};
 use axum::response::Response;

@@ -1,4 +1,5 @@
-//! What the page learns about its user and the cluster. It only decides what is shown; the APIs authorize each request.
+//! The information that the page gets about its user and the cluster. It only controls what is shown; the APIs authorize each
+//! request.
 
 use axum::Json;
 use axum::response::{IntoResponse, Response};

@@ -1,4 +1,4 @@
-//! From a request to its handler. Paths are matched as they were sent, without decoding.
+//! Routes a request to its handler. Paths are matched as they were sent, without decoding.
 
 use axum::body::Body;
 use axum::extract::{Request, State};

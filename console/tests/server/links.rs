@@ -1,4 +1,4 @@
-//! Share links, and what the audit log says about the console.
+//! Share links, and the console's audit log entries.
 
 use std::sync::Arc;
 
