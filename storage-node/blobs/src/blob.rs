@@ -1,8 +1,9 @@
-//! A blob as it travels and lies: key, header, one CRC per frame, payload.
+//! A blob as it is sent and stored: key, header, one CRC per frame, payload.
 //!
-//! The payload is cut into frames of [`FRAME_BYTES`]; each frame has a CRC-32C over the blob's id, the frame's offset
-//! and its bytes, so that a frame that ends up under another name or at another place does not verify (INT-1). The
-//! writer computes the CRCs once; a device of another process checks them before it stores, the last hop before it serves.
+//! The payload is split into frames of [`FRAME_BYTES`]. Each frame has a CRC-32C over the blob's id, the frame's offset and its
+//! bytes, so a frame that ends up in another blob or at another offset fails verification (INT-1). The writer computes the CRCs
+//! once. A device in another process verifies them before it stores the blob, and the last hop verifies them before it serves
+//! the data.
 
 use std::ops::Range;
 

@@ -1,4 +1,5 @@
-//! The contract of [`BlobStore`] as tests: every implementation runs [`conforms`]. It panics with what is wrong.
+//! Conformance tests for [`BlobStore`]. Every implementation runs [`conforms`], which panics with a description of any
+//! violation.
 
 #![allow(clippy::unwrap_used, reason = "a broken contract panics; that is the answer")]
 

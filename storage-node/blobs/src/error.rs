@@ -1,4 +1,4 @@
-//! What can go wrong at a device, sorted by what the caller does next.
+//! Device errors, classified by what the caller should do next.
 
 use super::blob::BlobFault;
 

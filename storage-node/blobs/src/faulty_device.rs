@@ -1,4 +1,4 @@
-//! A device that fails, answers slowly or serves rot on demand, around any other: for tests of what stands above.
+//! A wrapper that makes any device fail, respond slowly or return corrupt data on demand, for tests of the layers above.
 
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;

@@ -1,10 +1,10 @@
-//! What a blob is, and what a device promises that keeps blobs.
+//! Blobs, and the contract of a device that stores them.
 //!
-//! [`Blob`] is what travels, [`BlobStore`] the contract, [`conformance`] the same as tests. Beside them lie a device in
-//! memory, one with faults, and the set of a node's open devices.
+//! [`Blob`] is the unit of transfer, [`BlobStore`] is the contract, and [`conformance`] tests that contract. The crate also has
+//! an in-memory device, a fault-injecting device, and the set of a node's open devices.
 //!
-//! Knows: the shapes of blobs, their checksums, and where devices want them in memory ([`PayloadBuffer`]). Must not know: files,
-//! rings, the network.
+//! Knows: the structure of blobs, their checksums, and the memory alignment that devices need ([`PayloadBuffer`]).
+//! Must not know: files, rings, the network.
 
 mod blob;
 mod blob_store;

@@ -1,5 +1,5 @@
-//! A device in memory: the small reference model that the real one is compared with, and a stand-in for tests above.
-//! It keeps nothing across a restart and is no part of the product.
+//! An in-memory device: the small reference model for the real device, and a test double for the layers above. It keeps nothing
+//! across a restart and is not part of the product.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range, RangeInclusive};

@@ -1,12 +1,12 @@
-//! Memory for a payload that is coming in, from a client or from another process.
+//! A buffer for a payload that is being received from a client or another process.
 //!
-//! A long one is gathered where a device can write it from, so that nobody has to copy it again.
+//! A long payload is aligned in memory so that a device can write it without another copy.
 //!
 //! ```text
 //! memory    | room for the CRCs | payload ...        |                    |
 //!           ^ a block's boundary                     ^ the next           ^ ...
 //! ```
-//! A device that puts the CRCs at a block's boundary too finds every block of the payload at a boundary of its memory.
+//! If the device also starts the CRCs at a block boundary, every disk block of the payload is block-aligned in memory.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ids::BlobId;
