@@ -1,4 +1,4 @@
-//! Blobs of all devices: the own ones directly, the others over HTTP; failures become hints.
+//! Blob requests to any device: directly for local devices, over HTTP for the others. Failures are recorded as hints.
 
 use std::future::Future;
 use std::ops::{Range, RangeInclusive};

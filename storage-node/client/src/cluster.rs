@@ -1,4 +1,4 @@
-//! [`ClusterClient`]: both planes of a whole cluster, seen from one process.
+//! [`ClusterClient`]: one process's access to the metadata plane and the data plane of the whole cluster.
 
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;

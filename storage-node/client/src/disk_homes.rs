@@ -1,5 +1,5 @@
-//! Whether a node has the disks that a ring expects on it. Where two numbers are swapped between two configurations nobody
-//! else notices: small objects lie in the metadata, and larger ones find no disk.
+//! Checks that a node has the disks that a ring expects on it. No other check detects device numbers that are swapped between
+//! two configurations: small objects still work, because they are stored in the metadata, while larger ones find no disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,11 +1,11 @@
-//! Which devices count as different failure domains, and in how many a write must be synced (DUR-1).
+//! Which devices count as different failure domains, and in how many domains a write must be synced (DUR-1).
 //!
-//! **Failure domain.** The widest of region, zone and node of which the ring has at least as many as replicas; when it
-//! has fewer nodes than replicas, the node. So a ring over three zones acknowledges only what is synced in two zones,
-//! and a ring over two zones goes on when one of them is down.
+//! **Failure domain.** The widest level (region, zone or node) of which the ring has at least as many as it has replicas. If
+//! the ring has fewer nodes than replicas, it is the node. So a ring over three zones acknowledges only writes that are synced
+//! in two zones, and a ring over two zones keeps working when one of them is down.
 //!
-//! **Quorum.** A majority of the replicas, in different domains; a ring with fewer domains than that asks for a copy
-//! in each domain it has: one node with three disks acknowledges after one copy, and `halo up --nodes 1` says so.
+//! **Quorum.** A majority of the replicas, in different domains. A ring with fewer domains than that requires a copy in each
+//! domain it has: one node with three disks acknowledges after one copy, and `halo up --nodes 1` reports this.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! Asks every other node now and then how it is, so that a full or read-only device is avoided before a write meets it,
-//! and a node that came back is used again without a request having to try it first.
+//! Polls the status of every other node, so that writes avoid a full or read-only device before they fail on it, and a node
+//! that has recovered is used again without a request having to probe it first.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Which nodes and devices failed lately: hints for choosing others, never proof, forgotten after seconds.
+//! The nodes and devices that failed recently. These are only hints for choosing others, and they expire after seconds.
 
 use std::collections::HashMap;
 use std::hash::Hash;

@@ -1,9 +1,10 @@
-//! All storage nodes as one process sees them: what `store` stands on.
+//! One process's client for all storage nodes. `store` is built on it.
 //!
 //! Knows: live rings and how they change, storage policies, erasure coding, which node leads a shard and which holds a device,
 //! retries under one request id. Must not know: disks, Raft, objects.
-//! The two planes are traits, so that a process that is a storage node itself answers from its own disks without a
-//! socket, and tests bring their own.
+//!
+//! The metadata plane and the data plane are traits, so that a process that is itself a storage node can use its own disks
+//! without a socket, and tests can supply their own implementations.
 
 mod blob_calls;
 mod cluster;

@@ -1,4 +1,4 @@
-//! The way to this very process: a caller that answers calls to its own node without a socket.
+//! A caller that serves calls to this process's own node directly, without a socket.
 
 use std::sync::Arc;
 use std::time::Duration;

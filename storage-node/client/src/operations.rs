@@ -1,4 +1,4 @@
-//! What operators and the program's start ask of a cluster through its client: records, rings, status, administration.
+//! The cluster operations that operators and process startup need: records, rings, status, administration.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

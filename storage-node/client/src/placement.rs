@@ -1,11 +1,11 @@
-//! Where a chunk belongs: the one function that writers, readers and repair share.
+//! Chunk placement: the one function that writers, readers and repair share.
 //!
 //! ```text
 //! extent    = chunk number x chunk bytes / 256 MiB
 //! placement = first 8 bytes, little endian, of BLAKE3("halo placement 1" | write id, 16 LE | extent, 8 LE)
 //! ```
-//! The hash covers the extent, not the chunk, so that one object touches few device sets and there are few ways to
-//! lose it. Changing this moves every blob of the cluster: it carries its version in the label.
+//! The hash covers the extent, not the chunk, so that one object touches few device sets and few combinations of failures can
+//! lose it. Changing the function would move every blob of the cluster, so the label contains a version.
 
 use blobs::BlobKey;
 use ids::{BlobId, WriteId};

@@ -1,11 +1,11 @@
-//! Storage policies: each has a number, a name, a way to keep copies and a ring of its own.
+//! Storage policies: each has a number, a name, a redundancy scheme and its own ring.
 //!
 //! ```text
 //! table "policies", key = policy id, 5 digits:   JSON of Policy
 //! ```
-//! Policy 0 is there from the start, without a record. A policy never changes and never goes: objects are stored under
-//! it. Its rings do change, each policy's by itself, see `ring_state`. The ring of an erasure coded policy has one slot for
-//! each fragment, so its builder, devices that are stood in for, and the abort of a change work as they do for copies.
+//! Policy 0 always exists and has no record. A policy is never changed or deleted, because objects are stored under it. Its
+//! rings do change, independently of other policies (see `ring_state`). The ring of an erasure-coded policy has one slot per
+//! fragment, so the ring builder, device failover and aborting a change work as they do for replication.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Making policies. A policy's record is claimed first, by compare-and-set, and its ring is installed then: two operators
-//! never get one number, and what a crash leaves is ended by the same command again.
+//! Creates policies. The policy's record is claimed by compare-and-set before its ring is installed. So two operators never get
+//! the same number, and repeating the command completes a creation that a crash interrupted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! Commands of one process on their way to the shards: what waits for the same shard travels in one call.
+//! Batches a process's commands: those that are waiting for the same shard are sent in one call.
 //!
-//! Bounds: commands waiting per shard, calls in flight per shard, commands and bytes per call. One call's commands share
-//! its fate: when the lead moves, all of them are repeated under their own request ids, which is safe.
+//! Bounds: commands waiting per shard, calls in flight per shard, commands and bytes per call. The commands of a call are
+//! retried together: when the leader changes, all are sent again under their own request ids, which is safe.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

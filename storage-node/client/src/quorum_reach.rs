@@ -1,5 +1,5 @@
-//! Whether chunks find enough devices for a write while some do not serve (DUR-1): as writers place them, with a handoff in
-//! the place of each that is away.
+//! Checks whether writes can reach a quorum while some devices are unavailable (DUR-1). It places chunks as writers do, with a
+//! handoff for each unavailable device.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,6 @@
-//! What operators ask of a policy's rings, and what nodes note of a change: every step is one compare-and-set of the
-//! policy's record in the system shard, so that two operators, or an operator and a failing disk, cannot undo each other.
+//! Operators' changes to a policy's rings, and the progress that nodes record for a change. Every step is one compare-and-set
+//! of the policy's record in the system shard, so two operators, or an operator and a disk failure, cannot undo each other's
+//! changes.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;

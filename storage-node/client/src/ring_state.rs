@@ -1,4 +1,4 @@
-//! Which rings of a policy are live, and how that changes: plain data and plain decisions.
+//! Which rings of a policy are live, and the transitions between those states. Plain data and pure functions.
 //!
 //! ```text
 //!  settled(A) --apply B--> copying(B, before A) --all copied--> fences in all shards --> sweeping(B, before A)
@@ -6,12 +6,12 @@
 //!      |                        \--abort--> copying(A', before B)           --all swept--> settled(B)
 //!      \--------------------------------------- A' swept ------------------------------------/
 //! ```
-//! **Epoch.** Every ring gets the next number when it begins to place writes; commits carry it ([`Stream::ring_version`]),
-//! fences compare it. It is not the file's own version: an aborted change (REB-1) has an older file under a new epoch.
+//! **Epoch.** A ring gets the next number when it starts to place writes. Commits carry the epoch ([`Stream::ring_version`])
+//! and fences compare it. It is not the ring file's own version: an aborted change (REB-1) has an older file under a new epoch.
 //!
-//! **At most two.** A ring is applied only when no other is live; else it is refused until the change is done or
-//! aborted. A device that fails or returns changes the current ring at once, under a new epoch, whatever is going on:
-//! only the positions of that device change, so the ring before it stays the only other one with copies of its own.
+//! **At most two live rings.** A new ring is refused while a change is in progress, until that change is done or aborted. A
+//! device that fails or returns changes the current ring immediately, under a new epoch, in any phase. Only that device's
+//! positions change, so the previous ring remains the only other one with its own copies.
 //!
 //! ```text
 //! table "ring_state", key = policy in decimal:   JSON of RingState

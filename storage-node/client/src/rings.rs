@@ -4,7 +4,7 @@
 //! table "rings", key = policy id in decimal: the first ring's file (see the crate `ring`)
 //! table "nodes", key = node id in decimal:   JSON of [`NodeRecord`]
 //! ```
-//! What became of the first ring is in `ring_state`.
+//! `ring_state` records the changes after the first ring.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Which node to ask next: a plain decision for one request, fed with what the nodes said.
+//! Chooses the next node to try for one request, based on the responses so far. Pure logic.
 
 use std::time::Duration;
 

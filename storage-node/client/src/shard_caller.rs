@@ -1,4 +1,5 @@
-//! Asks a shard until somebody answers: leader cache, moves of the lead, dead nodes, one deadline.
+//! Retries a request to a shard until a node responds, within one deadline. Caches leaders, and handles leader changes and dead
+//! nodes.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,19 +1,19 @@
-//! What time it is in each shard, as this process last heard, and what its ids are dated with.
+//! This process's estimate of each shard's time, and the timestamps that it puts in ids.
 //!
-//! A shard forgets replies, and streams that were given up, by the dates of their ids. So it refuses a command that is
-//! dated before what it still knows ([`REQUEST_WINDOW_MS`]) and a stream that is dated far ahead
-//! ([`STREAM_AHEAD_MS`](metadata::STREAM_AHEAD_MS)), and what is dated ahead is kept for longer. A shard's time is that of
-//! most voters' clocks, and only leaders move it. Who sends it something dates that by the later of its own clock and the
-//! shard's time, but never far ahead of the latter: so a wrong clock harms neither its own process nor the shard.
+//! A shard purges replies and abandoned streams by the timestamps in their ids. So it refuses a command that is older than the
+//! replies it keeps ([`REQUEST_WINDOW_MS`]) and a stream that is dated far in the future
+//! ([`STREAM_AHEAD_MS`](metadata::STREAM_AHEAD_MS)), and it keeps future-dated ids for longer. A shard's time follows the
+//! clocks of a majority of voters, and only leaders advance it. A sender uses the later of its local clock and the shard's
+//! time, but never a time far ahead of the shard's. So a wrong clock harms neither its own process nor the shard.
 //!
-//! | What was heard | The date of an id |
+//! | What the process knows | The timestamp of an id |
 //! |---|---|
-//! | the shard's time, and the own clock has gone on evenly since | the own clock, within [`AHEAD_MAX_MS`] after the shard's time |
-//! | the same, but the clock was set or the machine slept | the later of the two: nobody knows which is wrong |
-//! | nothing | the own clock |
+//! | the shard's time, with a steady local clock since | the local clock, within [`AHEAD_MAX_MS`] after the shard's time |
+//! | the same, but it is stale, the clock was set or the computer slept | the later of the two, as either may be wrong |
+//! | nothing | the local clock |
 //!
-//! In the last two cases the shard is asked at once, and a stream is not begun before it has answered: a date that is too
-//! early costs one refusal, one that lies ahead the whole upload.
+//! In the last two cases the process queries the shard immediately, and starts no stream before the response arrives: a
+//! timestamp that is too early costs one refusal, but one in the future costs the whole upload.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Whether other devices can stand in for some that are lost.
+//! Checks whether lost devices can fail over to the remaining ones.
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,8 @@
-//! This process's copy of the system shard, kept by a long poll to one node.
+//! This process's copy of the system shard, kept current by a long poll to one node.
 //!
-//! The copy may be used while it is known to be at most [`STALENESS_MAX`] behind: a node's page says how old the
-//! node's own last proof is, and the page is counted as old as its request. So whatever was acknowledged that long ago
-//! is in every copy in use; taking a right away waits until then at the most.
+//! The copy may be used while it is known to be at most [`STALENESS_MAX`] behind. Each page from the node says how long ago the
+//! node last confirmed that it was current, and the page's age counts from when its request was sent. So every copy in use
+//! contains all changes acknowledged at least that long ago, and revoking a permission waits at most that long.
 
 use std::sync::Arc;
 use std::time::Duration;

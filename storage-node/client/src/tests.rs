@@ -1,4 +1,4 @@
-//! The client against nodes that a script plays: leaders that move, nodes that lie, are late, or are gone.
+//! Tests of the client against scripted nodes: leaders that change, and nodes that send wrong responses, are slow or are down.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The mark of a shard that continues from an earlier state, after a restore or a recovery. It starts a new timeline.
+//! The marker of a shard that continues from an earlier state after a restore or a recovery. It starts a new timeline.
 //!
 //! ```text
 //! system shard   table "timeline_switch", key "shard"
@@ -6,8 +6,8 @@
 //!
 //! JSON, version 1: {"version": 1, "id": 7, "at_ms": 2, "as_of_ms": 1, "from_backup": false}
 //! ```
-//! The mark is written together with the earlier state, so whoever can read that state can read the mark. Each replaces the
-//! one before. Later versions only add keys.
+//! The marker is written together with the earlier state, so any reader of that state can also read the marker. Each marker
+//! replaces the previous one. Later versions only add keys.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The way to other nodes' devices, against a node that plays a list of faults.
+//! Tests of requests to remote devices, against a mock node that returns a scripted list of errors.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,19 +1,19 @@
-//! The erasure code of a storage policy: a chunk becomes k data and m parity fragments, any k of which give it back.
+//! The erasure code of a storage policy: a chunk becomes k data and m parity fragments, and any k of them rebuild it.
 //!
 //! ```text
 //! slice      = ceil(chunk length / k), rounded up to 64 bytes: the length of every fragment
-//! fragment i = bytes i x slice .. (i + 1) x slice of the chunk, zeros behind its end       (i < k)
+//! fragment i = bytes i x slice .. (i + 1) x slice of the chunk, zeros after its end        (i < k)
 //! fragment j = parity j - k of those, by Reed-Solomon over GF(2^16) in blocks of 64 bytes  (k <= j < k + m)
 //! ```
-//! Fragments are blobs of their own, with frame CRCs and BLAKE3; their true length follows from the stream's size in the
-//! manifest. A range of the chunk is read from data fragments without decoding. Each block of 64 bytes is coded by
-//! itself, so a window of the fragments is decoded from the same window of any k of them.
+//! Each fragment is a separate blob with frame CRCs and a BLAKE3 hash. Its unpadded length follows from the stream's size in
+//! the manifest. A range of the chunk is read from the data fragments without decoding. Each block of 64 bytes is coded
+//! independently, so a window of the fragments can be decoded from the same window of any k of them.
 //!
-//! Every chunk of such a policy is cut, however short it is. Whole chunks among fragments would need a second answer
-//! wherever chunks are compared, moved and counted, for objects that are few bytes together. Fragments have no common
-//! hash either: each is proven by itself, and k proven ones have one outcome.
+//! Every chunk of such a policy is split, however short it is. Storing short chunks whole would need a second code path
+//! wherever chunks are compared, moved and counted, for objects that add up to few bytes. The fragments have no common hash
+//! either: each is verified separately, and k verified fragments determine the chunk.
 //!
-//! What lies on disks depends on the library's polynomial and its order of fragments: a test holds both fast.
+//! The stored bytes depend on the library's polynomial and its order of fragments. A test pins both.
 
 mod quorum;
 #[cfg(test)]

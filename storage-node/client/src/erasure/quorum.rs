@@ -1,8 +1,9 @@
-//! When enough fragments of a chunk are synced (DUR-1). Plain.
+//! Decides whether enough fragments of a chunk are synced (DUR-1). Pure logic.
 //!
-//! At least k+1 different fragments, on different devices, which either lie in as many failure domains as there are to be
-//! had (k+1, or all), or survive the loss of any one domain: k are left then. Neither alone would do. Few nodes with many
-//! disks each have no k+1 domains, and asking for all of them would stop writes with the first node that is down.
+//! A write needs at least k+1 different fragments on different devices. They must also either span as many failure domains as
+//! possible (k+1, or all that exist), or leave k fragments after the loss of any one domain. Neither rule is sufficient alone:
+//! a few nodes with many disks each do not have k+1 domains, and requiring all domains would stop writes as soon as one node is
+//! down.
 
 use std::collections::{BTreeMap, BTreeSet};
 
