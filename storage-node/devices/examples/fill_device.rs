@@ -1,10 +1,10 @@
-//! Fills the device of a node that does not run with millions of small blobs, so that a request can be measured there.
+//! Fills a stopped node's device with millions of small blobs, so that requests can be measured at that scale.
 //!
 //! ```text
 //! fill_device DIR CLUSTER DEVICE BLOBS SEGMENTS
 //! ```
-//! The first SEGMENTS blobs get a segment each, since a large disk has many; they are as short as a segment can be.
-//! `cargo xtask bench --scale` runs it.
+//! The first SEGMENTS blobs each get their own segment of minimal length, because a large disk has many segments.
+//! `cargo xtask bench --scale` runs this program.
 
 use std::ops::Range;
 use std::path::Path;

@@ -1,20 +1,20 @@
-//! The books of a device: what each segment holds, and the decisions made from them. Plain state and functions: a
-//! record in, changes out. Commit, recovery and rebuild all go through [`Accounts::note`], so that a replay of the
-//! segments gives the books that the running device had.
+//! Space accounting of a device: what each segment holds, and the decisions based on that. Plain state and pure functions that
+//! turn a record into changes. Commit, recovery and rebuild all go through [`Accounts::note`], so replaying the segments
+//! produces the same accounts that the running device had.
 //!
-//! Why a tombstone may be dropped (DUR-3: a removed blob never comes back, not even by a full rebuild): records of one
-//! key are ordered by `seq`, and a full rebuild lets the largest win. A tombstone is needed as long as any segment
-//! holds an older record of its blob. Such records are
-//! 1. the copy that was alive when the blob was removed: the tombstone names its segment (`killed`), and
-//! 2. copies that lost their place to a newer copy, not to a tombstone: reclaim moved the blob and the old segment is
-//!    not deleted yet, or repair put it again over a damaged copy. Their segments are flagged `stale_copies`.
+//! When a tombstone may be dropped (DUR-3: a removed blob never reappears, even after a full rebuild): the records of one key
+//! are ordered by `seq`, and in a full rebuild the largest wins. A tombstone is needed as long as any segment holds an older
+//! record of its blob. Such records are:
+//! 1. the copy that was live when the blob was removed. The tombstone names its segment (`killed`).
+//! 2. copies that were superseded by a newer copy, not by a tombstone: reclaim moved the blob and the old segment is not
+//!    deleted yet, or repair replaced a damaged copy. Their segments are flagged `stale_copies`.
 //!
-//! So a tombstone is droppable when `killed` is gone (or is the segment being reclaimed, which goes with it) and no
-//! other segment has `stale_copies`. Reclaim never writes a copy behind the tombstone that kills it, because one thread
-//! does both and looks at the index first. A segment that has to stay for a while loses the flag when its dead records
-//! became void ([`super::voids`]): then it holds no older copy any more.
+//! So a tombstone can be dropped when `killed` is gone (or is the segment being reclaimed, which is deleted with it) and no
+//! other segment has `stale_copies`. Reclaim never writes a copy after the tombstone that removes it, because one thread writes
+//! both and checks the index first. A segment that cannot be deleted yet loses the flag once its dead records are voided
+//! ([`super::voids`]), because it then holds no older copy.
 //!
-//! `totals` keeps the sums over all rows, `choice` decides what reclaim does next.
+//! `totals` maintains the sums over all rows, and `choice` decides what reclaim does next.
 
 mod choice;
 mod totals;

@@ -1,6 +1,6 @@
-//! Memory for what RocksDB has read of its files, and the shape in which filters and indexes fit it (MEM-1).
+//! RocksDB's block cache, and the table options that make filters and indexes fit in it (MEM-1).
 //!
-//! Knows: RocksDB. Must not know: whose rows they are.
+//! Knows: RocksDB. Must not know: what the rows are used for.
 
 use rocksdb::{BlockBasedIndexType, BlockBasedOptions, Cache, LruCacheOptions};
 

@@ -1,7 +1,7 @@
-//! What readers, the writer and reclaim of one device share: index, open files, books, state, counters. Reading, and
-//! scrubbing, happen here; everything that changes the segments is in [`super::writer`].
+//! The state that a device's readers, writer and reclaim share: index, open files, accounts, status, counters. Reads and scrubs
+//! are implemented here. Everything that changes the segments is in [`super::writer`].
 //!
-//! All calls but [`Core::read_cached`] block: [`super::disk_device`] keeps them off the async threads.
+//! All calls except [`Core::read_cached`] block, so [`super::disk_device`] keeps them off the async threads.
 
 use std::ops::{Bound, Range, RangeInclusive};
 use std::sync::Arc;

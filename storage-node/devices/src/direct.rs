@@ -1,9 +1,9 @@
-//! Large appends, and large reads for upkeep, past the page cache.
+//! Direct I/O: large appends and large maintenance reads bypass the page cache.
 //!
-//! Nobody reads a chunk right after it was written, so its copy in the page cache only costs: a fresh page for every
-//! 4 KiB, and on a virtual machine a fault in the host for each of them. On two cores PUTs of 64 MiB reach 277 MiB/s past
-//! the cache and 148 MiB/s through it, for a third of the CPU. The price: the first read of a chunk comes from the disk.
-//! One large write is cut in three:
+//! A chunk is rarely read right after it is written, so caching it only adds cost: a fresh page for every 4 KiB and, in a VM, a
+//! page fault on the host for each. On two cores, PUTs of 64 MiB reach 277 MiB/s with direct I/O, for a third of the CPU, and
+//! 148 MiB/s through the cache. In exchange, the first read of a chunk goes to the disk. A large write is split into three
+//! parts:
 //!
 //! ```text
 //!      offset                                      end
@@ -11,12 +11,12 @@
 //!         head   middle: whole blocks, O_DIRECT  tail
 //!         cached                                 cached
 //! ```
-//! Blocks that lie at a block's boundary in memory too ([`blobs::PayloadBuffer`]) are written from there, the others from one aligned
-//! buffer. No byte is written twice, and a write promises no more than a cached one: nothing of it counts before the sync that
-//! follows (DUR-4). Where a file system refuses, all of it goes through the cache.
+//! Blocks that are also aligned in memory ([`blobs::PayloadBuffer`]) are written from there; the others go through one aligned
+//! buffer. No byte is written twice. A direct write guarantees no more than a cached one: it is durable only after the next
+//! sync (DUR-4). If the file system refuses direct I/O, the whole write goes through the cache.
 //!
-//! What repair, scrub and reclaim read is not wanted again soon either; through the cache it would drive out what clients
-//! read. It is read in whole blocks around the bytes asked for.
+//! Data that repair, scrub and reclaim read is not needed again soon either, and caching it would evict data that clients read.
+//! These reads fetch the whole blocks that cover the requested range.
 
 use std::collections::VecDeque;
 use std::fs::{File, OpenOptions};

@@ -1,5 +1,5 @@
-//! The few file operations a device needs, as a trait, so that tests can own the disk: the real one here, one that
-//! loses and tears what was not synced in [`super::memory_disk`], one that fails on demand in [`super::faulty_disk`].
+//! The few file operations that a device needs, as a trait, so that tests can replace the disk. The real disk is here,
+//! [`super::memory_disk`] loses and tears unsynced writes, and [`super::faulty_disk`] fails on demand.
 //!
 //! A disk is one flat folder. Nothing here retries a failed sync (DUR-4).
 

@@ -1,8 +1,8 @@
-//! The real device: the async face of segments and index.
+//! The real device: the async interface to the segments and the index.
 //!
 //! ```text
-//! put, remove --(bounded queue)--> one writer thread: takes all that waits, one write, one sync, index, answers
-//! read of what is cached --------> where it is asked for
+//! put, remove --(bounded queue)--> one writer thread: takes all queued, one write, one sync, index, responses
+//! read of cached data -----------> on the caller's thread
 //! read, stat, list, digest ------> blocking pool, a bounded number at once
 //! reclaim_step, scrub_step ------> called by their own slow loops; reclaim's copies go through the same writer
 //! ```

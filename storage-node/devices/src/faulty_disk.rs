@@ -1,4 +1,4 @@
-//! A disk that is slow or fails on demand, around any other: for tests, and for measuring what a slow sync costs.
+//! A wrapper that makes any disk slow or fail on demand, for tests and for measuring the cost of slow syncs.
 
 use std::io;
 use std::ops::Range;

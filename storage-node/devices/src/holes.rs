@@ -1,13 +1,13 @@
-//! Zeros take no disk: a payload of nothing but zeros is not written, its blocks are a hole in the segment's file.
+//! Sparse storage of zeros: an all-zero payload is not written, and its blocks become a hole in the segment file.
 //!
 //! ```text
-//! | record before | head, CRC table | zeros ............................ | record behind |
+//! | record before | head, CRC table | zeros ............................ | record after  |
 //!     written          written        written | hole: whole blocks | written
 //! ```
-//! A hole reads as zeros, so the record is what it would be without: its format, its checksums, and who reads it. Whether a
-//! record was ever written its head says, which lies in no hole; and nothing counts before the sync behind it (DUR-4).
+//! A hole reads as zeros, so the record's format, its checksums and its readers are unaffected. The record's head is never in a
+//! hole and shows whether the record was written. Nothing is durable before the following sync (DUR-4).
 //!
-//! The last byte of a payload is always written: so the file is as long as its records, also where nothing was reserved.
+//! The last byte of a payload is always written, so the file is as long as its records even if no space was reserved.
 
 use std::io;
 use std::ops::Range;

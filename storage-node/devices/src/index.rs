@@ -1,7 +1,7 @@
-//! The index of a device, as a trait: where each living blob lies, and one row of accounts per segment.
+//! The index of a device, as a trait: the location of each live blob, and one accounting row per segment.
 //!
-//! It is a cache of the segments. Batches are applied whole and in order; without `sync` the last ones may be lost in a
-//! crash, and recovery replays the segments from each row's `indexed`. Only reclaim asks for a sync (DUR-2).
+//! The index is a cache of the segments. Batches are applied atomically and in order. Without `sync`, a crash may lose the last
+//! batches, and recovery replays the segments from each row's `indexed`. Only reclaim requests a sync (DUR-2).
 //!
 //! ```text
 //! key of an entry   placement u64, write u128, chunk u32                                   (big endian, 28 bytes)

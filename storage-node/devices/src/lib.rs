@@ -1,21 +1,25 @@
 //! One disk: immutable blobs in append-only segments, with an index that is only a cache of them.
 //!
 //! ```text
-//! put ----> queue ----> writer thread: append a group, one fdatasync, index batch unsynced, answer
-//! read ---> index ----> one pread of the record; CRCs travel with the bytes, the last hop verifies
-//! open ---> folder, newest segment's tail, replay of what the index does not know
-//! zeros ---> are not written: a long payload of nothing but zeros is a hole of the segment's file
+//! put ----> queue ----> writer thread: append a group, one fdatasync, index batch unsynced, response
+//! read ---> index ----> one pread of the record; CRCs are sent with the bytes, the last hop verifies
+//! open ---> folder, newest segment's tail, replay of the records that the index lacks
+//! zeros ---> are not written: a long payload of only zeros is a hole in the segment file
 //! reclaim-> copy what is needed through the writer, sync, switch, sync the index, delete the old segment;
 //!           or, without room for copies: void records over the dead ones, sync, holes in the file
 //! ```
-//! Read in this order: the crate `blobs` (what travels, and the promises), `record` (what lies on the disk),
-//! `index`, `accounts` (the books and decisions), `writer`, `holes`, `recovery`, `reclaim`, `voids`, `disk_device` (the async face).
+//! Read in this order: the crate `blobs` (the data types and the contract), `record` (the on-disk format), `index`, `accounts`
+//! (space accounting and its decisions), `writer`, `holes`, `recovery`, `reclaim`, `voids`, `disk_device` (the async
+//! interface).
 //!
-//! DUR-1  a put is answered after the sync that covers it; a repeated put after its copy was read and proven.
-//! DUR-2  a segment is deleted after everything alive in it was written again, synced, and the index switched, synced.
-//! DUR-3  a removed blob never comes back: a tombstone outlives every older copy of its blob.
-//! DUR-4  any prefix and permitted reordering of unsynced writes reopens with everything acknowledged readable.
-//! INT-1  damaged bytes are never served as good: heads are checked here, frames by the last hop, all of it by scrub.
+//! - DUR-1: a put is acknowledged after the sync that covers it, and a repeated put after the stored copy was read and
+//!   verified.
+//! - DUR-2: a segment is deleted only after its live records were rewritten and synced, and the index was updated and synced.
+//! - DUR-3: a removed blob never reappears, because a tombstone outlives every older copy of its blob.
+//! - DUR-4: after any prefix and permitted reordering of unsynced writes, the device reopens with all acknowledged data
+//!   readable.
+//! - INT-1: corrupt bytes are never served as valid. This crate verifies heads, the last hop verifies frames, and scrub
+//!   verifies everything.
 //!
 //! Knows: one folder of one disk. Must not know: rings, replicas, shards' contents, the network.
 

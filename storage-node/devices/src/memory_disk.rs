@@ -1,12 +1,12 @@
-//! A disk in memory that knows synced from unsynced: the crash model of the device's tests.
+//! An in-memory disk that tracks which writes are synced: the crash model of the device's tests. It is not part of the product.
 //!
-//! A power cut keeps everything synced. Of the rest any of this may happen, drawn from dice: nothing survives;
-//! everything; a prefix of the writes with the last one torn at any byte; each 4 KiB page in any of the states it went
-//! through, torn at any byte, with the file's length from any moment. Files made or removed since the last sync of the
-//! folder may be missing or back again, however well they were synced themselves. One file: `content`.
+//! A power cut keeps all synced data. For unsynced data, one outcome is chosen at random: nothing survives; everything
+//! survives; a prefix of the writes survives, with the last one torn at any byte; or each 4 KiB page is in any of its past
+//! states, torn at any byte, and the file has any of its past lengths. Files created or removed since the last sync of the
+//! folder may be missing or reappear, even if the files themselves were synced. `content` models a single file.
 //!
-//! A failed sync behaves as Linux' page cache does: some pages reached the disk, all of them count as clean, reads go on
-//! showing what was written. Part of the tests, not of the product.
+//! A failed sync behaves like Linux's page cache: some pages have reached the disk, all are marked clean, and reads still
+//! return the written data.
 
 mod content;
 

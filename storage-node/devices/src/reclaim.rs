@@ -1,18 +1,19 @@
-//! Reclaim: frees the dead bytes of a sealed segment, by writing again what is still needed (DUR-2), or where they lie.
+//! Reclaim: frees the dead bytes of a sealed segment, either by rewriting the records that are still needed (DUR-2) or in
+//! place.
 //!
 //! ```text
-//! 0. on a full device, end the newest segment when much of it is dead               Accounts::newest_is_to_end
-//! 1. choose a victim, and whether to rewrite it or to give its dead bytes back in place      Accounts::next_work
-//! 2. walk it; when something that is needed cannot be found: leave it alone for a while      voids::survey
-//! 3. for each record   dead blob: skip      living blob: prove every frame and the hash, append it again
+//! 0. on a full device, seal the newest segment when much of it is dead                       Accounts::newest_is_to_end
+//! 1. choose a victim, and whether to rewrite it or to free its dead bytes in place           Accounts::next_work
+//! 2. scan it; if a needed record cannot be found, skip the segment for a while               voids::survey
+//! 3. for each record   dead blob: skip      live blob: verify every frame and the hash, append it again
 //!                      tombstone still needed (Accounts::droppable): append it again
-//!    a living blob that is damaged is reported and stays; the others move all the same
+//!    a corrupt live blob is reported and stays; the others are still moved
 //! 4. the copies are synced and the index switched, group by group, by the writer
 //! 5. everything moved: the writer syncs the index and only then deletes the file
-//!    else: what moved is dead here, and its bytes are given back in place                    voids::give_back
+//!    else: the moved records are dead here, and their bytes are freed in place               voids::give_back
 //! ```
-//! A stop at any point leaves either the old copy or both. A device without room for copies gives back in place, which needs
-//! none. A segment that cannot be worked on holds up no other.
+//! An interruption at any point leaves either the old copy or both copies. A device without space for copies frees bytes in
+//! place, which needs no space. A segment that cannot be reclaimed does not block the others.
 
 use std::ops::Bound;
 use std::sync::Arc;

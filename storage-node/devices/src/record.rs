@@ -1,4 +1,4 @@
-//! What lies in a segment: its header, then records one after the other.
+//! The format of a segment: its header, followed by records.
 //!
 //! ```text
 //! segment file  "0000000000000007.seg", little endian
@@ -17,19 +17,20 @@
 //!       120 check [8]: BLAKE3 keyed with the segment's salt over bytes 0..120 and the CRC table, first 8 bytes
 //!
 //! kind 1 blob
-//!      2 tombstone: `len` is 0, `shard` holds the segment of the copy that it kills
+//!      2 tombstone: `len` is 0, `shard` holds the segment of the copy that it removes
 //!      3 mark: nothing but `covered`, written at a clean stop
-//!      4 void: `len` bytes behind the head's end are garbage: a torn region that recovery found, records that died and
-//!        whose place reclaim gave back to the file system, or padding: less than a block, so that the CRC table of a blob
+//!      4 void: `len` bytes after the head's end are garbage: a torn region that recovery found, dead records
+//!        whose space reclaim returned to the file system, or padding: less than a block, so that the CRC table of a blob
 //!        of 512 KiB or more begins a block. Only padding has a `covered`
 //!      5 seal: the last record of a segment; everything before it is synced
 //! ```
 //!
-//! `covered` is the length of the segment that was known synced when the record was written: each group of records
-//! records what the sync before it covered (DUR-4). `seq` counts all blobs and tombstones of a device and stays with a
-//! record that reclaim moves: of two records of one key the larger `seq` is true, wherever they lie.
-//! The salt is random and never leaves the device, so that bytes a user stored cannot pass for a record when recovery
-//! searches a damaged region; the check also binds a record to its segment and offset.
+//! `covered` is the length of the segment that was known to be synced when the record was written, so each group of records
+//! stores what the previous sync covered (DUR-4). `seq` numbers all blobs and tombstones of a device, and a record keeps it
+//! when reclaim moves it. Of two records with the same key, the one with the larger `seq` wins, wherever they are stored.
+//!
+//! The salt is random and never leaves the device, so user data cannot be mistaken for a record when recovery searches a
+//! damaged region. The check also binds a record to its segment and offset.
 
 use std::ops::Range;
 

@@ -1,18 +1,19 @@
-//! Opening a device: checks the folder, replays what the index does not know, mends the newest segment's tail (DUR-4).
+//! Opens a device: checks the folder, replays the records that the index lacks, and repairs the newest segment's tail (DUR-4).
 //!
-//! Only the newest segment can have a torn tail, because a segment is sealed and synced before the next one is made.
-//! In it, `covered` (the largest any record or the index knows) divides what was acknowledged from what may have been:
-//! - before it, bytes that are no record are rot: counted, reported, left as they are;
-//! - zeros at the end of the file were reserved and never used: cut off, and no damage;
-//! - behind it, whole records stay (their sync may have been under way or done), torn ones are voided: cut off at the
-//!   end of the file, covered by a void record in between. Keys whose heads were readable are reported as suspects,
-//!   for a record of the very last group may also be rot.
+//! Only the newest segment can have a torn tail, because a segment is sealed and synced before the next one is created. In that
+//! segment, `covered` (the largest value in any record or the index) separates acknowledged data from data that may have been
+//! acknowledged:
+//! - Before `covered`, bytes that are not a valid record are corruption. They are counted, reported and left unchanged.
+//! - Zeros at the end of the file are unused reserved space. They are truncated and do not count as damage.
+//! - After `covered`, complete records are kept, since their sync may have been in progress or done. Torn records are truncated
+//!   at the end of the file, and covered by a void record elsewhere. Their keys, if the heads are readable, are reported as
+//!   suspects, because a record of the very last group may be corrupt rather than torn.
 //!
-//! What stays behind `covered` is written again over itself and synced before anything is served: after a kill it may
-//! lie in the page cache only, and after a failed sync the cache calls it clean although the disk never got it. A
-//! repeated put is answered from the index, so what the index knows must be on the disk (DUR-1).
+//! The records kept after `covered` are rewritten in place and synced before anything is served. After a kill they may exist
+//! only in the page cache, and after a failed sync the cache marks them clean although they never reached the disk. A repeated
+//! put is acknowledged based on the index, so everything in the index must be on the disk (DUR-1).
 //!
-//! An index that does not fit the segments (another device's, older than a deletion, damaged) is cleared, and
+//! An index that does not match the segments (it is another device's, predates a deletion, or is corrupt) is cleared, and
 //! everything is replayed.
 
 use std::io;

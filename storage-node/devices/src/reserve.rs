@@ -1,11 +1,11 @@
-//! Room that the newest segment's file has ahead of its records.
+//! Space that is preallocated after the last record of the newest segment.
 //!
 //! ```text
-//! | header | records, synced | zeros with a place on the disk |
+//! | header | records, synced | zeros, allocated on the disk   |
 //!                             ^ len                            ^ reserved: at least half a step ahead while there is room
 //! ```
-//! A sync that need not make the file longer costs a sixth of one that must (measured on ext4). And on a disk that
-//! somebody else filled to the last byte, tombstones still find room here: without them nothing could be deleted.
+//! A sync that does not extend the file costs a sixth of one that does (measured on ext4). Also, if another program fills the
+//! disk completely, tombstones still fit in this space. Without them nothing could be deleted.
 
 use std::io;
 use std::sync::Arc;

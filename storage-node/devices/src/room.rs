@@ -1,4 +1,5 @@
-//! What the file system leaves to a device, asked seldom: usage is read for each chunk that a client reads or writes.
+//! The file system space available to a device. It is cached, because usage is checked for each chunk that a client reads or
+//! writes.
 
 use std::io;
 

@@ -1,4 +1,4 @@
-//! Scrub: reads again what the index says is here, in key order, at the pace of its caller (INT-1).
+//! Scrub: rereads the blobs listed in the index, in key order, at the pace that the caller sets (INT-1).
 
 use std::ops::Bound;
 

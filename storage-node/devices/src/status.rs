@@ -1,4 +1,4 @@
-//! Whether a device serves, and why not.
+//! Whether a device is in service, and if not, why.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};

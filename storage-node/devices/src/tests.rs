@@ -1,4 +1,4 @@
-//! Tests of the device below its async face: a writer, a disk that crashes, and a model of what was promised.
+//! Tests of the device below its async interface, with a writer, a disk that crashes, and a model of the guaranteed state.
 
 mod cached;
 mod crash;

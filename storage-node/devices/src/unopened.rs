@@ -1,8 +1,8 @@
-//! Makes room for the index of a device that is not open, on a disk without a free byte.
+//! Frees space for the index of a device that cannot be opened because its disk is completely full.
 //!
-//! RocksDB opens only where it can write, and without the index nobody knows what is dead. Opened for reads alone it takes
-//! no room, though: by it dead bytes are given back where they lie ([`super::voids`]), and then the device is opened as
-//! always. Only segments are touched that the index calls sealed, because no replay begins in their middle.
+//! A normal open of RocksDB needs space to write, and only the index shows which records are dead. A read-only open needs no
+//! space, so this module uses one to free dead bytes in place ([`super::voids`]). The device is then opened normally. Only
+//! segments that the index marks as sealed are changed, because a replay never starts in the middle of those.
 
 use std::sync::atomic::Ordering;
 

@@ -1,19 +1,19 @@
-//! Gives the bytes of dead records back where they lie, because freeing space must not need any.
+//! Frees the bytes of dead records in place, because freeing space must not require free space.
 //!
 //! ```text
-//! before   | living | dead | dead | tombstone | dead | living |  ...  | seal |
-//! after    | living | void        | tombstone | void | living |  ...  | seal |     behind each void's head: a hole
+//! before   | live   | dead | dead | tombstone | dead | live   |  ...  | seal |
+//! after    | live   | void        | tombstone | void | live   |  ...  | seal |     after each void's head: a hole
 //!
-//! 1. walk     every living blob and tombstone that the books know must be met, or the segment is left alone
-//! 2. readers  who found a blob here before it died looks it up again from now on
+//! 1. scan     every live blob and tombstone in the accounts must be found, or the segment is skipped
+//! 2. readers  from now on, a reader that located a blob here while it was live looks it up again
 //! 3. heads    one void record over each run of dead ones, then one sync
 //! 4. holes    the whole blocks that a synced void record covers
 //! ```
-//! After a power cut between 3 and its sync each head is the old one or the new one (a disk writes the 512 bytes around it
-//! whole), and the records behind it are still there: either way the segment can be walked. Only dead records are touched,
-//! and their death is synced, since the index learns of nothing else: a rebuild comes to the same blobs (DUR-2, DUR-3).
-//! A segment is never replayed from its middle, which may lie in a void by now: that it is sealed is synced in the index
-//! before the next one begins.
+//! After a power cut between step 3 and its sync, each head is either the old or the new one (a disk writes the 512 bytes
+//! around it atomically), and the records after it are intact. Either way the segment can be scanned. Only dead records are
+//! changed, and the records that made them dead are synced, because only synced records reach the index. So a rebuild finds the
+//! same blobs (DUR-2, DUR-3). A segment is never replayed from its middle, which may now be inside a void, because the index
+//! syncs its sealed state before the next segment is started.
 
 use std::io;
 use std::ops::Range;

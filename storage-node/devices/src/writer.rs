@@ -1,17 +1,17 @@
-//! The only hand that adds to segments: one group of operations, one write, one fdatasync, then the index, then the
-//! acknowledgements (DUR-1, DUR-4).
+//! The only code that appends to segments. For each group of operations it does one write and one fdatasync, then updates the
+//! index, then acknowledges (DUR-1, DUR-4).
 //!
 //! ```text
-//! commit(ops):  plan (index lookups, no change) -> append all records -> fdatasync -> books + index batch, unsynced
-//!               -> answers
+//! commit(ops):  plan (index lookups, no change) -> append all records -> fdatasync -> accounts + index batch, unsynced
+//!               -> responses
 //! roll:         seal record, fdatasync, index synced -> new file, header, fdatasync, folder sync -> only then records go
 //!               there
-//! retire:       nothing alive -> row "retired", index synced -> file removed, folder synced -> row removed   (DUR-2)
+//! retire:       nothing live -> row "retired", index synced -> file removed, folder synced -> row removed   (DUR-2)
 //! ```
-//! A failed sync, and a failed write other than for want of space, makes the device read-only: the segment's tail
-//! behind the last good sync is void, its writers get an error, nothing is tried again. A write that found no space is
-//! cut off again before anything else happens. An index that found none ends writes as well, until the device is opened
-//! again; reclaim goes on and makes room for that.
+//! A failed sync, or a write that fails for any reason but lack of space, makes the device read-only: the segment's tail after
+//! the last successful sync is invalid, its writers get an error, and nothing is retried. A write that ran out of space is
+//! truncated before anything else happens. If the index runs out of space, writes also stop until the device is reopened;
+//! reclaim continues and frees the space for that.
 
 use std::collections::HashMap;
 use std::io;

@@ -1,4 +1,4 @@
-//! The device from outside: one contract for all implementations, and the real one on real files with RocksDB.
+//! Black-box tests of devices: the shared contract on all implementations, and the real device on real files with RocksDB.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on panics")]
 

@@ -1,11 +1,11 @@
-//! What reclaim does next.
+//! Chooses what reclaim does next.
 //!
 //! ```text
 //! rewrite   copies what is needed, then deletes the segment: frees all of it, and needs room for the copies
-//! void      gives dead bytes back where they lie (`super::super::voids`): needs no room, leaves the rest of the file
+//! void      frees dead bytes in place (`super::super::voids`): needs no room, leaves the rest of the file
 //! ```
-//! A segment is rewritten when the share of it that is dead is worth the copies. The fuller the device, the less a void
-//! must gain.
+//! A segment is rewritten when enough of it is dead to justify the copying. The fuller the device, the fewer bytes a void must
+//! free to be chosen.
 
 use std::cmp::Reverse;
 

@@ -1,7 +1,7 @@
-//! Sums over all segments, kept as their rows change: asked for with each write and each chunk that is read, they must
-//! cost the same with one segment as with sixty thousand.
+//! Sums over all segments, updated as their rows change. They are read for each write and each chunk read, so they must cost
+//! the same with one segment as with sixty thousand.
 //!
-//! A row's share leaves the sums before the row changes and comes back, as it is then, before anybody asks.
+//! A row's contribution is subtracted before the row changes, and its new contribution is added before the sums are next read.
 
 use std::collections::{BTreeMap, BTreeSet};
 

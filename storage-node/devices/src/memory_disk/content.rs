@@ -1,4 +1,4 @@
-//! One file of the disk in memory, and what a power cut or a failed sync makes of it.
+//! One file of the in-memory disk, and the effect of a power cut or a failed sync on it.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

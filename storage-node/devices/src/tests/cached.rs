@@ -1,4 +1,4 @@
-//! Reads that need no disk, on a real one.
+//! Tests of reads that are served from the page cache, on a real disk.
 
 use std::path::Path;
 use std::sync::Arc;

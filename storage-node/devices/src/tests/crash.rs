@@ -1,5 +1,5 @@
-//! The crash model: every operation of the disk is once the last one, and what was not synced by then is
-//! lost, kept, reordered and torn in every permitted way.
+//! Crash tests: the disk crashes after each of its operations in turn, and unsynced writes are lost, kept, reordered and torn
+//! in every permitted way.
 
 use std::sync::Arc;
 

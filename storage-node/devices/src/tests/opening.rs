@@ -1,4 +1,4 @@
-//! Whose folder is it, and does the index fit?
+//! Tests of opening a device: the folder must belong to it, and the index must match the segments.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Long payloads: each lies in its segment as it arrived in memory, and the padding for that disturbs nothing.
+//! Tests that a long payload has the same alignment in its segment as in memory, and that the padding has no side effects.
 
 use blobs::{ALIGNMENT_BYTES, PayloadBuffer};
 

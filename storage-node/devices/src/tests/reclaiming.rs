@@ -1,4 +1,4 @@
-//! Reclaim, step by step: the most dangerous code of the house.
+//! Step-by-step tests of reclaim, the code with the highest risk of losing data.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Flipped bits of synced bytes: counted, never served, and nobody else's problem (INT-1).
+//! Tests that bit flips in synced data are counted, are never served, and do not affect other blobs (INT-1).
 
 use blobs::{DeviceError, Purpose};
 use clock::{Dice, SeededDice};

@@ -1,4 +1,4 @@
-//! Dead bytes given back where they lie, and disks without a free byte.
+//! Tests of freeing dead bytes in place, and of completely full disks.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Groups, answers and faults of the writer.
+//! Tests of the writer's group commits, responses and error handling.
 
 use std::sync::Arc;
 

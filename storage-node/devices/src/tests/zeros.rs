@@ -1,4 +1,4 @@
-//! Payloads of nothing but zeros: they take no disk, and read as all others do.
+//! Tests that all-zero payloads use no disk space and read like any other.
 
 use std::sync::Arc;
 
