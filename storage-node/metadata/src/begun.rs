@@ -1,8 +1,8 @@
-//! Notes of streams that were begun and not committed.
+//! Notes that mark streams as started but not committed.
 //!
-//! A writer may put a note among its bucket's records before the stream's first blob, and removes it in the entry that commits
-//! the stream. To `apply` it is a record like any other. To the collector of orphans it is the log's own word that it saw
-//! the stream begin: metadata that is wrong, emptied, or older than the stream cannot have it (DUR-3).
+//! A writer may add a note to its bucket's records before the stream's first blob, and removes it in the entry that commits the
+//! stream. `apply` treats it like any other record. For the orphan collector it is proof that this log saw the stream start:
+//! metadata that is wrong, wiped, or older than the stream cannot contain the note (DUR-3).
 
 use ids::WriteId;
 

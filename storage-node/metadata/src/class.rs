@@ -1,8 +1,8 @@
 //! Storage classes, and the queue of versions that lifecycle rules move to another class.
 //!
-//! A pass only marks a version and queues it. A worker claims it for a while, copies its streams one by one to the class's policy
-//! and has each swapped in. The version shows its new class when all of them are there. An entry whose worker has died is
-//! claimed again, and the streams that were swapped stay where they are.
+//! A lifecycle pass only marks a version and queues it. A worker claims it for a limited time, copies its streams one by one to
+//! the class's policy, and swaps each copy in. The version shows its new class when all streams are swapped. If the worker
+//! dies, the entry is claimed again, and the streams already swapped stay where they are.
 //!
 //! ```text
 //! Meta 'u' | bucket             = postcard(ClassTotals)           for buckets with versions outside STANDARD

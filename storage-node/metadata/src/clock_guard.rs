@@ -1,6 +1,7 @@
-//! The time by which a shard ends retention and expires objects, which wrong clocks must not move ahead (LOCK-1).
+//! The trusted time that a shard uses to end retention and expire objects. Wrong clocks must not advance it (LOCK-1).
 //!
-//! Shard time follows a majority's jump at once, and then stays ahead for long. So the trusted time is the earliest of three:
+//! When a majority of the clocks jump forward, shard time follows immediately and then stays ahead for a long time. So the
+//! trusted time is the earliest of:
 //!
 //! - the shard time, which stops at a jump or outage of more than a day until an operator accepts it;
 //! - the voters' clocks, which the leader writes into the command;

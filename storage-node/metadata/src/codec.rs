@@ -1,10 +1,10 @@
-//! How batches and rows become bytes.
+//! The encoding of batches and rows.
 //!
 //! ```text
 //! batch or row value = format version (1 byte) | postcard of the type named by the context
 //! ```
-//! Both have their own version number. What is read may be damaged or hostile: decoding answers an error, consumes
-//! the whole input or refuses it, and allocates in proportion to the input only.
+//! Each has its own version number. Input may be corrupt or hostile, so decoding returns an error for invalid input, either
+//! consumes the whole input or rejects it, and allocates only in proportion to the input.
 
 use bytes::Bytes;
 use serde::Serialize;

@@ -1,10 +1,10 @@
-//! Fences: records of a bucket that a restore or recovery of its shard removes.
+//! Fences: bucket records that a restore or recovery of the shard removes.
 //!
 //! ```text
 //! name   ff "fence/" and 16 random bytes; the value is empty
 //! ```
-//! A command that checks a fence was planned on the shard's present timeline, or it is refused. Record versions cannot show that,
-//! because they go back with the shard.
+//! A command that checks a fence is refused unless it was planned on the shard's current timeline. Record versions cannot show
+//! that, because they roll back with the shard.
 
 use ids::BucketId;
 

@@ -1,11 +1,12 @@
-//! Which commands add data, and are refused first when a metadata disk fills up.
+//! Which commands add data, and so are refused first when a metadata disk fills up.
 //!
-//! What removes, ends, mends or moves on something goes on, also where that writes a row: a seal, a note for reclaim or repair.
-//! So do most records of the system shard: they are small, and by them an operator adds disks and nodes, and takes rights away.
-//! A record of a bucket that is written over is no new data: machines and images are ended by such changes.
+//! Commands that remove, end, repair or advance something are still accepted, even if they write a row, such as a seal or a
+//! note for reclaim or repair. So are most records of the system shard: they are small, and an operator needs them to add disks
+//! and nodes and to revoke permissions. Overwriting a bucket record does not count as new data, because VMs and images are
+//! deleted by such changes.
 //!
-//! A delete frees nothing in a bucket that keeps versions: it adds a marker, also for a key that never was. Who deletes versions
-//! by their ids makes room there.
+//! In a versioned bucket a delete frees nothing: it adds a marker, even for a key that never existed. Deleting versions by
+//! their ids frees space there.
 
 use bytes::Bytes;
 use ids::BucketId;

@@ -1,22 +1,22 @@
-//! Names of rows: how identities become bytes whose order is the order the listings need.
+//! Row names: how identifiers are encoded as bytes that sort in the order that listings need.
 //!
 //! ```text
 //! Meta       's'                                                 the shard's counters
-//!            'a'                                                 which outcomes commands have
-//!            'f' | policy                                        the oldest ring whose commits are taken
-//!            'd'                                                 where forgetting deletions goes on
+//!            'a'                                                 the apply version, which selects commands' outcomes
+//!            'f' | policy                                        the oldest ring whose commits are accepted
+//!            'd'                                                 where the purge of deletions resumes
 //!            'c'                                                 jumps of the shard's time
 //!            'l' | bucket                                        the bucket's lifecycle pass
 //!            'm' | due_ms | number                               a version that moves to another storage class
-//!            'n'                                                 how many do
+//!            'n'                                                 the number of such versions
 //!            'u' | bucket                                        the bucket's totals by storage class
 //! Current    bucket | key                                        raw key, so a listing reads it without decoding
-//! Versions   bucket | escaped key | 00 00 | !seq                 a key's versions stand newest first
+//! Versions   bucket | escaped key | 00 00 | !seq                 a key's versions sort newest first
 //! Nulls      bucket | escaped key | 00 00
 //! Inline     bucket | escaped key | 00 00 | !seq
 //! Uploads    00 | bucket | escaped key | 00 00 | upload          open uploads
 //!            01 | upload                                         completed uploads
-//!            02 | completed at ms | upload                       completed uploads by age, to forget them
+//!            02 | completed at ms | upload                       completed uploads by age, to purge them
 //!            03 | upload                                         ids of open uploads, so that none is used twice
 //!            04 | upload                                         bytes of an open upload's parts together
 //! Parts      upload | number                                     of open uploads and of manifests
@@ -39,14 +39,14 @@
 //!            03 | shard                                          number of buckets in the shard
 //! Records    escaped table | 00 00 | key                        system shard
 //!            bucket | name                                       key shards
-//! Changes    00 | bucket | seq                                   keys to be looked at, in the order of their last change
+//! Changes    00 | bucket | seq                                   keys to process, in the order of their last change
 //!            01 | bucket | key                                   -> seq of its row above
 //!            02 | bucket | key                                   -> when it was deleted
-//!            03 | deleted at ms | bucket | key                   deletions by age, to forget them
+//!            03 | deleted at ms | bucket | key                   deletions by age, to purge them
 //! ```
-//! All numbers are big endian and of fixed width (bucket, seq, shard and times 8 bytes, ids 16, number 2, first chunk 4,
-//! copies 1). Escaping writes the byte 00 as 00 FF; the end 00 00 sorts before every continuation, so the order of
-//! escaped keys is the order of the keys, whatever bytes they hold (KEY-1).
+//! All numbers are big endian and have a fixed width in bytes (bucket, seq, shard and times 8, ids 16, number 2, first chunk 4,
+//! copies 1). Escaping writes the byte 00 as 00 FF. The terminator 00 00 sorts before every continuation, so escaped keys sort
+//! like the original keys, whatever bytes they contain (KEY-1).
 
 use ids::{BucketId, MultipartId, PolicyId, RequestId, Seq, ShardId, WriteId};
 

@@ -1,12 +1,12 @@
-//! What the cluster remembers, and how it changes.
+//! The cluster's metadata, and the state machine that changes it.
 //!
-//! Knows: buckets, keys, versions, multipart uploads, small records; the commands that change them, the queries that
-//! read them, and `apply`, the pure function from state and command to reply. Rows live behind the [`rows`] traits.
-//! Must not know: Raft, RocksDB, HTTP, clocks, dice, and the bytes of blobs (only the inline bytes of small objects).
+//! Knows: buckets, keys, versions, multipart uploads, small records; the commands that change them, the queries that read them,
+//! and `apply`, the pure function from state and command to reply. Rows are accessed through the [`rows`] traits.
+//! Must not know: Raft, RocksDB, HTTP, clocks, randomness, and the bytes of blobs (only the inline bytes of small objects).
 //!
-//! One *shard* is one ordered set of rows changed only by [`apply`](apply::apply_batch). Shard 0 (the system shard)
-//! owns bucket names and the records that every process needs; the others (key shards) own the keys of the buckets that
-//! live in them, and the records that services keep beside those keys, so that one entry changes both.
+//! A *shard* is an ordered set of rows that only [`apply`](apply::apply_batch) changes. Shard 0 (the system shard) owns bucket
+//! names and the records that every process needs. The others (key shards) own the keys of their buckets and the records that
+//! services store with those keys, so that one log entry can change both.
 
 pub mod access;
 pub mod apply;

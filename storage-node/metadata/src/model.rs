@@ -1,4 +1,4 @@
-//! The things a shard's rows describe.
+//! The data types that a shard's rows describe.
 
 use std::collections::BTreeMap;
 

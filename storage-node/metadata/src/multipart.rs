@@ -1,4 +1,4 @@
-//! What a multipart object's tag is computed from.
+//! Computes the ETag of a multipart object.
 
 use md5::{Digest, Md5};
 

@@ -1,4 +1,4 @@
-//! Everything that can be asked of a shard. A query is answered from one consistent view of its rows.
+//! All queries of a shard. Each query runs against one consistent view of the rows.
 // The fields of a query are named like the model types they carry; a doc line each would repeat the name.
 #![allow(missing_docs)]
 

@@ -1,10 +1,10 @@
-//! How much a bucket or a project may hold, and the one rule that says when it is full.
+//! Quotas of buckets and projects, and the one rule that decides when a quota is exceeded.
 //!
 //! ```text
 //! a bucket's document "quota" = format (1 byte: 1) | bytes (8) | objects (8)      big endian; all ones: no limit
 //! ```
-//! Old versions count with their bytes. An object that is about to be replaced counts too, as in Swift: until the new one is
-//! there both are.
+//! The bytes of old versions count. An object that is about to be replaced counts too, as in Swift, because both objects take
+//! space until the new one is committed.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! Reading rows as the values they hold; shared by `apply` and the queries.
+//! Reads rows and decodes their values. Shared by `apply` and the queries.
 
 use std::cmp::Ordering;
 

@@ -1,4 +1,4 @@
-//! What a command answers.
+//! The replies to commands.
 // The fields of a reply are named like the model types they carry; a doc line each would repeat the name.
 #![allow(missing_docs)]
 

@@ -1,5 +1,5 @@
-//! Rows: the ordered key-value store a shard's state lies in, as traits, so that RocksDB, a `BTreeMap` and an overlay
-//! of unwritten changes serve alike.
+//! Rows: the ordered key-value store that holds a shard's state. It is defined as traits, so that RocksDB, a `BTreeMap` and an
+//! overlay of unwritten changes are interchangeable.
 
 use bytes::Bytes;
 

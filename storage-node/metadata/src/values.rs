@@ -1,4 +1,4 @@
-//! Values of rows that only this crate sees; those the outside knows are in [`crate::model`].
+//! Row values that are private to this crate. The public ones are in [`crate::model`].
 
 use ids::{BucketId, DeviceId, MultipartId, Seq};
 use serde::{Deserialize, Serialize};

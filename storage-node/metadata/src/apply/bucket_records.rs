@@ -1,13 +1,12 @@
-//! Records of a bucket: what a service keeps beside the objects it describes, so that one entry changes all of it or
-//! nothing.
+//! Bucket records: data that a service stores with the objects it describes, so that one log entry changes both atomically.
 //!
-//! What the records become is worked out aside. Then the object is changed, which is refused before its first row is
-//! changed or not at all; only then are the records written, which nothing can refuse any more.
+//! The new records are first computed without being written. Then the object is changed; any refusal comes before its first row
+//! changes. Only then are the records written, which can no longer be refused.
 //!
-//! Conditions speak of the state before the command, so a refusal names a version that the caller can use, in whatever order
-//! it wrote its changes. Counts add up instead: parts of a program may count the same thing without knowing of each other. A
-//! counter's limit comes with the command, because it belongs to whoever sets it; where it was lowered, what is new is
-//! refused and what is there stays.
+//! Conditions refer to the state before the command, so a refusal names a version that the caller can use, whatever the order
+//! of its changes. Counter changes accumulate instead, because independent parts of a program may update the same counter. The
+//! command carries a counter's limit, because the limit belongs to the caller. If the limit was lowered, additions are refused
+//! and existing usage stays.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -1,4 +1,4 @@
-//! A bucket in its key shard: versioning, documents, and the seal that ends it.
+//! A bucket in its key shard: versioning, documents, and sealing the bucket for deletion.
 
 use bytes::Bytes;
 use ids::BucketId;

@@ -1,13 +1,13 @@
-//! What container sync needs to know of a bucket: which keys changed, and when keys were deleted.
+//! The data that container sync needs about a bucket: which keys changed, and when keys were deleted.
 //!
-//! A bucket with the document [`BucketConfig::NOTE_CHANGES`] has a queue: each key stands in it at most once, at the place
-//! of its last change, so that it is never longer than the bucket has keys and deletions. Whoever looks at the queue reads
-//! the key as it is then, and drops the places that it saw.
+//! A bucket with the document [`BucketConfig::NOTE_CHANGES`] has a change queue. Each key appears at most once, at the position
+//! of its last change, so the queue is never longer than the bucket's keys and deletions. A consumer reads the key's current
+//! state and then drops the positions that it has seen.
 //!
-//! A bucket with [`BucketConfig::KEEP_DELETIONS`] remembers when a key was deleted until it is written again, or for
-//! [`DELETION_LIFE_MS`]. A write that was made elsewhere ([`Condition::WrittenAt`]) is taken only when it is newer than
-//! what is here, object or deletion. So that this order means something, local writes never take a time that is not later
-//! than that of what they replace, even if a write from elsewhere came from a clock that is ahead.
+//! A bucket with [`BucketConfig::KEEP_DELETIONS`] keeps a key's deletion time until the key is written again, or for
+//! [`DELETION_LIFE_MS`]. A remote write ([`Condition::WrittenAt`]) is accepted only if it is newer than the local object or
+//! deletion. To keep this order meaningful, a local write always gets a later time than what it replaces, even if that came
+//! from a remote clock that is ahead.
 
 use ids::{BucketId, Seq};
 

@@ -1,4 +1,4 @@
-//! What holds before anything is changed: preconditions (CON-1), as AWS decides them, and the bounds of keys and metadata.
+//! The checks made before any change: preconditions (CON-1), evaluated as AWS does, and the limits on keys and metadata.
 
 use super::METADATA_BYTES_MAX;
 use super::shard::Fault;

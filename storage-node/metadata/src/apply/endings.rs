@@ -1,14 +1,14 @@
-//! What ends with one command and has many rows: parts of objects and uploads, and chunks that lacked copies.
+//! Incremental cleanup after a command that releases many rows: parts of objects and uploads, and under-replicated chunks.
 //!
-//! The command that ends an object moves one row, its manifest. What is behind it is taken apart by the same entry and by
-//! those that follow, [`ROWS_PER_ENTRY`] at a time, so that no entry is slow.
+//! The command that removes an object moves one row, its manifest. The same log entry and the following ones release the
+//! dependent rows, [`ROWS_PER_ENTRY`] at a time, so that no entry is slow.
 //!
 //! ```text
-//! parts of an object   referenced --taken apart--> ending, the part row stays --Reclaimed--> gone, with the part row
-//! all other parts      referenced --taken apart--> ending, the part row goes
+//! parts of an object   referenced --released--> ending, the part row stays --Reclaimed--> gone, with the part row
+//! all other parts      referenced --released--> ending, the part row is removed
 //! ```
-//! A reader reads part rows while it streams, and may have begun before the end. So those rows stay as long as the blobs,
-//! and the reclaim delay counts from the end, not from when the parts were reached.
+//! A reader reads part rows while it streams, and may have started before the removal. So those rows stay as long as the blobs.
+//! The reclaim delay counts from the removal, not from when the cleanup reached the parts.
 
 use ids::{MultipartId, WriteId};
 

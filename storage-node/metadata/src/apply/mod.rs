@@ -1,28 +1,29 @@
-//! From a shard's rows and a batch of commands to replies and changed rows: the only place where anything is decided.
+//! The state machine: computes replies and changed rows from a shard's rows and a batch of commands. All decisions are made
+//! here.
 //!
-//! Pure: the same rows and batch give the same replies and changes on every replica. Time is the *shard time*, the
-//! largest stamp a leader ever gave, so it never goes back.
+//! It is pure: the same rows and batch give the same replies and changes on every replica. Its time is the *shard time*, the
+//! largest timestamp that any leader has assigned, so it never goes back.
 //!
 //! # Exactly once (CON-1)
-//! The reply to every command is kept under its request id. A repeat inside [`REQUEST_WINDOW_MS`] gets the first reply
-//! and changes nothing; outside it the command is refused by the age its id carries, whether or not its row was already
-//! purged, so purging is about space, never about meaning. An id must be made when the command is first sent, not when
-//! the client's body begins: an hour-long PUT would else be too old at its commit.
+//! The reply to every command is stored under its request id. A retry within [`REQUEST_WINDOW_MS`] gets the first reply and
+//! changes nothing. After that, the command is refused because of the timestamp in its id, whether or not its row was purged.
+//! So purging only frees space and never changes an outcome. An id must be created when the command is first sent, not when the
+//! client's body starts. Otherwise an hour-long PUT would be too old at its commit.
 //!
-//! # Why a removed blob is never named by an object (DUR-3)
-//! A stream's blobs may be removed only while the shard says [`Life::Condemned`](crate::query::Life::Condemned) of it.
-//! 1. Condemned is final. A stream gets its first reference only by a commit that finds it neither condemned nor
-//!    ending, so from the entry that condemned it (or ended its last reference) on, no commit succeeds.
-//! 2. The verdict may be forgotten only when no commit can come. Forgetting after "24 hours" would be a bet against a
-//!    proxy that slept for longer between its last blob and its commit; the request window does not help, because the
-//!    sleeper makes a fresh request id when it wakes. So a write id carries the time of its drawing, and a commit of a
-//!    stream older than [`STREAM_LIFE_MS`](crate::STREAM_LIFE_MS) of shard time is refused by that age alone. A
-//!    condemned row is kept until its stream is that old; then age says the same as the row did. Both times involved,
-//!    the id's and the shard's, are the same on every replica, and the shard's only grows: a wrong clock on a proxy
-//!    makes its own commits fail (an id from the past) or the row live longer (an id from the future, refused beyond
-//!    [`STREAM_AHEAD_MS`](crate::STREAM_AHEAD_MS)), never lets a verdict end early.
-//! 3. A stream with references is never condemned; its references are counted in the same entry that makes or ends
-//!    them.
+//! # Why an object never references a removed blob (DUR-3)
+//! A stream's blobs may be removed only while the shard reports the stream as
+//! [`Life::Condemned`](crate::query::Life::Condemned).
+//! 1. Condemned is final. A stream gets its first reference only from a commit that finds it neither condemned nor ending. So
+//!    no commit succeeds after the entry that condemned it or removed its last reference.
+//! 2. The condemned row may be purged only when no commit can succeed any more. Purging after a fixed 24 hours would be unsafe
+//!    if a proxy paused for longer between its last blob and its commit. The request window does not help, because the proxy
+//!    creates a fresh request id when it resumes. So a write id contains its creation time, and the commit of a stream older
+//!    than [`STREAM_LIFE_MS`](crate::STREAM_LIFE_MS) in shard time is refused for its age alone. A condemned row is kept until
+//!    its stream is that old; after that, the age check has the same effect. The id's time and the shard's time are the same on
+//!    every replica, and the shard's only grows. A wrong clock on a proxy makes its own commits fail (an id from the past) or
+//!    keeps the row longer (an id from the future, refused beyond [`STREAM_AHEAD_MS`](crate::STREAM_AHEAD_MS)), but never ends
+//!    the condemned state early.
+//! 3. A stream with references is never condemned. Its references are counted in the same entry that adds or removes them.
 
 mod access;
 mod bucket_records;

@@ -1,4 +1,4 @@
-//! Forgetting what no decision can need any more: a few rows per command, so that no entry is slow.
+//! Purges rows that can no longer affect any decision, a few per command, so that no entry is slow.
 
 use ids::MultipartId;
 

@@ -1,6 +1,6 @@
-//! A bucket's quota, which everything that makes an object asks; what deletes never does.
+//! Enforces a bucket's quota. Commands that create an object check it; deletes never do.
 //!
-//! The bytes of an upload's parts are counted together as they come, so that nobody sends all of them for a refusal.
+//! The sizes of an upload's parts are summed as they arrive, so that a client does not upload all of them only to be refused.
 
 use ids::{BucketId, MultipartId};
 

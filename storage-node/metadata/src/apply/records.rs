@@ -1,5 +1,5 @@
-//! Small records of services in the system shard, changed by compare-and-set. Versions come from one counter of the shard,
-//! so that a record deleted and made again never repeats one.
+//! Services' small records in the system shard, changed by compare-and-set. Versions come from one counter per shard, so a
+//! record that is deleted and recreated never repeats a version.
 
 use bytes::Bytes;
 

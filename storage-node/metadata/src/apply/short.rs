@@ -1,7 +1,7 @@
-//! The durable queue of chunks that lack copies (HEAL-1).
+//! The durable queue of under-replicated chunks (HEAL-1).
 //!
-//! Ranges of one stream never overlap. Each stands twice: in the order of urgency for the repairer, and by stream, so
-//! that a stream's end drops its ranges without a search. A stream has no more ranges than chunks.
+//! The ranges of one stream never overlap. Each range is stored twice: by urgency for repair, and by stream, so that removing a
+//! stream drops its ranges without a search. A stream has no more ranges than chunks.
 
 use ids::{DeviceId, WriteId};
 

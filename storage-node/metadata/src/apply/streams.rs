@@ -1,10 +1,10 @@
-//! References to streams: how blobs come to live and how they end (DUR-3).
+//! Reference counting of streams, which determines when blobs are live and when they may be removed (DUR-3).
 //!
 //! ```text
 //! unknown --commit--> referenced --last reference ends--> ending --Reclaimed--> condemned
 //!    \-------------------------Condemn------------------------\----Condemn-------/
 //! ```
-//! Parts of one object end together, and their streams follow one after the other ([`endings`](super::endings)).
+//! The parts of one object are removed together, and their streams are then released one by one ([`endings`](super::endings)).
 
 use ids::{BlobId, BucketId, MultipartId, PolicyId, WriteId};
 

@@ -1,4 +1,5 @@
-//! `apply` against a reference model, recounts of every invariant after every step, all orders of racing commands.
+//! Tests of `apply`: comparison with a reference model, a check of every invariant after every step, and all orders of racing
+//! commands.
 
 mod invariants;
 mod model;

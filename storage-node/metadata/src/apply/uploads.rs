@@ -1,5 +1,5 @@
-//! Multipart uploads. UploadPart, Complete and Abort of one upload are entries of one shard, so their races have one
-//! order: a part after Complete or Abort is refused, the part committed last under a number wins.
+//! Multipart uploads. UploadPart, Complete and Abort of one upload are log entries of one shard, so they are totally ordered: a
+//! part after Complete or Abort is refused, and the last part committed under a number wins.
 
 use ids::{BucketId, MultipartId};
 

@@ -1,16 +1,16 @@
-//! How a key's versions move between families.
+//! How a key's versions move between row families.
 //!
 //! ```text
 //! latest is an object:   Current(key) = it      Versions(key) = all older versions and markers, newest first
 //! latest is a marker:    Current(key) absent    Versions(key) = the marker, then all older ones
 //! no version:            neither
-//! Nulls(key) = where in Versions the null version or null marker stands; absent when it is the current object or none
+//! Nulls(key) = where in Versions the null version or null marker is; absent when it is the current object or none
 //! ```
 //! A key has at most one null version or marker. Everything that leaves `Current` or `Versions` releases its bytes.
 //!
-//! A version lies in exactly one place. So a plain listing reads `Current` only, and costs the same with any number of delete
-//! markers and old versions, and a PUT to an unversioned bucket writes one row. The price: who deletes the current version by
-//! its id has the newest older one moved back, and a listing of versions merges two families.
+//! A version is stored in exactly one place. So a plain listing reads only `Current` and costs the same with any number of
+//! delete markers and old versions, and a PUT to an unversioned bucket writes one row. In exchange, deleting the current
+//! version by its id must move the newest older version back, and a listing of versions merges two families.
 
 use ids::BucketId;
 

@@ -1,4 +1,4 @@
-//! The one decision whether something expires or moves, for the scan, the dry run and the command.
+//! Decides whether an item expires or moves to another class. The scan, the dry run and the command share this logic.
 
 use ids::{BucketId, Seq};
 

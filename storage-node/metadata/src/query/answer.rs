@@ -1,4 +1,4 @@
-//! Answers every kind of query from one view of the rows.
+//! Executes every kind of query against one view of the rows.
 
 use ids::BucketId;
 

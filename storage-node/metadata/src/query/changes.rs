@@ -1,4 +1,4 @@
-//! A bucket's changes, as they wait to be looked at.
+//! Queries of a bucket's pending changes.
 
 use ids::{BucketId, Seq};
 

@@ -1,7 +1,7 @@
 //! What the three listings share: prefix, delimiter, and where a page begins.
 //!
-//! A listing walks the rows of a family in key order. A key that has the delimiter after the prefix is folded into its
-//! common prefix, and the walk jumps to the first row behind all keys with that prefix: a folded million costs one seek.
+//! A listing scans the rows of a family in key order. A key that has the delimiter after the prefix is folded into its common
+//! prefix, and the scan seeks to the first row after all keys with that prefix. So a million folded keys cost one seek.
 
 use crate::model::Key;
 

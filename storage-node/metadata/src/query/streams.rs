@@ -1,4 +1,4 @@
-//! What the log says of streams: whether they live, lack copies, or wait to be reclaimed.
+//! Queries of the state of streams: whether they are live, under-replicated, or waiting to be reclaimed.
 
 use ids::WriteId;
 

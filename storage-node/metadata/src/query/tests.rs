@@ -1,4 +1,4 @@
-//! Listings against the simplest possible listing, and their cost.
+//! Tests that compare listings with the simplest possible implementation, and check their cost.
 
 mod cost;
 mod objects;

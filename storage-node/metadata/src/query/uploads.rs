@@ -1,5 +1,5 @@
-//! A page of open multipart uploads, and what their parts come to. Completed ones stand elsewhere, so a week of them costs a
-//! page nothing.
+//! A page of open multipart uploads, and the total size of their parts. Completed uploads are stored separately, so a week's
+//! worth of them adds no cost to a page.
 
 use ids::{BucketId, MultipartId};
 

@@ -1,7 +1,7 @@
-//! A page of all versions and markers: `current` and `versions` merged in the order key, then newest first.
+//! A page of all versions and markers: `current` and `versions` merged, ordered by key and then newest first.
 //!
-//! Each family is walked by itself for one page, folding and jumping like a plain listing; the two walks are merged and
-//! cut at the limit. A page reads at most two pages of rows, however many versions a key has.
+//! Each family is scanned separately for one page, folding prefixes and seeking like a plain listing. The two results are
+//! merged and truncated at the limit. A page reads at most two pages of rows, however many versions a key has.
 
 use std::cmp::Ordering;
 use std::collections::VecDeque;

@@ -1,5 +1,5 @@
-//! The changes a batch has made so far, laid over the rows it began with: later commands of the batch read their own
-//! predecessors' writes before anything reaches the disk.
+//! An overlay of a batch's changes so far on the rows it started with. Later commands of the batch read the writes of earlier
+//! ones before anything reaches the disk.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

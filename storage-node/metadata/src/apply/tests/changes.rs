@@ -1,4 +1,4 @@
-//! What container sync relies on: the queue of changes, deletions that are remembered, and writes from elsewhere.
+//! Tests of what container sync relies on: the change queue, retained deletion times, and remote writes.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What ends with one command and has many rows.
+//! Tests of the incremental cleanup after a command that releases many rows.
 
 use ids::{DeviceId, WriteId};
 

@@ -1,4 +1,4 @@
-//! Requests, their window, and what is forgotten.
+//! Tests of request deduplication, the request window, and purging.
 
 use ids::{BucketId, RequestId, WriteId};
 

@@ -1,6 +1,6 @@
-//! All orders in which racing commands can reach the log, with every command also repeated at any later moment (its
-//! client lost the answer and asked again). Every order must be a serial outcome of the model, count every reference,
-//! leak nothing and lose nothing.
+//! Tests all orders in which racing commands can reach the log, with every command also retried at any later point (as if its
+//! client had lost the response). Every order must match a serial outcome of the model, count every reference, and neither leak
+//! nor lose anything.
 
 use ids::{MultipartId, Seq};
 

@@ -1,4 +1,4 @@
-//! Recounts everything a shard keeps counted, from the rows themselves.
+//! Recomputes all of a shard's counters from its rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 

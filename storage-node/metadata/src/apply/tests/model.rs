@@ -1,5 +1,5 @@
-//! What a shard should be, written as simply as it can be: each key is a list of versions, oldest first, and a stream
-//! lives when something in those lists or in an open upload names it.
+//! The simplest possible reference model of a shard. Each key is a list of versions, oldest first, and a stream is live if one
+//! of those versions or an open upload references it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

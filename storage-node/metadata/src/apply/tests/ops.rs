@@ -1,5 +1,4 @@
-//! Random commands that make sense often enough to meet each other, and a world in which shard and model take them in
-//! step.
+//! Generates random commands that are valid often enough to interact, and applies them to the shard and the model in lockstep.
 
 use std::collections::BTreeMap;
 

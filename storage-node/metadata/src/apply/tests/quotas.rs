@@ -1,4 +1,4 @@
-//! A bucket's quota holds for everything that makes an object, from the shard's switch on.
+//! Tests that a bucket's quota covers every command that creates an object, once the shard's apply version enables quotas.
 
 use crate::command::{Command, Condition, CopyChanges, ObjectChange};
 use crate::model::VersionSelector;

@@ -1,4 +1,4 @@
-//! Records of a bucket, one rule at a time; every mixture of them is met by the random histories.
+//! Tests of bucket records, one rule at a time. The random histories cover their combinations.
 
 use bytes::Bytes;
 use ids::PolicyId;

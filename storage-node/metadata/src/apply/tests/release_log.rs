@@ -1,13 +1,14 @@
-//! Long logs as the releases applied them: no command's reply and no row's bytes may change at an apply version that one knew.
+//! Replays long logs and compares the results with earlier releases. At an apply version that a release supported, no command's
+//! reply and no row's bytes may change.
 //!
-//! During an upgrade nodes of both releases apply the same entries. Where this program's rows differ, replicas stop.
+//! During an upgrade, nodes of both releases apply the same entries. If this build's rows differ, replicas stop.
 //!
 //! ```text
 //! outcomes-RELEASE-keys.txt, outcomes-RELEASE-system.txt: one line for each batch, the start of the MD5 of
 //! the entry's bytes | the replies' bytes | each changed row: family, length and bytes of its name, of its value
 //! ```
-//! These lines were written by the code of that release, which took the same batches from [`author`]. From 0.2 on the first
-//! line names the release's apply version, to which its log rises.
+//! Each release's own code wrote these lines, from the same batches of [`author`]. From 0.2 on, the first line names the
+//! release's apply version, to which its log raises the shard.
 
 use std::collections::BTreeSet;
 

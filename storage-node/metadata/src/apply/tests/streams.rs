@@ -1,4 +1,4 @@
-//! Condemning, reclaiming, and the queue of chunks that lack copies.
+//! Tests of condemning and reclaiming streams, and of the queue of under-replicated chunks.
 
 use ids::{DeviceId, PolicyId};
 

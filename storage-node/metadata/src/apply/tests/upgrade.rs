@@ -1,4 +1,4 @@
-//! When a command that exists has its new outcome.
+//! Tests of apply versions, which decide when an existing command switches to its new outcome.
 
 use crate::APPLY_VERSION;
 use crate::apply::{ShardKind, apply_batch};

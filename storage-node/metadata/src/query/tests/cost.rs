@@ -1,5 +1,5 @@
-//! What a page costs: rows visited, counted. Time is measured elsewhere; here the counts must not depend on what a page
-//! does not show.
+//! Counts the rows visited for a page. The count must not depend on rows that the page does not show. Time is measured
+//! elsewhere.
 
 use std::cell::Cell;
 

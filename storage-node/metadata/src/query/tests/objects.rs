@@ -1,4 +1,4 @@
-//! Questions about single objects and buckets.
+//! Tests of queries for single objects and buckets.
 
 use ids::Seq;
 

@@ -1,7 +1,7 @@
-//! The commands of a long life, drawn from a seed: what clients, services and workers of release 0.1 might have sent.
+//! Generates a long command log from a seed: what clients, services and workers of release 0.1 might have sent.
 //!
-//! Frozen: with one draw more all that follows is another life, of which nobody knows what that release made of it. A
-//! newer command gets a log of its own.
+//! Frozen: one more draw from the RNG changes all later commands, and that release's outcomes for them are unknown. A newer
+//! command gets its own log.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! Which command comes next, and what it names of what is there.
+//! Chooses the next command, and the existing items that it refers to.
 
 use bytes::Bytes;
 use ids::{BucketId, MultipartId, PolicyId};

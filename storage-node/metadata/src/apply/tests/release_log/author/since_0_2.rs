@@ -1,6 +1,6 @@
-//! The same life with what release 0.2 added: apply versions, quotas, records of buckets, repairs, and ends of many rows.
+//! The same log with what release 0.2 added: apply versions, quotas, bucket records, repairs, and incremental cleanup of rows.
 //!
-//! Frozen, as its parent is.
+//! Frozen, like its parent module.
 
 use bytes::Bytes;
 use ids::{BucketId, MultipartId, PolicyId, RequestId, WriteId};
