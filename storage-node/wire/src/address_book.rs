@@ -1,9 +1,9 @@
-//! Where nodes are reached: as configured, and as the nodes themselves have recorded in the system shard.
+//! The addresses of nodes: those in the configuration, and those that the nodes have recorded in the system shard.
 //!
-//! Where the two differ, both are tried. What is configured comes first: after a move of the whole cluster the records still
-//! show the old addresses, and only nodes that reach each other can correct them. But the address under which a node was
-//! reached last comes before all others: where one machine has moved, nobody waits for its old address again and again. A
-//! wrong address does no harm: who answers there has to prove that it is the node.
+//! If the two differ, both are tried. The configured address comes first: after the whole cluster has moved, the records still
+//! hold the old addresses, and the nodes must reach each other to correct them. But the address that last worked takes priority
+//! over both, so that callers do not keep waiting on the old address of a computer that has moved. A wrong address is harmless,
+//! because the peer must authenticate as the expected node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,8 @@
-//! What operators and other processes ask of one node, as bytes of [`CallKind::Admin`](crate::CallKind).
+//! The requests that operators and other processes send to one node, encoded as the body of
+//! [`CallKind::Admin`](crate::CallKind).
 //!
 //! ```text
-//! body = version (1 byte, CALLS_FORMAT of `calls`) | postcard(AdminCall), answered by AdminAnswer
+//! body = version (1 byte, CALLS_FORMAT of `calls`) | postcard(AdminCall), response: AdminAnswer
 //! ```
 //! New variants go at the end of their enum, because postcard numbers variants.
 

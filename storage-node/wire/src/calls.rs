@@ -1,9 +1,9 @@
-//! What other processes ask of a node's shards, as bytes of a [`CallKind`](crate::CallKind).
+//! The requests that other processes send to a node's shards, encoded as the body of a [`CallKind`](crate::CallKind).
 //!
 //! ```text
 //! body = version (1 byte, CALLS_FORMAT) | postcard(value)
 //!
-//! kind            body         answer
+//! kind            body         response
 //! Propose         ProposeCall  ProposeAnswer
 //! Query           QueryCall    QueryAnswer
 //! RaftReadIndex   ReadIndexCall ReadIndexAnswer
@@ -11,7 +11,7 @@
 //! ```
 //! New variants go at the end of their enum, because postcard numbers variants.
 //!
-//! Knows: the shapes. Must not know: Raft, RocksDB, sockets.
+//! Knows: the message types. Must not know: Raft, RocksDB, sockets.
 
 use bytes::Bytes;
 use ids::{NodeId, ShardId};

@@ -1,7 +1,7 @@
-//! What is wrong with a certificate, told to the operator who has to mend it: which one, and what to do. TLS tells it in the
-//! middle of a connection, and to each side in other words.
+//! Turns certificate errors into messages for the operator: which certificate is wrong, and how to fix it. TLS reports these
+//! errors in the middle of a connection, and differently to each side.
 //!
-//! Knows: the faults of TLS. Must not know: whom a process speaks to.
+//! Knows: TLS errors. Must not know: which peer a process is connected to.
 
 use std::io;
 

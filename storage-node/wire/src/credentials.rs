@@ -1,4 +1,4 @@
-//! What a process proves itself with (SEC-1): the cluster's secret, and, off loopback, a certificate of its own CA.
+//! The credentials of a process (SEC-1): the cluster's secret and, except on loopback, a certificate from the cluster's own CA.
 
 use std::fmt;
 use std::net::SocketAddr;

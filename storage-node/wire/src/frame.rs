@@ -1,11 +1,11 @@
-//! One call or answer as bytes on a connection.
+//! The encoding of one request or response on a connection.
 //!
 //! ```text
 //! length 4 LE (of all that follows, at most 16 + CALL_BYTES_MAX)
 //! correlation 8 LE | kind 2 LE | flags 2 LE | deadline 4 LE (milliseconds, calls only) | body
 //! ```
-//! Flags: 1 = an answer; 2 = the kind is unknown here; 4 = not executed, too many calls wait.
-//! The format's version is agreed in the handshake (see [`super::handshake`]).
+//! Flags: 1 = a response; 2 = the receiver does not know the kind; 4 = not executed, because too many calls are waiting. The
+//! format's version is agreed in the handshake (see [`super::handshake`]).
 
 use std::collections::VecDeque;
 use std::io::IoSlice;

@@ -1,4 +1,4 @@
-//! How two processes come to believe each other before the first call (SEC-1).
+//! Mutual authentication of two processes before the first call (SEC-1).
 //!
 //! ```text
 //! every message: length 2 LE (of all that follows, at most 4 KiB) | type 1 | body
@@ -9,14 +9,14 @@
 //! welcome   4  service -> caller   (empty)
 //! refused   5  either way          reason 1
 //! ```
-//! All numbers little endian. A proof is HMAC-SHA-256 under a key derived from the cluster's secret, over a label that
-//! differs for the two sides, the whole hello and the challenge (without the proof, for the service's own). Both sides
-//! give a fresh nonce, so a recorded handshake proves nothing later; the secret itself never travels. Over TLS the
-//! certificate must also name the role that the hello claims.
+//! All numbers are little endian. A proof is an HMAC-SHA-256 under a key derived from the cluster's secret. It covers a label
+//! that differs for the two sides, the whole hello, and the challenge (for the service's own proof, without the proof field).
+//! Both sides contribute a fresh nonce, so a recorded handshake cannot be replayed. The secret itself is never sent. Over TLS
+//! the certificate must also name the role that the hello claims.
 //!
-//! The service proves itself first, and a caller shows its own proof only to a service that has. So of two processes
-//! with different secrets the caller is the one that notices; it says `refused`, so that the node's log can tell of it
-//! too. Whoever says so without a secret learns nothing: the node answers no word to it.
+//! The service authenticates first, and the caller sends its own proof only after that. So if two processes have different
+//! secrets, the caller detects it. It sends `refused`, so that the node can log the mismatch too. A peer that sends this
+//! without the secret learns nothing, because the node does not respond to it.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! Handshakes in progress (MEM-1).
+//! Limits the number of handshakes in progress (MEM-1).
 //!
-//! Anybody who reaches a port can begin one, so there is room for a few only. For one more the oldest is ended: a process of
-//! the cluster needs a moment, and silent strangers cannot keep it out.
+//! Any peer that can reach the port can start a handshake, so only a few are allowed at once. At the limit, a new one cancels
+//! the oldest. A process of the cluster finishes its handshake quickly, so idle unauthenticated connections cannot lock it out.
 
 use std::collections::VecDeque;
 use std::future::Future;

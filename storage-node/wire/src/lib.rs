@@ -1,9 +1,10 @@
-//! Connections between processes, and every message on them: calls in frames, many in flight on one connection per pair
-//! and [`Channel`]; blobs over HTTP, also the answering.
+//! Connections between processes, and all messages on them. Calls are sent as frames, many in flight on one connection per pair
+//! of processes and [`Channel`]. Blobs are sent over HTTP; this crate has both the client and the server.
 //!
-//! Knows: frames, correlation, authentication of the peer, the messages' forms. Must not know: what a call leads to.
-//! Services implement [`Service`]; whoever wants something of another node holds a [`Caller`]. Tests and simulation
-//! bring callers of their own.
+//! Knows: frames, correlation, peer authentication, message formats. Must not know: what a call does.
+//!
+//! Services implement [`Service`]. Code that sends requests to another node holds a [`Caller`]. Tests and the simulation supply
+//! their own callers.
 
 mod address_book;
 pub mod admin;

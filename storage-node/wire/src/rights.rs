@@ -1,13 +1,13 @@
-//! Who may call what: the one table of roles and kinds of calls (SEC-1).
+//! Authorization of calls: the only table of which role may make which kind of call (SEC-1).
 //!
 //! ```text
 //!                                                  a storage node   a process without storage
 //! RaftAppend, RaftVote, RaftSnapshot, RaftUpkeep   as itself        no
 //! all others, administration too                   yes              yes
 //! ```
-//! "As itself": the node that a Raft message names is the one that its connection has proven (`node::shard::node_parts`).
-//! Administration is open to all, because `halo admin` asks proxies first, and because every process asks the nodes
-//! whether all copies of the system shard have applied a change.
+//! "As itself": the node named in a Raft message must be the one that authenticated the connection (`node::shard::node_parts`).
+//! All roles may make administration calls, because `halo admin` contacts proxies first, and because every process asks the
+//! nodes whether all replicas of the system shard have applied a change.
 
 use super::{CallKind, Peer};
 

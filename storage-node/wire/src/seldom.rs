@@ -1,4 +1,4 @@
-//! Says the same of the same process only once in a while, however often it knocks.
+//! Rate-limits log messages about the same process, however often it connects.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

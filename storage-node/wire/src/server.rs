@@ -1,8 +1,8 @@
-//! The answering side: accepts connections, has callers prove themselves, hands calls to the [`Service`].
+//! The server side: accepts connections, authenticates callers, and passes calls to the [`Service`].
 //!
-//! Bounds: connections, [handshakes](super::handshakes) in progress, calls in flight on a connection, bytes of calls being answered, bytes
-//! of answers waiting for a slow caller. Past the number of calls the caller is told `busy`; past the bytes its
-//! connection is not read until there is room.
+//! Bounds: connections, [handshakes](super::handshakes) in progress, calls in flight on a connection, bytes of calls being
+//! served, and bytes of responses waiting for a slow caller. Above the limit on calls, the caller gets `busy`. Above a limit on
+//! bytes, the server stops reading the connection until there is room.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

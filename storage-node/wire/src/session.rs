@@ -1,7 +1,7 @@
-//! The calling side of one open connection: many calls in flight, each answered, refused, or known to be lost.
+//! The client side of one open connection. Many calls are in flight; each gets a response, is refused, or is reported as lost.
 //!
-//! A call that was never handed to the socket is [`Outcome::NotSent`] (it was certainly not executed); one that was,
-//! and whose connection then broke, is [`Outcome::Lost`].
+//! A call that was never written to the socket is [`Outcome::NotSent`] and was certainly not executed. A call that was written
+//! before the connection broke is [`Outcome::Lost`].
 
 use std::collections::HashMap;
 use std::io;

@@ -1,4 +1,4 @@
-//! Two processes' worth of wire in one test: real sockets on loopback, port 0.
+//! Tests that run both ends of a connection in one process, over real sockets on loopback, port 0.
 
 mod certificates;
 

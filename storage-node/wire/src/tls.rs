@@ -1,9 +1,9 @@
-//! TLS both ways between nodes, with the cluster's own CA (SEC-1).
+//! Mutual TLS between nodes, with the cluster's own CA (SEC-1).
 //!
 //! A certificate names its holder: `node-7.halo.internal` for storage node 7, `proxy.halo.internal` for processes without
-//! storage (see [`Role::certificate_name`]). Host names and addresses play no part: nodes may move.
+//! storage (see [`Role::certificate_name`]). Host names and addresses are not checked, so nodes may move.
 //!
-//! Certificates end, so [`Tls::replace`] puts others in place: connections that begin then use them, in both directions.
+//! Certificates expire, so [`Tls::replace`] installs new ones. Later connections use them, both incoming and outgoing.
 
 use std::sync::Arc;
 use std::time::Duration;

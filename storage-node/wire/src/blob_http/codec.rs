@@ -1,4 +1,4 @@
-//! Heads, keys and bodies as bytes.
+//! The encoding of blob heads, keys and bodies.
 //!
 //! ```text
 //! head (all little endian): version 1 | cluster 16 | shard 8 | bucket 8 | payload length of the blob 4 | BLAKE3 32 |

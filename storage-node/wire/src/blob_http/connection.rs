@@ -1,6 +1,6 @@
-//! HTTP/1.1 as far as nodes speak it: one message after the other, each body of a declared length.
+//! The subset of HTTP/1.1 that nodes use: one message at a time, each body with a declared length.
 //!
-//! A body is read from the socket into the memory where it stays. hyper reads into buffers of its own, which costs a copy of
+//! A body is read from the socket directly into its final buffer. hyper reads into its own buffers, which would cost a copy of
 //! every byte on every node.
 
 use std::io::{self, IoSlice};

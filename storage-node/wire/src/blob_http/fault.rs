@@ -1,4 +1,4 @@
-//! Why a request to a device failed. What the serving node tells is a code that travels.
+//! Why a request to a device failed. The serving node reports the reason as a code in its response.
 
 use blobs::DeviceError;
 use http::StatusCode;

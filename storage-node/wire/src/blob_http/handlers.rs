@@ -1,7 +1,7 @@
-//! Judges requests, admits, and only then reads bodies and works.
+//! Request handlers. A request is validated and admitted before its body is read and the work is done.
 //!
-//! A request that finds its pool of bytes empty waits a moment with its body unread (the sender's socket fills up), then
-//! is told `busy` (503), MEM-1.
+//! If its memory pool is exhausted, a request waits briefly with its body unread (the sender's socket fills up) and then gets
+//! the response `busy` (503), MEM-1.
 
 use std::io;
 use std::ops::Range;

@@ -1,4 +1,4 @@
-//! What is asked of devices, for [`crate::released`].
+//! The messages of the blob protocol, for the compatibility tests in [`crate::released`].
 
 use blobs::Digest;
 use bytes::Bytes;

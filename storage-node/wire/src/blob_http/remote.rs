@@ -1,4 +1,4 @@
-//! The asking side: one method per request, faults by their codes.
+//! The client side: one method per request, with errors identified by their codes.
 
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;

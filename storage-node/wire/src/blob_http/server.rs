@@ -1,6 +1,7 @@
-//! The serving side of blob bodies: connections whose other side has proven itself, each answered by the [`Handlers`].
+//! The server side of blob transfer: passes the requests of authenticated connections to the [`Handlers`].
 //!
-//! Bounds (MEM-1): connections; a peer that neither sends nor takes bytes for [`STALL_MAX`](super::connection::STALL_MAX) is cut.
+//! Bounds (MEM-1): the number of connections is limited, and a peer that neither sends nor receives bytes for
+//! [`STALL_MAX`](super::connection::STALL_MAX) is disconnected.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Server and client against each other on loopback, over memory devices.
+//! Tests of the server and the client together on loopback, with in-memory devices.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! How processes prove themselves to each other, and frame their calls, for [`crate::released`].
+//! Handshake messages and call frames, for the compatibility tests in [`crate::released`].
 
 use bytes::{Buf, Bytes, BytesMut};
 use clock::Dice;

@@ -1,7 +1,7 @@
-//! What nodes tell each other as bytes, and how they are compared with those of earlier releases. For tests.
+//! Test support: compares the encoded messages between nodes with those of earlier releases.
 //!
 //! ```text
-//! line = message | what it shows beside the first variant of everything | its bytes in hex
+//! line = message | how it differs from the sample that has the first variant everywhere | its bytes in hex
 //! ```
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on panics")]

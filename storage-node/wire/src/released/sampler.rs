@@ -1,8 +1,8 @@
-//! Makes a value of any type that serde can read, and tells which choices there were.
+//! Generates a sample of any type that serde can deserialize, and reports which choices the type offered.
 //!
-//! Numbers and texts follow from the name of the struct and the field they stand in, and their size from their type: two
-//! fields that change places, or one of another type, give other bytes. A field or variant may get a better name; its
-//! former one stays for serde then (`#[serde(rename = "…")]`).
+//! Numbers and strings are derived from the names of their struct and field, and their size from their type. So swapping two
+//! fields, or changing a field's type, changes the bytes. A field or variant may be renamed if it keeps its former name for
+//! serde (`#[serde(rename = "…")]`).
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! What a node tells beside its status, as JSON: fields may be added, and who reads it ignores those it does not know.
+//! The details that a node reports in addition to its status, as JSON. Fields may be added, and readers ignore unknown ones.
 //!
 //! ```text
 //! {"devices": [{"device": 3, "compared_ms": 1700000000000}], "metadata_beside_disk": false}

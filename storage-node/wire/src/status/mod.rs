@@ -1,4 +1,4 @@
-//! What a node and its shards look like to an operator, and to whoever looks for leaders.
+//! The status of a node and its shards, for operators and for leader discovery.
 
 mod details;
 mod nodes;

@@ -1,4 +1,4 @@
-//! What a node, and the whole cluster, look like to an operator.
+//! The status of a node and of the whole cluster, for operators.
 
 use blobs::Usage;
 use ids::{DeviceId, NodeId, ShardId};

@@ -1,4 +1,4 @@
-//! What a node knows of its shards, for operators and for whoever looks for leaders.
+//! The status of a node's shards, for operators and for leader discovery.
 
 use ids::{NodeId, ShardId};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! What operators are told about certificates that keep processes apart.
+//! Tests of the messages that operators get when a certificate prevents a connection.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Messages on a connection: however they are cut, and when one side stops in the middle.
+//! Tests of messages that are split at arbitrary points, and of a peer that stops in the middle of a message.
 
 use std::io;
 

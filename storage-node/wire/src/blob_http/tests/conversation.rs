@@ -1,9 +1,10 @@
-//! What releases 0.1 and 0.2 ask of devices, and what they answer.
+//! The requests that releases 0.1 and 0.2 send to devices, and the responses.
 //!
 //! ```text
-//! > a line of a request     < a line of its answer     = the body of what stands before, in hex
+//! > a line of a request     < a line of its response     = the body of the preceding message, in hex
 //! ```
-//! Dates and sentences for people are left out. A header more is no harm; one less, or another body, is.
+//! Dates and human-readable messages are omitted. An additional header is compatible; a missing header or a different body is
+//! not.
 
 use tokio::net::TcpListener;
 
