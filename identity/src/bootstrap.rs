@@ -1,9 +1,10 @@
-//! What a cluster has from the beginning: the default domain, roles, an administrator, projects, the catalog.
+//! Creates a cluster's initial records: the default domain, roles, an administrator, projects and the catalog.
 //!
-//! Done by whoever starts the cluster, as often as they like: what is there stays as it is, what is missing is made. A
-//! project that is there already, by the id or by the name that is wanted, is the administrator's from then on.
+//! Bootstrap is idempotent, so it can run at every start. It creates missing records and keeps existing ones, except that
+//! endpoints at one of the cluster's former addresses get the current one. If a project with the requested id or name exists, it
+//! becomes the administrator's project.
 //!
-//! Independent records are written concurrently, so that they share their syncs: one by one they take minutes on slow disks.
+//! Independent records are written concurrently, so that they share disk syncs: one by one they take minutes on slow disks.
 
 use futures::future::{BoxFuture, join, join_all, try_join, try_join_all};
 use serde::{Deserialize, Serialize};

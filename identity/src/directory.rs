@@ -1,8 +1,8 @@
 //! Projects and S3 keys as operators and the S3 edge see them. An S3 key is an EC2 credential.
 //!
-//! A lookup reads the local copy of the system shard and decrypts only when the record is not the cached one, so a
-//! revoked key stops working as soon as the copy knows: at once where the revocation ran, elsewhere within the bound that
-//! [`store::Store`] states for its copies. Whether its user and project may still act is asked at most every
+//! A lookup reads the local copy of the system shard, and decrypts the record only if it differs from the cached one. So a
+//! revoked key stops working as soon as the copy is updated: immediately in the process that revoked it, and elsewhere within the
+//! staleness bound of [`store::Store`]. Whether the key's user and project may still act is rechecked at most every
 //! [`COMPUTED_MAX`].
 
 use std::collections::BTreeMap;

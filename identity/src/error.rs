@@ -1,4 +1,4 @@
-//! What can go wrong, by what the caller may do next.
+//! Identity's errors, classified by what the caller can do next.
 
 use store::StoreError;
 

@@ -3,7 +3,8 @@
 //! ```text
 //! table "access-key-uses", key "ACCESS_KEY/SERVICE":   {"at_ms": 1}
 //! ```
-//! A use is written in the background, and only if the last one is a while ago. So the times are that much too early at most.
+//! Each process writes a key's use in the background, at most every 15 minutes, and skips the write if the stored time is less
+//! than 5 minutes old. So a stored time can be up to 20 minutes too early.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;

@@ -1,15 +1,15 @@
-//! Who may do what: domains, projects, users, groups, roles, tokens, S3 keys, the catalog, and the policy table.
+//! Authentication and authorization: domains, projects, users, groups, roles, tokens, S3 keys, the catalog, and the policy table.
 //!
-//! Knows: how these are kept as small records through [`store::Store`], how somebody proves who they are, and which rights
-//! follow. Must not know: HTTP, objects, disks, Raft; of buckets only who owns one.
+//! Knows: how these are stored as small records through [`store::Store`], how users authenticate, and which rights they have.
+//! Must not know: HTTP, objects, disks, Raft, or anything about a bucket but its owner.
 //!
 //! ```text
 //! edges, services --token--> TokenSource --> TokenContext --> policy::allowed(action, context, target)
 //! S3 edge      --access key--> KeySource  --> secret, TokenContext --> policy::allowed(action, context, target)
 //! keystone     --registry--> login, rights, records
 //! ```
-//! SEC-1: secrets (S3 keys, one-time passwords, token keys) are sealed at rest ([`mod@self`]'s `seal`), passwords are
-//! hashed with Argon2id, and none of them is ever logged.
+//! SEC-1: secrets (S3 keys, one-time passwords, token keys) are encrypted at rest ([`mod@self`]'s `seal`), passwords are hashed
+//! with Argon2id, and none of them is ever logged.
 
 mod access_keys;
 mod bootstrap;

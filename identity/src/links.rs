@@ -1,12 +1,12 @@
-//! Share links: revocable secrets, each of which lends its creator's current rights for one target.
+//! Share links: revocable secrets, each of which delegates its creator's current rights for one target.
 //!
 //! ```text
 //! table "share-links"   key = {project}/{id}   value = { "user", "user_name", "created_ms", "expires_ms", "target" }
 //! secret = base64url without padding ( version 1 (1 byte) | tag (16 bytes) | key )
 //! tag    = keyed BLAKE3 of the key, under a derivation (context "halo share link v1") of the at-rest key
 //! ```
-//! The record holds no secret, and an invented secret is refused without reading a record. The caller defines the target,
-//! and must use the rights for nothing else.
+//! The record holds no secret, and a forged secret is refused without reading a record. The caller defines the target, and must
+//! use the rights for nothing else.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

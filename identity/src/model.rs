@@ -1,4 +1,4 @@
-//! Rows as identity's own decisions read them. The API changes rows as JSON documents; these are views of them.
+//! Typed views of the rows, for identity's own logic. The API changes the rows as JSON documents.
 
 use access_policy::KeyScope;
 use serde::{Deserialize, Deserializer, Serialize};

@@ -1,11 +1,11 @@
-//! Names that are unique within something: a record of their own says who has one.
+//! Enforces unique names within a scope: a separate record maps each name to its owner.
 //!
 //! ```text
 //! table "identity-names"   key = {kind}/{within}/{name}   value = { "id", "taken_ms" }
 //! ```
-//! The name is taken before its owner's record is written and given back after it is removed. A name whose owner never
-//! came (its maker died in between) may be taken over after [`TAKEOVER_MS`]: by then no command of its maker is on its
-//! way any more.
+//! A name is reserved before its owner's record is written, and released after that record is removed. If the creating
+//! process dies in between, the name can be taken over after [`TAKEOVER_MS`], when none of that process's commands can
+//! still be in flight.
 
 use crate::error::IdentityError;
 use crate::model::{Document, NameRow};

@@ -1,8 +1,7 @@
-//! Passwords: hashed with Argon2id (19 MiB, 2 passes, OWASP's first choice) on threads of their own.
+//! Hashes passwords with Argon2id (19 MiB, 2 passes, OWASP's first choice) on dedicated threads.
 //!
-//! At most one hash runs for every two cores, at low priority, and a bounded number waits: a storm of logins neither
-//! takes the memory nor the cores of those who read and write objects (MEM-1). Guesses of strangers leave some of the places
-//! to others.
+//! At most one hash runs for every two cores, at low priority, and the queue is bounded. So a burst of logins takes neither
+//! memory nor cores from object reads and writes (MEM-1). Suspected guesses can fill only part of the queue.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Policy in one place: action x role and scope -> allowed. Every service asks this table and no other.
+//! The policy table: action x role and scope -> allowed. Every service authorizes with this table and no other.
 //!
 //! ```text
 //! action --TABLE--> grants, any one of which is enough:
@@ -11,11 +11,11 @@
 //!   OwnerAs(role)   the same, with the role on the token's scope
 //!   Reseller        acts in every account of the object store; ResellerReads: reads in every one
 //! ```
-//! Roles imply others (admin > manager > member > reader), so a grant names the least role that is enough. Whoever is
-//! not granted is refused: an action without a row cannot exist, [`Action`] and its row are made by one macro.
+//! Roles imply others (admin > manager > member > reader), so a grant names the lowest sufficient role. A caller without a grant
+//! is refused. Every action has a row, because one macro generates both [`Action`] and the table.
 //!
-//! Two things are above the grants: tokens made for a purpose do nothing to credentials ([`Action::is_in_person`]), and
-//! projects of services are nobody's ([`is_service_project`]).
+//! Two rules override the grants: delegated tokens cannot read or change credentials ([`Action::is_in_person`]), and no user can
+//! access a service's internal project ([`is_service_project`]).
 
 use crate::token::{
     ROLE_ADMIN, ROLE_MANAGER, ROLE_MEMBER, ROLE_OPERATOR, ROLE_READER, ROLE_RESELLER_READER, ROLE_SERVICE, Scope,

@@ -1,12 +1,12 @@
 //! Identity's records: JSON documents in tables of the system shard, read in three ways.
 //!
 //! ```text
-//! get, list        linearizable: what the API shows and what changes are decided on
-//! peek             this process's copy; a miss is confirmed by the shard, so that what was just made works everywhere
-//! recent, scan     this process's copy, misses too: as old as the staleness bound at most; no hop, for every request
+//! get, list        linearizable: for API responses, and for reads that a change depends on
+//! peek             this process's copy; the shard confirms a miss, so that a new record works everywhere at once
+//! recent, scan     this process's copy, even for misses: within the staleness bound; no round trip, so fit for every request
 //! ```
-//! A change returns when this process's own copy shows it: what was taken away here is gone here at once.
-//! [`Records::settle`] returns when no process acts on what was before.
+//! A change returns once this process's copy reflects it, so a revocation takes effect here immediately. [`Records::settle`]
+//! returns once no process acts on the old state.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

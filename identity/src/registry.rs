@@ -1,12 +1,12 @@
-//! The records that identity is made of, for the services that manage them: `keystone` and `iam`. All others ask
-//! [`token`](crate::token), [`policy`](crate::policy) and [`KeySource`](crate::KeySource), and know of no record.
+//! Identity's records, exposed for the services that manage them: `keystone` and `iam`. All other services use
+//! [`token`](crate::token), [`policy`](crate::policy) and [`KeySource`](crate::KeySource), and never see a record.
 //!
 //! ```text
-//! Records   rows of JSON in tables of the system shard, read and changed under conditions
-//! tables    what lies where            names    names that are unique within a domain or a user
-//! rights    who has which role where, computed from assignments, groups, inheritance and implied roles
+//! Records   rows of JSON in tables of the system shard, with reads and conditional writes
+//! tables    what is stored where       names    names that are unique within a domain or a user
+//! rights    effective roles, computed from assignments, groups, inheritance and implied roles
 //! ```
-//! Names of fields that begin with `_` are identity's own. Whoever takes a right away awaits [`Records::settle`].
+//! Fields whose names begin with `_` are internal to identity. A caller that revokes a right awaits [`Records::settle`].
 
 pub use crate::directory::Owner;
 pub use crate::ldap::directory_id;

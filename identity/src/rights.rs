@@ -1,12 +1,12 @@
-//! Who has which role where, computed from assignments, groups, inheritance and implied roles.
+//! Computes effective roles from assignments, groups, inheritance and implied roles.
 //!
 //! ```text
-//! table "assignments"    key = {u|g}/{actor}/{p|d|s}/{target}/{role}/{d|i}   d: on the target itself, i: on what lies below
+//! table "assignments"    key = {u|g}/{actor}/{p|d|s}/{target}/{role}/{d|i}   d: on the target itself, i: on its descendants
 //! table "group-members"  key = {user}/{group}
 //! table "implied-roles"  key = {prior role}/{implied role}
 //! ```
-//! Everything is read out of this process's copy: no hop for any request. Everything of one actor stands together, so
-//! that a decision reads a few neighbouring rows whatever the number of users.
+//! All reads use this process's copy, so no request needs a round trip. An actor's rows are adjacent, so a decision reads only a
+//! few rows, regardless of the number of users.
 
 use std::collections::BTreeSet;
 

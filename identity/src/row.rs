@@ -1,11 +1,11 @@
-//! The records as they lie in the system shard.
+//! The encoding of records in the system shard.
 //!
 //! ```text
 //! value = format (1 byte) | row
-//! format 1: postcard, as releases before domains and users wrote projects and access keys; only read
+//! format 1: postcard, in which releases without domains and users wrote projects and access keys; only read
 //! format 2: JSON
 //! ```
-//! Names that begin with `_` are identity's own and never shown to clients.
+//! Fields whose names begin with `_` are internal to identity and never shown to clients.
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;

@@ -1,8 +1,8 @@
-//! Secrets at rest (SEC-1): AES-256-GCM under the cluster's at-rest key, bound to the record they belong to.
+//! Encrypts secrets at rest (SEC-1): AES-256-GCM under the cluster's at-rest key, bound to the secret's record.
 //!
 //! ```text
-//! Sealed = nonce (12 bytes, drawn anew for every sealing) | ciphertext | tag (16 bytes)
-//! associated data = the record's key, so that a sealed secret cannot be moved under another access key
+//! Sealed = nonce (12 bytes, random for every encryption) | ciphertext | tag (16 bytes)
+//! associated data = the record's key, so that an encrypted secret cannot be moved to another access key
 //! ```
 
 use aes_gcm::aead::{Aead, Payload};

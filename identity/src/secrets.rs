@@ -1,4 +1,4 @@
-//! Credentials as the API keeps them: a type and a blob, sealed at rest (SEC-1).
+//! Stored credentials of the API: a type and a blob, encrypted at rest (SEC-1).
 
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;

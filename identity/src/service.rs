@@ -1,10 +1,10 @@
-//! Identity itself: the parts every request needs, and the life of a token.
+//! The identity service: the state that every request needs, and the life cycle of a token.
 //!
 //! ```text
 //! token --open--> payload --records of this process's copy--> context
 //! ```
-//! A context is computed anew unless the same token was judged within [`COMPUTED_MAX`] and this process changed nothing
-//! since. What was taken away is gone here at once, and elsewhere as soon as the copy there knows.
+//! A context is recomputed unless the same token was validated within [`COMPUTED_MAX`] and this process has changed nothing
+//! since. A revocation takes effect immediately in this process, and in others as soon as their copy is updated.
 
 use std::sync::Arc;
 

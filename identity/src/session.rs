@@ -1,4 +1,4 @@
-//! Browser sessions: a login that is renewed while it is used, and gives short tokens for the user's scopes.
+//! Browser sessions: a login that is renewed while it is used, and issues short-lived tokens for the user's scopes.
 //!
 //! ```text
 //! sealed session = the form of an unscoped token (`token/sealed.rs`, version 1), under another key:
@@ -7,7 +7,7 @@
 //! expires_ms     the only field that a renewal changes
 //! audit          shared by all renewals and their tokens, so one revocation ends them all
 //! ```
-//! With its own key, a session is no token for any API, and a token cannot be renewed as a session.
+//! Because the keys differ, no API accepts a session as a token, and a token cannot be renewed as a session.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Where an edge gets its keys from: a trait, so that tests bring their own.
+//! The trait through which an edge looks up access keys, so that tests can supply their own.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Removes what time has made meaningless: revocations of tokens that would have ended by now, old failed logins, problems
-//! that nobody tells of any more, S3 keys that expired long ago. Looks after users whom directories keep.
+//! Removes obsolete records: revocations of expired tokens, old failed logins, directory problems that are no longer reported,
+//! and S3 keys that expired long ago. Also runs the refresh of LDAP users.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What tests of services over identity need to make happen.
+//! Helpers for the tests of services that use identity.
 
 use std::time::Duration;
 

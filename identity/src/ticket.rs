@@ -1,4 +1,4 @@
-//! Tickets: they let one host read or upload one image for a while, without a user's token.
+//! Tickets let one host read or upload one image for a limited time, without a user's token.
 //!
 //! ```text
 //! ticket = 1.EXPIRES.HOST.SIGNATURE      EXPIRES: milliseconds since the Unix epoch; HOST: its name in hexadecimal
@@ -7,9 +7,9 @@
 //! key for uploads = BLAKE3 key derivation (context "halo image upload ticket v1") of that key
 //! key for volumes = the same with "halo volume ticket v1"; the volume service puts an attachment in place of IMAGE
 //! ```
-//! Whoever has the cluster's key makes and checks them, so nothing is written for one. The image is not in the ticket: it
-//! is good only where the signature was made for the image asked for. A host that is given up loses its way to new
-//! tickets at once, and to an image it has a ticket for within [`TICKET_MS`].
+//! Any process with the cluster's key can issue and verify tickets, so nothing is stored. The image is signed but not included in
+//! the ticket, so a ticket is valid only in a request for that image. A removed host gets no new tickets, and loses access
+//! through its existing ones within [`TICKET_MS`].
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;

@@ -1,7 +1,7 @@
-//! What a payload allows now: the one place where records become a context, for tokens and S3 keys alike.
+//! Computes a payload's current rights. This is the only place that builds a context from records, for both tokens and S3 keys.
 //!
 //! ```text
-//! payload --user, domain, project, assignments, what it was made with: all there and enabled?--> context
+//! payload --user, domain, project, assignments, originating credential: all present and enabled?--> context
 //! ```
 
 use std::collections::BTreeSet;

@@ -3,8 +3,9 @@
 //! ```text
 //! table "iam-accounts"   key = the 12 digits   value = { "project" }
 //! ```
-//! A project's number is the first of its candidates that no other project has claimed, so S3 requests write nothing. It is
-//! claimed before any permission depends on it. Claims are never removed: a policy cannot come to name another project.
+//! A project's number is the first of its candidates that no other project has claimed, so S3 requests write
+//! nothing. It is claimed before any permission depends on it. Claims are never removed, so a number in a policy
+//! never refers to another project later.
 
 use access_policy::AccountNumber;
 use identity::IdentityError;

@@ -7,7 +7,8 @@
 //! root key -------------------------------------+--> Principal --> access_policy::authorize
 //! IAM key, session token --user, groups, role---+
 //! ```
-//! Requests read only this process's copy of the records. Whoever changes one awaits [`Iam::settle`] before responding.
+//! Requests read only this process's copy of the records. A handler that changes a record awaits [`Iam::settle`]
+//! before responding.
 
 mod accounts;
 pub mod entity;

@@ -1,4 +1,4 @@
-//! Who has which role where: given, taken, listed.
+//! Role assignments: grant, revoke and list.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The catalog of a token: every enabled service with its endpoints, the token's project filled in.
+//! A token's service catalog: every enabled service with its endpoints, with the token's project filled in.
 
 use identity::token::TokenContext;
 use identity::{Identity, IdentityError};

@@ -1,5 +1,5 @@
-//! What an application credential reaches of its user's secrets: nothing that is worth more than the credential itself,
-//! also when it is unrestricted.
+//! Limits which of its user's secrets an application credential can access: none that grants more than the credential itself,
+//! even if it is unrestricted.
 
 use identity::registry::tables::APPLICATION_CREDENTIALS;
 use identity::registry::{AccessKeyRow, ApplicationCredential, Owner, rights};

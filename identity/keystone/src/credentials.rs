@@ -1,4 +1,4 @@
-//! The credentials API. One of type `ec2` is an S3 key; the others (`totp`, `cert`, …) are sealed blobs.
+//! The credentials API. A credential of type `ec2` is an S3 key; the others (`totp`, `cert`, …) are encrypted blobs.
 
 use std::sync::Arc;
 

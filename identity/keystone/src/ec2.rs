@@ -1,7 +1,6 @@
-//! EC2 credentials of a user, and signatures made with them turned into tokens.
+//! A user's EC2 credentials, and the exchange of their signatures for tokens.
 //!
-//! `ec2tokens` and `s3tokens` answer to services only: who could ask them without proving to be one could turn any
-//! signature they overhear into a token.
+//! Only services may call `ec2tokens` and `s3tokens`. Otherwise any client could turn an intercepted signature into a token.
 
 use std::sync::Arc;
 

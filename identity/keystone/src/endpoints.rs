@@ -1,4 +1,4 @@
-//! Regions, services and endpoints: what the catalog is made of.
+//! Regions, services and endpoints, which make up the catalog.
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
-//! Documents against the fields they may have.
+//! Validates documents against their allowed fields.
 //!
-//! Names that begin with `_` are our own: rows have them, clients never see or set them.
+//! Fields whose names begin with `_` are internal: rows have them, but clients never see or set them.
 
 use openstack::Refusal;
 use openstack::form::{Document, is_id};

@@ -1,4 +1,4 @@
-//! The kinds of things the API keeps, the fields of each, and how clients see them.
+//! The API's resource types, their fields, and how clients see them.
 
 use identity::registry::tables;
 use openstack::form::Document;

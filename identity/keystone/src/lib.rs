@@ -1,12 +1,12 @@
-//! The OpenStack Identity API v3: paths, documents, status codes and sentences as Keystone's clients expect them.
+//! The OpenStack Identity API v3: the paths, documents, status codes and messages that Keystone's clients expect.
 //!
-//! Knows: Keystone's documents, and which of identity's records they are made of ([`identity::registry`]). Must not know: how
-//! tokens are sealed, how records are kept, how a request finds its handler ([`openstack`]).
+//! Knows: Keystone's documents, and how they map to identity's records ([`identity::registry`]). Must not know: how tokens are
+//! encrypted, how records are stored, how a request is routed to its handler ([`openstack`]).
 //!
 //! ```text
 //! request --openstack::router--> Call --handler, policy table--> identity's records --> document
 //! ```
-//! Every endpoint stands in one table, [`ROUTES`], with the action its handler asks the policy for; a test walks it.
+//! One table, [`ROUTES`], lists every endpoint with the policy action that its handler authorizes. A test checks every entry.
 
 mod application_credentials;
 mod assignments;

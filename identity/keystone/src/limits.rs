@@ -1,4 +1,4 @@
-//! Registered limits (what everybody may use) and limits (what one project or domain may use instead).
+//! Registered limits (the defaults) and limits (overrides for one project or domain).
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
-//! How far the manager of a domain reaches: to users and groups who may nowhere do more than the manager.
+//! Restricts a domain's manager to users and groups that have no role, on any scope, beyond the manager's own.
 //!
-//! Whoever sets a user's password can act as that user, and whoever is in a group has its roles. So power over them is
-//! weighed like roles that are given.
+//! Setting a user's password allows acting as that user, and joining a group gives its roles. So control over a user or a group
+//! is authorized like a grant of its roles.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Domains and projects: made, changed, removed, nested, tagged.
+//! Domains and projects: create, update, delete, nest and tag.
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
-//! How much of one kind a user may keep, such as trusts: every process has all of it in memory (MEM-1).
+//! Per-user quotas on each kind of record, such as trusts, because every process keeps all of them in memory (MEM-1).
 //!
-//! Who had more before there was a limit keeps it, and gets no more.
+//! A user who was over the quota before it existed keeps those records, but cannot add more.
 
 use openstack::Refusal;
 use serde::Serialize;

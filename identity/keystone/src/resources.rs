@@ -1,4 +1,4 @@
-//! What all kinds have in common: found or 404, listed with filters, made and renamed under a unique name.
+//! Operations common to all resource types: look up or return 404, list with filters, create and rename with a unique name.
 
 use identity::IdentityError;
 use identity::registry::names;

@@ -1,4 +1,4 @@
-//! Roles and what they imply.
+//! Roles and implied roles.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Every endpoint: method, path, the action it asks the policy table for, and its handler.
+//! Every endpoint: method, path, policy action and handler.
 
 use crate::{
     Keystone, application_credentials, assignments, credentials, ec2, endpoints, groups, limits, projects, roles,

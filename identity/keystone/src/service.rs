@@ -1,4 +1,4 @@
-//! The service as the kit sees it, and the form of its errors.
+//! Keystone's implementation of the `openstack` crate's service trait, and its error format.
 
 use std::ops::Deref;
 use std::sync::Arc;

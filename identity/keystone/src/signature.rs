@@ -1,4 +1,4 @@
-//! Signatures made with an EC2 credential, as `ec2tokens` and `s3tokens` bring them.
+//! Verifies signatures made with an EC2 credential, in the forms that `ec2tokens` and `s3tokens` receive.
 //!
 //! ```text
 //! ec2tokens  the parts of a request; version 4 (headers or query), version 2 (query, HMAC-SHA256)

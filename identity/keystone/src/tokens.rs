@@ -1,4 +1,4 @@
-//! Tokens: made, looked at, revoked; and what somebody may ask a token for.
+//! Issues, validates and revokes tokens, and lists the scopes that a user may request.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Trusts: a user lets another one act with some of their roles.
+//! Trusts: a user delegates some of their roles to another user.
 
 use std::sync::Arc;
 

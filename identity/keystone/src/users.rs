@@ -1,4 +1,4 @@
-//! Users: made, changed, removed; their passwords, groups and projects.
+//! Users: create, update and delete; their passwords, groups and projects.
 
 use std::sync::Arc;
 

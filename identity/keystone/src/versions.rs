@@ -1,4 +1,4 @@
-//! Which versions of the API there are.
+//! API version discovery.
 
 use std::sync::Arc;
 

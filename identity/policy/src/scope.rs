@@ -1,9 +1,9 @@
-//! What an access key is limited to, whatever its holder may do.
+//! The scope of an access key: restrictions that apply regardless of its holder's permissions.
 //!
 //! ```text
 //! {"services": "all" | "storage", "buckets": ["NAME"], "read_only": true}      stored, and the form of the APIs
 //! ```
-//! A field that this release does not know is refused, because ignoring it could widen a key.
+//! A field that this release does not know is refused, because ignoring it could widen a key's access.
 
 use std::collections::BTreeSet;
 use std::fmt;

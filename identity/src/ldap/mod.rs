@@ -1,13 +1,13 @@
-//! Users and groups of a domain that a directory keeps (LDAP, RFC 4511). Read-only: nothing is ever written to it.
+//! Domains whose users and groups are in an LDAP directory (RFC 4511). Halo never writes to the directory.
 //!
 //! ```text
 //! login      --search by name--> entry --bind as it, with the password--> shadow --> token as for any user
 //! API, list  --search--> entries --> shadows
-//! refresh    --every now and then: each shadow's entry--> shadow, disabled when the entry is gone for good
+//! refresh    --periodically: each shadow's entry--> shadow, disabled once the entry is confirmed gone
 //! shadow     an ordinary row of "users", "groups", "group-members", with the entry's id in `_ldap_id`
 //! ```
-//! Because of shadows no request but a login, a listing of the domain and the refresh asks the directory: tokens, S3 keys,
-//! roles and limits work as for every user, on every process, when the directory is away too.
+//! Because of these shadow records, only logins, listings of the domain and the refresh query the directory. Tokens, S3 keys,
+//! roles and limits work as for any other user, in every process, even while the directory is unavailable.
 //!
 //! Knows: the directory, and the shadows' rows. Must not know: HTTP, tokens.
 

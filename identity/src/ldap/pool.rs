@@ -1,7 +1,7 @@
-//! Connections to one directory: bounded in number, in waiting, in time; kept for the next search when they are good.
-//! What its result codes mean (RFC 4511, appendix A).
+//! The connection pool for one directory, and the meaning of its result codes (RFC 4511, appendix A). The pool limits
+//! connections, waiting requests and time, and reuses healthy connections.
 //!
-//! Searches share connections of the one who searches. A login has a connection of its own, which ends with it.
+//! Searches share connections that are bound as the search account. A login uses its own connection, and then closes it.
 
 use std::net::Ipv6Addr;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,16 +1,16 @@
-//! Looks after the shadows: who is in the directory still, and who has left it.
+//! Refreshes the shadow records: finds out which users are still in the directory.
 //!
 //! ```text
-//! entry found                                          the shadow follows it
-//! entry not found, while the directory shows others    disabled, when the pass before did not find it either
-//! entry not found, and nobody is shown                 all stay as they are, and it is a problem
+//! entry found                                        the shadow is updated
+//! entry not found, but the directory has others      the shadow is disabled, if the previous pass also missed the entry
+//! entry not found, and the directory looks empty     no shadow changes, and a problem is reported
 //! ```
-//! Whoever is in no group any more leaves theirs by the same rule: when the directory shows groups, and the pass before
-//! found none of theirs either.
+//! The same rule applies to a user for whom no group is found: the memberships are removed only if the directory returns some
+//! groups, and the previous pass also found none for that user.
 //!
-//! An access list that hides everybody, or a replica that is still being filled, answers like an empty directory.
-//! Problems are rows of the table "directory-problems", key = {domain as configured}/{process}, good until the directory
-//! should have been looked at again. Each process tells of its own: another one may reach the directory.
+//! The reason is that an access list that hides all entries, or a replica that is still being populated, looks like an empty
+//! directory. Problems are rows of the table "directory-problems", key = {domain as configured}/{process}, and expire when
+//! further passes are overdue. Each process reports its own, because another process may still reach the directory.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What is asked of a directory, and what its entries say. Everything that comes from outside is escaped (RFC 4515).
+//! Builds LDAP searches and parses their entries. All external input is escaped (RFC 4515).
 
 use std::collections::HashMap;
 use std::net::IpAddr;

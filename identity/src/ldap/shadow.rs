@@ -1,4 +1,4 @@
-//! Shadows: what identity's own records say of a directory's users and groups.
+//! Shadows: identity's local records of a directory's users and groups.
 //!
 //! ```text
 //! id of a shadow = first 32 hex digits of BLAKE3 ( domain | kind | id in the directory ): the same on every process

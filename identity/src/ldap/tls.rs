@@ -1,4 +1,4 @@
-//! How a directory's certificate is checked: by the authorities of the setting, else by the system's.
+//! Verifies a directory's certificate against the configured CAs, or else the system's.
 
 use std::net::Ipv6Addr;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! How much of a service a project may use: its own limit, else the one that is registered for everybody.
+//! A project's quota for a service: its own limit, or else the registered default.
 //!
-//! They are read out of this process's copy of the records, for every request; a change counts everywhere within the
-//! copies' staleness bound.
+//! Every request reads the limits from this process's copy of the records, so a change takes effect everywhere within the copies'
+//! staleness bound.
 
 mod change;
 

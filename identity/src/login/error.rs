@@ -1,4 +1,4 @@
-//! Why somebody does not get what only they may have: a token, a new password.
+//! Why a login or a password change is refused.
 
 use crate::error::IdentityError;
 use crate::token::TokenError;

@@ -1,21 +1,22 @@
-//! Guesses of passwords and codes. Each is counted before it is judged, so that many at once are no more than as many one
-//! after the other.
+//! Counts password and passcode attempts for the lockout. Each attempt is counted before it is verified, so concurrent requests
+//! get no more guesses than sequential ones.
 //!
 //! ```text
-//! request --its turn: one of a user at a time in this process--> counted --judged--> right      failures are forgotten
-//!                                                                                   wrong      it stays counted
-//!                                                                                   neither    it is taken back
-//! table "lockouts"   { "failures", "judging": those among them that are not judged yet, "last_ms" }
-//!   key = user                       codes, and passwords from no address in particular
-//!   key = password/{user}/{address}  passwords from one address, so that nobody keeps a user out whom they can name
-//!   key = password/{user}            wrong passwords from all addresses, so that many of them do not guess for ever
-//!   key = totp/{user}                not a count: { "step" } of the last code that was taken, see `totp.rs`
+//! request --one at a time per user in this process--> counted --verified--> right      failures are reset
+//!                                                                           wrong      the attempt stays counted
+//!                                                                           neither    the attempt is uncounted
+//! table "lockouts"   { "failures", "judging": how many of them are still being verified, "last_ms" }
+//!   key = user                       passcodes, and passwords from an unknown address
+//!   key = password/{user}/{address}  passwords from one address, so that knowing a user's name is not enough to lock them out
+//!   key = password/{user}            wrong passwords from all addresses, so that distributed guessing is limited too
+//!   key = totp/{user}                not a count: { "step" } of the last accepted passcode, see `totp.rs`
 //! ```
-//! The count comes first, so a name that somebody has takes a few commits longer to refuse than one that nobody has. To count
-//! afterwards would let many guesses at once through, and to count for invented names would let strangers fill the table.
+//! Because the count comes first, refusing an existing user takes a few commits longer than refusing an unknown name.
+//! Counting afterwards would let many concurrent guesses through, and counting unknown names would let unauthenticated
+//! clients fill the table.
 //!
-//! Neither is a right password without the other factor that the user's rules ask for: were failures forgotten then, who
-//! knows the password could try all codes.
+//! The outcome "neither" covers a correct password without the second factor that the user's rules require. If that reset the
+//! failures, an attacker who knows the password could try all passcodes.
 
 use std::net::IpAddr;
 use std::time::Duration;

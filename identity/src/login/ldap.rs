@@ -1,4 +1,4 @@
-//! Logins of users whom their domain's directory keeps: it judges the password, lockout is the same as for all.
+//! Logins of LDAP users. The directory verifies the password, and the lockout applies as for other users.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -1,10 +1,10 @@
-//! Proving who one is: request in, token out.
+//! Authenticates a login request and issues a token.
 //!
 //! ```text
-//! methods --each proves a user--> Proven --scope asked for, or the default one--> payload --records--> token
+//! methods --each authenticates a user--> Proven --requested or default scope--> payload --records--> token
 //! ```
-//! A token made from another one ends when that one ends. What was made for a purpose (application credential, trust,
-//! EC2 signature) makes no further tokens: a stolen token is never worth more than it was.
+//! A token obtained with another token expires with it. A delegated token (application credential, trust, EC2 signature) cannot
+//! obtain further tokens, so a stolen token cannot be exchanged for more access.
 //!
 //! Knows: methods, scopes, lockout and expiry rules. Must not know: HTTP.
 

@@ -1,4 +1,4 @@
-//! New passwords: who may set one, which ones are taken, what becomes of the row.
+//! Password changes: who may set a password, which passwords are accepted, and how the user's row is updated.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! Passwords at login: the guess is counted first, then the hash, then whether the user and the password are still good.
+//! Password login: counts the attempt, verifies the hash, then checks that the user and the password are still valid.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

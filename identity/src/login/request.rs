@@ -1,4 +1,4 @@
-//! The body of `POST /v3/auth/tokens`, taken apart.
+//! Parses the body of `POST /v3/auth/tokens`.
 
 use serde::Deserialize;
 use serde_json::Value;

@@ -1,13 +1,13 @@
-//! Who has to wait behind whom before a secret is judged. Hashing is scarce, and so are connections to a directory, and
-//! whoever guesses costs as much of them as whoever knows; so guesses get a part of the places ([`Lane`]) and never all.
+//! Chooses the queue in which a secret waits for verification. Hashing capacity and LDAP connections are scarce, and a guess
+//! costs as much as a valid login. So suspected guesses get only part of the queue's slots ([`Lane`]).
 //!
 //! ```text
-//! address without a wrong guess lately, few judged at once    own lane
-//! address with one, or with many at once                      the lane of guesses, unless this very secret was right lately
+//! address with no recent failure and few concurrent attempts    the normal lane
+//! address with a recent failure or many concurrent attempts     the lane of guesses, unless this secret was recently correct
 //! ```
-//! Behind a load balancer everybody has one address: there it is the last rule that lets clients pass who log in again and
-//! again. Of a right secret one byte of a keyed hash is remembered, which proves nothing. Nothing here depends on whether
-//! there is such a user, so that waiting times do not tell.
+//! Behind a load balancer all clients share one address, so the exception for recently correct secrets is what lets repeated
+//! logins through. Only one byte of a correct secret's keyed hash is remembered, which is too little to confirm a guess. Nothing
+//! here depends on whether the user exists, so waiting times do not reveal that.
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
-//! One-time passwords (RFC 6238: HMAC-SHA1, 30 s, 6 digits) against the user's credentials of type `totp`.
+//! Verifies one-time passwords (RFC 6238: HMAC-SHA1, 30 s, 6 digits) against the user's credentials of type `totp`.
 //!
-//! A passcode works once: the time step it belongs to is kept, and none up to it is taken again.
+//! A passcode works once: its time step is stored, and passcodes of that or an earlier step are then refused.
 
 use std::collections::BTreeSet;
 

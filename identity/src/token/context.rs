@@ -1,7 +1,7 @@
-//! What a valid token says: who asks, for what scope, with which roles, until when.
+//! The context of a valid token: its user, scope, roles and expiry.
 //!
-//! A [`TokenContext`] is computed anew from the records at every validation (bounded caching aside), never read out of
-//! the token alone: a role taken away, a disabled user or project shows at the next request.
+//! Every validation recomputes the [`TokenContext`] from the records (apart from bounded caching), never from the token alone. So
+//! a revoked role, or a disabled user or project, takes effect at the next request.
 
 use audit::Actor;
 use serde::{Deserialize, Serialize};

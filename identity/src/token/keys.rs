@@ -1,10 +1,10 @@
-//! The keys tokens are sealed with: made by the first who needs one, rotated by an operator, kept by the cluster.
+//! The keys that encrypt tokens: created on first use, rotated by an operator, and stored in the cluster.
 //!
 //! ```text
 //! table "token-keys"   key "current"   value = { "keys": [ { "id", "key" (sealed), "made_ms" }, … newest first ] }
 //! ```
-//! The newest key seals; the older ones still open. A process that meets a key it does not know asks the shard, at most
-//! once in a while, so a rotation needs no second step.
+//! The newest key encrypts; the older ones still decrypt. A process that sees an unknown key id reloads the keys from the shard,
+//! at most once a second, so a rotation needs no second step.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

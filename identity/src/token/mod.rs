@@ -1,6 +1,6 @@
-//! Tokens: what a valid one says, and how the services that take one get it told.
+//! Tokens: the context of a valid token, and how services obtain it.
 //!
-//! Knows: the context of a request and the trait that edges ask. Must not know: HTTP, where records lie.
+//! Knows: the context of a request, and the trait that edges call. Must not know: HTTP, where records are stored.
 
 mod context;
 pub(crate) mod keys;

@@ -1,12 +1,12 @@
-//! The form of a token: authenticated encryption of its payload under a key of the cluster.
+//! The token format: authenticated encryption of the payload under a key of the cluster.
 //!
 //! ```text
 //! token = base64url without padding ( head | sealed )
 //! head   = version 1 (1 byte) | key id (4 bytes, big endian) | nonce (12 bytes)
 //! sealed = AES-256-GCM of postcard(TokenPayload), head as associated data
 //! ```
-//! As with Fernet, whoever has the keys judges a token without asking anybody. Fernet itself (AES-CBC + HMAC) would give
-//! 128-bit keys and a longer token; the key id spares trying every key.
+//! As with Fernet, any process that has the keys can validate a token locally. Fernet itself (AES-CBC + HMAC) would mean 128-bit
+//! keys and a longer token. The key id avoids trying every key.
 
 use aes_gcm::aead::{Aead, Payload};
 use aes_gcm::{Aes256Gcm, KeyInit, Nonce};

@@ -1,4 +1,4 @@
-//! Where an edge gets its tokens judged: a trait, so that tests bring their own.
+//! The trait through which an edge validates tokens, so that tests can supply their own.
 
 use std::collections::HashMap;
 use std::sync::Arc;

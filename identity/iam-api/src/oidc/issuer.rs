@@ -1,7 +1,7 @@
 //! The issuers that the operator allows, with their cached signing keys.
 //!
-//! Anybody can send a token with an unknown key, so all requests share one fetch, and fetches are spaced. A request waits
-//! for the next one instead of failing, so that a new key works as soon as it is published.
+//! Any client can send a token with an unknown key, so all requests share one fetch, and fetches are rate-limited. A request
+//! waits for the next fetch instead of failing, so that a new key works as soon as it is published.
 
 use std::path::PathBuf;
 use std::sync::Arc;

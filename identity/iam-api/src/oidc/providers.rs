@@ -1,4 +1,5 @@
-//! IAM's actions on OpenID Connect providers. Creating one contacts nobody: only the operator's list of issuers does that.
+//! IAM's actions on OpenID Connect providers. Creating one opens no connection: Halo contacts only issuers on the
+//! operator's list.
 
 use std::ops::RangeInclusive;
 

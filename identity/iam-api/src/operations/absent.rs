@@ -1,4 +1,4 @@
-//! Things that cannot be created in Halo, so that there never are any. Tools look for them before deleting a user or a role.
+//! Resources that Halo cannot create, so their lists are always empty. Tools look for them before deleting a user or a role.
 
 use iam::entity::Kind;
 

@@ -1,4 +1,4 @@
-//! One request on its way through an action, and its authorization by the caller's identity policies.
+//! The context of one request to an action, and its authorization by the caller's identity policies.
 
 use std::sync::{Arc, OnceLock};
 

@@ -1,4 +1,4 @@
-//! Who may call IAM, and what its changes do to keys.
+//! Who may call IAM, and how its changes affect access keys.
 
 use identity::registry::access_keys;
 use identity::registry::tables::PROJECTS;

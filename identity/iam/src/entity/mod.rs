@@ -8,8 +8,8 @@
 //! Values are in identity's format 2 (JSON). Releases 0.1 and 0.2 and the Keystone API read neither table.
 //!
 //! An entity's record holds its inline policies, attachments, memberships and keys, so one compare-and-set changes them and
-//! enforces their limits. References are ids, which are never used again. A name or an access key counts only while the
-//! entity that it points to has it.
+//! enforces their limits. References are ids, which are never reused. An index record for a name or an access key is valid only
+//! while the entity that it points to has that name or key.
 
 mod aws_managed;
 mod keys;

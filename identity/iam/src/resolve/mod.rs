@@ -1,4 +1,4 @@
-//! From an access key or a role's name to a principal with parsed policies, without a request to another process.
+//! Resolves an access key or a role's name to a principal with parsed policies, without a request to another process.
 
 mod arns;
 mod cache;

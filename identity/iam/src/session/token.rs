@@ -4,8 +4,8 @@
 //! token        = base64url( version = 1 | salt (16 random bytes) | AES-256-GCM( postcard(Claims) | postcard(ParentKey) ) )
 //! key | secret = 32 | 30 bytes of BLAKE3, keyed by the cluster's session key, over version | salt | access key
 //! ```
-//! Each key encrypts once, so the nonce is zero. Tokens appear in presigned URLs, hence the encryption.
-//! Only a role's session that a key began has the parent key. Release 0.3 neither writes nor reads it.
+//! Each key encrypts once, so the nonce is zero. Tokens are encrypted because they appear in presigned URLs. The parent key is
+//! present only if a role was assumed with an access key. Release 0.3 neither writes nor reads it.
 
 use aes_gcm::aead::Aead;
 use aes_gcm::{Aes256Gcm, KeyInit, Nonce};

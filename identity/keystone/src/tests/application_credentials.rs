@@ -1,4 +1,4 @@
-//! Application credentials: what they make, and what ends with them.
+//! Application credentials: what they can create, and what is revoked with them.
 
 use http::StatusCode;
 use identity::KeySource;

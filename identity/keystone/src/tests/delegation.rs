@@ -1,4 +1,4 @@
-//! Application credentials, trusts and EC2 credentials: what is handed on is never more than what was had.
+//! Application credentials, trusts and EC2 credentials never delegate more rights than their creator has.
 
 use http::StatusCode;
 use identity::KeySource;

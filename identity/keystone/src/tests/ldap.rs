@@ -1,4 +1,4 @@
-//! Users of a directory, against Debian's slapd; without it these tests say so and pass.
+//! LDAP users, tested against Debian's slapd. If it is not installed, these tests print a notice and pass.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -1,4 +1,4 @@
-//! The manager of a domain, and those who may do more than that.
+//! Domain managers, and users with more rights than a manager.
 
 use http::StatusCode;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! Every endpoint against those who may not use it: nobody, somebody of another project, somebody who only reads.
+//! Every endpoint refuses unauthorized callers: anonymous ones, users of another project, and read-only users.
 
 use http::StatusCode;
 use identity::policy::{Action, Grant};

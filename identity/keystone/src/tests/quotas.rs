@@ -1,4 +1,4 @@
-//! What one user may keep: every process has it in memory (MEM-1).
+//! Per-user quotas on records, which every process keeps in memory (MEM-1).
 
 use http::StatusCode;
 use identity::registry::tables::{ACCESS_RULES, CREDENTIALS, TRUSTS};

@@ -1,4 +1,4 @@
-//! Things made, changed, listed and removed.
+//! Creating, updating, listing and deleting resources.
 
 use http::StatusCode;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! Keystone gives no way to an account's root.
+//! Keystone gives no access to an account's root.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

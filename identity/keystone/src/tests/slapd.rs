@@ -1,4 +1,4 @@
-//! Debian's slapd with a few people in it, for a test.
+//! Runs Debian's slapd with a few users, for a test.
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};

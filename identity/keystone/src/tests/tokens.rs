@@ -1,4 +1,4 @@
-//! Tokens: made with every method and scope, judged, revoked.
+//! Tokens: issued with every method and scope, validated and revoked.
 
 use http::StatusCode;
 use identity::registry::{names, tables};

@@ -1,4 +1,4 @@
-//! No parameter and no header gives anybody a better answer.
+//! No query parameter or header gives a caller more access.
 
 use openstack::Route;
 use openstack::testing::{Callers, Case, Walk, Who, Word, unsaid_headers, unsaid_parameters};

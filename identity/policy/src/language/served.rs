@@ -1,6 +1,6 @@
-//! The actions outside S3 that Halo authorizes. A statement about none of them may have any condition key.
+//! The actions outside S3 that Halo authorizes. A statement that covers none of them may have any condition key.
 //!
-//! Stored policies must stay valid. So before an action joins these lists, Halo must know the keys that AWS has for it.
+//! Stored policies must stay valid. So before an action is added to these lists, Halo must know AWS's condition keys for it.
 
 use std::sync::LazyLock;
 

@@ -1,4 +1,4 @@
-//! Who sends a request.
+//! The identity that sends a request.
 
 use std::borrow::Cow;
 use std::sync::Arc;

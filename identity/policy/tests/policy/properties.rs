@@ -1,4 +1,4 @@
-//! What holds for every policy.
+//! Properties that hold for every policy.
 
 use std::sync::Arc;
 
