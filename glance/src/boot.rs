@@ -1,5 +1,5 @@
-//! What whoever starts machines asks of an image: its facts, and a way for a host to read it. Both work in every process of
-//! the cluster, also in one that does not serve the API.
+//! What the compute service needs to boot an image: its attributes, and a ticket for a host to read it. Both work in every
+//! process of the cluster, even one that does not serve the API.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
-//! Imports that bring their data themselves: `web-download`.
+//! Imports whose data the service downloads: `web-download`.
 //!
 //! ```text
-//! first bytes are right --entry: importing, task, lease, claim--> the rest --entry--> active, task: success
-//!                                   |  process gone: another one begins anew, three times in all
+//! first bytes are valid --entry: importing, task, lease, claim--> the rest --entry--> active, task: success
+//!                                   |  process died: another one starts over, three attempts in total
 //!                                   `--any failure--> queued, task: failure, with its reason
 //! ```
 

@@ -1,4 +1,4 @@
-//! What images in a list have in common besides their shelf.
+//! Listing filters that the choice of index (shelf) does not already apply.
 
 use std::cell::OnceCell;
 use std::cmp::Ordering;

@@ -1,4 +1,4 @@
-//! An image: what people say about it, and what the service knows of its bytes.
+//! An image: the metadata that users set, and what the service knows about its data.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,5 +1,4 @@
-//! Data that waits becomes an image's, in one entry with the task that tells of it and the limits that it frees. No byte
-//! moves.
+//! Imports staged data. One log entry activates the image, records the task and releases the quota. No data is copied.
 
 use openstack::Refusal;
 

@@ -1,9 +1,9 @@
-//! Which attempts nobody keeps alive any more, as a plain function of what is seen of their leases.
+//! Detects abandoned upload attempts, as a pure function of the observed leases.
 //!
-//! Whoever brings an image's bytes writes its lease anew every [`RENEW_EVERY`], which gives the record another version.
-//! An attempt is over when somebody has watched its lease for [`LEASE`] and seen no change. So no clocks are compared, and
-//! one that steps ends nothing. Time in which nobody looked does not count: after an outage of the shard, or of the
-//! watching process, every holder has the whole time again.
+//! The uploading process rewrites its lease every [`RENEW_EVERY`], which changes the record's version. An attempt expires
+//! when a process has watched its lease for [`LEASE`] and seen no change. No clocks are compared, so a clock step expires
+//! nothing. Unobserved time does not count: after an outage of the shard or of the watching process, every holder gets a
+//! full lease period again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

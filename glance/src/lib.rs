@@ -1,15 +1,15 @@
-//! Images for machines: the OpenStack Image API v2 over the cluster's own objects and records.
+//! VM images: the OpenStack Image API v2, on top of the cluster's own objects and records.
 //!
-//! Knows: what an image is, the life of its bytes, who sees it, how it lies in its bucket, and how clients speak of it.
-//! Must not know: disks, Raft, machines, how tokens are made, what is inside of a disk format.
+//! Knows: images, the life cycle of their data, their visibility, their layout in the bucket, and their API documents.
+//! Must not know: disks, Raft, VMs, how tokens are issued, the internals of disk formats.
 //!
 //! ```text
 //! openstack::router --api--> handler --> Images --changes of records, in one entry--> store
 //!                                          |  upload: lease, digests, inspector --object and records in one entry--> store
-//!                                          `- watch: ends uploads whose process is gone
+//!                                          `- watch: aborts uploads whose process died
 //! ```
-//! An image is two records, its places in lists and its project's counters (`rows.rs` draws them). Each change of it is
-//! one entry of its shard's log, all or nothing, so no image is half made, and no counter is ever wrong.
+//! An image consists of two records, its index rows and its share of the project's counters (see `rows.rs`). Each change is one
+//! atomic entry in the shard's log, so no image is ever partly created and no counter is ever wrong.
 
 mod api;
 mod boot;

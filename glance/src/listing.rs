@@ -1,11 +1,11 @@
-//! Which images somebody gets to see in a list.
+//! Selects the images that a caller sees in a listing.
 //!
 //! ```text
-//! shelves --newest first, merged--> images --sight, tests--> page
+//! indexes (shelves) --newest first, merged--> images --visibility, filters--> page
 //! ```
-//! A page costs the images that are passed over for it: only those on it, unless there are tests, ids or another order. For
-//! another order all images of the list go by, and one page of them is kept; so they do for an administrator whose tests few
-//! images pass.
+//! A page's cost is the number of images scanned. Without filters, ids or a custom order, those are only the images on the page.
+//! A custom order scans all images of the listing and keeps one page of them. So does an administrator's listing whose filters
+//! match few images.
 
 use std::ops::ControlFlow;
 

@@ -1,5 +1,5 @@
-//! Any order of whatever happens to images, with what was overtaken meanwhile, against a plain model; after each step every
-//! record of the bucket is accounted for.
+//! Checks random sequences of image operations, including superseded attempts, against a simple model. After each step, every
+//! record in the bucket must be accounted for.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

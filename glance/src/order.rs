@@ -1,4 +1,4 @@
-//! The order that a list comes in, and the one page of it that is kept while all its images go by.
+//! The sort order of a listing, and the one page that is kept while all its images are scanned.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,11 +1,11 @@
-//! Changes of what is said about an image, as clients write them: a list of operations, of which all are done or none.
+//! Patches of an image's metadata: a list of operations, applied atomically.
 //!
 //! ```text
-//! v2.1   {"op": "add", "path": "/os_distro", "value": "debian"}     RFC 6902; `add` replaces what is there
-//! v2.0   {"add": "/os_distro", "value": "debian"}                   `add` refuses what is there
+//! v2.1   {"op": "add", "path": "/os_distro", "value": "debian"}     RFC 6902; `add` replaces an existing value
+//! v2.0   {"add": "/os_distro", "value": "debian"}                   `add` fails if a value exists
 //! ```
-//! A path names a field, a property or one tag (`/tags/0`, `/tags/-`). openstacksdk compares two documents and writes the
-//! difference, so it counts tags, and says `move` where a new property has the text of one that goes.
+//! A path names a field, a property or one tag (`/tags/0`, `/tags/-`). openstacksdk sends the difference between two documents,
+//! so it addresses tags by index, and uses `move` when a new property has the value of a removed one.
 
 use openstack::Refusal;
 use serde_json::Value;

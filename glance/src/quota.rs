@@ -1,11 +1,11 @@
-//! What a project's images may come to: identity's limits for the service `image`, and what uploads hold of them.
+//! Image quotas: identity's limits for the service `image`, and what uploads reserve of them.
 //!
-//! Everything is counted in the entry that changes it, and that entry is refused where a limit stands, so nobody is ever
-//! beyond one, whoever else uploads at the same time.
+//! The log entry that changes usage also updates the counters, and is refused if it would exceed a limit. So concurrent uploads
+//! cannot take a project over its quota.
 //!
-//! An attempt has a *claim*: a record that says what it holds until its bytes are the image's, or gone. It is given back in
-//! the entry that ends the attempt. A process of a release that knows no claims ends one without it: such a claim is found
-//! by [`Images::release_stale_claims`].
+//! An attempt has a *claim*: a record of what it reserves until its data is committed or discarded. The entry that ends the
+//! attempt releases the claim. A process of a release without claims ends an attempt but leaves its claim, which
+//! [`Images::release_stale_claims`] then finds.
 
 use std::iter;
 

@@ -1,8 +1,8 @@
-//! Room for a body whose length nobody told: claimed in steps, while it comes in.
+//! Reserves quota in steps while a body of unknown length arrives.
 //!
 //! ```text
-//! body --a piece beyond what is claimed waits--> Ask --> Images::reserve --one entry--> the piece goes on
-//!                                                             `- a limit: the upload ends with it
+//! body --a piece beyond the claim waits--> RoomRequest --> Images::reserve --one entry--> the piece continues
+//!                                                                 `- limit reached: the upload fails
 //! ```
 
 use futures::{StreamExt, stream};

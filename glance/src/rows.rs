@@ -1,34 +1,34 @@
-//! How images lie in their bucket, and the one place that says which records a change of an image changes.
+//! The layout of images in their bucket. Only this module decides which records a change of an image writes.
 //!
 //! ```text
 //! name                                                value
-//! 'i' | id | 0                                        format | JSON of About      what people say
-//! 'i' | id | 1                                        format | JSON of Content    the state of the bytes
-//! 'l' | id                                            format | attempt (JSON)     the attempt under way still lives
-//! 'g' | id                                            format                      an image that is gone had this id
+//! 'i' | id | 0                                        format | JSON of About      the metadata that users set
+//! 'i' | id | 1                                        format | JSON of Content    the state of the data
+//! 'l' | id                                            format | attempt (JSON)     the lease of the current attempt
+//! 'g' | id                                            format                      a deleted image had this id
 //! 'p' | shelf | !created | id                         format                      one row in each of its lists
 //! 'n' | shelf | BLAKE3 of the name | !created | id    format                      the same, by name
 //! 't' | task                                          format | JSON of Task       an import; newer ones have lower ids
 //! 's' | id | task                                     format                      the same, by image
-//! 'r' | id | attempt                                  format | JSON of Claim      what an attempt holds of its project's limits
-//! 'c' | resource (1 byte) | owner                     counter                     what the project has of it
+//! 'r' | id | attempt                                  format | JSON of Claim      the quota that an attempt reserves
+//! 'c' | resource (1 byte) | owner                     counter                     the project's usage
 //!
-//! shelf = 0              | visibility (1 byte) | hidden (1 byte)                  everybody's images
+//! shelf = 0              | visibility (1 byte) | hidden (1 byte)                  all projects' images
 //!       = 1 | len | owner | visibility (1 byte) | hidden (1 byte)                 one project's
 //!       = 2 | len | member | status | visibility (1 byte) | hidden (1 byte)       those shared with a project
 //! ```
-//! `format` is one byte, [`FORMAT`]. Ids have 16 bytes, times 8, big endian; `!created` is the complement, so that a page
-//! reads the newest image first. An object under the id's text holds the bytes.
+//! A shelf is an index for listings. `format` is one byte, [`FORMAT`]. Ids have 16 bytes and times 8, big endian; `!created` is
+//! the complement, so that a page reads the newest image first. The data is an object whose key is the id as text.
 //!
-//! The two records of an image change apart: a new name never gets in the way of an upload that takes an hour. What an upload
-//! relies on, the format and the owner, changes with both. Lists and counters follow from them, and change in the entry that
-//! changes them. A page of any shelf costs the page.
+//! An image's two records change independently, so a rename never conflicts with an hour-long upload. Changing what an upload
+//! relies on, the format or the owner, writes both. Index rows and counters are derived from the two records, and change in the
+//! same log entry. Reading a page of any shelf reads only that page's rows.
 //!
-//! An id is never given twice: whoever still starts machines by the id of a deleted image must not get what somebody else
-//! put under it. So one small record of each image stays for ever.
+//! An id is never reused: a user who still boots VMs from a deleted image's id must not get another user's data. So a small
+//! tombstone of each image is kept forever.
 //!
-//! Names that begin with 'd' are those of metadata definitions (`metadefs/records.rs`). Those that begin with a zero byte
-//! are the store's notes of uploads that were not committed.
+//! Names that begin with 'd' belong to metadata definitions (`metadefs/records.rs`). Those that begin with a zero byte are the
+//! store's records of uncommitted uploads.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The service's state, and images as they lie in the cluster: found, made, removed.
+//! The service's state, and the lookup, creation and deletion of stored images.
 
 mod turns;
 

@@ -1,4 +1,4 @@
-//! The life of an image's bytes, as one plain function.
+//! The state machine of an image's data, as one pure function.
 //!
 //! ```text
 //!            Begin(attempt)               End(attempt)
@@ -10,11 +10,11 @@
 //!    |       Begin(attempt)                End(attempt)   |
 //!    +-----> uploading, under way ------------------> uploading, staged
 //! ```
-//! Bytes that the service fetches itself come in as `importing`. Staged bytes lie where they stay, inspected and with
-//! their digests: an import moves none of them.
+//! Data that the service downloads itself arrives in the state `importing`. Staged data is already inspected, hashed and in its
+//! final location, so an import copies nothing.
 //!
-//! Bytes belong to an attempt. Whatever does not name the attempt under way is refused, so that one that was overtaken,
-//! or that comes back from the dead, changes nothing. What fails is `queued` again: nothing else is left of it.
+//! Data belongs to an attempt. An event that does not name the current attempt is refused, so an attempt that was superseded, or
+//! that resumes after it expired, changes nothing. After a failure the image is `queued` again, and nothing else remains.
 
 use clock::Dice;
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,5 @@
-//! Who sees an image's bytes on their way to the disks: the digest that clients check, and the inspector. (MD5 is computed
-//! by the store.)
+//! Passes an image's data, on its way to the disks, to the inspector and to the digest that clients check. (The
+//! store computes MD5.)
 
 use std::sync::{Arc, OnceLock};
 

@@ -1,7 +1,7 @@
-//! What was imported: one record for each try, kept for two days, so that whoever asked for it can read what became of it.
+//! Import tasks: one record for each try, kept for two days so that the user can read the outcome.
 //!
-//! A task's id begins with the complement of the time at which it was made: the records come newest first, and those that
-//! are over lie behind a known name.
+//! A task's id begins with the complement of its creation time. So the records sort newest first, and all expired ones
+//! follow a known key.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,12 +1,12 @@
-//! Giving an image its bytes: one attempt, from its lease to the entry that makes the image active.
+//! Uploads an image's data: one attempt, from its lease to the log entry that activates the image.
 //!
 //! ```text
 //! queued --begin--> saving, lease, claim --bytes: digests, inspector--> active or staged, in the entry that commits the object
 //!                      |  lease renewed every 8 s, claim grown as needed
 //!                      +--any failure--> queued
 //! ```
-//! The commit expects the record that `begin` wrote: an attempt that was overtaken, or whose image was deleted, is refused
-//! by the shard and leaves nothing. Whoever dies in between is found out by [`crate::watch`].
+//! The commit is conditional on the record that `begin` wrote. If the attempt was superseded or its image deleted, the shard
+//! refuses the commit and nothing remains. [`crate::watch`] detects a process that dies in between.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

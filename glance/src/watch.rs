@@ -1,4 +1,4 @@
-//! Ending attempts whose process is gone. Every process of the service does it, for all of them.
+//! Aborts upload attempts whose process died. Every process of the service watches the attempts of all processes.
 
 use std::sync::Arc;
 use std::time::Duration;

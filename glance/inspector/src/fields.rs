@@ -1,4 +1,4 @@
-//! Numbers and bytes in a header, one after the other.
+//! Reads the numbers and bytes of a header in sequence.
 
 /// What is left of a header. Behind its end every field is 0, as fields are that an older header lacks.
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! Files that are uploaded in place of a disk image by mistake. A raw disk has no mark, so they would pass as one.
+//! Detects files that are uploaded by mistake instead of a disk image. A raw disk has no magic number, so they would pass as one.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Formats whose header alone tells everything.
+//! Formats that can be validated from their header alone.
 
 use crate::reader::{End, Next, Piece, Reader};
 use crate::{DiskFormat, Refusal};

@@ -1,4 +1,4 @@
-//! The stream as it passes, and what its readers say together.
+//! Feeds the stream to each format's reader, and combines their results.
 
 use crate::foreign::Beginning;
 use crate::headed::Headed;

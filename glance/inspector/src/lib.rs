@@ -1,8 +1,8 @@
-//! The inspector of disk images.
+//! Validates disk images as they stream by.
 //!
-//! Knows: what the first bytes of disk formats mean, and what a program on a host would do with them. Must not know:
-//! where the bytes come from, images, machines, or anything else of ours. Whoever has a stream hands over its bytes as
-//! they pass; nothing is read twice, nothing waits, and 384 KiB are kept at most.
+//! Knows: the headers of disk formats, and what a program on a host would do with them. Must not know: where the bytes come from,
+//! image records, VMs, or anything else in Halo. The caller passes in the stream's bytes as they arrive. The inspector reads
+//! nothing twice, never blocks, and keeps at most 384 KiB.
 //!
 //! ```
 //! use inspector::{DiskFormat, Inspector};
@@ -20,38 +20,37 @@
 //! # Ok::<(), inspector::Refusal>(())
 //! ```
 //!
-//! # How it judges
+//! # How validation works
 //!
 //! ```text
-//!              +-> qcow2: its mark, then whatever it asks for, further and further on --+
-//! take(bytes) -+-> vmdk:  its mark ------------------------------------------------------+-> weigh -> refused, or on
-//!              +-> ...                                                                   |
-//!              +-> iso:   its mark, at 32 KiB -------------------------------------------+
+//!              +-> qcow2: magic number, then the ranges it requests, in file order --+
+//! take(bytes) -+-> vmdk:  magic number ----------------------------------------------+-> combine -> refuse or continue
+//!              +-> ...                                                               |
+//!              +-> iso:   magic number, at 32 KiB -----------------------------------+
 //! ```
 //!
-//! The stream is cut where a reader has what it asked for, so the verdict depends on the bytes and never on the pieces
-//! that they come in. What is wrong is refused at the first byte that shows it: usually within the first kibibyte,
-//! within 33 KiB when the content has no mark at all, and always within the first MiB. Only a body that ends too early
-//! is found out at its end.
+//! The stream is split wherever a reader's requested range is complete, so the verdict depends only on the bytes, never on how
+//! they were chunked. An invalid image is refused at the first byte that proves it invalid: usually within the first KiB, within
+//! 33 KiB if the content has no magic number, and always within the first MiB. Only a truncated body is detected at its end.
 //!
-//! **Refused whatever was declared**, because a program on a host would open another file or misread this one: two
-//! formats at once; qed; a qcow2 with a [`Qcow2Fault`]; a vmdk that is not one whole file, or whose footer contradicts its
-//! header; and every disk that holds only what differs from its parent. **Refused because something else was declared**:
-//! all other content that is not of its format, a [`Foreign`] file, and one that is shorter than its tables say
-//! (`length/`), unless the inspector is [`Inspector::lenient`]. `aki`, `ari` and `ami` have no format that they could be
-//! held to. A body without a byte is taken whatever it is declared to be: images of machines that boot from volumes are made so.
+//! **Refused regardless of the declared format**, because a program on a host would open another file or misread this one: a file
+//! that matches two formats; qed; a qcow2 with a [`Qcow2Fault`]; a vmdk that is not one self-contained file, or whose footer
+//! contradicts its header; and every differencing disk. **Refused because it does not match the declared format**, unless the
+//! inspector is [`Inspector::lenient`]: all other content in the wrong format, a [`Foreign`] file, and a file that is shorter
+//! than its tables require (`length/`). `aki`, `ari` and `ami` have no format to validate against. An empty body is accepted for
+//! any declared format, because images of VMs that boot from volumes are created that way.
 //!
-//! # Another format
+//! # Adding a format
 //!
-//! One module with a `Reader` (see `reader.rs`), or with a `Header` when that tells everything (see `headed.rs`); and one
-//! line in `readers()` of `inspector.rs`. If it tells its length, also a `Layout` in `length/`.
+//! Add a module with a `Reader` (see `reader.rs`), or with a `Header` if the header is enough (see `headed.rs`), and one line in
+//! `readers()` of `inspector.rs`. If the format's tables determine the file's length, also add a `Layout` in `length/`.
 //!
-//! # Where it differs from `format_inspector` of `oslo.utils`
+//! # Differences from `format_inspector` of `oslo.utils`
 //!
-//! Glance and Nova ask that library. `tests/oslo.rs` compares the verdicts on images by `qemu-img` and on 10,000 changed
-//! heads of them; every difference stands in `tests/differences.txt`, with its reason. Beside that, a qcow2 or a compressed
-//! file declared raw passes there as raw, and fails when a machine starts; and partition tables are a format there, refused when they are
-//! unusual.
+//! Glance and Nova use that library. `tests/oslo.rs` compares the verdicts on images from `qemu-img` and on 10,000 mutations of
+//! their first bytes; `tests/differences.txt` lists every difference with its reason. In addition, that library accepts a qcow2
+//! or a compressed file that is declared raw, which then fails when a VM starts. It also treats partition tables as a format, and
+//! refuses unusual ones.
 
 mod fields;
 mod foreign;

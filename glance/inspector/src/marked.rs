@@ -1,4 +1,4 @@
-//! Formats that are known by their mark alone.
+//! Formats that are recognized by their magic number alone.
 
 use crate::reader::{End, Next, Piece, Reader};
 use crate::{DiskFormat, Refusal};

@@ -1,4 +1,4 @@
-//! What a format's module is to the inspector, and the bytes that it waits for.
+//! The interface between the inspector and a format's module, and the byte ranges that a module requests.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Why an image is refused, in the words of whoever typed `openstack image create`.
+//! Why an image is refused, worded for the user who ran `openstack image create`.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Images for tests, and what is said of them.
+//! Sample images for tests, and helpers that inspect them.
 
 use crate::{DiskFormat, Inspector, Refusal};
 

@@ -1,4 +1,4 @@
-//! The last bytes of a stream, which somebody may ask for when it has ended.
+//! Keeps the last bytes of a stream, which a reader may need once the stream has ended.
 
 use crate::reader::TAIL_BYTES;
 

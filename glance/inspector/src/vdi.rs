@@ -1,8 +1,8 @@
-//! VDI, after `VDICore.h` of VirtualBox.
+//! VDI, as defined in VirtualBox's `VDICore.h`.
 //!
 //! ```text
-//!   0  text 64 | mark 4 | version 4 | header's length 4 | kind of disk 4 | flags 4 | comment 256
-//! 340  offsets: block map 4, blocks 4 | geometry 16 | nothing 4 | disk's size 8 | block's size 4 | extra 4
+//!   0  text 64 | magic 4 | version 4 | header's length 4 | kind of disk 4 | flags 4 | comment 256
+//! 340  offsets: block map 4, blocks 4 | geometry 16 | unused 4 | disk's size 8 | block's size 4 | extra 4
 //! 384  blocks: all 4, written 4 | ids: disk 16, its last change 16, parent 16, the parent's last change 16
 //! ```
 //! All numbers are little-endian.

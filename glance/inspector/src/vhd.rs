@@ -1,11 +1,11 @@
-//! VHD, after Microsoft's "Virtual Hard Disk Image Format Specification".
+//! VHD, as defined in Microsoft's "Virtual Hard Disk Image Format Specification".
 //!
 //! ```text
-//!  0  "conectix" 8 | features 4 | version 4 | offset of more 8 | time 4 | creator: program 4, version 4, system 4
+//!  0  "conectix" 8 | features 4 | version 4 | data offset 8 | time 4 | creator: program 4, version 4, system 4
 //! 40  original size 8 | current size 8 | geometry 4 | kind of disk 4 | checksum 4 | …
 //! ```
-//! All numbers are big-endian. This is the footer of the file, and disks that grow begin with a copy of it. A disk of
-//! fixed size does not: it is the plain copy of a disk with a footer behind it, and passes as such.
+//! All numbers are big-endian. This is the file's footer, and dynamic disks begin with a copy of it. A fixed-size disk does not:
+//! it is a raw disk followed by a footer, and passes as raw.
 
 use crate::fields::Fields;
 use crate::headed::Header;

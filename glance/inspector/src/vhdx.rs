@@ -1,12 +1,12 @@
-//! VHDX, after Microsoft's \[MS-VHDX\].
+//! VHDX, as defined in Microsoft's \[MS-VHDX\].
 //!
 //! ```text
 //!   0 KiB  "vhdxfile" …
-//! 192 KiB  regions: "regi" 4 | checksum 4 | entries 4 | nothing 4; each entry: id 16 | offset 8 | length 4 | required 4
-//!   … MiB  metadata: "metadata" 8 | nothing 2 | entries 2 | nothing 20; each entry: id 16 | offset 4 | length 4 | flags 8
+//! 192 KiB  regions: "regi" 4 | checksum 4 | entries 4 | unused 4; each entry: id 16 | offset 8 | length 4 | required 4
+//!   … MiB  metadata: "metadata" 8 | unused 2 | entries 2 | unused 20; each entry: id 16 | offset 4 | length 4 | flags 8
 //!          from 64 KiB on, its items: the disk's size 8, and others
 //! ```
-//! All numbers are little-endian. Everything lies behind what points to it, so nothing has to be read again.
+//! All numbers are little-endian. Each structure is stored after its pointer, so one pass is enough.
 
 use crate::fields::Fields;
 use crate::reader::{End, Next, Piece, Reader, possible};

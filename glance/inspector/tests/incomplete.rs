@@ -1,4 +1,4 @@
-//! Images with data in them, as QEMU writes them: each is taken whole, and refused when it is cut.
+//! Images with data, written by QEMU: each is accepted when complete and refused when truncated.
 
 use std::path::Path;
 use std::process::Command;

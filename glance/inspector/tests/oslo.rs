@@ -1,6 +1,6 @@
-//! The verdicts of OpenStack's own inspector, which Glance and Nova ask, on the same images and 10,000 changed heads.
+//! Compares verdicts with OpenStack's inspector, which Glance and Nova use, on the same images and 10,000 mutated headers.
 //!
-//! Where the two differ stands in `differences.txt`, with the reason.
+//! `differences.txt` lists each difference with its reason.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;

@@ -1,4 +1,4 @@
-//! Images as `qemu-img` makes them, and images that QEMU is asked about.
+//! Images created by `qemu-img`, and images whose verdict is checked against QEMU.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! This crate beside `sha2`, in turns on the same bytes: `cargo run --release -p sha512 --example beside_sha2`.
+//! Compares this crate's speed with `sha2`, alternating on the same bytes: `cargo run --release -p sha512 --example beside_sha2`.
 
 use std::hint::black_box;
 use std::time::Instant;

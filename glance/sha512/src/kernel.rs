@@ -1,14 +1,14 @@
 //! SHA-512's block function (FIPS 180-4, 6.4.2).
 //!
-//! A round makes a new `e` and a new `a` by the same kinds of steps. Here both lie in one register, and `a` is two rounds
-//! behind, so that neither half waits for what the other is computing:
+//! A round computes a new `e` and a new `a` with the same kinds of operations. Here both share one register, and `a` lags by two
+//! rounds, so that neither half waits for the other's result:
 //!
 //! ```text
 //! lower half   e[t+1] = Σ1(e[t])   + Ch(e[t], e[t-1], e[t-2])    + a[t-3] + e[t-3] + word[t]
 //! upper half   a[t-1] = Σ0(a[t-2]) + Maj(a[t-2], a[t-3], a[t-4]) + e[t-1] - a[t-5]
 //! ```
-//! The words of four blocks are computed together, between the rounds of the four before them. The one unsafe call of this crate
-//! is in [`compress`].
+//! The message schedules of four blocks are computed together, interleaved with the rounds of the previous four. The crate's only
+//! unsafe call is in [`compress`].
 
 /// What SHA-512 knows of the blocks so far.
 pub(crate) type State = [u64; 8];

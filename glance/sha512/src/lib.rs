@@ -1,7 +1,7 @@
-//! SHA-512 of one long stream, faster than the libraries have it where the processor has AVX-512VL.
+//! SHA-512 of one long stream, faster than the libraries on processors with AVX-512VL.
 //!
-//! The digest of an image is one chain on one core, and the slowest part of its upload. Other processors, and the last blocks of
-//! each piece, are left to `sha2`. `cargo run --release -p sha512 --example speed` measures both.
+//! An image's digest is computed sequentially on one core, and is the slowest part of its upload. `sha2` handles other
+//! processors, and the last blocks of each piece. `cargo run --release -p sha512 --example beside_sha2` measures both.
 //!
 //! Knows: SHA-512. Must not know: where bytes come from, and what the digest is for.
 

@@ -1,4 +1,4 @@
-//! What is said about an image later: by a patch, a tag, or whether its bytes may be read.
+//! Updates to an image's metadata: patches, tags, deactivation and reactivation.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! An image's bytes, on their way in and out.
+//! Uploads and downloads of image data.
 
 use std::ops::Range;
 use std::sync::Arc;

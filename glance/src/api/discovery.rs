@@ -1,4 +1,4 @@
-//! The versions of the API. Clients take them for sets of features.
+//! The versions of the API. Clients treat them as feature sets.
 
 use std::sync::Arc;
 

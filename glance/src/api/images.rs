@@ -1,4 +1,4 @@
-//! Images without their bytes: made, shown, removed.
+//! Creates, shows and deletes image records.
 
 use std::sync::Arc;
 

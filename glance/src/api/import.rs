@@ -1,4 +1,4 @@
-//! Imports, as clients ask for them.
+//! The import endpoints.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Lists of images: what a query asks for, and pages.
+//! Image listings: query parameters and pagination.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The projects that an image is shared with. Its owner names them; each says for itself whether it wants the image.
+//! Image members: the projects that an image is shared with. The owner adds them, and each accepts or rejects the image.
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
-//! The OpenStack Image API v2: paths, documents, status codes and sentences as its clients expect them.
+//! The OpenStack Image API v2: the paths, documents, status codes and messages that its clients expect.
 //!
-//! Every endpoint stands in one table, [`ROUTES`], with the action that its handler asks the policy for.
+//! One table, [`ROUTES`], lists every endpoint with the policy action that its handler authorizes.
 
 mod changes;
 mod data;

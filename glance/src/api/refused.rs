@@ -1,7 +1,7 @@
-//! Refusals in the form that each client shows to whoever sits at the terminal.
+//! Formats error responses so that each client shows the message to its user.
 //!
-//! glanceclient, and Nova with it, asks for `*/*` and fails on JSON without an object inside; of HTML it shows the text.
-//! openstacksdk shows the message of such JSON, also where it sends an empty `Accept`, as with its uploads.
+//! glanceclient, which Nova also uses, accepts `*/*`. It fails on JSON without a nested object, and shows the text of HTML.
+//! openstacksdk shows the message of such JSON, even when it sends an empty `Accept`, as it does for uploads.
 
 use axum::response::{IntoResponse, Response};
 use http::header::{ACCEPT, CONTENT_TYPE};

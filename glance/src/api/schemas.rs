@@ -1,4 +1,4 @@
-//! The forms of documents, as JSON Schema. glanceclient makes its options and its checks of them.
+//! The JSON Schemas of the API's documents. glanceclient derives its options and its validation from them.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Where images lie, as clients ask for it: one store, the cluster.
+//! Store discovery. There is one store: the cluster.
 
 use std::sync::Arc;
 

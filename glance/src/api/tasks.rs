@@ -1,4 +1,4 @@
-//! What was imported: an image's tasks for whoever sees its project's images, and all of them for administrators.
+//! Import tasks. A user who can see a project's images can list an image's tasks; administrators can list all tasks.
 
 use std::sync::Arc;
 

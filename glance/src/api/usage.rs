@@ -1,4 +1,4 @@
-//! What a project has of all that is limited.
+//! A project's usage and limit for each resource.
 
 use std::sync::Arc;
 

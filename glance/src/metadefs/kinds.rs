@@ -1,6 +1,6 @@
-//! The kinds of metadata definitions and the fields of each: how documents are read, and what their schemas say.
+//! The kinds of metadata definitions and their fields, which drive both the parsing of documents and their schemas.
 //!
-//! A field that is null counts as not given: it is how clients take something back.
+//! A null field counts as absent: that is how clients unset it.
 
 use std::collections::BTreeMap;
 

@@ -1,10 +1,10 @@
-//! Metadata definitions: which properties images, volumes and machines may have, and what they mean. Programs with forms for
-//! people read them; nothing here is held to them.
+//! Metadata definitions: which properties images, volumes and VMs may have, and what they mean. User interfaces read them to
+//! build forms; Halo does not enforce them.
 //!
 //! ```text
 //! namespace --has--> objects, properties, tags, associations with resource types      kinds.rs: one table for all
 //! ```
-//! A namespace with everything in it is one record (`records.rs`), so it is made, renamed and removed by one entry.
+//! A namespace and its contents are one record (`records.rs`), so one log entry creates, renames or deletes it.
 
 pub(crate) mod kinds;
 pub(crate) mod namespace;

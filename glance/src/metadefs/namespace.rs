@@ -1,7 +1,7 @@
-//! A namespace with the definitions in it: what changes do to it, and how clients see it.
+//! A namespace with its definitions: how updates apply to it, and how clients see it.
 //!
-//! A change says what is new and leaves the rest: `openstack image metadef namespace set` sends nothing else. What is null is
-//! taken back.
+//! An update changes only the fields that it contains, because `openstack image metadef namespace set` sends no others. A null
+//! value unsets a field.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The order of a list of definitions, and the page of it that is asked for.
+//! Sorts and paginates a list of definitions.
 
 use std::cmp::Ordering;
 

@@ -1,12 +1,12 @@
-//! Namespaces of definitions in the images' bucket.
+//! Stores namespaces of definitions in the images' bucket.
 //!
 //! ```text
 //! name              value
 //! 'd' | 0 | name    format | JSON of Namespace     a namespace with all that is in it
 //! 'd' | 1           counter                        the bytes of all namespaces
 //! ```
-//! A namespace is one record: it is there as a whole or not at all, also under a new name, and nothing is left of it when
-//! it is deleted. The counter bounds what a list reads (MEM-1).
+//! A namespace is one record, so creation and renaming are atomic, and deletion leaves nothing behind. The counter bounds how
+//! much a listing reads (MEM-1).
 
 use openstack::Refusal;
 use store::{RecordChange, RecordCondition, RecordRefusal, StoreError};

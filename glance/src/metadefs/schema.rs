@@ -1,4 +1,4 @@
-//! The schemas of definitions, as JSON Schema, made of the table of kinds. glanceclient checks by them what it sends and gets.
+//! The JSON Schemas of definitions, generated from the table of kinds. glanceclient validates requests and responses with them.
 
 use serde_json::{Map, Value, json};
 

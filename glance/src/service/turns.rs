@@ -1,8 +1,7 @@
-//! How many lists are put together at once (MEM-1).
+//! Limits how many listings are built concurrently (MEM-1).
 //!
-//! A list holds its page and what it reads for it, megabytes, long before its answer counts among the documents; and it
-//! has many questions on their way to the one shard that every upload renews its lease in. A request that waits for its
-//! turn holds neither.
+//! A listing holds megabytes, its page and the records read for it, long before its response counts against the document budget.
+//! It also has many reads in flight to the one shard where all uploads renew their leases. A waiting request has neither cost.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};

@@ -1,4 +1,4 @@
-//! Trying the addresses of a host, so that a silent one does not use up the time of the others (after RFC 8305).
+//! Tries the addresses of a web server so that an unresponsive one does not use up the time for the others (based on RFC 8305).
 
 use std::net::IpAddr;
 use std::time::Duration;

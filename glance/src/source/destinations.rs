@@ -1,6 +1,6 @@
-//! Where `web-download` may connect: a plain function of the address that is connected to and the settings.
+//! Where `web-download` may connect: a pure function of the destination address and the settings.
 //!
-//! An IPv6 address that only carries an IPv4 one counts as that one, since a gateway would send the packets there.
+//! An IPv6 address that only embeds an IPv4 address counts as that address, since a gateway would send the packets there.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

@@ -1,4 +1,4 @@
-//! The way out: names and connections, passed in, so that tests see what is asked for and nothing leaves them.
+//! Name resolution and outgoing connections. They are injected, so that tests can observe them and never reach the network.
 
 use std::fmt::Debug;
 use std::io;

@@ -1,4 +1,4 @@
-//! An object of the cluster as a source: what was uploaded in parts becomes an image without leaving the cluster.
+//! An object in the cluster as an import source: a multipart upload becomes an image without leaving the cluster.
 
 use futures::{StreamExt, TryStreamExt};
 use identity::policy::{Action, Target, allowed, is_service_project};

@@ -1,4 +1,4 @@
-//! The HTTP proxy that `web-download` goes through, where the operator names one.
+//! The HTTP proxy that `web-download` uses, if the operator configures one.
 
 use std::io;
 

@@ -1,13 +1,13 @@
-//! Fetching a file from a web server.
+//! Fetches a file from a web server.
 //!
 //! ```text
 //! URL --scheme, no password--> host --resolve--> addresses --each: may it be connected to?--> connection --> head
 //!  ^                                                                                                          |
 //!  `------------------------------------------ a redirect, five at most ------------------------------------+--> body
 //! ```
-//! Nothing is kept between two of these rounds: what a name led to before says nothing of where it leads now, and the
-//! address that was judged is the one that is connected to. That holds through a proxy too, which is asked for a tunnel to
-//! that address, unless the operator leaves names to the proxy.
+//! Nothing is cached between redirects, because a name may resolve differently each time. The connection goes to exactly the
+//! address that was validated. That also holds with a proxy, which gets a request for a tunnel to that address, unless the
+//! operator lets the proxy resolve names.
 
 use std::error::Error;
 use std::io;

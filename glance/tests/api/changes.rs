@@ -1,4 +1,4 @@
-//! What is said about an image later.
+//! Updates to an image's metadata.
 
 use serde_json::json;
 

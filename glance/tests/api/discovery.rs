@@ -1,4 +1,4 @@
-//! What clients ask before they begin: versions, schemas, and what there is not.
+//! Discovery: versions, schemas, and unsupported features.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! Images that the service fetches itself: `web-download`. No address in these tests is ever connected to.
+//! Imports by `web-download`. These tests never connect to a real address.
 
 use openstack::testing::PROJECT;
 use serde_json::json;

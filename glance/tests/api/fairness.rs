@@ -1,4 +1,4 @@
-//! One project's slow clients and servers leave the others room.
+//! One project's slow clients and web servers do not starve other projects.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Who may do what.
+//! Authorization of image requests.
 
 use identity::policy::Action;
 use openstack::Takes;

@@ -1,4 +1,4 @@
-//! Data that is staged first and becomes the image's by an import.
+//! Staging data, then importing it.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! From creation to deletion.
+//! An image's life cycle, from creation to deletion.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Lists: who sees what, pages, and what the clients ask for.
+//! Listings: visibility, pagination, and the queries that clients send.
 
 use serde_json::json;
 

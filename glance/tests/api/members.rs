@@ -1,4 +1,4 @@
-//! Images that are shared with single projects.
+//! Images that are shared with individual projects.
 
 use openstack::testing::ELSEWHERE;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! Metadata definitions: who sees and changes them, pages, and what is left of a namespace.
+//! Metadata definitions: authorization, pagination, and what remains of a deleted namespace.
 
 use futures::future::join_all;
 use openstack::testing::PROJECT;

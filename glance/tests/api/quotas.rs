@@ -1,4 +1,4 @@
-//! What a project may have: identity's limits for the service `image`.
+//! Quotas: identity's limits for the service `image`.
 
 use futures::future::join_all;
 use futures::stream;

@@ -1,4 +1,4 @@
-//! What is refused: with a status and a sentence, and without anything left.
+//! Refused requests return a status and a message, and leave nothing behind.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;

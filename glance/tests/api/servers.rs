@@ -1,5 +1,4 @@
-//! Web servers that images are imported from. They are pieces of memory: whatever the service asks for, nothing leaves the
-//! test.
+//! In-memory web servers to import images from. No request of the service leaves the test.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;

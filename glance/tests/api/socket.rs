@@ -1,4 +1,4 @@
-//! Over a real connection: a client that sends its whole body before it reads anything, as Python's do.
+//! Over a real connection: a client that sends its whole body before it reads anything, as Python clients do.
 
 use std::io;
 use std::net::SocketAddr;

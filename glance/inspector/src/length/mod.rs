@@ -1,10 +1,10 @@
-//! How long a file must be by its own tables, so that an interrupted download is not taken for an image.
+//! Computes a file's minimum length from its own tables, so that a truncated download is not accepted as an image.
 //!
 //! ```text
-//! header --names--> tables --name--> further tables --name--> data: the file must reach the last of it
+//! header --points to--> tables --point to--> further tables --point to--> data: the file must reach the last of it
 //! ```
-//! Tables are read as they pass. One that lies before whatever names it has passed already, and only the last
-//! [`TABLES_MAX`] of those ahead are remembered. Both can only lower the result: it is a length that every whole file has.
+//! Tables are read as they stream by. A table stored before its pointer is missed, and only the last [`TABLES_MAX`] upcoming
+//! tables are remembered. Both can only lower the result, so every complete file has at least that length.
 
 mod iso;
 mod partitions;

@@ -1,7 +1,7 @@
-//! A raw disk must hold the partitions that its MBR or GPT names. One without partitions must hold its ext2, ext3 or
+//! A raw disk must contain the partitions that its MBR or GPT lists. One without partitions must contain its whole ext2, ext3 or
 //! ext4 file system.
 //!
-//! It need not hold the backup GPT, nor whatever else follows the last partition: images are often published without.
+//! The backup GPT and anything else after the last partition may be missing, because images are often published without them.
 
 use super::{Ahead, Layout, SECTOR_BYTES, entries};
 use crate::fields::Fields;

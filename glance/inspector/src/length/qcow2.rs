@@ -1,8 +1,8 @@
-//! qcow2: the L1 table names L2 tables, and they name the clusters of data.
+//! qcow2: the L1 table points to L2 tables, which point to the data clusters.
 //!
-//! As for `qemu-img check`, it is enough that the last cluster begins within the file. Reference counts are believed only
-//! when L2 tables went by unseen, as they do once a resize has moved the L1 table behind them: a crash can leave counts
-//! for clusters that were never written.
+//! As in `qemu-img check`, it is enough that the last cluster begins within the file. A crash can leave reference counts for
+//! clusters that were never written. So the counts are used only if L2 tables were missed, which happens once a resize has moved
+//! the L1 table after them.
 
 use super::{Ahead, Layout, SECTOR_BYTES, entries};
 use crate::fields::Fields;

@@ -1,4 +1,4 @@
-//! What `qemu-img` does not make; `tests/incomplete.rs` has what it makes.
+//! Files that `qemu-img` does not create; `tests/incomplete.rs` covers those that it does.
 
 use super::*;
 use crate::sample::{judge, put, sample};

@@ -1,4 +1,4 @@
-//! VDI: the header counts the blocks that were written, and they lie one after the other. [`crate::vdi`] draws it.
+//! VDI: the header counts the written blocks, which are stored contiguously. [`crate::vdi`] shows the header's layout.
 
 use super::{Ahead, Layout, last_block_bytes};
 use crate::fields::Fields;

@@ -1,4 +1,4 @@
-//! A dynamic VHD: the copy of its footer names a header, that the block table, and the footer follows the last block.
+//! Dynamic VHD: the copy of the footer points to a header, which points to the block table. The footer follows the last block.
 
 use super::{Ahead, Layout, SECTOR_BYTES, entries};
 use crate::fields::Fields;

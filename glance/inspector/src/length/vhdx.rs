@@ -1,4 +1,4 @@
-//! VHDX: the region table names the block table and the metadata, which has the size of a block.
+//! VHDX: the region table points to the block table and to the metadata, which holds the block size.
 
 use super::{Ahead, Layout, entries, last_block_bytes};
 use crate::fields::Fields;

@@ -1,5 +1,5 @@
-//! VMDK: the grain directory names grain tables, and they name the grains. One whose directory is at its end has a footer
-//! instead, which [`crate::vmdk`] looks for.
+//! VMDK: the grain directory points to grain tables, which point to the grains. A file with its directory at the end has a footer
+//! instead, which [`crate::vmdk`] checks.
 
 use super::{Ahead, Layout, SECTOR_BYTES, entries, last_block_bytes};
 use crate::fields::Fields;

@@ -1,4 +1,4 @@
-//! What can be wrong with a qcow2.
+//! The reasons to refuse a qcow2.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! The header of a qcow2, and what must hold of it.
+//! Parses and validates a qcow2 header.
 //!
 //! ```text
 //!   0  magic 4 | version 4 | backing file: offset 8, length 4 | cluster bits 4 | virtual size 8 | encryption 4
@@ -6,7 +6,7 @@
 //!  72  (version 3) features: incompatible 8, compatible 8, autoclear 8 | refcount order 4 | header length 4
 //! 104  (in a longer header) compression 1 | what later versions add
 //! ```
-//! All numbers are big-endian. The limits are QEMU's: beyond them a machine would not start from the file.
+//! All numbers are big-endian. The limits are QEMU's: a VM would not start from a file that exceeds them.
 
 use super::fault::Qcow2Fault::{self, Damaged};
 use super::fault::must;

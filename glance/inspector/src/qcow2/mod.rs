@@ -1,11 +1,11 @@
-//! qcow2, after QEMU's `docs/interop/qcow2`.
+//! qcow2, as specified in QEMU's `docs/interop/qcow2`.
 //!
 //! ```text
 //! first cluster:  | header 72, 104 or more | extension | extension | … | end |
-//! extension:      | kind 4 | length 4 | data, filled up to a multiple of 8 |
+//! extension:      | kind 4 | length 4 | data, padded to a multiple of 8 |
 //! ```
-//! The header is read first, then the first bytes of one extension after the other. Their data is passed over, but for
-//! the bitmaps'. The file must be long enough for the tables behind the first cluster, which [`crate::length`] reads.
+//! The reader parses the header, then the first bytes of each extension. It skips their data, except for the bitmaps extension.
+//! The file must be long enough for the tables after the first cluster, which [`crate::length`] reads.
 
 mod fault;
 pub(crate) mod header;

@@ -1,4 +1,4 @@
-//! The text that says what a VMDK consists of.
+//! The VMDK descriptor: text that lists the parts of a disk.
 //!
 //! ```text
 //! # Disk DescriptorFile
@@ -7,8 +7,8 @@
 //! RW 8192 SPARSE "disk.vmdk"
 //! ddb.adapterType = "ide"
 //! ```
-//! Names and values may be in letters of any case. Programs disagree about which lines count, so what could be harmful is
-//! refused wherever it stands.
+//! Names and values are not case-sensitive. Programs disagree about which lines count, so potentially harmful content is
+//! refused on any line.
 
 use super::damaged;
 use crate::{DiskFormat, Refusal};

@@ -1,4 +1,4 @@
-//! The end of a VMDK that was written as a stream: its header again, now with the directory's place.
+//! The footer of a VMDK that was written as a stream: a second header, which has the directory's offset.
 //!
 //! ```text
 //! marker: sectors 8 | size 4 = 0 | kind 4 = 3 | zeros     footer: a header     end of stream: zeros

@@ -1,14 +1,14 @@
-//! VMDK, after VMware's "Virtual Disk Format 5.0".
+//! VMDK, as defined in VMware's "Virtual Disk Format 5.0".
 //!
 //! ```text
 //! sector 0   header: "KDMV" 4 | version 4 | flags 4 | capacity 8 | grain 8 | descriptor: first sector 8, sectors 8
 //!                    | entries of a table 4 | spare directory 8 | directory 8 | …
-//! sector 1   descriptor: text, filled up with zeros
-//! last three marker, footer (a header that counts instead of the first one), end of stream; if the directory is "at the end"
+//! sector 1   descriptor: text, padded with zeros
+//! last three marker, footer (a header that overrides the first one), end of stream; if the directory is "at the end"
 //! ```
-//! All numbers are little-endian; sizes and places are in sectors of 512 bytes.
+//! All numbers are little-endian; sizes and offsets are in sectors of 512 bytes.
 //!
-//! A disk can also be several files, and text that names them. Only the two kinds that are whole in one file are taken,
+//! A disk can also consist of several files and a descriptor that lists them. Only the two single-file types are accepted:
 //! monolithicSparse and streamOptimized.
 
 mod descriptor;

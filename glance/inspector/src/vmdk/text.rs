@@ -1,6 +1,6 @@
-//! The text of a VMDK as a file of its own: its content is always in other files.
+//! A VMDK descriptor as a separate file: the disk's content is always in other files.
 //!
-//! It is known by its first comment, or as QEMU knows it: by a version after nothing but comments and empty lines.
+//! It is recognized by its first comment or, as in QEMU, by a version line that follows only comments and empty lines.
 
 use crate::reader::{End, Next, Piece, Reader};
 use crate::{DiskFormat, Refusal};

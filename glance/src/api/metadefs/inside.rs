@@ -1,4 +1,4 @@
-//! What lies in a namespace: the same requests for objects, properties, tags and associations with resource types.
+//! The contents of a namespace. Objects, properties, tags and resource type associations share the same handlers.
 
 use std::sync::Arc;
 

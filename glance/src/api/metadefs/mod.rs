@@ -1,4 +1,4 @@
-//! Metadata definitions: namespaces and schemas here, what lies in namespaces in [`inside`].
+//! Metadata definitions: namespaces and schemas. [`inside`] handles the contents of namespaces.
 
 pub(super) mod inside;
 
