@@ -1,4 +1,4 @@
-//! Limits the lines of refused requests, with which a caller without any rights could otherwise rotate the log away.
+//! Limits how many lines refused requests write. Otherwise a caller without any rights could rotate older entries out of the log.
 
 use std::collections::HashMap;
 

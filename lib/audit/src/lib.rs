@@ -1,11 +1,11 @@
-//! The audit log: one JSON line for each change that a client asked for, with who asked and what came of it.
+//! The audit log: one JSON line for each change that a client requested, with the caller and the outcome.
 //!
-//! Knows: the form of a line, and the files that hold the lines. Must not know: any API, or how callers are authenticated.
+//! Knows: the line format, and the log files. Must not know: any API, or how callers are authenticated.
 //!
 //! ```text
-//! request -> Trail (who asks) -> Change, one or many -> line -> queue in memory -> Writer's thread -> audit.log, audit.log.1 ...
+//! request -> Trail (caller) -> Change, one or many -> line -> queue in memory -> Writer's thread -> audit.log, audit.log.1 ...
 //! ```
-//! No request waits for the disk, so a full one does not block the deletions that would free it. The lines do not pass through
+//! No request waits for the disk, so a full disk does not block the deletions that would free it. The lines do not pass through
 //! `tracing`, so no log filter hides them. `docs/audit.md` is the manual.
 
 mod allowance;

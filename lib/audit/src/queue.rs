@@ -1,4 +1,4 @@
-//! Lines on their way to the disk, and the bounds on them.
+//! The bounded queue of lines that wait to be written.
 
 use std::fmt;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};

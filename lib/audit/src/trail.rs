@@ -1,4 +1,4 @@
-//! What an API records of one request: who asks, and each change that the request makes.
+//! What an API records about one request: the caller, and each change that the request makes.
 
 use std::fmt;
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! The thread that takes lines from the queue to the files.
+//! The thread that writes queued lines to the files.
 
 use std::io;
 use std::path::PathBuf;

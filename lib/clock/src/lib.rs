@@ -1,9 +1,10 @@
-//! Time, dice and where blocking work runs: what a simulation owns.
+//! Time, randomness and blocking work: everything that a simulation must control.
 //!
-//! Knows: how to ask what time it is, how to draw random bytes, and on which thread a job may block. Must not know: anything of
-//! Halo.
-//! Every crate that needs the wall clock or randomness takes a [`WallClock`] or [`Dice`] at construction, so that a
-//! simulation owns both. Timers go through `tokio::time`, which a simulation pauses and seeds.
+//! Knows: how to read the time, how to generate random bytes, and on which thread a job may block. Must not know:
+//! anything about Halo.
+//!
+//! Every crate that needs the wall clock or randomness takes a [`WallClock`] or [`Dice`] at construction, so that a simulation
+//! controls both. Timers go through `tokio::time`, which a simulation pauses and seeds.
 
 pub mod threads;
 

@@ -1,8 +1,8 @@
-//! Where work that may block runs, so that tokio's workers never do.
+//! Runs work that may block, so that tokio's workers never block.
 //!
-//! In a server: on threads of its own. A simulation runs everything on one thread, which says so once ([`simulate`]);
-//! the same work then runs as tasks of the runtime at hand, and what a disk would take it takes from the simulation's
-//! clock. Loops that block are therefore futures that block between their awaits.
+//! A server runs such work on separate threads. A simulation runs everything on one thread, which calls [`simulate`] once. The
+//! same work then runs as tasks of the current runtime, and disk latency passes on the simulated clock. Blocking loops are
+//! therefore written as futures that block between their awaits.
 //!
 //! Knows: threads. Must not know: what runs on them.
 

@@ -1,5 +1,5 @@
-//! One line and one set of numbers per request, when its answer's last byte is gone. No key, token or signature is in
-//! them.
+//! Logs one line and updates the metrics for each request, after the last byte of its response is sent. Neither contains a key,
+//! token or signature.
 
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! How much is worked on at once (MEM-1): requests and bytes, with a fair share for every project.
+//! Admission control (MEM-1): limits the requests and bytes in progress, with a fair share for every project.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! Whom an address stands for, wherever something is counted by address.
+//! Maps an address to one client (an IPv4 address or an IPv6 /64), for everything that is counted by address.
 
 use std::net::{IpAddr, Ipv6Addr};
 

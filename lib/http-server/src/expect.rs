@@ -1,12 +1,12 @@
-//! Which answers end their connection, and say so.
+//! Decides which responses close their connection, and marks them with `Connection: close`.
 //!
-//! A refusal that comes before the request's last byte does: nobody reads the rest to find the next request behind it. A
-//! client that is not told sends that next request into a connection that ends.
+//! An error response closes the connection if the request's body is not fully read, because the server does not read the rest to
+//! find the next request. Without the header, the client would send its next request on a closing connection.
 //!
-//! So do final answers to requests that wait for `100 Continue`.
-//! RFC 9110 §10.1.1 lets a server answer such a request at once. botocore then remembers that answer's status line for
-//! the next request of the connection, takes the next status line for a header, and waits for the end of the stream.
-//! So an answer that came (or may have come) without a `100 Continue` before it ends its connection, as AWS does.
+//! So does a final response to a request that waits for `100 Continue`. RFC 9110 §10.1.1 lets a server respond to such a request
+//! immediately. botocore then reuses that status line for the connection's next request, parses the next status line as a header,
+//! and waits for the end of the stream. So a response that was (or may have been) sent without a preceding `100 Continue` closes
+//! its connection, as on AWS.
 
 use http::header::{CONNECTION, CONTENT_LENGTH, EXPECT, HeaderValue};
 use http::{Request, Response};

@@ -1,7 +1,8 @@
-//! Who is behind a reverse proxy. Forwarding headers count only on connections from the proxies that the operator named.
+//! Finds the client's address behind a reverse proxy. Forwarding headers count only on connections from the operator's
+//! trusted proxies.
 //!
-//! Each proxy appends the address that it saw, and whatever stands before that is the client's own claim. So the list is read
-//! from its end, and the first address that is not a trusted proxy is the client (SEC-1).
+//! Each proxy appends the address that it saw, and the client can forge anything before that. So the list is read from its end,
+//! and the first address that is not a trusted proxy is the client (SEC-1).
 
 use std::net::{IpAddr, SocketAddr};
 

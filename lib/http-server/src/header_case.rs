@@ -1,8 +1,8 @@
-//! How the names of response headers are spelled. HTTP says that case does not matter, but some clients only find `ETag`.
+//! The capitalization of response header names. HTTP says that case does not matter, but some clients only find `ETag`.
 //!
-//! hyper spells a response's names as an extension of it says. The extension's type is private, and only hyper's parser makes
-//! one. So each server has hyper parse one request with the wanted spellings, and copies that request's extensions into its
-//! responses.
+//! hyper takes the capitalization from an extension of the response. The extension's type is private, and only hyper's
+//! parser creates one. So each server has hyper parse one request with the wanted spellings, and copies that request's
+//! extensions into its responses.
 
 use std::convert::Infallible;
 use std::sync::OnceLock;

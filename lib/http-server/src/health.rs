@@ -1,4 +1,4 @@
-//! `/healthcheck`, for load balancers: the same question on every port, answered before any service is asked.
+//! `/healthcheck`, for load balancers. It is the same on every port, and is handled before the request reaches a service.
 
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};

@@ -1,4 +1,4 @@
-//! `If-Range` (RFC 9110 §13.1.5): a download that goes on stays within the object it began with.
+//! `If-Range` (RFC 9110 §13.1.5): a resumed download continues only if the object has not changed.
 
 /// Whether a range counts: without the header always, with it only while the object has the strong tag that it names, or
 /// exactly the `Last-Modified`; `None`: that does not tell whether the bytes are the same. Else all of the object is

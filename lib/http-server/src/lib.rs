@@ -1,8 +1,7 @@
-//! HTTP under every edge and service: what it takes to face clients, whatever they speak.
+//! The client-facing HTTP server under every edge and service, independent of their APIs.
 //!
-//! Knows: the listener, TLS, how much is worked on at once, clients that stall or send on, ranges of bytes, `/healthcheck`, the access log,
-//! reverse proxies.
-//! Must not know: any protocol above HTTP/1.1, who asks, what is stored.
+//! Knows: the listener, TLS, admission control, clients that stall or keep sending, byte ranges, `/healthcheck`, the access log,
+//! reverse proxies. Must not know: any protocol above HTTP/1.1, who the caller is, what is stored.
 //!
 //! ```text
 //! socket -> Server (TLS, limits, slow clients) -> a service: S3, Swift, an OpenStack API

@@ -1,8 +1,8 @@
-//! The end of a connection whose client is still sending.
+//! Closes a connection whose client is still sending (lingering close).
 //!
-//! An answer may come before the request's last byte: a refusal, mostly. A socket that is closed with bytes unread resets
-//! its peer, which then loses the answer and sees a broken pipe. So here only the own half is ended; what still comes is read
-//! and dropped until the client closes, within bounds (RFC 9112 §9.6).
+//! A response, usually an error, may be sent before the request's last byte arrives. Closing a socket with unread bytes resets
+//! the connection, so the client loses the response and sees a broken pipe. So the server shuts down only its write side, then
+//! reads and discards input until the client closes, within limits (RFC 9112 §9.6).
 
 use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;

@@ -1,4 +1,4 @@
-//! A socket whose peer must go on reading: an answer that nobody takes is given up, with the memory it holds (MEM-1).
+//! A socket with a write timeout: if the client stops reading, the response is dropped and its memory freed (MEM-1).
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;

@@ -1,11 +1,11 @@
-//! Places for connections (MEM-1), and who leaves when they are taken.
+//! Limits the number of connections (MEM-1), and chooses which one to close at the limit.
 //!
-//! A connection is a stranger's until somebody who has shown who they are was served on it ([`is_introduction`]). Anybody can
-//! open those, so they never have all places, nor has one address all of theirs. The others are not counted by address:
-//! behind a load balancer everybody has the same.
+//! A connection is unauthenticated until it has served an authenticated request ([`is_introduction`]). Any client can open such
+//! connections, so they get only part of the slots, and one address gets only part of that share. Authenticated connections are
+//! not counted by address, because all clients behind a load balancer share one.
 //!
-//! Where there is no room for one more, the one that has been idle longest leaves: silent, in its handshake, or between two
-//! requests. Only when none is idle the new one is sent away.
+//! When no slot is free, the server closes the connection that has been idle longest: one that has sent nothing, is in its
+//! handshake, or is between two requests. The new connection is refused only if none is idle.
 
 use std::collections::HashMap;
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! Ranges of bytes: the header `Range`, and `Content-Range` in the answer.
+//! Byte ranges: the request's `Range` header, and the response's `Content-Range`.
 
 use std::ops::Range;
 

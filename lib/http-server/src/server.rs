@@ -1,6 +1,6 @@
-//! The listener: connections in, requests to a service, a graceful end.
+//! The listener: accepts connections, passes requests to a service, and shuts down gracefully.
 //!
-//! HTTP/1.1 only, as S3 itself: clients open several connections instead of streams.
+//! It supports only HTTP/1.1, like S3 itself: clients open several connections instead of streams.
 
 use std::future::Future;
 use std::net::SocketAddr;

@@ -1,9 +1,9 @@
-//! An address at which several processes listen, so that each stands in for the others.
+//! An address on which several processes listen, so that they can fail over to each other.
 //!
-//! One of them gets all connections. Requests that meet in one process share their work (lanes of MD5, rounds to a shard's leader,
-//! a device's cached bytes), and only one memory budget is in use. When that one ends, Linux puts another listener in its place.
-//! When it hangs, Linux notices nothing; so every process knocks at the address now and then, and has connections go to another
-//! place when nobody opens.
+//! One process gets all connections. That lets requests share work (MD5 lanes, round trips to a shard's leader, a disk's cached
+//! bytes), and only one memory budget is in use. When that process exits, Linux switches to another listener. Linux does not
+//! notice a hung process, so every process periodically probes the address, and redirects connections to another listener if the
+//! probe times out.
 
 use std::convert::Infallible;
 use std::io;

@@ -1,4 +1,4 @@
-//! Request bodies of clients that stop sending, or send so slowly that it is as good as stopping.
+//! Detects request bodies whose client has stopped sending, or sends too slowly.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};

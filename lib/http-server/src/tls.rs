@@ -1,4 +1,4 @@
-//! TLS with a given or a generated certificate, which another one may replace while connections go on.
+//! TLS with a configured or generated certificate, which can be replaced without interrupting connections.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};

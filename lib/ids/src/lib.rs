@@ -1,6 +1,6 @@
-//! The names of things: one type for each kind of identity, so that two kinds cannot be swapped.
+//! Identifiers: one type for each kind, so that two kinds cannot be confused.
 //!
-//! Knows: how ids are made and written. Must not know: what they name.
+//! Knows: how ids are generated and formatted. Must not know: what they identify.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,4 +1,4 @@
-//! Processor time that MD5 takes for bodies that come at the same time, beside `md-5` on the same bytes:
+//! Measures the CPU time of MD5 for concurrent bodies, compared with `md-5` on the same bytes:
 //! `cargo run --release -p md5-lanes --example speed`.
 
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! MD5 of one body, beside what else is done with its bytes.
+//! Computes the MD5 of one body, in parallel with other work on its bytes.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! MD5 of one stream of bytes, as far as it has come.
+//! The running MD5 state of one byte stream.
 
 use md5::block_api::compress;
 

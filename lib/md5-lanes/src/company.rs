@@ -1,6 +1,7 @@
-//! How many chunks are worth waiting for: a step costs the same with two lanes as with eight.
+//! Decides how many chunks to wait for before a step, which costs the same with two lanes as with eight.
 //!
-//! As many as have met lately. So a client that sends one body after the other is not held up, nor are two by waiting for a third.
+//! The target is the number of chunks in recent steps. So a client that sends bodies sequentially is not delayed, and two clients
+//! do not wait for a third.
 
 /// After so many waits in a row that ended with fewer, one chunk less is waited for.
 const VAIN_WAITS_MAX: u32 = 4;

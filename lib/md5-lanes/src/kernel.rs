@@ -1,8 +1,7 @@
 //! MD5's block function for eight streams at a time: each has one 32-bit lane of every 256-bit register.
 //!
-//! The code is the same for AVX2 and for AVX-512VL, which rotates in one instruction, and whose logic of three inputs the
-//! compiler finds by itself.
-//! The unsafe calls of this crate are all here, behind [`Kernel::compress`].
+//! The code is the same for AVX2 and for AVX-512VL. The latter rotates in one instruction, and the compiler finds its ternary
+//! logic instructions by itself. All unsafe calls of this crate are here, behind [`Kernel::compress`].
 
 /// Streams that one call takes.
 pub(crate) const LANES: usize = 8;

@@ -1,4 +1,4 @@
-//! One step of several streams at once.
+//! Advances the MD5 of several streams by one step.
 
 use std::collections::VecDeque;
 

@@ -1,7 +1,7 @@
-//! MD5 of bodies that come in at the same time, computed together.
+//! Computes the MD5 of concurrent request bodies together, with SIMD.
 //!
-//! MD5 is a chain: nothing makes that of one body faster than one core. But eight chains fit into the registers of one
-//! core, and go nearly as fast together as one alone. So bodies that come at the same time share a thread.
+//! MD5 is sequential, so one body cannot be hashed faster than one core allows. But eight MD5 states fit into one core's
+//! registers, and run nearly as fast together as one alone. So concurrent bodies share a thread.
 //!
 //! ```text
 //! body 1   |== chunk ==|        |== chunk ==|
@@ -9,9 +9,9 @@
 //! body 3   |= chunk =|    |== chunk ==|
 //!          ^ one thread: 8 lanes with AVX2 or AVX-512VL, `md-5` for a chunk that is alone
 //! ```
-//! - A lane holds only bytes that are there already, so a body that stalls delays no other.
-//! - Chunks wait a moment for company, while their writers have other things to do.
-//! - Other processors, and simulations, read each chunk with `md-5`.
+//! - A lane holds only bytes that have already arrived, so a stalled body delays no other.
+//! - A chunk waits briefly for other chunks, while its writer has other work to do.
+//! - Other processors, and simulations, hash each chunk with `md-5`.
 //!
 //! Knows: MD5, threads. Must not know: where bytes come from, and what the digest is for.
 

@@ -1,7 +1,7 @@
-//! The thread that bodies share.
+//! The hashing threads that bodies share.
 //!
-//! It begins with a chunk, and ends when none is left. Another one begins when all lanes are taken and as many chunks wait:
-//! so many bodies at once are not bound by one core, on a machine that has cores to spare.
+//! A thread starts when a chunk arrives, and exits when none is left. Another starts when all lanes are busy and as many chunks
+//! are waiting, so that many concurrent bodies can use a computer's spare cores.
 
 use std::collections::VecDeque;
 use std::future::Future;

@@ -1,4 +1,4 @@
-//! Bodies beside each other. Where a test would have to show that something waits, the decision is asked instead.
+//! Concurrent bodies. Instead of showing that a chunk waits, a test checks the decision to wait.
 
 use std::sync::LazyLock;
 use std::thread::ThreadId;

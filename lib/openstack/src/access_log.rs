@@ -1,4 +1,5 @@
-//! One line and one set of numbers for each request, when its answer's last byte is gone. No token and no secret is in them.
+//! Logs one line and updates the metrics for each request, after the last byte of its response is sent. Neither contains a
+//! token or a secret.
 
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! Answers: documents, empty ones, streams.
+//! Responses: documents, empty bodies and streams.
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};

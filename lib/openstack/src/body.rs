@@ -1,4 +1,4 @@
-//! Bodies of requests: documents read whole, and streams for the store.
+//! Request bodies: documents that are read whole, and streams for the store.
 
 use std::error::Error;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! One request: who asks, for what, with which parameters.
+//! One request: its caller, action and parameters.
 
 use std::collections::HashMap;
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! What the documents of all services have: fields, ids and moments as OpenStack writes them.
+//! What the documents of all services share: fields, ids and timestamps in OpenStack's formats.
 
 use serde_json::{Map, Value};
 use time::OffsetDateTime;

@@ -1,14 +1,14 @@
-//! The kit under every OpenStack API: from a request to a service's handler and back.
+//! The framework under every OpenStack API: routes a request to a service's handler, and builds the response.
 //!
-//! Knows: tables of endpoints, tokens and access rules, JSON documents and streamed bodies, paging, request ids; what clients
-//! of every OpenStack service expect alike. Must not know: any single service, its documents, its errors' form, its records.
+//! Knows: endpoint tables, tokens and access rules, JSON documents and streamed bodies, pagination, request ids, and what clients
+//! expect of every OpenStack service. Must not know: any single service, its documents, its error format, its records.
 //!
 //! ```text
 //! request --routes--> (action, handler) --check, token, access rules--> Call --policy table--> handler --> Answer
-//!                                                                                                  `--> Refusal --Service::refuse--> its clients' form
+//!                                                  error response <--Service::refuse-- Refusal <--'
 //! ```
-//! A service is its state with a table of [`Route`]s ([`routes!`]) and its own form of errors ([`Service`]); [`router`] makes
-//! it an HTTP service. The feature `testing` walks the table as those who may not use it ([`testing`]).
+//! A service consists of its state, a table of [`Route`]s ([`routes!`]) and its error format ([`Service`]); [`router`] makes it
+//! an HTTP service. The feature `testing` calls every endpoint in the table as unauthorized callers ([`testing`]).
 
 mod access_log;
 mod answer;

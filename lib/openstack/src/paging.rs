@@ -1,4 +1,4 @@
-//! Listings in pages: how many, after which one, and the way to the next.
+//! Pagination of listings: the limit, the marker, and the link to the next page.
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 

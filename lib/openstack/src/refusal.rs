@@ -1,4 +1,4 @@
-//! Why a request is not done. Each service tells it in its own form.
+//! Why a request failed. Each service reports it in its own error format.
 
 use std::error::Error;
 

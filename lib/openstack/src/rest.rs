@@ -1,7 +1,7 @@
-//! The rest of a body whose request is refused.
+//! Drains the body of a refused request.
 //!
-//! A client that is still sending reads nothing before its last byte is gone, and not at all when the connection breaks under
-//! it. So the refusal goes out at once, and what still comes is read and dropped, for as long as something comes.
+//! A client that is still sending reads nothing until it has sent its last byte, and never reads the response if the connection
+//! breaks first. So the error is sent immediately, and the rest of the body is read and discarded for as long as data arrives.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

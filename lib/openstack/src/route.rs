@@ -1,4 +1,4 @@
-//! The table of a service's endpoints: method, path, the action asked of the policy table, and the handler.
+//! A service's endpoint table: method, path, policy action and handler.
 
 use std::pin::Pin;
 use std::sync::Arc;

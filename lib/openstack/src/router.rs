@@ -1,4 +1,4 @@
-//! From a request to its handler and back: limits, the token, access rules, the request id, the log line.
+//! The handling that all requests share: limits, the token, access rules, the request id and the log line.
 
 use std::collections::HashMap;
 use std::net::IpAddr;

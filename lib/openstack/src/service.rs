@@ -1,4 +1,4 @@
-//! What differs between services, and what all of them are given.
+//! The trait that each service implements, and the dependencies that all services receive.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,13 +1,13 @@
-//! The walk over a service's endpoints as those who may not use them (SEC-1), for the service's own tests.
+//! Calls every endpoint of a service as unauthorized callers (SEC-1), for the service's own tests.
 //!
 //! ```text
-//! nobody, and a forged token      401, but where the action is for anyone
-//! admin of another project        403 or 404 for what is named in the path; elsewhere nothing of the owner's project
-//! reader of the owner's project   403 or 404 where the action names no reader
+//! no token, or a forged one       401, unless the action is open to anyone
+//! admin of another project        403 or 404 for a resource in the path; elsewhere no data of the owner's project
+//! reader of the owner's project   403 or 404 unless the action is granted to readers
 //! delegated token with rules      403 everywhere: its access rules name another service
-//! any of them, saying more        no better answer than without ([`Word`])
+//! any of them, with extra input   no more access than without those headers or parameters ([`Word`])
 //! ```
-//! What an endpoint must say follows from its action's row in the policy table: a new endpoint is walked without a new line.
+//! The expected response follows from the action's row in the policy table, so a new endpoint is covered without new test code.
 
 mod words;
 

@@ -1,4 +1,4 @@
-//! The kit under a small service: a shelf with one thing on it.
+//! Tests the framework with a small example service that holds one resource.
 
 use std::sync::{Arc, Mutex};
 

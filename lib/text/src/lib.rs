@@ -1,7 +1,9 @@
-//! Text from outside, as people save it: files of operators, documents of clients.
+//! Decodes external text as editors save it: operators' files and clients' documents.
 //!
-//! Knows: byte-order marks, and how to tell the encodings that editors write. Must not know: what the text says.
-//! Secrets that two sides compare do not come this way: they do so byte by byte, and a mark before one is part of it.
+//! Knows: byte-order marks, and how to detect the encodings that editors write. Must not know: what the text means.
+//!
+//! Shared secrets do not go through this crate: they are compared byte by byte, so a leading byte-order mark is
+//! part of the secret.
 
 mod toml_error;
 

@@ -1,4 +1,4 @@
-//! Errors of TOML parsers quote the file, which may have a password in a URL or one that was pasted by mistake.
+//! Removes quoted values from TOML parse errors, because the file may have a password in a URL, or one pasted by mistake.
 
 use std::fmt::Display;
 

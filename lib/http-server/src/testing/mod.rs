@@ -1,5 +1,5 @@
-//! For tests of rights (SEC-1): whether a request that says more gets more, and which names a service reads at all, so that
-//! a table of what requests may say stays whole.
+//! Helpers for authorization tests (SEC-1). They check whether extra headers or parameters give a request more access, and find
+//! the names that a service reads, so that a test's list of them stays complete.
 
 mod names;
 mod word;

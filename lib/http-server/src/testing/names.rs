@@ -1,12 +1,12 @@
-//! The names of headers and parameters in a service's sources.
+//! Finds the names of headers and parameters in a service's source code.
 //!
 //! ```text
-//! headers      texts that begin with x-, that stand in a statement about headers, or that every client knows
-//! parameters   texts that are asked for by name, and all texts of a function that goes through the query itself, of the
-//!              constants that it names and of the functions that it calls
+//! headers      string literals that begin with x-, appear in a statement about headers, or are standard header names
+//! parameters   string literals that are looked up by name, and all literals in a function that iterates over the query, in
+//!              the constants that it uses and in the functions that it calls
 //! ```
-//! More is found than is read, and nothing that is read is missed for want of a line somewhere: a test that sends one name
-//! too many loses nothing.
+//! The scan finds more names than the service reads, but needs no annotations, so a forgotten one cannot hide a name. A test that
+//! sends an extra name does no harm.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

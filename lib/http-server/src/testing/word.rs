@@ -1,4 +1,4 @@
-//! What requests may say beside path and body, in the form in which tests list it.
+//! The headers and query parameters that a test adds to a request, and the notation that lists them.
 
 /// Parameters and headers that a request says at once.
 ///

@@ -1,4 +1,4 @@
-//! The same walk with more said: no parameter and no header gives anybody a better answer than the request without it.
+//! Repeats the endpoint checks with extra parameters and headers: none may give a caller more access than the plain request.
 
 use http_server::testing::{Given, Word};
 

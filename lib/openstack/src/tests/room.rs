@@ -1,4 +1,4 @@
-//! What one project may take of the service, and what is written down about each request.
+//! One project's share of the service's capacity, and what is logged about each request.
 
 use std::io::Read;
 use std::sync::Arc;
