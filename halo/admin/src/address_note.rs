@@ -1,5 +1,5 @@
-//! The file of node addresses beside a configuration. The server keeps it current (`learned_addresses` has the format), and a
-//! restore reads it to learn of nodes that the configuration does not list.
+//! The file of node addresses that is stored next to a configuration. The server keeps it current (`learned_addresses` has the
+//! format), and a restore reads it to find nodes that the configuration does not list.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read};

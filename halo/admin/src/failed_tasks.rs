@@ -1,5 +1,5 @@
-//! Background tasks that fail, in every process of the cluster. Each process tells the others through the
-//! [shared cache](crate::shared_cache), so the status also covers those without the storage role.
+//! Failing background tasks of every process in the cluster. Each process publishes its own in the
+//! [shared cache](crate::shared_cache), so the status also covers processes without the storage role.
 //!
 //! ```text
 //! {"process": "node 1", "restarting": [TASK], "stopped": [TASK]}

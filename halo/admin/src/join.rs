@@ -1,10 +1,10 @@
-//! Joining a cluster that exists, with a token that works once.
+//! Single-use tokens for joining an existing cluster.
 //!
 //! ```text
 //! record of the system shard: table "join-tokens", key = SHA-256 of the token in hex, value = JSON of `TokenRecord`
 //! ```
-//! The token itself is shown once and kept nowhere. It does not replace the cluster's secret, which every process proves
-//! on every connection (SEC-1); it makes sure that a machine joins once, on purpose, and under a node id of its own.
+//! The token is shown once and never stored. It does not replace the cluster's secret, with which every process authenticates
+//! on every connection (SEC-1). It ensures that a node joins once, deliberately, and with a unique node id.
 //!
 //! Knows: records. Must not know: how a node starts.
 

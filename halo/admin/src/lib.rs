@@ -1,7 +1,7 @@
-//! Operating a cluster: the admin API of a server process with its health and metrics, and the commands that call that API
+//! Cluster operations: the admin API of a server process, including health and metrics, and the commands that call that API
 //! (`halo admin`, `halo ring apply`).
 //!
-//! Knows: the cluster's members, rings and status. Must not know: how a server process is put together.
+//! Knows: the cluster's members, rings and status. Must not know: how a server process is assembled.
 
 #![allow(
     missing_docs,

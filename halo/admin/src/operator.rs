@@ -1,4 +1,4 @@
-//! The cluster's nodes as the admin API asks and tells them: over the wire, from any process.
+//! Sends the admin API's queries and commands to the cluster's nodes over the network, from any process.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

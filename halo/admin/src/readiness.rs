@@ -1,11 +1,11 @@
-//! When a process serves.
+//! Decides when a process is ready to serve requests.
 //!
-//! A process with the S3 edge serves when it knows a ring and every shard answers it a linearizable question, or the system
-//! shard has done so for half a minute. From then on only the system shard is asked again, because one key shard without a
-//! majority is no reason to turn away requests for the buckets of the others. A process with storage alone serves as soon
-//! as its own parts are open: whether the others are there is their matter, and only mentioned.
+//! A process that serves S3 is ready once it has a ring and either every shard answers a linearizable query, or the system
+//! shard has done so for half a minute. After that it checks only the system shard, because one key shard without a majority is
+//! no reason to reject requests for buckets in other shards. A storage-only process is ready as soon as its own components are
+//! open. Unreachable nodes are reported but do not affect its readiness.
 //!
-//! Full disks are no reason to turn requests away: reads go on, and deletes are what makes room.
+//! Full disks do not affect readiness: reads still work, and deletes are needed to free space.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};

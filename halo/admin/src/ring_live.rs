@@ -1,7 +1,7 @@
-//! `halo ring apply | status | pause | resume | throttle | abort`: the live rings of a running cluster, as a client of the
-//! admin API. All other commands of `halo ring` work on builder files, see `ring_builder`.
+//! `halo ring apply | status | pause | resume | throttle | abort`: clients of the admin API that manage the live rings of a
+//! running cluster. All other `halo ring` commands work on builder files; see `ring_builder`.
 //!
-//! Knows: the API's paths and how to show its answers. Must not know: how a ring is changed.
+//! Knows: the API's paths and how to display its responses. Must not know: how a ring is changed.
 
 use std::ffi::OsString;
 use std::path::PathBuf;

@@ -1,13 +1,13 @@
-//! Documents that processes share through the memory of the two reachable nodes with the lowest ids.
+//! A cache of documents that processes share. It is held in the memory of the two reachable nodes with the lowest ids.
 //!
 //! ```text
 //! cache/1/NAME                 a response of the admin API
 //! traffic/1/PROCESS/STARTED    a process's last hour
-//! hosts/1/PROCESS              the VM hosts that a compute process hears
-//! tasks/1/PROCESS              its background tasks that fail
+//! hosts/1/PROCESS              the VM hosts in contact with a compute process
+//! tasks/1/PROCESS              a process's failing background tasks
 //! ```
-//! All are JSON, and the number is their format's version. Writers repeat them, so failures are not retried. A node of release 0.2
-//! keeps none.
+//! All documents are JSON, and the number in the key is the format version. Writers republish them, so failed writes are not
+//! retried. Nodes of release 0.2 do not store them.
 
 use std::time::Duration;
 

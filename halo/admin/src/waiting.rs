@@ -1,7 +1,7 @@
-//! For whom a process waits: while no majority decides, its log and `/readyz` name the nodes that are missing, where they
-//! were looked for, and what is wrong there.
+//! Reports which nodes a process is waiting for. While there is no majority, the log and `/readyz` list the missing nodes, the
+//! addresses that were tried, and the errors.
 //!
-//! Knows: what the nodes say of themselves, or why they say nothing. Must not know: what a shard decides.
+//! Knows: what the nodes report about themselves, or why they do not respond. Must not know: what a shard decides.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

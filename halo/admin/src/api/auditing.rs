@@ -1,4 +1,4 @@
-//! What the audit log says about the admin API: every endpoint that changes something, under its method and path.
+//! Audit logging for the admin API. Every endpoint that changes state is logged under its method and path.
 
 use std::net::SocketAddr;
 

@@ -1,8 +1,8 @@
-//! Who asks, and whether identity's policy table grants it (SEC-1).
+//! Authenticates the caller and authorizes the request against the identity service's policy table (SEC-1).
 //!
 //! ```text
-//! Authorization: Bearer <admin token>   the operator: an admin of the system
-//! X-Auth-Token: <token of identity's>   whoever it says, with the roles it says
+//! Authorization: Bearer <admin token>   the operator, as a system administrator
+//! X-Auth-Token: <identity token>        the token's user, with the token's roles
 //! ```
 
 use std::sync::Arc;

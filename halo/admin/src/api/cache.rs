@@ -1,6 +1,6 @@
-//! A document that the whole cluster computes once in a while, however many clients ask how many processes.
+//! Caches a document so that the cluster computes it only once per interval, regardless of the number of clients and processes.
 //!
-//! A process asks its own memory, then the [shared cache](crate::shared_cache), and computes the document only if both lack it.
+//! A process checks its own memory, then the [shared cache](crate::shared_cache), and computes the document only if both miss.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What an operator may ask of a process's own certificates.
+//! The endpoint that makes a process reload its certificates and trusted CAs.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Draining and replacing a disk, each with a dry run. The server reads and writes no file for them.
+//! Endpoints that drain and replace a disk, each with a dry run. The server reads and writes no files for them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

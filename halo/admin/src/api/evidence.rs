@@ -1,4 +1,4 @@
-//! What the status is made of: what nodes and shards say, and what else this process knows.
+//! Gathers the inputs of the cluster status: reports from nodes and shards, and this process's own state.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! One function for each request: parse, ask, render.
+//! One handler per endpoint: it parses the request, calls the cluster and renders the response.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Whether the process lives, whether it serves, and its metrics.
+//! The liveness, readiness and metrics endpoints.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Which VM hosts are up. Only compute processes hear the agents, so they tell the others through the [shared cache](crate::shared_cache).
+//! Tracks which VM hosts are up. Agents contact only compute processes, so those publish what they know in the
+//! [shared cache](crate::shared_cache).
 //!
 //! ```text
 //! {"settled": true, "alive": {HOST: [ids of its unknown VMs]}, "live": {HOST: LiveFigures}}

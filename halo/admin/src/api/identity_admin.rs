@@ -1,4 +1,4 @@
-//! What only operators may do to identity: begin it, and rotate its keys.
+//! Identity operations reserved for operators: bootstrap and token key rotation.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What lifecycle rules would expire, and the acceptance of the time that they and object locks follow.
+//! Endpoints that show what lifecycle rules would expire, and that accept the clock that those rules and object locks use.
 
 use axum::Json;
 use axum::extract::State;

@@ -1,13 +1,14 @@
 //! The admin API of one process: health, metrics, status, keys, buckets, devices.
 //!
-//! Every endpoint stands in one table, [`routes`]; what they take and answer in [`model`] and in the modules of their subjects.
-//! The documents that `halo up` uses too are in `halo_cli::admin_documents`.
+//! All endpoints are listed in one table, [`routes`]. Their request and response types are in [`model`] and in the module of
+//! each topic. The types that `halo up` also uses are in `halo_cli::admin_documents`.
 //!
-//! The token is the cluster's own (`Authorization: Bearer`), or one of an administrator's (`X-Auth-Token`): identity's
-//! policy table decides. It listens on loopback only, because tokens travel unencrypted (SEC-1); that is also why health and
-//! metrics need none. Any process of the cluster answers for the whole cluster. Refusals are `{"error": "a sentence"}`.
+//! A request carries either the cluster's admin token (`Authorization: Bearer`) or an administrator's token (`X-Auth-Token`),
+//! and the identity service's policy table authorizes it. The API listens on loopback only, because tokens are sent unencrypted
+//! (SEC-1). Because it is local, health and metrics need no token. Any process can respond for the whole cluster. Errors have
+//! the form `{"error": "a sentence"}`.
 //!
-//! Knows: the cluster's parts by their own interfaces. Must not know: how they do it.
+//! Knows: the interfaces of the cluster's components. Must not know: their implementation.
 
 pub mod access;
 mod auditing;

@@ -1,4 +1,4 @@
-//! What the admin API answers, as JSON. `halo admin` reads the same types; other programs may too.
+//! The JSON responses of the admin API. `halo admin` parses them with the same types, and other programs may too.
 
 pub use halo_cli::admin_documents::DoneLine;
 use identity::KeyScope;

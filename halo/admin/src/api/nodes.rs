@@ -1,4 +1,4 @@
-//! Which nodes there are, the live ring, and the end of a node.
+//! Endpoints that list the nodes, return the live ring, and remove a node.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

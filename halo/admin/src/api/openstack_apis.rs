@@ -1,4 +1,4 @@
-//! Requests to the OpenStack APIs inside this process, which are checked like an administrator's.
+//! In-process requests to the OpenStack APIs. They are checked like an administrator's requests.
 
 use std::sync::Arc;
 

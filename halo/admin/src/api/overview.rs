@@ -1,4 +1,4 @@
-//! What the console's cluster page polls. Both documents are cached, and are the same for every caller who may read them.
+//! The two documents that the console's cluster page polls. Both are cached, and are the same for every authorized caller.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Storage policies: parse, ask, render.
+//! Endpoints for storage policies.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Quotas of buckets and projects: the same ones that Swift's headers set.
+//! Endpoints for bucket and project quotas. These are the same quotas that Swift's headers set.
 
 use axum::Json;
 use axum::extract::{Query, State};

@@ -1,4 +1,4 @@
-//! Requests for the worst days: recovering shards that have lost their majority, backups of the metadata.
+//! Disaster recovery endpoints: recovery of shards that have lost their majority, and metadata backups.
 
 pub(super) mod check;
 

@@ -1,4 +1,4 @@
-//! Refusals of the admin API: a status, and a sentence in JSON.
+//! Error responses of the admin API: an HTTP status and a message in JSON.
 
 use axum::Json;
 use axum::extract::{FromRequest, Request};

@@ -1,4 +1,4 @@
-//! Whether everything has its copies: what repair and scrub have noted, and verification. Parse, ask, render.
+//! Endpoints that show whether all data is fully replicated: the repair and scrub status, and verification.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What the admin API answers about rings, repair and verification, as JSON.
+//! The admin API's JSON responses for rings, repair and verification.
 
 use serde::{Deserialize, Serialize};
 use ts_rs::TS;

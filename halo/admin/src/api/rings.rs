@@ -1,4 +1,4 @@
-//! The live rings: parse, ask, render.
+//! Endpoints for the live rings.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

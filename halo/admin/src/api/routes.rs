@@ -1,4 +1,4 @@
-//! Every endpoint: method, path, the action the policy table is asked for, and its handler. A test walks them.
+//! The table of all endpoints: method, path, the action to authorize in the policy table, and handler. A test iterates over it.
 
 use std::sync::Arc;
 

@@ -1,5 +1,4 @@
-//! Nodes that are to be stopped, and nodes that are gone: whether the others take every write without one, and whether a
-//! silent one is lost.
+//! Endpoints that check whether a node can be stopped without failing any write, and whether an unresponsive node is lost.
 
 use std::sync::Arc;
 use std::time::Duration;

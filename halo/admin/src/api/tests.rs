@@ -1,4 +1,4 @@
-//! The API from outside, over a socket, on top of a cluster in which nobody answers.
+//! Black-box tests of the API over a socket, against a cluster in which no node responds.
 
 use std::ops::Range;
 

@@ -1,4 +1,4 @@
-//! Generates the console's types of the admin API.
+//! Generates the console's TypeScript types for the admin API.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The end of an upgrade, before its day of waiting is over.
+//! The endpoint that finishes an upgrade before its one-day waiting period has passed.
 
 use axum::Json;
 use axum::extract::State;

@@ -1,4 +1,4 @@
-//! Uploads that nobody has finished yet: what they hold, bucket by bucket.
+//! Incomplete uploads and the space that they use, per bucket.
 
 use std::sync::Arc;
 

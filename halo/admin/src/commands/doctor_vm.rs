@@ -1,4 +1,4 @@
-//! `halo doctor --vm`: boots a throwaway VM, judges what it reports, and removes it.
+//! `halo doctor --vm`: boots a throwaway VM, checks what it reports, and removes it.
 
 use std::io::ErrorKind;
 use std::time::Duration;

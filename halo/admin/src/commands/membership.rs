@@ -1,7 +1,7 @@
-//! `halo admin node add | may-stop | drain | remove` and `halo admin device add`: what an operator means, as changes
-//! of the rings of all policies that it concerns.
+//! `halo admin node add | may-stop | drain | remove` and `halo admin device add`: translates the operator's request into ring
+//! changes for all affected policies.
 //!
-//! A request that the live rings already fulfil succeeds, so that a list of commands can be run again after an interruption.
+//! A request that the live rings already satisfy succeeds, so that a list of commands can be rerun after an interruption.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

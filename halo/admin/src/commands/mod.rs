@@ -1,7 +1,6 @@
-//! `halo admin`: a client of the admin API, nothing private. What a command asks for is an endpoint of
-//! [`api`](crate::api), which does the work.
+//! `halo admin`: an ordinary client of the admin API. Each command calls an endpoint of [`api`](crate::api), which does the work.
 //!
-//! Knows: the API's paths and answers, and how to show them. Must not know: the cluster's inside.
+//! Knows: the API's paths and responses, and how to display them. Must not know: the cluster's internals.
 
 mod access;
 mod access_keys;

@@ -1,4 +1,4 @@
-//! `halo admin shard` and `halo admin metadata`: what an operator does when metadata stores are lost.
+//! `halo admin shard` and `halo admin metadata`: commands to recover from the loss of metadata stores.
 
 use std::fs::File;
 use std::io::{BufReader, IsTerminal};

@@ -1,4 +1,5 @@
-//! Keeps secrets out of a report: those in settings, those in the files that settings name, and those known by their form.
+//! Redacts secrets from a report: secrets in settings, secrets in the files that settings refer to, and text that has the
+//! format of a secret.
 
 use std::collections::BTreeSet;
 use std::io::Read;

@@ -1,4 +1,4 @@
-//! `halo admin node remove`: the end of a node, and waiting for what has to happen before.
+//! `halo admin node remove`: removes a node, and can wait until it is ready for removal.
 
 use std::path::Path;
 use std::time::Duration;

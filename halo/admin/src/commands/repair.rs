@@ -1,4 +1,5 @@
-//! `halo admin repair status` and `halo admin verify`: whether everything has its copies, by the log and by a count.
+//! `halo admin repair status` and `halo admin verify`: show whether all data is fully replicated. The first reads the repair
+//! log, and the second counts the copies.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

@@ -1,7 +1,7 @@
-//! Ring changes from the command line: their options, and the builder files.
+//! Options and builder files for ring changes made from the command line.
 //!
-//! A builder is the cluster folder's, or `--builder FILE`. It is written again after a change, so that `halo ring FILE` continues
-//! from there. Only its contents reach the server, never its name.
+//! The builder file is the one in the cluster's folder, or `--builder FILE`. It is rewritten after a change, so that
+//! `halo ring FILE` continues from the new state. The server receives only its contents, never its name.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! Answers of the admin API as tables.
+//! Formats responses of the admin API as tables.
 
 use halo_cli::terminal::{self, Colour, coloured};
 use node::backups::BackupState;

@@ -1,6 +1,6 @@
-//! Every metric with its meaning: what Prometheus shows as help, and `docs/monitoring.md` as a table.
+//! Every metric and its description, used for the Prometheus help text and the table in `docs/monitoring.md`.
 //!
-//! Names and labels stay, because dashboards read them; a better one is added beside the old one.
+//! Names and labels never change, because dashboards depend on them. To improve one, add a new one and keep the old.
 
 use metrics::{describe_counter, describe_gauge, describe_histogram};
 

@@ -1,4 +1,4 @@
-//! When certificates end: those in use, and the cluster's CA.
+//! Expiry times of the certificates in use and of the cluster's CA.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The VM hosts, as a compute process sees them.
+//! Metrics of the VM hosts, as seen by a compute process.
 
 use halo_cli::admin_documents::{HostView, Resources};
 use metrics::gauge;

@@ -1,11 +1,11 @@
-//! What this process tells Prometheus.
+//! The Prometheus metrics of this process.
 //!
 //! ```text
-//! counted where it happens (`metrics::counter!`) --> a recorder that is kept -----+--> text
-//! read when somebody asks: node, shards, files --> a recorder for this answer ----+
+//! counted where it happens (`metrics::counter!`) --> a long-lived recorder -------+--> text
+//! read on each scrape: node, shards, files ------> a recorder for this scrape ----+
 //! ```
-//! So nothing is told any more that is over: a disk that went out has only its state, and what a shard lacks is told by the
-//! process that leads it now, and by no other.
+//! The per-scrape recorder prevents stale series: a disk that is out of service reports only its state, and a shard's repair
+//! backlog is reported only by the process that currently leads the shard.
 //!
 //! `docs/monitoring.md` is the manual.
 

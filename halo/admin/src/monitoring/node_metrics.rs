@@ -1,4 +1,4 @@
-//! What a storage node knows of its devices, shards and background work, as metrics.
+//! Metrics of a storage node's devices, shards and background work.
 
 use blobs::DeviceState;
 use ids::ShardId;

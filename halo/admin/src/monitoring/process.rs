@@ -1,6 +1,6 @@
-//! What the kernel knows of this process, as metrics.
+//! Metrics of this process, read from the kernel.
 //!
-//! The names are those that Prometheus' own clients use, so that ready-made dashboards fit.
+//! The names match those of the official Prometheus clients, so that existing dashboards work.
 
 use halo_cli::process_stat::ProcessStat;
 use metrics::gauge;

@@ -1,7 +1,7 @@
-//! Where what was counted is kept until Prometheus asks for it.
+//! Stores recorded metrics until Prometheus scrapes them.
 //!
-//! Names that end with `_duration_seconds` are histograms with the same limits in every process, so that they can be added up:
-//! a percentile of a whole cluster. Others are summaries, whose percentiles hold for one process.
+//! Metrics whose names end in `_duration_seconds` are histograms with the same buckets in every process, so they can be summed
+//! to get cluster-wide percentiles. Other distributions are summaries, whose percentiles apply to one process only.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Each volume. Names are left out, because metrics need no login.
+//! Per-volume metrics. Volume names are omitted, because reading metrics needs no authentication.
 
 use metrics::{counter, gauge};
 

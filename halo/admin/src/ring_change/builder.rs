@@ -1,4 +1,4 @@
-//! One policy's builder, next to its live ring.
+//! One policy's ring builder, paired with its live ring.
 
 use std::collections::BTreeSet;
 

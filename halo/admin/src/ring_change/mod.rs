@@ -1,5 +1,5 @@
-//! Turns an operator's intent into new rings: brings each policy's builder up to its live ring, changes and balances it, checks all
-//! rings, then applies them. The admin API and `halo admin` both run it, each over its own [`RingSource`].
+//! Turns an operator's request into new rings: syncs each policy's builder with its live ring, changes and rebalances it,
+//! validates all rings, then applies them. The admin API and `halo admin` both run this code, each with its own [`RingSource`].
 
 mod builder;
 pub mod model;

@@ -1,4 +1,4 @@
-//! The S3 and Swift requests of a span of time, read from the metrics that Prometheus would get.
+//! Counts of the S3 and Swift requests in a time interval, read from the Prometheus metrics.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,8 @@
-//! The cluster's S3 and Swift traffic of the last hour, without Prometheus.
+//! The cluster's S3 and Swift traffic of the last hour, available without Prometheus.
 //!
-//! Each process keeps its own hour in memory, and publishes all of it in the [shared cache](crate::shared_cache) after every step. So the history
-//! outlives the process, and a node that has lost its cache has the history of running processes again one step later.
+//! Each process keeps its own last hour in memory and publishes all of it in the [shared cache](crate::shared_cache) after
+//! every step. So the history outlives the process, and a node that loses its cache regains the history of all running
+//! processes one step later.
 //!
 //! ```text
 //! {"name": "node 1", "node": 1, "first": STEP, "last": STEP, "steps": {STEP: Counts}}     STEP = Unix time / 10 s

@@ -1,4 +1,4 @@
-//! Decides an imagined request with the function and the records that decide real ones.
+//! Evaluates a hypothetical request with the same function and records that authorize real requests.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! Access control for operators: why a request is allowed, what is public, and the way out of a lockout.
+//! Access control endpoints for operators: explain why a request is allowed, list what is public, and recover from a lockout.
 
 pub mod closed;
 pub mod explain;

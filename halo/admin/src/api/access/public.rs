@@ -1,4 +1,4 @@
-//! Lists what anybody may read or write, page by page.
+//! Lists what is publicly readable or writable, page by page.
 
 use access_policy::Acl;
 use axum::Json;

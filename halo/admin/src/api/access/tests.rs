@@ -1,4 +1,4 @@
-//! The access endpoints over a cluster in memory.
+//! Tests of the access endpoints against an in-memory cluster.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What deleted projects have left, and its removal. Each request removes one resource, or a part of a bucket.
+//! Lists and removes the resources that deleted projects left behind. Each request removes one resource, or a part of a bucket.
 
 mod buckets;
 mod services;

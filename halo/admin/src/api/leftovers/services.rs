@@ -1,4 +1,4 @@
-//! The servers, images, volumes and networks of deleted projects. Their services are asked as by an administrator.
+//! The servers, images, volumes and networks of deleted projects. Their services are called with administrator rights.
 
 use http::StatusCode;
 use openstack::Refusal;
