@@ -1,6 +1,6 @@
-//! Setting clusters up: `halo up` and `halo down` on one computer, `halo cluster` on several, and `halo doctor`.
+//! Cluster setup: `halo up` and `halo down` on one computer, `halo cluster` on several, and `halo doctor`.
 //!
-//! Knows: the folders, configuration files and processes of a cluster. Must not know: how a server process is put together.
+//! Knows: the folders, configuration files and processes of a cluster. Must not know: how a server process is assembled.
 
 #![allow(
     missing_docs,

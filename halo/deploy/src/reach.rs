@@ -1,4 +1,5 @@
-//! Which cluster a command is for: that of a folder made by `halo up`, that of any process, or else that of this machine's node.
+//! Selects the cluster that a command addresses: by a folder that `halo up` created, by the URL of any process, or else through
+//! this computer's node.
 
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;

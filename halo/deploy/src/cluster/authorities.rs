@@ -1,18 +1,18 @@
-//! The CAs of a cluster: the one that signs, and beside it the one that takes its place.
+//! The CAs of a cluster: the one that signs certificates and, during a rotation, its successor.
 //!
 //! ```text
-//!                       signs           machines trust     clients trust
-//! at first              ca/ca.key       ca/ca.crt          ca/ca.crt
+//!                       signs           nodes trust        clients trust
+//! initially             ca/ca.key       ca/ca.crt          ca/ca.crt
 //! --new-ca              ca/ca.key       ca/both.crt        ca/both.crt
-//! --retire-old-ca       ca/ca-2.key     ca/ca-2.crt        ca/both.crt, since machines are yet to show other certificates
+//! --retire-old-ca       ca/ca-2.key     ca/ca-2.crt        ca/both.crt, since nodes may still present old certificates
 //! --old-ca-retired      ca/ca-2.key     ca/ca-2.crt        ca/ca-2.crt
 //! ```
-//! The next one is `ca-3`. No file takes the name of another, so a run that was cut short can be done again.
+//! The next CA is `ca-3`. Each CA keeps its own file names, so an interrupted run can be repeated.
 //!
-//! An old key may be lost. Then certificates stay as they are until the old CA goes, also when they are due; what cannot wait,
-//! as for a machine that joins, is signed by the new one.
+//! If the old CA's key is lost, existing certificates are not renewed until that CA is retired, even when they are due. The new
+//! CA signs the certificates that cannot wait, such as those of a joining node.
 //!
-//! Knows: which CA there is, and what is trusted. Must not know: which certificates are needed.
+//! Knows: which CAs exist and which are trusted. Must not know: which certificates are needed.
 
 use anyhow::{Context, anyhow};
 

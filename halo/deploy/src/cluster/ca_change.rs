@@ -1,4 +1,4 @@
-//! The way from one CA to the next: how far a cluster is on it, and how far it is after a run.
+//! The stages of a CA rotation, and the stage that each kind of run leads to.
 //!
 //! ```text
 //! before    plain run   --new-ca   --retire-old-ca   --old-ca-retired
@@ -6,7 +6,7 @@
 //! Both      Both        Both       Leaving           refused
 //! Leaving   Leaving     refused    Leaving           Settled
 //! ```
-//! What is trusted follows from the stage (`authorities`), what is printed from what the run was told (`steps`).
+//! The stage determines which CAs are trusted (`authorities`). The run's option determines which commands are printed (`steps`).
 //!
 //! Knows: the order of the runs. Must not know: keys, files and commands.
 

@@ -1,4 +1,4 @@
-//! The way to a new CA, command by command, with real certificates.
+//! Tests of CA rotation, command by command, with real certificates.
 
 use std::collections::BTreeMap;
 use std::path::Path;

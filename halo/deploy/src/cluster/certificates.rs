@@ -1,6 +1,6 @@
-//! The cluster's CA, and the certificates that it makes.
+//! The cluster's CA and the certificates that it issues.
 //!
-//! Knows: names and lives of certificates. Must not know: which machine needs which.
+//! Knows: the names and lifetimes of certificates. Must not know: which computer needs which.
 
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,

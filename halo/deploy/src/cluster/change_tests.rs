@@ -1,4 +1,4 @@
-//! What a change of `hosts.toml` leads to: files, ids, commands.
+//! Tests of the files, ids and commands that result from a change to `hosts.toml`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::PermissionsExt;

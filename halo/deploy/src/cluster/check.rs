@@ -1,6 +1,6 @@
-//! `halo cluster check`: what only the machine itself can see, before each start of its node.
+//! `halo cluster check`: the checks that can run only on the node's own computer, before each start of the node.
 //!
-//! Knows: what is printed, and as whom it is looked. Must not know: what a node needs (`doctor::before_start`).
+//! Knows: the output, and which user runs the checks. Must not know: what a node needs (`doctor::before_start`).
 
 use std::path::PathBuf;
 

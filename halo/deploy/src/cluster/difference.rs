@@ -1,4 +1,4 @@
-//! What a plan changes against the one before: machine by machine, in data for the steps and in sentences for people.
+//! The difference between a plan and the previous one, per computer: as data for the steps, and as text for the operator.
 
 use super::ca_change::CaChange;
 use super::files::{KEY_FILE, of_machine};

@@ -1,4 +1,4 @@
-//! All files of a plan's folder, made of the plan and of what was drawn once.
+//! Generates all files of a plan's folder from the plan and from the credentials, which are generated only once.
 //!
 //! ```text
 //! ca/ca.key, ca.crt, and others of a later CA (`authorities`)
@@ -7,7 +7,7 @@
 //! clients/ca.crt, clouds.yaml, openrc, awsrc
 //! machines/NAME/node.toml, first-admin.json, cluster.ring, secrets/, tls/ca.crt, node.crt, node.key, clients.crt, clients.key
 //! ```
-//! Knows: what they hold. Must not know: disks (`folder`).
+//! Knows: the files' contents. Must not know: how they are stored on disk (`folder`).
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,8 +1,8 @@
-//! `first-admin.json`: what `halo cluster init` tells a new cluster, the same on each of its machines.
+//! `first-admin.json`: the initial data that `halo cluster init` sends to a new cluster. It is the same on every computer.
 //!
 //! ```text
-//! { "version": 1, "cluster": NAME, "ca_file": seen from the file's folder, or null,
-//!   "console_url", "ec2_url": absent in release 0.2, "seed": what identity begins with }
+//! { "version": 1, "cluster": NAME, "ca_file": relative to the file's folder, or null,
+//!   "console_url", "ec2_url": absent in release 0.2, "seed": the initial identity data }
 //! ```
 
 use std::path::Path;

@@ -1,7 +1,7 @@
-//! A plan's folder on a disk. It holds the CA's key and every secret: only its owner may read it.
+//! Reads and writes a plan's folder. It holds the CA's key and all secrets, so only its owner may read it.
 //!
-//! A new one is made beside its place and renamed. In one that is there each file is, `plan.json` last: what was cut short is
-//! done again by the next run, from the plan before.
+//! A new folder is written next to its destination and then renamed. In an existing folder each file is replaced that way, with
+//! `plan.json` last. So after an interruption the next run starts from the previous plan and repeats the work.
 
 use std::io::ErrorKind;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};

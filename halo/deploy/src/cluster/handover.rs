@@ -1,10 +1,11 @@
-//! Gives the files of a node to the user that runs it: root has copied them here.
+//! Changes the owner of a node's files, which root copied to this computer, to the user that runs the node.
 //!
-//! That user may write the configuration, and so name any path in it. Therefore nothing is given for its name alone: files must
-//! lie in the configuration's folder, and folders for data must be there and empty, no others may write in them, and they must
-//! be a disk of their own or in a folder that is the user's already. No link is followed, and no file is given that has a second name elsewhere.
+//! That user can edit the configuration and put any path in it, so being listed there is not enough. A file must be inside the
+//! configuration's folder. A data folder must exist, be empty and not be writable by others, and it must be a disk of its own
+//! or be inside a folder that the user already owns. Symbolic links are not followed, and files with another hard link are
+//! skipped.
 //!
-//! What cannot be given stays as it is; whoever looks at it as that user says so.
+//! Anything that does not qualify is left unchanged. The checks that then run as that user report it.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;

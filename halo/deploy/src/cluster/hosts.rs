@@ -1,6 +1,6 @@
-//! `hosts.toml`: the machines of a cluster, as its operator writes them down. `docs/cluster-plan.md` lists every key.
+//! `hosts.toml`: the operator's description of a cluster's computers. `docs/cluster-plan.md` lists every key.
 //!
-//! Knows: the file's keys, and what holds without them. Must not know: ids, which the plan gives (`planned`).
+//! Knows: the file's keys and their defaults. Must not know: ids, which the plan assigns (`planned`).
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

@@ -1,5 +1,4 @@
-//! What the types of `hosts.toml` cannot say: names and addresses that are used twice, disks within each other, too few
-//! machines.
+//! Validation of `hosts.toml` that its types cannot express: duplicate names and addresses, nested disk paths, too few computers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

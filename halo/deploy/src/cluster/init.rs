@@ -1,6 +1,7 @@
-//! `halo cluster init`: waits until a new cluster answers, and tells it its first administrator, S3 key and catalog.
+//! `halo cluster init`: waits until a new cluster responds, then creates its first administrator, S3 key and catalog.
 //!
-//! All of that was drawn by the plan, so it may be done twice, on two machines at once, and again after it was cut short.
+//! The plan generated all of these values, so the command is safe to repeat, to run on two computers at once, and to rerun
+//! after an interruption.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

@@ -1,5 +1,5 @@
-//! `node.toml` of one machine: what only the plan knows, and the operator's own settings over it. All else keeps the defaults
-//! of the release that reads it.
+//! Generates one computer's `node.toml`: the settings that come from the plan, overridden by the operator's own. All other
+//! settings keep the defaults of the release that reads the file.
 
 use halo_config::{CONFIG_VERSION, Role, load};
 use serde_json::{Value as Json, json};

@@ -1,10 +1,11 @@
-//! `halo cluster`: a cluster on several machines, from one file.
+//! `halo cluster`: sets up a cluster on several computers from one file.
 //!
 //! ```text
 //! hosts.toml -> hosts -> planned -> files -> folder       plan.rs does it, in this order
 //!                           |-> difference -> steps
 //! ```
-//! Knows: what a machine is given, and what is left to do by hand. Must not know: how anybody logs in to a machine.
+//! Knows: the files that each computer receives, and the remaining manual steps. Must not know: how the operator logs in to a
+//! computer.
 
 mod authorities;
 mod ca_change;

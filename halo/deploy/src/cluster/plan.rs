@@ -1,4 +1,5 @@
-//! `halo cluster plan`: reads the file and the folder, shows what changes, writes it, and says what is left to do.
+//! `halo cluster plan`: reads the hosts file and the plan's folder, shows the changes, writes them, and prints the remaining
+//! steps.
 
 use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;

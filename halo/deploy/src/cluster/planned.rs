@@ -1,11 +1,11 @@
-//! What was planned: which node and which disks of the ring each machine is. An id is given once and never again.
+//! The saved plan: each computer's node id and its disks' ids in the ring. Ids are never reused.
 //!
 //! ```text
 //! plan.json   { "version": 1, "id": CLUSTER, "hosts": as it was read, "members": { MACHINE: node, disks, certificates },
 //!               "first_nodes", "zones", "next_node", "next_disk", "ca", "ca_number", "next_ca", "old_ca_leaves",
 //!               "files": { PATH: SHA-256 } }
 //! ```
-//! It is written last: what it says has happened.
+//! The file is written last, so everything that it records is complete.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! A `hosts.toml` written for a release means what it meant.
+//! Tests that a `hosts.toml` written for an earlier release keeps its meaning.
 
 use recordings::values;
 

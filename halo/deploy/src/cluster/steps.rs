@@ -1,14 +1,14 @@
-//! What is left to do by hand after a plan, in its order, as lines for the operator's shell.
+//! The manual steps that follow a plan, in order, as shell commands for the operator.
 //!
 //! ```text
-//! new cluster   look for another one -> copy folders -> start -> init
-//! a change      join what is new -> drain disks that go -> copy and restart what changed, give new disks data
-//!               -> drain and remove what leaves -> copy what only knows better
-//! a new CA      trust both everywhere -> (clients do) -> trust both -> new certificates everywhere -> trust the new one alone
+//! new cluster   check for an existing cluster -> copy folders -> start -> init
+//! a change      join new nodes -> drain removed disks -> update and restart changed nodes, fill new disks
+//!               -> drain and remove departing nodes -> update the other computers without a restart
+//! a new CA      trust both everywhere -> (clients too) -> trust both -> new certificates everywhere -> trust only the new CA
 //! ```
-//! After an interruption the list is run again from its top, so every command succeeds where its work is done.
+//! After an interruption the operator reruns the list from the top, so every command succeeds if its work is already done.
 //!
-//! Knows: the commands. Must not know: whether somebody runs them.
+//! Knows: the commands. Must not know: whether the operator runs them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -1,8 +1,8 @@
-//! What a planned cluster survives: which machines and zones may be lost without a refused write or a lost object.
+//! The fault tolerance of a planned cluster: which computers and zones can fail without a rejected write or a lost object.
 //!
-//! Three machines vote in each shard of the metadata, in different zones where there are three or more. An
-//! acknowledged object is on a majority of its copies in different zones, or machines where there are fewer zones (DUR-1).
-//! That is the rule of `client::Domains`, said again for machines that have no ring yet: the two change together.
+//! Each metadata shard has three voters, in different zones if there are at least three zones. An acknowledged object has a
+//! majority of its copies in different zones, or on different computers if there are fewer zones (DUR-1). This repeats the rule
+//! of `client::Domains` for computers that have no ring yet, so the two must change together.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,7 @@
-//! Zone names that differ only in letter case. The ring numbers them as two zones, so two copies may share one rack.
+//! Detects zone names that differ only in letter case. The ring treats them as two zones, so two copies could share one rack.
 //!
-//! A node's zone is fixed, so a spelling that the cluster has stays allowed, also for a node that replaces or joins one there.
+//! A node's zone cannot change, so a spelling that the cluster already uses stays allowed, also for a new or replacement node
+//! in that zone.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,10 +1,10 @@
-//! What one node's machine shows before the node starts: its files, addresses, disks, ports, clock.
+//! Checks a node's computer before the node starts: files, addresses, disks, ports, clock.
 //!
-//! Bad is what keeps the node from working, or has a first start write where it must not. What the node works without, or its
-//! cluster deals with, is poor: the disk that a member lacks, a full one, a clock that nobody sets. A node that did not
-//! start for such a thing would cost the cluster more than the thing.
+//! A finding is rated bad if it keeps the node from working, or would make a first start write to the wrong place. It is rated
+//! poor if the node works anyway or the cluster compensates: a member's missing disk, a full disk, an unsynchronized clock.
+//! Refusing to start in those cases would harm the cluster more than the problem itself.
 //!
-//! Knows: this machine, and what a configuration says of it. Must not know: other machines. It changes nothing.
+//! Knows: this computer, and what a configuration says about it. Must not know: other computers. It changes nothing.
 
 use std::fs::File;
 use std::io::ErrorKind;

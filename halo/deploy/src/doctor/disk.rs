@@ -1,4 +1,4 @@
-//! Room on the disk, and how long it takes to sync.
+//! Checks the disk's free space and sync latency.
 
 use std::fs::File;
 use std::io::Write;

@@ -1,4 +1,4 @@
-//! Limits, memory, clock, ports and clients.
+//! Checks this computer's limits, memory, clock, ports and clients.
 
 use std::collections::BTreeSet;
 use std::net::TcpListener;

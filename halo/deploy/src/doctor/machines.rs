@@ -1,4 +1,4 @@
-//! What `halo up --compute` needs: programs, root, a processor that helps, what the kernel can do.
+//! Checks what `halo up --compute` needs to run VMs: programs, root access, hardware virtualization, kernel features.
 
 use std::path::Path;
 use std::process::Command;

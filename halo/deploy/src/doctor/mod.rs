@@ -1,10 +1,11 @@
-//! `halo doctor`: what this machine lacks, and the command that fixes it.
+//! `halo doctor`: reports what this computer lacks, and the command that fixes each problem.
 //!
-//! On a computer with a node or an agent of its own it checks those; elsewhere what `halo up` would need. The test VM of `--vm`
-//! is in `halo/admin/src/commands/doctor_vm.rs`.
+//! On a computer with its own node or agent, it checks those. Elsewhere it checks what `halo up` would need. The test VM of
+//! `--vm` is in `halo/admin/src/commands/doctor_vm.rs`.
 //!
-//! Knows: limits, disks, clocks, ports, firewalls and clients of one computer. Must not know: a cluster's state. It changes nothing
-//! but may load kernel modules. It removes the file with which it measures a sync, and the links it tries end with their namespace.
+//! Knows: limits, disks, clocks, ports, firewalls and clients of one computer. Must not know: a cluster's state. It changes
+//! nothing, except that it may load kernel modules. It removes the file with which it measures syncs, and its test network
+//! links are deleted with their namespace.
 
 pub mod before_start;
 mod disk;

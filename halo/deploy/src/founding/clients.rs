@@ -1,6 +1,7 @@
-//! What clients are given: variables for S3's, `clouds.yaml` and `openrc` for OpenStack's, and what identity begins with.
+//! Client settings: environment variables for S3 clients, `clouds.yaml` and `openrc` for OpenStack clients, and the initial
+//! identity data.
 //!
-//! Knows: the forms of these files. Must not know: how anything is served.
+//! Knows: the formats of these files. Must not know: how anything is served.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! What is drawn once for a cluster: the secrets of its processes, and what its first administrator begins with.
+//! The credentials that are generated once per cluster: the secrets of its processes, and those of its first administrator.
 
 use clock::Dice;
 use halo_cli::secret::Secret;

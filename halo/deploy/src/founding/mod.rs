@@ -1,7 +1,7 @@
-//! What a new cluster begins with, on one machine or on several: secrets, the first ring, an administrator, and the files
-//! that clients read.
+//! The initial state of a new cluster, on one computer or several: secrets, the first ring, an administrator, and the clients'
+//! configuration files.
 //!
-//! Knows: what these are. Must not know: where they lie, and how many processes the cluster has.
+//! Knows: their contents. Must not know: where they are stored, or how many processes the cluster has.
 
 mod clients;
 mod credentials;

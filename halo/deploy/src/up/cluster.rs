@@ -1,4 +1,4 @@
-//! A cluster in a folder, as the commands find it: `up`, `down`, `admin --data`, `bench --data`.
+//! Opens the cluster in a folder, for the commands `up`, `down`, `admin --data` and `bench --data`.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;

@@ -1,12 +1,12 @@
-//! How `cluster.json` is written.
+//! The format of `cluster.json`.
 //!
 //! ```text
-//! {"version": 1 or 2, "id": …, "processes": [storage and proxies], "services": [images and machines], …}
+//! {"version": 1 or 2, "id": …, "processes": [storage and proxies], "services": [images and VMs], …}
 //! ```
-//! Release 0.1 starts all that is in `processes` and passes over keys that it does not know. What it cannot start stands
-//! elsewhere, so that it can be started again on a folder that a later release has used. Of processes that do everything it
-//! could start none. It refuses their file, whose version is 2, because it does not know their shape, and says that the file is
-//! not of its release.
+//! Release 0.1 starts everything in `processes` and ignores unknown keys. Processes that it cannot start are listed under
+//! another key, so that it can still run on a folder that a later release has used. It cannot start processes that combine all
+//! roles, so a cluster of those is written as version 2. Release 0.1 does not know that layout, and rejects the file as being
+//! from another release.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,7 @@
-//! Creates a cluster's folder: secrets, credentials, ring, one configuration for each process.
+//! Creates a cluster's folder: secrets, credentials, ring, and one configuration for each process.
 //!
-//! `cluster.json` is written last: a folder without it holds no cluster, and creating one there starts afresh, unless
-//! some node has data already.
+//! `cluster.json` is written last. A folder without it holds no cluster, so creation starts from scratch there, unless a node
+//! already has data.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

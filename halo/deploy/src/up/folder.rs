@@ -1,17 +1,17 @@
-//! Where things lie in the folder of a cluster started by `halo up`.
+//! The layout of the folder of a cluster started by `halo up`.
 //!
 //! ```text
-//! DIR/cluster.json        what was created: id, nodes, ports; written anew when they change (`cluster_file`)
+//! DIR/cluster.json        what was created: id, nodes, ports; rewritten when they change (`cluster_file`)
 //! DIR/credentials.json    the S3 access key and the administrator's password, 0600
 //! DIR/clouds.yaml, openrc  the same for OpenStack's clients, 0600
 //! DIR/secrets/            cluster, at-rest, admin-token, encryption-keys; 0600
-//! DIR/encryption-keys.created   says that a missing key file was lost (`root_key`)
+//! DIR/encryption-keys.created   marker: if the key file is missing, it was lost (`root_key`)
 //! DIR/object.builder, DIR/object.ring
 //! DIR/tls/                certificate.pem, key.pem (with --tls)
-//! DIR/node-1/             node.toml, node.member (says that the node was in use), node.addresses (where the nodes were last),
+//! DIR/node-1/             node.toml, node.member (marks the node as used), node.addresses (last known addresses),
 //!                         halo.log, audit.log, metadata/, device-0/
-//! DIR/proxy/              node.toml, node.addresses, halo.log, audit.log (where that is a process of its own)
-//! DIR/services/           the same, of the process for images and machines
+//! DIR/proxy/              node.toml, node.addresses, halo.log, audit.log (if the proxy is a separate process)
+//! DIR/services/           the same, for the process that serves images and VMs
 //! DIR/run/                processes.json, lock, supervised (another lock)
 //! ```
 

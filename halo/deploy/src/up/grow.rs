@@ -1,7 +1,7 @@
-//! More node processes for a cluster that exists in a folder.
+//! Adds nodes to an existing cluster in a folder.
 //!
-//! The new ones get ports, folders and configurations of their own; the others learn of them from their records. The
-//! folder's builder gets their devices and a new ring is written: nothing moves before that ring is applied.
+//! Each new node gets its own ports, folder and configuration. The existing nodes discover it from its record. The new devices
+//! are added to the folder's builder and a new ring is written. No data moves until that ring is applied.
 
 use std::net::SocketAddr;
 

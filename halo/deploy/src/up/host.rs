@@ -1,11 +1,11 @@
-//! This machine as a host of the cluster's machines: the agent that runs them, beside the cluster's processes.
+//! Makes this computer a VM host of the cluster, by running an agent in addition to the cluster's processes.
 //!
 //! ```text
-//! DIR/agent/    agent.toml, key (0600), key.data (names the folder of the machines), halo-agent.log,
-//!               restart (empty; there until the agent runs with its changed settings)
+//! DIR/agent/    agent.toml, key (0600), key.data (names the folder of the VMs), halo-agent.log,
+//!               restart (empty; exists until the agent runs with its changed settings)
 //! ```
-//! The cluster is the user's own; only the agent needs root. Knows: the agent's folder, key and commands. Must not know:
-//! libvirt, or what a machine is.
+//! The cluster runs as the calling user, and only the agent needs root. Knows: the agent's folder, key and commands.
+//! Must not know: libvirt, or what a VM is.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};

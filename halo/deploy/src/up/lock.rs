@@ -1,4 +1,4 @@
-//! One `up` or `down` at a time works on a folder.
+//! A lock that lets only one `up` or `down` work on a folder at a time.
 
 use std::fs::{File, TryLockError};
 use std::io;

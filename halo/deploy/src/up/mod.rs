@@ -1,7 +1,7 @@
-//! `halo up` and `halo down`: a whole cluster on this machine, as real processes.
+//! `halo up` and `halo down`: start and stop a whole cluster on this computer, as real processes.
 //!
-//! Knows: the folder of such a cluster, its processes, their ports and secrets. Must not know: what a process does;
-//! each is this same program, started as `halo server --config DIR/NAME/node.toml`.
+//! Knows: the folder of such a cluster, and its processes, ports and secrets. Must not know: what a process does. Each process
+//! is this same program, started as `halo server --config DIR/NAME/node.toml`.
 
 mod address;
 pub mod cluster;

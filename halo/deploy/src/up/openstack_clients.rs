@@ -1,6 +1,6 @@
-//! What OpenStack's clients need to know of a cluster on this machine: `clouds.yaml`, `openrc`, and what identity begins with.
+//! OpenStack client settings for a cluster on this computer: `clouds.yaml`, `openrc`, and the initial identity data.
 //!
-//! Knows: where these files lie, and where the services are. Must not know: their forms.
+//! Knows: where these files are stored, and the services' addresses. Must not know: the files' formats.
 
 use std::path::PathBuf;
 

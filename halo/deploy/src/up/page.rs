@@ -1,4 +1,4 @@
-//! What to paste next: the page a newcomer sees once the cluster serves.
+//! The getting-started text, with commands to paste, that is printed once the cluster is ready.
 
 use std::ffi::OsStr;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Processes that share their addresses must treat clients alike: nobody chooses which of them serves.
+//! Checks that processes that share their addresses have the same client-facing settings, because any of them may get a request.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
-//! What `halo up` creates, decided once: processes, roles and ports.
+//! The processes, roles and ports that `halo up` creates. They are chosen once.
 //!
-//! Knows: how many processes a cluster on one machine has and which ports they get. Must not know: how they start.
-//! The result is kept in `cluster.json`, so that a second start uses the same ports and the same data.
+//! Knows: how many processes a cluster on one computer has, and which ports they get. Must not know: how they start. The result
+//! is saved in `cluster.json`, so that later starts use the same ports and the same data.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

@@ -1,4 +1,4 @@
-//! Whether ports are free, and which to take when the caller does not care.
+//! Checks whether ports are free, and picks ports when the caller specifies none.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;

@@ -1,7 +1,7 @@
-//! Which processes of a cluster run: `run/processes.json`, checked against the kernel.
+//! Tracks a cluster's running processes in `run/processes.json`, and checks that file against the kernel.
 //!
-//! A process id alone proves nothing, for ids are reused. A record also holds the process's start time (clock ticks
-//! since boot, field 22 of `/proc/PID/stat`) and the boot it belongs to; only all three together name a process.
+//! Process ids are reused, so an id alone does not identify a process. Each record also holds the process's start time (clock
+//! ticks since boot, field 22 of `/proc/PID/stat`) and the boot id. All three must match.
 
 use std::path::{Path, PathBuf};
 

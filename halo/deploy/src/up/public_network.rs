@@ -1,6 +1,8 @@
-//! The external network `public` of `halo up --compute`: a range that this computer does not use, with the agent as its gateway.
+//! The external network `public` of `halo up --compute`: an address range that this computer does not use, with the agent as
+//! its gateway.
 //!
-//! The subnet's record decides the range. `agent.toml` follows it on every start, so an interrupted start completes.
+//! The subnet's record is authoritative for the range. Every start updates `agent.toml` from it, which completes an interrupted
+//! start.
 
 use std::net::Ipv4Addr;
 

@@ -1,7 +1,7 @@
-//! Root for a single program: this user has it, or `sudo` gives it.
+//! Runs a single program as root, either directly or through `sudo`.
 //!
-//! The question for a password needs a terminal to which nothing else writes, so it comes before all that shows progress. What
-//! runs later asks nothing: it fails where root is not given.
+//! The password prompt needs a terminal that nothing else writes to, so it comes before any progress output. Later commands
+//! never prompt: they fail if root access is not granted.
 
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -1,4 +1,5 @@
-//! The first root key of a folder, also of one that an earlier release made. A marker file tells a lost key from none.
+//! Creates a folder's first root key, also in folders from earlier releases. A marker file distinguishes a lost key from one
+//! that never existed.
 
 use clock::Dice;
 use halo_cli::secret::write_private;

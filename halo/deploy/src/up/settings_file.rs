@@ -1,4 +1,4 @@
-//! Settings files that people change too: what they wrote there outlives the changes of these commands.
+//! Updates settings files that users also edit, and preserves their edits.
 
 use std::fmt::Display;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! A cluster's folder after a node was removed: its process is not planned any more. What it has on disk stays.
+//! Updates a cluster's folder after a node was removed. The node's process is dropped from the plan, and its data stays on disk.
 
 use std::collections::BTreeSet;
 

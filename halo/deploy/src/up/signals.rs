@@ -1,4 +1,4 @@
-//! What ends `halo up` from outside: Ctrl-C, SIGTERM, a terminal that is closed.
+//! The signals that stop `halo up`: Ctrl-C, SIGTERM, and a closed terminal.
 
 use std::future::pending;
 use std::io;

@@ -1,7 +1,7 @@
-//! Starts the processes of a cluster and waits until it serves.
+//! Starts the processes of a cluster and waits until the cluster is ready.
 //!
-//! Only processes that do not run are started; the others are left alone. "Serves" means: every process says it is
-//! ready, the generated key exists, and a signed request to every S3 endpoint is answered.
+//! Processes that are already running are left alone. The cluster is ready when every process reports that it is ready, the
+//! generated key exists, and every S3 endpoint responds to a signed request.
 
 use std::collections::BTreeSet;
 use std::fs::File;

@@ -1,5 +1,5 @@
-//! Stops the processes of a cluster: what only serves clients first, then the nodes. Where these serve clients too, all of them
-//! end their clients' requests before the first one stops its disks.
+//! Stops the processes of a cluster: first those that only serve clients, then the storage nodes. If the nodes also serve
+//! clients, all of them finish their client requests before any of them closes its disks.
 
 use std::net::TcpStream;
 use std::time::{Duration, Instant};

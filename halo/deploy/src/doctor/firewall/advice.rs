@@ -1,4 +1,4 @@
-//! The commands that let Halo's traffic through a firewall, and no other.
+//! The commands that open a firewall for Halo's traffic only.
 
 use std::fmt;
 

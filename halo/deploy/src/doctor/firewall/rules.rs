@@ -1,4 +1,4 @@
-//! Reads a firewall's rules far enough to tell what it drops by default. A rule that drops only some packets is not noticed.
+//! Parses enough of a firewall's rules to find what it drops by default. Rules that drop only some packets are not detected.
 
 use datapath::{RESOLVER_PORT, TUNNEL_PORT};
 
