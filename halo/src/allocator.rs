@@ -1,8 +1,8 @@
-//! The program's allocator, and how long it keeps memory that was freed.
+//! The program's allocator, and how long it retains freed memory.
 //!
-//! Every chunk of an upload is some MiB that live for a moment. Memory that went back to the system in between has to be cleared
-//! again, and what comes back is often in small pages, from which a direct write was half as fast as from huge ones. Keeping it
-//! makes PUTs of 1 MiB a quarter faster, and larger ones in their first seconds; docs/design/planes.md has the figures.
+//! Each chunk of an upload is a short-lived allocation of a few MiB. Memory that was returned to the kernel must be zeroed
+//! again, and often comes back in small pages, from which direct writes were half as fast as from huge pages. Retaining it
+//! makes 1 MiB PUTs a quarter faster, and speeds up larger PUTs in their first seconds. docs/design/planes.md has the figures.
 
 use std::ffi::c_long;
 

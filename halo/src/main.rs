@@ -1,7 +1,7 @@
-//! The one executable: servers, and the commands around them.
+//! The `halo` executable: the server and all commands.
 //!
-//! Knows: configuration, processes, wiring. Must not know: rules; those live in the libraries. Exit codes: 0 done,
-//! 1 failed (a sentence on standard error says why), 2 wrong usage.
+//! Knows: configuration, processes, wiring. Must not know: business logic, which belongs in the libraries. Exit codes: 0
+//! success, 1 failure (with a message on standard error), 2 usage error.
 
 #![allow(
     unreachable_pub,

@@ -1,17 +1,18 @@
-//! `halo server`: one process, put together here and nowhere else.
+//! `halo server`: the only place where a server process is assembled from its components.
 //!
 //! ```text
 //! config -> credentials, addresses -> [storage] the node's devices and shards
-//!                                  -> client of all nodes (the own one without a socket)
+//!                                  -> client of all nodes (the local node without a socket)
 //!                                  -> store -> identity -> [proxy] S3 edge
 //!                                                       -> [identity] Keystone v3
 //!                                                       -> [image] Glance v2, [compute] Nova v2.1, Neutron v2.0, Cinder v3
 //!                                                       -> admin API
 //!                                                       -> [console] over all of them
 //! ```
-//! It ends in the opposite order: no new requests, those in progress, background writes, then the disks.
+//! Shutdown runs in reverse order: the process stops accepting requests, finishes those in progress, finishes background
+//! writes, then closes the disks.
 //!
-//! Knows: which part is made of which. Must not know: what a part does.
+//! Knows: how the components are wired together. Must not know: what a component does.
 
 mod console;
 mod disks;

@@ -1,4 +1,4 @@
-//! `halo up` and `halo down` as scripts use them: real processes, real ports, one of them killed.
+//! Tests of `halo up` and `halo down` as scripts use them, with real processes and ports, and with one process killed.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

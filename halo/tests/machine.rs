@@ -1,5 +1,5 @@
-//! `halo cluster check` and a first start as a machine of several sees them: with an address of its own, disks that are mounted or
-//! not, and a user that runs the node. Mounts and networks are the test's own, which takes root.
+//! Tests of `halo cluster check` and of a first start on one computer of a larger cluster: with its own address, mounted or
+//! unmounted disks, and a user that runs the node. The tests create private mounts and networks, which requires root.
 
 use std::path::Path;
 use std::process::{Command, Output};

@@ -1,4 +1,4 @@
-//! What this machine's disks did meanwhile: a store that does not sync is seen by it, and one that waits for its disk.
+//! This computer's disk activity during a measurement. It shows whether a store skips syncs or is limited by its disk.
 
 use std::collections::BTreeMap;
 

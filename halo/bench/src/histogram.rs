@@ -1,4 +1,4 @@
-//! Latencies in a fixed amount of memory, exact to 1.6 %.
+//! A fixed-size latency histogram, accurate to 1.6 %.
 //!
 //! ```text
 //! microseconds   0..64        one bucket each

@@ -1,7 +1,7 @@
 //! `halo bench`: a load generator for any S3 endpoint, and with `--plain` for any HTTP server.
 //!
-//! Knows: the S3 protocol from outside, and `/proc` of the servers it is told of. Must not know: Halo's inside. It
-//! prints what the load generator itself used, because client and servers often share cores.
+//! Knows: the client side of the S3 protocol, and `/proc` of the server processes that the user names. Must not know: Halo's
+//! internals. It also prints its own resource usage, because client and servers often share cores.
 
 #![allow(
     missing_docs,

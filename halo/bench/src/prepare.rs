@@ -1,4 +1,4 @@
-//! Before and after a measurement: the bucket, the objects to read, and their removal.
+//! Setup and cleanup of a measurement: creates the bucket and the objects to read, and removes them afterwards.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

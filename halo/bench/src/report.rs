@@ -1,4 +1,4 @@
-//! What a measurement found, for people and for scripts.
+//! The results of a measurement, for people and for scripts.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 //! Runs a load: threads, connections, warm-up, measurement.
 //!
-//! Each thread has an event loop of its own and drives its share of the connections; one connection has one request in
-//! flight. Requests begun before the end of the warm-up are made but not counted; those in flight at the end are
-//! waited for, and the time until the last of them counts.
+//! Each thread has its own event loop and drives its share of the connections. Each connection has one request in flight.
+//! Requests that start during the warm-up are not counted. The run waits for requests that are in flight at the end, and the
+//! measured time includes that wait.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

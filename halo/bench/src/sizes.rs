@@ -1,4 +1,4 @@
-//! Sizes and times as people type them.
+//! Human-readable sizes and durations.
 
 use std::time::Duration;
 

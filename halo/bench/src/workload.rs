@@ -1,7 +1,7 @@
-//! What the load consists of: which request comes next, on which key.
+//! Generates the workload: the next operation and its key.
 //!
-//! Knows: operations and keys. Must not know: sockets and clocks. Keys are numbered, so that the preparation and the
-//! measurement agree on them without talking.
+//! Knows: operations and keys. Must not know: sockets and clocks. Keys are numbered, so that setup and measurement use the same
+//! keys without coordination.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -1,4 +1,4 @@
-//! Asks the admin API of a running cluster; tries every endpoint it knows until one answers.
+//! A client of a running cluster's admin API. It tries each known endpoint until one responds.
 
 use std::time::Duration;
 

@@ -1,11 +1,11 @@
-//! Who listens on a port of this machine. While the node is down, anybody here may open its port, and would be told the
-//! administration's secrets.
+//! Finds out which user listens on a local port. While the node is down, any local user could bind its port and would receive
+//! the admin secrets.
 //!
 //! ```text
 //! /proc/net/tcp    sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid ...
 //!                   0: 0100007F:1BA8 00000000:0000 0A 00000000:00000000 00:00000000 00000000   107 ...
 //! ```
-//! `/proc/net/tcp6` has the same form, and the sockets that take both kinds of addresses.
+//! `/proc/net/tcp6` has the same format, and also lists dual-stack sockets.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::unix::fs::MetadataExt;

@@ -1,4 +1,4 @@
-//! The kernel's figures of one process.
+//! The kernel's statistics for one process.
 
 use std::path::Path;
 

@@ -1,6 +1,6 @@
-//! Secrets: read from files, never printed.
+//! Secrets, which are read from files and never printed.
 //!
-//! Knows: how a secret is drawn, kept (0600) and compared. Must not know: what it opens.
+//! Knows: how a secret is generated, stored (0600) and compared. Must not know: what it grants access to.
 
 use std::fmt;
 use std::io::Write;

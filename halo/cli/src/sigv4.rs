@@ -1,7 +1,7 @@
-//! AWS Signature Version 4, the client's half, as far as the load generator and the start-up check need it.
+//! The client side of AWS Signature Version 4, as far as the load generator and the start-up check need it.
 //!
-//! Knows: canonical requests and signing keys (AWS "Signing and authenticating REST requests"). Must not know: who
-//! sends them. Bodies are declared `UNSIGNED-PAYLOAD`, so that measuring a server does not mean hashing in the client.
+//! Knows: canonical requests and signing keys (AWS "Signing and authenticating REST requests"). Must not know: who sends the
+//! requests. Bodies are declared `UNSIGNED-PAYLOAD`, so that the client does not hash them while it measures a server.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};

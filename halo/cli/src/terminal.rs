@@ -1,7 +1,6 @@
-//! What the commands print: results to standard output, progress and warnings to standard error.
+//! Command output: results go to standard output, progress and warnings to standard error.
 //!
-//! Knows: whether a person is looking. Must not know: what is printed. A reader that went away (`halo ... | head`) is
-//! not an error.
+//! Knows: whether the output is a terminal. Must not know: what is printed. A closed pipe (`halo ... | head`) is not an error.
 
 use std::io::{IsTerminal, Write};
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Files that carry a version: what a newer release wrote is refused by that name, whatever else it holds.
+//! Reads versioned files. A file from a newer release is rejected with an error that says so, regardless of its other contents.
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;

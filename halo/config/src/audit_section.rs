@@ -1,4 +1,4 @@
-//! The section `[audit]`, and where the audit log lies without it.
+//! The `[audit]` section, and the default location of the audit log.
 
 use std::path::{Path, PathBuf};
 

@@ -1,10 +1,10 @@
-//! The certificates that a process shows: to the other processes of its cluster, and to the clients of each service.
+//! The certificates that a process presents to the other processes of its cluster and to the clients of each service.
 //!
-//! They are read again every minute, on SIGHUP and when an operator asks, for the connections that begin then, in both
-//! directions; so are the CAs that this process trusts. Files that are broken or half written, or that others would refuse,
-//! change nothing: the certificate in use stays, and that is said once.
+//! The process reloads its certificates and trusted CAs every minute, on SIGHUP and at an operator's request. A reload applies
+//! to new connections, both inbound and outbound. If the files are invalid, partly written, or would be rejected by peers, the
+//! process keeps its current certificate and reports the problem once.
 //!
-//! Knows: which files hold which certificate, and until when it is good. Must not know: who connects.
+//! Knows: which files hold which certificate, and when it expires. Must not know: who connects.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,16 +1,16 @@
-//! The files and addresses that a configuration names, read and judged as a start does, before anything is touched.
+//! Validates the files and addresses in a configuration in the same way as start-up, before anything is modified.
 //!
 //! ```text
 //!                     `halo server`     --check-config   `halo cluster check`
-//! is not here         does not start    a warning        does not start
-//! is wrong            does not start    an error         does not start
-//! cuts the node off   starts, says so   an error         does not start
-//! is a drawback       starts, says so   an error         starts, says so
+//! missing             does not start    a warning        does not start
+//! invalid             does not start    an error         does not start
+//! isolates the node   starts, warns     an error         does not start
+//! has a drawback      starts, warns     an error         starts, warns
 //! ```
-//! `--check-config` only warns of what is not here, because people also check on other machines than the one a configuration
-//! is for, or as somebody who may not read its secrets.
+//! `--check-config` only warns about missing items, because operators also run it on other computers than the one that the
+//! configuration is for, or as a user who cannot read its secrets.
 //!
-//! Knows: what a start reads. Must not know: what the machine is like beside that (`halo_deploy::doctor::before_start`).
+//! Knows: what start-up reads. Must not know: the rest of the computer's state (`halo_deploy::doctor::before_start`).
 
 use std::collections::BTreeSet;
 use std::path::Path;

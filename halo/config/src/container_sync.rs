@@ -1,4 +1,4 @@
-//! Container sync's settings, its keys read from their files.
+//! The container sync settings, with the keys loaded from their files.
 
 use anyhow::{Context, ensure};
 use halo_cli::secret::read_secret;

@@ -1,4 +1,4 @@
-//! Directories of domains as the configuration names them.
+//! Builds the LDAP backends of identity domains from the configuration.
 
 use anyhow::Context;
 use halo_cli::secret::read_secret;

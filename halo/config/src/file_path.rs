@@ -1,4 +1,4 @@
-//! Paths that a configuration names: relative ones are seen from the folder of its file.
+//! Paths in a configuration. Relative paths are resolved against the folder of the configuration file.
 
 use std::cell::RefCell;
 use std::ops::Deref;

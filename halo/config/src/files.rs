@@ -1,4 +1,4 @@
-//! The files and disks that belong to a configuration. A start and `--check-config` read them with the same functions.
+//! The files and disks that a configuration refers to. Start-up and `--check-config` read them with the same functions.
 
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,7 @@
-//! What a file and the variables over it say, read as one type or another.
+//! Deserializes a configuration file, with its environment overrides, into a requested type.
 //!
-//! Sections take in the settings of components (`#[serde(flatten)]`), where serde forgets which key is wrong. Read alone the
-//! same settings know it, so an error is looked for once more among them.
+//! Sections embed the settings of components with `#[serde(flatten)]`, which makes serde lose the key that caused an error. So
+//! after an error those settings are parsed again on their own, to find the key.
 
 use glance::ImageSettings;
 use halo_console::ConsoleOptions;

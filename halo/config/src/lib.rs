@@ -1,27 +1,28 @@
-//! Configuration of one process: TOML and environment, parsed once, typed; each part is handed only its own section.
+//! The configuration of one process: TOML and environment variables, parsed once into types. Each component receives only its
+//! own section.
 //!
 //! ```toml
 //! version = 1
 //! roles = ["storage", "proxy"]
-//! [cluster]   # the same on every machine
-//! [storage]   # with role "storage": this machine's node id, devices, addresses
+//! [cluster]   # the same on every computer
+//! [storage]   # with role "storage": this computer's node id, devices, addresses
 //! [proxy]     # with role "proxy": the S3 edge
 //! [console]   # with role "proxy": the web console
 //! [identity]  # with role "identity": the identity service (Keystone v3)
 //! [image]     # with role "image": the image service (Glance v2)
 //! [compute]   # with role "compute": the compute, network and volume services (Nova v2.1, Neutron v2.0, Cinder v3, EC2)
 //! [admin]     # every process: health, metrics, administration
-//! [metrics]   # health and metrics once more, for other machines
-//! [http]      # every client port: trusted proxies, the wait at a stop
+//! [metrics]   # health and metrics on a second port, for other computers
+//! [http]      # every client port: trusted proxies, the wait at shutdown
 //! [audit]     # the audit log
 //! [encryption] # with role "proxy": root keys, Vault
 //! [log]
 //! ```
-//! A section says what a process is made of: addresses, disks, files. How a component works is set by the component's own
-//! options, defaults included, which its section takes in (`#[serde(flatten)]`).
+//! A section describes the resources of a process: addresses, disks, files. A component's behavior and defaults are defined by
+//! its own options type, which its section embeds (`#[serde(flatten)]`).
 //!
-//! Knows: the form of the file, the files and addresses that it names, reloading certificates, and starting the log.
-//! Must not know: what any other part does with its settings.
+//! Knows: the file's format, the files and addresses that it refers to, certificate reloading, and logging setup.
+//! Must not know: what any other component does with its settings.
 //! `docs/configuration.md` lists every key.
 
 #![allow(

@@ -1,4 +1,4 @@
-//! Where a process listens, and whether that is this machine.
+//! The addresses on which a process listens, and whether they belong to this computer.
 
 use std::net::{IpAddr, SocketAddr, TcpListener, ToSocketAddrs};
 

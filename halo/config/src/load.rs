@@ -1,7 +1,7 @@
-//! Reads a configuration: file, then environment over it, then checks.
+//! Loads a configuration: reads the file, applies environment overrides, then validates the result.
 //!
-//! A key that no section knows survives neither parsing nor writing back; that is how unknown keys are found, without
-//! a second list of names. `HALO_PROXY__LISTEN` stands for `listen` in `[proxy]`; its value is TOML, or else a string.
+//! An unknown key does not survive being parsed and serialized again. This detects unknown keys without a second list of names.
+//! `HALO_PROXY__LISTEN` overrides `listen` in `[proxy]`. Its value is parsed as TOML, or else taken as a string.
 
 use std::path::{Path, PathBuf};
 

@@ -1,6 +1,6 @@
-//! Logs of a server process: to standard error, text or JSON.
+//! Logging of a server process: to standard error, as text or JSON.
 //!
-//! No key of an object, no secret and no signature belongs in a log line; what identifies a request is its id.
+//! Log lines must not contain object keys, secrets or signatures. They identify a request by its id.
 
 use serde::{Deserialize, Serialize};
 use tracing::{Level, Metadata};

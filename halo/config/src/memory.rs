@@ -1,7 +1,7 @@
-//! The memory for bytes on their way (MEM-1).
+//! The memory budget for data in transit (MEM-1).
 //!
-//! What suffices for a few cores and disks keeps those of a large machine waiting, so the defaults may follow the machine's memory.
-//! They do only when asked to: release 0.1 had fixed ones.
+//! A budget that suffices for a few cores and disks leaves those of a large computer idle, so the defaults can scale with the
+//! computer's memory. Scaling is opt-in, because release 0.1 had fixed defaults.
 
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;

@@ -1,7 +1,7 @@
-//! `halo reference`: what `halo` and `ring-builder` say about their command lines, written as a page, as manual pages and as
-//! the completion of shells. Packages and `docs/commands.md` are made with it.
+//! `halo reference`: generates a Markdown page, manual pages and shell completions from the command-line help of `halo` and
+//! `ring-builder`. The packages and `docs/commands.md` are built with it.
 //!
-//! Knows: the programs' commands as clap has them. Must not know: what a command does.
+//! Knows: the programs' clap definitions. Must not know: what a command does.
 
 mod manuals;
 mod page;

@@ -1,5 +1,5 @@
-//! All commands as one Markdown page: for each its usage, what it does, its arguments with their defaults and variables, and
-//! what its help says at the end.
+//! Renders all commands as one Markdown page. Each has its usage, its description, its arguments with their defaults and
+//! environment variables, and the closing text of its help.
 
 use clap::builder::StyledStr;
 use clap::{Arg, Command, Id};

@@ -1,5 +1,5 @@
-//! What each release had in the tables of its code is still there. Its commands, documents and metrics are compared by
-//! `tests/acceptance/cases/released_*.py`; `docs/compatibility.md` says what is promised.
+//! Tests that every operation and endpoint in a release's code tables still exists. `tests/acceptance/cases/released_*.py`
+//! compares the release's commands, documents and metrics. `docs/compatibility.md` states the guarantees.
 
 mod settings;
 

@@ -1,4 +1,4 @@
-//! The web console, over the handlers of this process and the URLs of the services that it lacks.
+//! Sets up the web console with this process's handlers, and with URLs for the services that this process does not run.
 
 use std::sync::Arc;
 

@@ -1,11 +1,11 @@
-//! Whether the disks of this process's node are those that the ring expects on it.
+//! Checks that this node's disks are the ones that the ring assigns to it.
 //!
 //! ```text
-//! a first start                against the configured ring, before anything is made
-//! a member, or one that joins  against the live rings, as soon as the cluster tells them
+//! a first start                against the configured ring, before anything is created
+//! a member or a joining node   against the live rings, as soon as the cluster returns them
 //! ```
-//! The ring in the configuration is that of the cluster's beginning, so a member is not judged by it. Where the cluster does
-//! not answer in time the node runs, and the status says which disks are in the wrong place.
+//! The ring in the configuration is the cluster's initial ring, so a member is not checked against it. If the cluster does not
+//! respond in time, the node runs anyway, and the status reports the misplaced disks.
 
 use std::path::Path;
 use std::time::Duration;

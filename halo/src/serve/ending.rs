@@ -1,11 +1,11 @@
-//! How a process is asked to end.
+//! The signals that shut a process down.
 //!
 //! ```text
-//! SIGTERM, SIGINT   requests in progress end, then the storage node
-//! SIGUSR1           the same, but the storage node goes on until SIGTERM
+//! SIGTERM, SIGINT   finish the requests in progress, then stop the storage node
+//! SIGUSR1           the same, but the storage node keeps running until SIGTERM
 //! ```
-//! Where every process serves clients, each one's last requests need the storage nodes of the others. So `halo down` sends
-//! all of them SIGUSR1 first.
+//! If every process serves clients, each one needs the others' storage nodes to finish its last requests. So `halo down` first
+//! sends SIGUSR1 to all of them.
 
 use std::io;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A node that joins a cluster whose certificates name storage nodes as docs/configuration.md says.
+//! Tests of joining a cluster whose certificates identify storage nodes as described in docs/configuration.md.
 
 use std::net::SocketAddr;
 use std::path::Path;

@@ -1,14 +1,15 @@
-//! The first start of a node that joins a cluster that exists: where its token comes from, and what becomes of that.
+//! The first start of a node that joins an existing cluster: where the node reads its token, and when the token is removed.
 //!
 //! ```text
-//! --join TOKEN, HALO_JOIN_TOKEN    shown by a machine's list of processes
-//! --join-file FILE                 a file, removed once the cluster has the node on record
-//! neither                          the file `join-token` beside the configuration, if it is there
+//! --join TOKEN, HALO_JOIN_TOKEN    visible in the computer's process list
+//! --join-file FILE                 a file, removed once the cluster has recorded the node
+//! neither                          the file `join-token` next to the configuration, if it exists
 //! ```
-//! So a start that fails may be repeated as it was. A file beside a node that has run before, because removing it failed or
-//! somebody copied it there again, stops nothing, also when restored metadata knows neither the node nor the token.
+//! So a failed start can be retried unchanged. A token file may be left on a node that has run before, because its removal
+//! failed or the operator copied it there again. Such a file does not prevent a start, even if restored metadata contains
+//! neither the node nor the token.
 //!
-//! Knows: one node's token. Must not know: how tokens are kept (`halo_admin::join`).
+//! Knows: one node's token. Must not know: how tokens are stored (`halo_admin::join`).
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

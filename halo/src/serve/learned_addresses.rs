@@ -1,20 +1,20 @@
-//! The nodes' addresses as this process learned them last, noted beside its configuration. So it finds the cluster again
-//! where the configuration's list has grown old, also while the one node of it that has stayed where it was is down.
+//! Saves the nodes' last known addresses in a file next to the configuration. This lets a process find the cluster when the
+//! configured list is out of date, even while the only listed node that has kept its address is down.
 //!
 //! ```text
-//! file NODE.addresses beside NODE.toml = JSON of `AddressNote`:
+//! file NODE.addresses next to NODE.toml = JSON of `AddressNote`:
 //! {"version":1,"cluster":"000102030405060708090a0b0c0d0e0f","nodes":[{"id":2,"wire":"b:7000","blobs":"b:7001"}],
 //!  "founders":[1,2,3]}
 //! ```
-//! Beside the addresses stands, for a storage node, whose shards these were when it ran first. The lowest ids of the
-//! configuration are others once a founder was removed, and among them may be enough that never had a part in some shard:
-//! they would found that anew beside the one that is there.
+//! For a storage node, the file also records the cluster's initial voters (the founders) as of the node's first start. After a
+//! founder is removed, the lowest ids in the configuration are different nodes. Enough of them may never have been members of
+//! some shard, and they would then bootstrap a duplicate of that shard.
 //!
-//! Where a noted address and the configured one differ, both are tried ([`AddressBook`] says in which order). The file is
-//! written whole, and only when something in it has changed. Without it, or with one that cannot be read or is of another
-//! cluster, the addresses are those of the configuration, and so are the founders. Later versions add keys only.
+//! If a saved address differs from the configured one, both are tried ([`AddressBook`] defines the order). The file is written
+//! as a whole, and only when it changes. If it is missing, unreadable or from another cluster, the addresses and founders come
+//! from the configuration. Later versions only add keys.
 //!
-//! Knows: one file. Must not know: how nodes are reached, how a cluster is founded.
+//! Knows: one file. Must not know: how nodes are reached, or how a cluster is bootstrapped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

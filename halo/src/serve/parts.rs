@@ -1,5 +1,5 @@
-//! Settings of the configuration turned into those of the libraries, each part from its own section. The files that it names
-//! are read by `halo_config::files`.
+//! Converts each section of the configuration into the settings of the corresponding library. `halo_config::files` reads the
+//! files that the configuration refers to.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! OpenStack's services over the cluster's own records and objects: identity, images, VMs, volumes, and what one asks of another.
+//! Sets up the OpenStack services (identity, images, VMs, volumes) on the cluster's own records and objects, and connects them
+//! to each other.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
-//! One kept HTTP/1.1 connection to a server: as little client as possible between the clock and the socket.
+//! One persistent HTTP/1.1 connection to a server. The client is minimal, so that it adds little to measured latencies.
 //!
-//! Knows: sockets, TLS, requests and how many bytes came back. Must not know: S3. A connection that broke is opened
-//! anew by the next request; nothing is retried, so that every failure is seen and counted.
+//! Knows: sockets, TLS, requests and the number of bytes received. Must not know: S3. The next request reopens a broken
+//! connection. Nothing is retried, so that every failure is reported and counted.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

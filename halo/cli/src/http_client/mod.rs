@@ -1,6 +1,6 @@
-//! The HTTP client of the commands: the load generator, the start-up checks and `halo admin`.
+//! The HTTP client used by the load generator, the start-up checks and `halo admin`.
 //!
-//! Knows: connections, requests, answers. Must not know: what they mean.
+//! Knows: connections, requests, responses. Must not know: what they mean.
 
 pub mod connection;
 pub mod payload;

@@ -1,4 +1,4 @@
-//! The body of a PUT: one block of random bytes, sent as often as the size asks for, never copied.
+//! The body of a PUT: one block of random bytes, repeated up to the required size and never copied.
 
 use std::convert::Infallible;
 use std::pin::Pin;
