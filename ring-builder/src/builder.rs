@@ -1,4 +1,4 @@
-//! The builder: devices as the operator wants them, and the table of the last rebalance.
+//! The ring builder: the devices that the operator has configured, and the table from the last rebalance.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

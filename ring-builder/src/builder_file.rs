@@ -1,11 +1,11 @@
-//! The builder as bytes: what an operator keeps beside the ring.
+//! The format of the builder file, which the operator keeps together with the ring.
 //!
 //! ```text
 //! envelope "HALOBLDR", version 1 or 2 (see `envelope`), around:
 //!   1  partition power
 //!   1  copies that every partition of the table has
 //!   4  (version 2 only) partitions, from 0 on, that have one more
-//!   8  (version 2 only) replicas asked for, and
+//!   8  (version 2 only) replicas requested, and
 //!   8  overload (IEEE 754 bits both)
 //!   4  min-part-hours
 //!   8  version of the last rebalance

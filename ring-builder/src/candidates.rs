@@ -1,7 +1,7 @@
-//! The candidate order of each partition, from a consistent hash ring.
+//! The order of candidate devices for each partition, taken from a consistent hash ring.
 //!
-//! The hash ring is why an added device receives the partitions that it would have had from the start, instead of
-//! whatever came first. It does not decide how many: quotas do.
+//! With the hash ring, an added device receives the partitions that it would have had from the start, not arbitrary ones.
+//! Quotas, not the hash ring, decide how many it receives.
 
 use std::hash::{BuildHasher, Hasher};
 

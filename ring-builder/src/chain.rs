@@ -1,14 +1,14 @@
-//! When no single move helps any more: A gives a copy to B, which gives another to C.
+//! Chains of moves, used when no single move improves the balance: A gives a copy to B, which gives another to C.
 //!
-//! A device with a surplus and a device that wants more may share no partition that could go from one to the other
-//! without two copies coming too close. Three kinds of links lead on, each keeping the spread:
+//! A device above its quota and one below it may have no partition that can move between them without violating the spread over
+//! failure domains. A chain has three kinds of links, all of which preserve the spread:
 //!
-//! - a copy that this rebalance has placed goes elsewhere instead;
-//! - a copy that this rebalance has moved goes back, and another copy of its partition moves in its stead;
-//! - a copy that was not touched yet moves.
+//! - a copy that this rebalance has placed goes to another device instead;
+//! - a copy that this rebalance has moved goes back, and another copy of its partition moves instead;
+//! - a copy that has not moved yet moves.
 //!
-//! Only links of the last kind add a move. A chain with one of them places as much as it moves; more of them are
-//! detours, which are for devices that are out of tolerance.
+//! Only the last kind adds a move. A chain with one such link costs no more than a direct move. Further such links are detours,
+//! which are used only for devices that are out of tolerance.
 
 use std::collections::{BTreeMap, VecDeque};
 

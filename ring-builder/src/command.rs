@@ -1,11 +1,10 @@
-//! The operator's commands, the same for `ring-builder` and `halo ring`, in the order and with the names that users of
-//! OpenStack Swift's tool know: `ring-builder FILE COMMAND ...`.
+//! The operator's commands, shared by `ring-builder` and `halo ring`. Their names and argument order follow OpenStack Swift's
+//! tool: `ring-builder FILE COMMAND ...`.
 //!
-//! Knows: the command line, builder files and ring files on disk. A command reads the builder file, changes it under a
-//! lock, and puts the new one in its place in one step, so that a crash leaves the old file or the new one.
+//! Knows: the command line, and builder and ring files on disk. A command reads the builder file, changes it under a lock, and
+//! replaces it atomically, so that a crash leaves either the old file or the new one.
 //!
-//! Exit codes are Swift's: 0 done, 1 done or left undone with a warning, 2 refused (also wrong usage); nothing has
-//! changed then.
+//! Exit codes match Swift's: 0 success, 1 done or skipped with a warning, 2 error (including wrong usage), with nothing changed.
 
 use std::ffi::OsString;
 use std::io::{self, BufRead, Write};

@@ -1,4 +1,4 @@
-//! Names of partitions and devices, and what a device is.
+//! Partition ids, device ids, and the description of a device.
 
 use std::fmt;
 

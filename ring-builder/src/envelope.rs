@@ -1,4 +1,4 @@
-//! What ring files and builder files have in common: a magic, a version, a length and a checksum around a body.
+//! The envelope of ring files and builder files: a magic, a version, a length and a checksum around a body.
 //!
 //! ```text
 //! offset  bytes
@@ -9,8 +9,8 @@
 //!     20      n  body
 //!   20+n     32  BLAKE3 of everything before
 //! ```
-//! All numbers are little-endian. The checksum is verified before a single field of the body is believed, and what
-//! is allocated is never more than a small multiple of the bytes given.
+//! All numbers are little-endian. The checksum is verified before any field of the body is used, and the parser never allocates
+//! more than a small multiple of the input size.
 
 use ids::DeviceId;
 

@@ -1,4 +1,4 @@
-//! What can go wrong, each with a sentence that says what to do next.
+//! This crate's errors, each with a message that says what to do next.
 
 use ids::DeviceId;
 

@@ -1,10 +1,10 @@
-//! The first placement: nothing is there yet, so quotas and spread are met exactly.
+//! The first placement. The table is empty, so quotas and spread can be met exactly.
 //!
-//! The copies are handed down the tree: all to the root, from each domain to its children. A child gets floor(s)
-//! copies of every partition, where s is its share per partition, and one more of some. Which partitions those are is
-//! the one choice: for each partition in turn, first the children that need every partition still to come, then the
-//! children in the partition's candidate order. Because partitions of one domain differ by at most one in the copies
-//! that are left for this choice, it never runs into a dead end (the Gale-Ryser theorem).
+//! Copies are distributed down the tree: the root gets all of them, and each domain divides its copies among its children. A
+//! child whose share per partition is s gets floor(s) copies of every partition, and one extra copy of some. The only choice is
+//! which partitions those are. For each partition in turn, extra copies go first to the children that need one of every
+//! remaining partition, then to children in the partition's candidate order. Within a domain, the partitions' numbers of extra
+//! copies differ by at most one, so this greedy choice always succeeds (the Gale-Ryser theorem).
 
 use crate::candidates::Firsts;
 use crate::layout::Layout;

@@ -1,4 +1,4 @@
-//! Who stands in for a primary that is down.
+//! Handoffs: the devices that take a copy while a primary is down.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

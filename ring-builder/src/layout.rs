@@ -1,4 +1,4 @@
-//! How many copies each partition has, and where they stand in a table.
+//! How many copies each partition has, and where they are in a table.
 //!
 //! The number of replicas may be a fraction: with 2.25 replicas the first quarter of the partitions has three copies
 //! and the others two. Tables are ordered by partition: all copies of partition 0, then those of partition 1.

@@ -1,4 +1,4 @@
-//! The operator's tool for rings. All it does is in [`ring::command`], which `halo ring` shares.
+//! The operator's tool for rings. It is implemented in [`ring::command`], which `halo ring` also uses.
 
 use std::io;
 use std::process::ExitCode;

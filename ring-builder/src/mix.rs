@@ -1,4 +1,4 @@
-//! The one hash of this crate: fast, seeded, the same on every machine. It spreads; it protects nothing.
+//! This crate's only hash function: fast, seeded, and identical on every computer. It is not cryptographic.
 
 /// Scatters the bits of `x` (a bijection on 64 bits, with the constants of the SplitMix64 generator).
 pub(crate) fn mix(x: u64) -> u64 {

@@ -1,9 +1,9 @@
-//! Overload: how far a device may go above its share so that copies stand wider apart.
+//! Overload: how far a device may exceed its share so that copies are spread more widely.
 //!
-//! By weight alone, a zone with 40 % of the weight holds two of three copies of every fifth partition. Spread evenly,
-//! it would hold one copy of each, and the other zones' devices more than their share. The *required overload* is how
-//! much more, for the device that is worst off. An overload of `o` goes the part `o / required` of the way from the
-//! shares by weight to the even ones.
+//! By weight alone, a zone with 40 % of the weight holds two of the three copies of every fifth partition. With an even spread
+//! it would hold one copy of each, and the other zones' devices would exceed their shares. The *required overload* is the
+//! largest such excess of any device. An overload of `o` moves the shares by the fraction `o / required` of the way from the
+//! weighted shares to the even ones.
 
 use crate::device::Device;
 use crate::topology::{DomainIx, ROOT, Topology};

@@ -1,4 +1,4 @@
-//! One rebalance: from the devices and the old table to the new table.
+//! One rebalance: computes the new table from the devices and the old table.
 
 use ids::DeviceId;
 

@@ -1,4 +1,5 @@
-//! How good a table is: each device against its share, and where copies of one partition stand together.
+//! Reports the quality of a table: each device's deviation from its share, and where copies of a partition share a failure
+//! domain.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
-//! The number of replicas was changed: partitions get free places, or give up copies.
+//! Applies a change in the number of replicas: partitions gain empty slots or drop copies.
 //!
-//! Each partition gives up the copy that it misses least. Swift drops its table's last row instead, and then has to move
-//! half of what is left.
+//! Each partition drops its least useful copy. Swift instead drops the last row of its table, and then has to move half of the
+//! remaining copies.
 
 use ids::DeviceId;
 

@@ -1,4 +1,4 @@
-//! The ring as everybody reads it: an immutable table from partition to devices.
+//! The ring that readers use: an immutable table from partitions to devices.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

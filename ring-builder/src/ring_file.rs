@@ -1,4 +1,4 @@
-//! The ring as bytes.
+//! The format of the ring file.
 //!
 //! ```text
 //! envelope "HALORING", version 1 or 2 (see `envelope`), around:
@@ -7,11 +7,11 @@
 //!   1  copies that every partition has
 //!   4  (version 2 only) partitions, from 0 on, that have one more
 //!   2  number of devices, n
-//!   n  devices by rising id: id 4, region 4, zone 4, node 8, weight 8 (IEEE 754 bits), address 2+text, name 2+text,
+//!   n  devices by ascending id: id 4, region 4, zone 4, node 8, weight 8 (IEEE 754 bits), address 2+text, name 2+text,
 //!      (version 2 only) replication address 2+text, remark 2+text
 //!   2 x copies: for each partition, for each copy, the device's position in the list above
 //! ```
-//! A ring that needs nothing of version 2 is written as version 1, so that older programs of a cluster read it.
+//! A ring that uses no feature of version 2 is written as version 1, so that older programs in the cluster can read it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A ring file in pieces, for a store whose records are smaller than a large ring.
+//! Splits a ring file into pieces, for a store whose records are smaller than a large ring.
 //!
 //! ```text
 //! offset  bytes
@@ -11,11 +11,11 @@
 //!     24     32  BLAKE3 of the whole ring file
 //!     56      n  the bytes of the ring file that this piece holds
 //! ```
-//! All numbers are little-endian. Every piece but the last is as long as the first. A ring that fits into one record is
-//! stored as the plain ring file, so that a program that knows no pieces reads it too.
+//! All numbers are little-endian. All pieces but the last have the same length. A ring that fits into one record is stored as a
+//! plain ring file, so that programs without support for pieces can read it.
 //!
-//! Compression would not do instead: the table of a good ring is nearly random, so at least log2(devices) of each 16 bits
-//! remain, and the record's limit would only be met a little later.
+//! Compression is no alternative: the table of a good ring is nearly random, so at least log2(devices) of every 16 bits remain,
+//! and slightly larger rings would still exceed the record size limit.
 
 use crate::envelope::{Kind, Reader};
 use crate::error::RingError;

@@ -1,4 +1,4 @@
-//! What an operator changes besides adding, removing and weighing devices.
+//! Changes to a builder other than adding, removing and reweighting devices.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Copies find a place one by one: those of removed devices, those that stand too close, those of devices that hold
-//! too much. Each step takes the partition's candidates in their order and the first that fits.
+//! Moves copies one at a time: those of removed devices, those that violate the spread, and those of devices above their quota.
+//! Each step tries the partition's candidates in order and takes the first that fits.
 
 use std::cmp::Reverse;
 

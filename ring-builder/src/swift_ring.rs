@@ -1,4 +1,5 @@
-//! Rings in the file format of OpenStack Swift (`.ring.gz`, format 1), so that Swift's own tools read ours, and we theirs.
+//! Reads and writes OpenStack Swift's ring format (`.ring.gz`, format 1), so that Swift's tools and Halo can read each other's
+//! rings.
 //!
 //! ```text
 //! gzip around:
@@ -8,9 +9,8 @@
 //!   n  header: JSON {"byteorder", "devs": [device or null, by id], "part_shift", "replica_count", "version"}
 //!   2 x partitions, for each replica: the device's id, in the header's byte order; the last may be shorter
 //! ```
-//! A device is {"id", "region", "zone", "ip", "port", "replication_ip", "replication_port", "device", "weight", "meta"}.
-//! We add "node", which Swift carries along; without it each (region, zone, ip) is one node, numbered in order of
-//! appearance.
+//! A device is {"id", "region", "zone", "ip", "port", "replication_ip", "replication_port", "device", "weight", "meta"}. Halo
+//! adds "node", which Swift preserves. Without it, each (region, zone, ip) is one node, numbered in order of appearance.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};

@@ -1,4 +1,5 @@
-//! The table while it is being changed: who holds what, who wants more, and which copies may still move.
+//! The table during a rebalance: which device holds which copies, which devices are below their quota, and which copies may
+//! still move.
 
 use crate::layout::Layout;
 use crate::tolerance;

@@ -1,5 +1,5 @@
-//! Devices for this crate's tests, and a reference checker that shares no code with the builder: it knows only what a
-//! good ring is, not how one is made.
+//! Devices for this crate's tests, and a reference checker that shares no code with the builder. The checker knows only the
+//! properties of a good ring, not how one is built.
 
 use std::collections::BTreeMap;
 

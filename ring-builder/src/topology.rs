@@ -1,10 +1,10 @@
-//! What the weights ask for: the tree of failure domains and the share of each.
+//! The tree of failure domains, and each domain's share according to the weights.
 //!
-//! A device wants `partitions x replicas x weight / all weights` partitions, but no more than all partitions, because
-//! copies of one partition are on different devices; what is cut off goes to the others by weight. These shares are
-//! rounded down the tree so that every domain and every device gets its share rounded up or down, never further off.
-//! A domain with share `s` per partition then has between floor(s) and ceil(s) copies of each partition: that is the
-//! widest spread these weights allow.
+//! A device's share is `partitions x replicas x weight / all weights` partitions. It is capped at the number of partitions,
+//! because copies of one partition are on different devices, and the excess goes to the other devices by weight. Shares are
+//! rounded from the top of the tree to the bottom, so that every domain and device gets its exact share rounded up or down. A
+//! domain with share `s` per partition then has between floor(s) and ceil(s) copies of each partition, which is the widest
+//! spread that the weights allow.
 
 use std::collections::BTreeMap;
 

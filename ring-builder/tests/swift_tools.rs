@@ -1,4 +1,4 @@
-//! Swift's own tools read our rings and say the same of them. What is compared stands in `tests/ring/swift_tools.py`.
+//! Tests that Swift's own tools read Halo's rings and report the same results. `tests/ring/swift_tools.py` has the comparisons.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,4 +1,5 @@
-//! No lost failure domain: copies never stand closer together than the live ring has them, unless there is nowhere else.
+//! Checks that a new ring loses no failure domain: copies must be spread at least as widely as in the live ring, unless that is
+//! impossible.
 
 use std::collections::BTreeSet;
 use std::fmt;

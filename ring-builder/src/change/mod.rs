@@ -1,15 +1,14 @@
-//! A planned move: from the ring that is live to one that an operator wants, partition by partition, and whether that
-//! is safe.
+//! Computes the moves from the live ring to a proposed ring, partition by partition, and checks that they are safe.
 //!
 //! ```text
 //!   live ring ---+                       +--> moves: partition, devices left, devices joined
 //!                +--> Change::between ---+--> totals: replicas, bytes, per device
 //!   new ring  ---+          |
-//!                           +--> check_pace, check_quorum, check_domains, check_space: the sentences that refuse it
+//!                           +--> check_pace, check_quorum, check_domains, check_space: reasons to reject it
 //! ```
 //!
-//! Knows: two rings, and numbers that the caller measured (bytes of a partition, capacity of a device, hours). Must not
-//! know: where these come from, nor how a move is done.
+//! Knows: two rings, and the caller's measurements (bytes per partition, device capacity, hours). Must not know: where those
+//! come from, or how a move is carried out.
 
 mod domains;
 mod pace;

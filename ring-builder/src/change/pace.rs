@@ -1,4 +1,4 @@
-//! REB-1: never two replicas of a partition on the way at once, so that a reader always finds the others in place.
+//! REB-1: at most one replica of a partition moves at a time, so that a reader always finds the others in place.
 
 use ids::DeviceId;
 

@@ -1,4 +1,4 @@
-//! Why a ring is not taken, each with a sentence that says what to do.
+//! The reasons for rejecting a ring, each with a message that says what to do.
 
 use ids::DeviceId;
 

@@ -1,4 +1,4 @@
-//! Rings whose slots mean something: fragment i of a chunk lies on the device of slot i (erasure coded policies).
+//! Checks for rings of erasure-coded policies, where slot order matters: fragment i of a chunk is stored on the device in slot i.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Enough free space at the end of a move.
+//! Checks that devices have enough free space after a move.
 
 use std::collections::BTreeMap;
 

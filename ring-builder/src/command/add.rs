@@ -1,4 +1,4 @@
-//! `add`: devices in Swift's syntax, or by options.
+//! `add`: adds devices, given in Swift's syntax or as options.
 
 use ids::DeviceId;
 

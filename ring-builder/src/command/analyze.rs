@@ -1,12 +1,12 @@
-//! `analyze`: a scenario file is played through, and every rebalance measured. Format as of Swift's analyzer:
+//! `analyze`: runs a scenario file and measures every rebalance. The format is that of Swift's analyzer:
 //!
 //! ```text
 //! {"part_power": 12, "replicas": 3, "overload": 0.1, "random_seed": 7,
 //!  "rounds": [[["add", "r1z1-10.0.0.1:6200/d0", 100], ...], [["set_weight", 0, 50], ["remove", 3]], ...]}
 //! ```
-//! Beyond Swift's `add`, `remove`, `set_weight` and `save` there are `set_overload` and `set_replicas`. After each
-//! round's changes the ring is rebalanced until nothing moves any more or the balance changes by less than 1 %.
-//! Ids are Swift's: a removed device's id is free from the next rebalance on, and the lowest free one is given first.
+//! In addition to Swift's `add`, `remove`, `set_weight` and `save`, it supports `set_overload` and `set_replicas`. After each
+//! round's changes, the ring is rebalanced until nothing moves or the balance changes by less than 1 %. Ids are assigned as in
+//! Swift: a removed device's id becomes free at the next rebalance, and the lowest free id is used first.
 
 use std::path::Path;
 use std::time::Instant;

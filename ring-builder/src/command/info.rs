@@ -1,4 +1,4 @@
-//! `set_info`: addresses, names and remarks.
+//! `set_info`: changes the addresses, names and remarks of devices.
 
 use ids::DeviceId;
 

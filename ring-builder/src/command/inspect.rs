@@ -1,4 +1,4 @@
-//! Commands that look at a builder, and the one that makes it.
+//! Commands that inspect a builder, and the command that creates one.
 
 use std::path::Path;
 

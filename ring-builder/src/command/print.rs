@@ -1,4 +1,4 @@
-//! What the commands say, as text or as JSON.
+//! The commands' output, as text or JSON.
 
 use std::io::Write;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! `rebalance`, with the rules of Swift's tool for what is worth saving.
+//! `rebalance`. It follows the rules of Swift's tool to decide whether the result is worth saving.
 
 use std::path::{Path, PathBuf};
 

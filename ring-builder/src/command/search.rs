@@ -1,9 +1,9 @@
-//! Which devices a command means: a search value in the syntax of Swift's tool, or options.
+//! Selects the devices that a command applies to, by options or by a search value in the syntax of Swift's tool.
 //!
 //! ```text
 //! d<id>r<region>z<zone>-<ip>:<port>R<replication ip>:<replication port>/<name>_<remark>
 //! ```
-//! Every part may be left out, but not all. A plain number is an id.
+//! Each part is optional, but at least one is required. A plain number is an id.
 
 use crate::device::Device;
 

@@ -1,4 +1,4 @@
-//! Of both files: ring and builder.
+//! Tests of the ring file and builder file formats.
 
 use proptest::prelude::*;
 
