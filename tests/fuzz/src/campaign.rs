@@ -1,4 +1,4 @@
-//! Many inputs for one target, and what is kept of them.
+//! Runs many inputs against one target, and decides which of them to keep.
 
 use std::collections::HashSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,4 +1,4 @@
-//! The heads of disk images, as users upload them.
+//! Fuzzes the headers of the disk images that users upload.
 
 use inspector::{DiskFormat, Inspector, Qcow2Fault, Refusal, Verdict};
 

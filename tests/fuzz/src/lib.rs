@@ -1,17 +1,17 @@
-//! Fuzzers of the parsers that face a socket or a disk.
+//! Fuzzers for the parsers that read from a socket or a disk.
 //!
-//! Knows: how bytes are mutated, and the entrance of every parser. Must not know: what a parsed thing is good for.
+//! Knows: how to mutate bytes, and the entry point of every parser. Must not know: what the parsed values are used for.
 //!
 //! ```text
 //! corpus (seeds and whatever led to a new outcome) -> Mutator -> Target::run -> outcome, or a panic: a Finding
 //! ```
-//! A target tells what became of its input in a few words ("AuthorizationHeaderMalformed", "PutObject: Refused(..)");
-//! an input with an outcome nobody saw before joins the corpus. That is less than a compiler's coverage tells, but it
-//! needs no nightly compiler and no second build of everything, so every target runs a little with the ordinary tests
-//! (`tests/short_runs.rs`, fixed seed), and for as long as one likes by `cargo run --release --bin fuzz -- TARGET`.
+//! A target describes the outcome of each input in a few words ("AuthorizationHeaderMalformed", "PutObject: Refused(..)"). An
+//! input with a new outcome is added to the corpus. This feedback is coarser than compiler coverage, but needs no nightly
+//! compiler and no second build. So every target runs briefly with the ordinary tests (`tests/short_runs.rs`, fixed seed), and
+//! for any length of time with `cargo run --release --bin fuzz -- TARGET`.
 //!
-//! What must hold of every input: no panic, an answer within [`SLOW`], and what the target itself asserts; most of them
-//! that what was read is what is written again.
+//! Every input must finish within [`SLOW`], cause no panic, and pass the target's own assertions. Most targets assert that a
+//! parsed value survives a round trip.
 
 mod campaign;
 mod images;

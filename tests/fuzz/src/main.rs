@@ -1,9 +1,9 @@
-//! `cargo run --release --bin fuzz -- TARGET --seconds 60`: one target, or all, for as long as one likes.
+//! `cargo run --release --bin fuzz -- TARGET --seconds 60`: fuzzes one target, or all, for the given time.
 //!
 //! Knows: the command line. Must not know: the parsers.
 //!
-//! A finding is written to `tests/fuzz/findings/`; what it teaches goes into `tests/fuzz/regressions/TARGET/`, which every run and
-//! every test tries first.
+//! Findings are written to `tests/fuzz/findings/`. Regression inputs derived from them belong in
+//! `tests/fuzz/regressions/TARGET/`, which every run and every test tries first.
 
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! Chance with a seed, and what it does to bytes.
+//! A seeded RNG, and the mutations that it applies to bytes.
 
 use crate::INPUT_BYTES_MAX;
 

@@ -1,4 +1,4 @@
-//! Access policies: whatever parses is also evaluated.
+//! Fuzzes access policies. Every policy that parses is also evaluated.
 
 use std::sync::Arc;
 

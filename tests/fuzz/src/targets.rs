@@ -1,4 +1,4 @@
-//! The parsers. What they share with nobody else stays beside each in its own crate; here is only the way in.
+//! The fuzz targets. This file has only the entry points; code specific to a parser stays in that parser's crate.
 
 use std::fmt::Debug;
 

@@ -1,4 +1,4 @@
-//! Everything that an NBD client sends. No invalid range may reach the device.
+//! Fuzzes everything that an NBD client sends. No invalid range may reach the device.
 
 use bytes::Bytes;
 use nbd::{Device, DeviceError, Extent, Memory};

@@ -1,4 +1,4 @@
-//! Every target for a moment, with a fixed seed, after what earlier runs found.
+//! Runs every target briefly with a fixed seed, starting with the regression inputs from earlier runs.
 
 use fuzz::{Campaign, targets};
 

@@ -1,13 +1,13 @@
-//! What one simulated node stands on, and what is left of it after a crash.
+//! The storage of one simulated node, and what survives a crash.
 //!
 //! ```text
-//! <node>/metadata   a disk of its own: the store and its note
-//! <node>/<device>   a disk of its own each
+//! <node>/metadata   a separate disk: the store and its sync note
+//! <node>/<device>   a separate disk each
 //! <node>/backups    a real folder, in seeds with backups
-//! <node>.member     beside the configuration, on the system's disk
+//! <node>.member     next to the configuration, on the system disk
 //! ```
-//! Disks may be missing when the node starts. What a node then makes in the empty folders below is lost under the disk
-//! that is mounted later, so that it makes nothing there is a promise, and looked at: [`NodeBackends::begun_below`].
+//! Disks may be unmounted when the node starts. Anything that the node creates in their empty mount points would be hidden once
+//! they are mounted. So the node must create nothing there, which [`NodeBackends::begun_below`] checks.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

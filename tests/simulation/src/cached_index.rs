@@ -1,4 +1,4 @@
-//! A device's index of which some entries are in memory, so that both read paths of a device run.
+//! A device index that has only some entries in memory, so that both read paths of a device are exercised.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

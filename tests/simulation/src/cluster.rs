@@ -1,4 +1,4 @@
-//! The machines of a cluster: what a storage node and a proxy are made of, and how they start and end.
+//! The simulated computers of a cluster: how storage nodes and proxies are assembled, started and stopped.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

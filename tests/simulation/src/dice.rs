@@ -1,4 +1,4 @@
-//! Dice of the simulation: one stream per purpose, all from the seed.
+//! The simulation's RNG: one stream per purpose, all derived from the seed.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
-//! A disk in memory with an operating system's cache before it: what was written is seen at once, and lost or torn by
-//! a power cut unless a sync covered it.
+//! An in-memory disk with a simulated page cache. Writes are visible at once, but a power cut can lose or tear those that were
+//! not synced.
 //!
-//! A failed sync behaves as Linux' page cache does: some writes reached the disk, all of them count as clean, reads go on
-//! showing them, and no later sync writes them.
+//! A failed sync behaves as on Linux: only some writes reach the disk, but all are marked clean. Reads still return them, and
+//! no later sync writes them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -1,8 +1,8 @@
-//! What clients asked and were told, in the order of the execution, and whether one register per key explains it
-//! (CON-1; a listing is a read of every key, CON-2).
+//! Records the clients' requests and responses in execution order, and checks that they are linearizable with one register per
+//! key (CON-1; a listing is a read of every key, CON-2).
 //!
-//! A value is known by its size: no two bodies have the same. The search is the usual one: among the operations that may
-//! come next (none that ended before they began is still open) try each, remember the states seen.
+//! A value is identified by its size, which is unique to each body. The search is the standard one: it tries each operation
+//! that may come next (all operations that ended before it began are already placed), and remembers the visited states.
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;

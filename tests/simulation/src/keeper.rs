@@ -1,7 +1,7 @@
-//! A service that keeps a record for each of its objects, and counts both: what images and machines will do.
+//! A simulated service that keeps a record for each of its objects, plus counters, as the image and compute services do.
 //!
-//! A record and its object change in one entry, so both are read as the same register of the history (CON-1). The counters
-//! change in that entry too, and one page shows them beside the records: they agree at any moment.
+//! A record and its object change in one log entry, so the history treats them as one register (CON-1). The counters change in
+//! the same entry, and one page returns them with the records, so they must always agree.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,4 @@
-//! Numbered writes to every shard, which are never overwritten: the numbers that a replica holds show what it has.
+//! Numbered writes to every shard, which are never overwritten. The numbers in a replica show which writes it has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,6 +1,6 @@
-//! A client that sends random commands to a bucket with object lock and lifecycle rules, and compares its versions after each
-//! (LOCK-1). A command without a response may take effect late, so the checks allow for all that was ever requested.
-//! Most versions are encrypted. Rules move them to erasure coding, and back to copies once they are noncurrent.
+//! A client that sends random commands to a bucket with object lock and lifecycle rules, and checks the bucket's versions after
+//! each command (LOCK-1). A command without a response may take effect late, so the checks allow for every command ever sent.
+//! Most versions are encrypted. Rules move them to erasure coding, and back to replication once they are noncurrent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! One simulated machine: a runtime of its own on the simulation's one thread, with a clock that moves only when the
-//! world says so. Dropping the runtime is how a process dies: every task ends where it stands.
+//! One simulated computer: its own runtime on the simulation's single thread, with a clock that only the simulation advances.
+//! Dropping the runtime simulates a crash: every task stops immediately.
 
 use std::future::Future;
 use std::sync::Arc;

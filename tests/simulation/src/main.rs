@@ -1,9 +1,9 @@
-//! Simulation of a whole cluster in one process and on one thread: real proxies' engines, nodes, shards, devices and
-//! repair, over a network, disks and clocks that one seed decides (CONTRIBUTING.md).
+//! Simulates a whole cluster in one process and on one thread. The proxies' engines, nodes, shards, devices and repair are the
+//! real code. The network, disks and clocks are simulated and determined by one seed (CONTRIBUTING.md).
 //!
-//! Knows: everything that `store` and `storage-node` let be passed in. Must not know: what the promises are kept by.
+//! Knows: every dependency that can be injected into `store` and `storage-node`. Must not know: how the promises are implemented.
 //!
-//! `simulation --seed 7` runs one seed and says in one line what came out; exit code 1 when a promise was broken.
+//! `simulation --seed 7` runs one seed and prints the result in one line. The exit code is 1 if a promise was violated.
 
 mod backends;
 mod backup_folders;

@@ -1,7 +1,7 @@
-//! The network: calls as closures that travel for a while, get lost, arrive twice, or meet a cut.
+//! The simulated network. Calls are closures that can be delayed, lost, duplicated, or blocked by a network partition.
 //!
-//! A call is a message to its target and a message back. Nothing arrives at once: a message is delivered by the world
-//! between two of its steps, so machines touch each other only through here.
+//! A call is one message to its target and one message back. No message arrives immediately: the simulation delivers it between
+//! two steps, so simulated computers interact only through this module.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};

@@ -1,5 +1,5 @@
-//! An operator who changes the ring while everything else goes wrong: rings are applied, paused, aborted; devices are
-//! said to have failed and taken back. The cluster may refuse; nothing it accepts may cost a byte.
+//! A simulated operator who changes the ring while faults are injected: applies, pauses and aborts rings, and marks devices as
+//! failed and returns them to service. The cluster may reject a request, but no request that it accepts may lose data.
 
 use std::time::Duration;
 

@@ -1,15 +1,14 @@
-//! The operating system's random numbers and clocks, replaced for the whole process.
+//! Replaces the operating system's random numbers and clocks for the whole process.
 //!
-//! `HashMap`'s hasher, the branch that `tokio::select!` polls first and random numbers drawn inside of libraries come from
-//! the C library's `getrandom`. This executable defines that symbol itself, so the linker binds every caller to it, in the
-//! standard library and in every crate, now and later; nothing has to be remembered at a new `HashMap` or `select!`.
-//! tokio could be given a seed, but only with `--cfg tokio_unstable` for the whole build, which compiles RocksDB once more.
+//! `HashMap`'s hasher, the branch that `tokio::select!` polls first, and random numbers inside libraries all come from the C
+//! library's `getrandom`. This executable defines that symbol itself, so the linker binds every caller to it, in the standard
+//! library and in every crate. A new `HashMap` or `select!` therefore needs no special care. tokio accepts a seed, but only
+//! with `--cfg tokio_unstable` for the whole build, which would compile RocksDB a second time.
 //!
-//! One process simulates one seed, because tokio counts its runtimes per process. So what comes out follows from the seed
-//! alone.
+//! Each process simulates one seed, because tokio counts its runtimes per process. So the result depends on the seed alone.
 //!
-//! `clock_gettime` stands still in the same way. tokio's paused clocks start from it, and fall back to it outside of a
-//! runtime, so a busy computer would otherwise shift one machine's timers against another's.
+//! `clock_gettime` is replaced in the same way and returns a fixed time. tokio's paused clocks start from it, and fall back to
+//! it outside a runtime. Otherwise load on the real computer would shift the simulated computers' timers against each other.
 
 #![allow(unsafe_code, reason = "the C functions take raw pointers")]
 

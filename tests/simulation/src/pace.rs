@@ -1,6 +1,6 @@
-//! How long disks and processors take, and disks that are slow or hang.
+//! Simulated disk and CPU latencies, including slow and hanging disks.
 //!
-//! All machines run on one thread, one after the other: whoever asks is the one that the world lets run.
+//! All simulated computers run on one thread, one after the other, so the caller is always the one that is currently scheduled.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

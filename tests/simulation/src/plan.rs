@@ -1,4 +1,4 @@
-//! What one seed does: the shape of its cluster, which faults it knows, and the next one.
+//! The plan of one seed: the shape of its cluster, the kinds of faults that are enabled, and the next fault.
 
 use crate::backends::Death;
 use crate::dice::SimDice;

@@ -1,4 +1,4 @@
-//! An operator who restores a backup, reads what it names, and accepts it.
+//! A simulated operator who restores a backup, reads the objects in it, and accepts it.
 
 use std::error::Error;
 use std::fs::File;

@@ -1,7 +1,7 @@
-//! Faults of the place where the machines stand, as real clusters met them: disks that nobody mounted, a place on a disk
-//! that never reads, clocks that are hours off, one full disk under everything, a metadata disk that hangs.
+//! Environment faults seen on real clusters: unmounted disks, a permanently unreadable spot on a disk, clocks that are hours
+//! off, one full file system under all of a node's data, a hanging metadata disk.
 //!
-//! They have dice and a pace of their own, beside the plan's: what a seed's other faults are does not depend on them.
+//! These faults have their own RNG stream and schedule, separate from the plan's, so they do not affect a seed's other faults.
 
 use crate::dice::SimDice;
 use crate::net::MachineId;

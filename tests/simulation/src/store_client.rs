@@ -1,4 +1,4 @@
-//! One client: asks the store for this and that, and records what it was told.
+//! One simulated client: it sends random requests to the store and records the responses.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

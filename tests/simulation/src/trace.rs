@@ -1,4 +1,4 @@
-//! What happened, in order: a digest that shows whether two runs were the same, and the text when it is asked for.
+//! The ordered trace of events: a digest that shows whether two runs were identical and, on request, the full text.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};

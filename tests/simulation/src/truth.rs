@@ -1,5 +1,5 @@
-//! Whether the cluster's status tells the truth while something is wrong: it is not "healthy" while something acknowledged
-//! cannot be read, or nothing can be written.
+//! Checks that the cluster's status is accurate during a fault: it must not be "healthy" while acknowledged data is unreadable
+//! or all writes fail.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Bodies whose every byte follows from their size, so that a reader can prove them (INT-1) and name them.
+//! Object bodies that are derived entirely from their size, so that a reader can verify (INT-1) and identify them.
 
 use std::collections::BTreeSet;
 

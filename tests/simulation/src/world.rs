@@ -1,8 +1,8 @@
-//! The world of one seed: machines on one thread, a network between them, faults from a plan, clients, and the looks
-//! that are taken at all of it.
+//! The simulation of one seed: computers on one thread, the network between them, faults from a plan, clients, and the checks
+//! on all of these.
 //!
-//! Time moves in steps of [`STEP_MS`]: what the network has due is delivered, then every machine runs for that long by
-//! its own paused clock. Messages take at least a step, so the order of machines within one means nothing.
+//! Time advances in steps of [`STEP_MS`]. Each step delivers the messages that are due, then runs every computer for that long
+//! on its own paused clock. Messages take at least one step, so the order of the computers within a step does not matter.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The old bugs of `bugs/run` can still be put back.
+//! Tests that the patches with which `bugs/run` reintroduces old bugs still apply.
 
 use std::path::Path;
 use std::process::Command;

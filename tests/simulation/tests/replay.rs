@@ -1,4 +1,4 @@
-//! One seed is one history: everything that happens follows from it.
+//! Tests that the simulation is deterministic: the same seed always gives the same history.
 
 use std::process::Command;
 

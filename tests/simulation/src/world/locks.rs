@@ -1,4 +1,5 @@
-//! Days pass, clocks jump and leaders die while a client works on locked, ageing and moving objects (LOCK-1).
+//! Days pass, clocks jump and leaders crash while a client works on objects that are locked, expire or change storage class
+//! (LOCK-1).
 
 use clock::WallClock;
 use store::DAY_MS;

@@ -1,4 +1,4 @@
-//! The replicas of the shards, as their nodes show them.
+//! The state of the shards' replicas, as their nodes report it.
 
 use ids::{NodeId, ShardId};
 use wire::status::ShardStatus;

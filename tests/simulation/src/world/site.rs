@@ -1,4 +1,4 @@
-//! The site's faults as they happen to the world's machines, and how they end.
+//! Injects environment faults into the simulated computers, and clears them.
 
 use crate::backends::Death;
 use crate::net::MachineId;

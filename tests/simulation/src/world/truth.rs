@@ -1,4 +1,4 @@
-//! A fault that lasts, struck when the world is whole, and the look at what the status says of it.
+//! Injects a lasting fault into a healthy cluster, and checks what the status reports.
 
 use crate::backends::Death;
 use crate::disk::DiskFaults;
