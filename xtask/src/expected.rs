@@ -1,4 +1,4 @@
-//! The list of an outside suite's tests that are expected to fail, and the comparison with what happened.
+//! The list of an external suite's expected failures, and its comparison with the actual results.
 //!
 //! ```text
 //! # a comment

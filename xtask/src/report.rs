@@ -1,4 +1,4 @@
-//! The results of a test run, and its last lines.
+//! The results of a test run, and its closing summary.
 
 use std::collections::BTreeMap;
 use std::fmt;

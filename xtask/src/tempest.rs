@@ -1,7 +1,7 @@
-//! `cargo xtask tempest CHECKOUT`: OpenStack's own suite against a real cluster, compared with the lists of expected
-//! failures in `tests/conformance/tempest`.
+//! `cargo xtask tempest CHECKOUT`: runs OpenStack's own suite against a real cluster, and compares the results with the lists
+//! of expected failures in `tests/conformance/tempest`.
 //!
-//! The checkout is the caller's (`git clone https://opendev.org/openstack/tempest`), and is not changed.
+//! The caller provides the checkout (`git clone https://opendev.org/openstack/tempest`), which is not modified.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! The checks of the console's pages that need no browser: types, lints, unit tests, and that `console/dist` is their build.
+//! The console checks that need no browser: types, lints, unit tests, and that `console/dist` matches the sources.
 
 use std::path::Path;
 use std::process::Command;

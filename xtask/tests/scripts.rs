@@ -1,4 +1,4 @@
-//! `./dev` and `rocksdb-archive.sh` on computers that are not this one: the programs that they call are replaced by scripts.
+//! Tests `./dev` and `rocksdb-archive.sh` as if on other computers, by replacing the programs that they call with stub scripts.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};

@@ -1,8 +1,8 @@
-//! `cargo xtask bench --beside NAME=URL`, `--before PROGRAM`: other S3 stores on this machine, and an earlier program, in turns with
-//! this one, by the same clients.
+//! `cargo xtask bench --beside NAME=URL`, `--before PROGRAM`: compares this build with other S3 stores on this computer and
+//! with an earlier build, using the same clients.
 //!
-//! The speed of a virtual machine drifts by a fifth within minutes, so the stores take turns at each load by itself, seconds apart.
-//! Clusters of ours are made anew for each load: they keep what was deleted for an hour, and would fill the disk.
+//! A VM's speed drifts by a fifth within minutes, so the stores take turns on each load, seconds apart. Halo clusters are
+//! recreated for each load, because they keep deleted data for an hour and would fill the disk.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! A cluster to measure, started and asked by its own commands.
+//! A cluster to benchmark, started and queried with Halo's own commands.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

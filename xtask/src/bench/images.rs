@@ -1,4 +1,4 @@
-//! What images cost beside objects, and many of them beside few: `tests/images/speed.py` sends all requests itself.
+//! Compares the speed of images with that of objects, and of many images with few. `tests/images/speed.py` sends all requests.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,9 +1,8 @@
-//! `cargo xtask bench`: the measurements of docs/benchmarks.md, in one run on one machine.
+//! `cargo xtask bench`: the measurements of docs/benchmarks.md, in one run on one computer.
 //!
-//! Everything is measured with `halo bench` as the one load generator: our cluster (synced writes, three copies), the
-//! same with every sync delayed, and nginx serving the same sizes where it is installed. One core's MD5 and the disk's
-//! own writes stand beside it, because ratios say more than numbers from an unknown machine. Profiles are taken in runs
-//! of their own.
+//! `halo bench` generates all loads: against a Halo cluster (synced writes, three copies), against the same with every sync
+//! delayed, and against nginx serving the same sizes, if it is installed. The run also measures MD5 on one core and raw disk
+//! writes, because ratios say more than absolute numbers from an unknown computer. Profiles are taken in separate runs.
 
 mod beside;
 mod cluster;

@@ -1,4 +1,4 @@
-//! Another S3 store on this machine, and the processes that it consists of.
+//! Another S3 store on this computer, and its processes.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

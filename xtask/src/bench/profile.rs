@@ -1,6 +1,6 @@
-//! Where the servers' CPU time goes, by perf: the named costs of docs/benchmark-results.md.
+//! Profiles the servers' CPU time with perf, grouped into the cost categories of docs/benchmark-results.md.
 //!
-//! A profile is taken in a run of its own, beside the measured one, so that the sampling slows no number down.
+//! A profile is taken in a separate run, so that sampling does not slow the measured one.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! What the machine itself can do: the numbers ours are compared with.
+//! The computer's raw performance, as the baseline for Halo's results.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};

@@ -1,4 +1,5 @@
-//! Few blobs and millions on one device: what a small object costs must not grow with what the device holds.
+//! Compares a device that holds few blobs with one that holds millions. The cost of a small object must not grow with their
+//! number.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! A store under measurement, ours or another: where it serves, with which key, and what its processes have used.
+//! A store being measured, Halo or another: its endpoint, its access key, and the resources that its processes have used.
 
 use std::ffi::OsStr;
 use std::path::PathBuf;

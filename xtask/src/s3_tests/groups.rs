@@ -1,4 +1,4 @@
-//! The subjects by which the results of s3-tests are counted.
+//! The categories into which the results of s3-tests are grouped.
 
 /// What a test's name says about its subject, looked at in this order.
 const GROUPS: [(&str, &[&str]); 28] = [

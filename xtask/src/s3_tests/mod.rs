@@ -1,10 +1,10 @@
-//! `cargo xtask s3-tests CHECKOUT`: the public tests ceph/s3-tests against a real cluster, compared with
+//! `cargo xtask s3-tests CHECKOUT`: runs the public suite ceph/s3-tests against a real cluster, and compares the results with
 //! `tests/conformance/s3-tests-expected.txt`.
 //!
 //! ```text
 //! halo up (three nodes) -> projects and keys -> s3tests.conf -> pytest -> outcomes -> expected?
 //! ```
-//! The checkout is the caller's (`git clone https://github.com/ceph/s3-tests`); nothing of it enters the tree.
+//! The caller provides the checkout (`git clone https://github.com/ceph/s3-tests`). None of it is copied into this repository.
 
 mod cluster;
 mod configuration;

@@ -1,5 +1,5 @@
 //! Rules for the manual as a book: every page is a chapter, its links work in the built book, and the links that released
-//! programs print still lead somewhere.
+//! programs print still resolve.
 
 use std::collections::BTreeSet;
 

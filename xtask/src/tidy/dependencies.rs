@@ -1,4 +1,4 @@
-//! Rules for `Cargo.toml`: dependencies point one way, each is used, and no module hides one of ours.
+//! Rules for `Cargo.toml`: dependencies point one way, each is used, and no module shadows a workspace crate.
 
 use anyhow::Context;
 use toml::Table;

@@ -1,5 +1,5 @@
-//! Rules for pages, and for the comments at the top of modules: what they link is there, with its anchor, and so is every
-//! source file and page that they name in backticks. So is every page under `docs/` that any other file names.
+//! Link rules for pages and module headers: every link target and anchor must exist, and so must every source file and page
+//! that they name in backticks. Every page under `docs/` that any other file names must also exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The house rules, as a test: `cargo xtask tidy`, and also run by the ordinary tests.
+//! The repository's conventions as checks. `cargo xtask tidy` runs them, and so do the ordinary tests.
 
 mod book;
 mod dependencies;

@@ -1,5 +1,5 @@
-//! Every promise (DUR-1 … SEC-1) is stated, asserted and tested: in the table of `ARCHITECTURE.md`, in a documentation
-//! comment of the code that keeps it, in an assertion's text, and in a test's name.
+//! Checks that every promise (DUR-1 … SEC-1) appears in the table of `ARCHITECTURE.md`, in a documentation comment of the code
+//! that implements it, in an assertion's message, and in a test's name.
 
 use super::TrackedFile;
 
