@@ -1,8 +1,8 @@
-//! What a node stands on: where its metadata and its devices lie, and what it sees of the folders it was given.
+//! A node's storage backends: where its metadata and devices are stored, and how it inspects its configured folders.
 //!
-//! A server's node stands on folders ([`ShardOptions::dir`](crate::shard::ShardOptions), the paths of its devices), and
-//! looks at them by [`SystemFolders`]. A simulation brings a [`Backends`] that it owns: stores and disks in memory that know
-//! synced from unsynced, so that it can pull the plug, and that are mounted or not.
+//! A real node uses folders ([`ShardOptions::dir`](crate::shard::ShardOptions) and the paths of its devices), and inspects them
+//! through [`SystemFolders`]. A simulation supplies its own [`Backends`]: in-memory stores and disks that can be mounted or
+//! unmounted. They separate synced from unsynced writes, so that the simulation can inject a power cut.
 
 use std::fmt;
 use std::fs::File;

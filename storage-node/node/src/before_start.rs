@@ -1,6 +1,6 @@
-//! What a start would make of this node's disks, seen without opening anything.
+//! Predicts how a start would treat this node's disks, without opening them.
 //!
-//! Knows: folders, and the node's own note. Must not know: the cluster, which alone says which devices were in use.
+//! Knows: folders, and the node's own state file. Must not know: the cluster, which alone records which devices were in use.
 
 use std::io;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! What a storage node is told at its start. Settings only; clock and dice come beside it.
+//! The startup configuration of a storage node. It holds settings only; the clock and the RNG are passed separately.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

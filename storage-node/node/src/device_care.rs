@@ -1,13 +1,12 @@
-//! Looks after this node's own disks: opens each at the start, notices a folder that is gone, and opens a device again
-//! whose disk is back.
+//! Monitors this node's disks: opens each at startup, detects a missing folder, and reopens a device whose disk has returned.
 //!
 //! ```text
-//! serves, folder as it was opened      -> nothing
-//! serves, folder gone or another one   -> closed: what is written now would be lost with the last open file
-//! does not serve, or is read-only      -> opened as soon as its folder is the device's (`device_folder`) and takes a
-//!                                         write (DUR-4: opening replays and proves what a failed sync has left)
+//! in service, folder unchanged             -> no action
+//! in service, folder missing or replaced   -> closed: new writes would be lost when the last open file closes
+//! out of service, or read-only             -> opened as soon as its folder is valid for it (`device_folder`) and accepts a
+//!                                             write (DUR-4: opening replays and verifies what a failed sync has left)
 //! ```
-//! That a disk is out for long is the business of the whole cluster: `work::lost_devices`.
+//! A disk that stays out of service for long is handled at cluster level, by `work::lost_devices`.
 //!
 //! Knows: the folders of this node's devices. Must not know: rings, other nodes.
 

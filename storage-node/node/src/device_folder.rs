@@ -1,19 +1,19 @@
-//! Whether a device may be opened in its folder: a folder that was used is never begun anew (DUR-1).
+//! Decides whether a device may be opened in its folder. A folder that was in use is never reinitialized (DUR-1).
 //!
 //! ```text
-//! the folder                              the node's record names the device   then
-//! holds segments                          is not asked                         it is opened
-//! is empty or absent                      is not known yet                     it waits for the answer
-//! is empty or absent                      no                                   a new device is made there
-//! is empty, on a file system of its own   yes                                  the same: the disk was replaced
-//! is empty or absent otherwise            yes                                  out, its disk is not mounted
-//! has lost the file system of its own     is not asked                         out, its disk is not mounted
-//! does not fit a new device               is not asked                         out, its disk is not mounted
+//! the folder                              the node's record lists the device   result
+//! holds segments                          not checked                          the device is opened
+//! is empty or absent                      not known yet                        the device waits for the record
+//! is empty or absent                      no                                   a new device is created there
+//! is empty, on its own file system        yes                                  the same: the disk was replaced
+//! is empty or absent otherwise            yes                                  out of service: disk not mounted
+//! is no longer on its own file system     not checked                          out of service: disk not mounted
+//! is not suitable for a new device        not checked                          out of service: disk not mounted
 //! ```
-//! What folder a new device needs is configured ([`FolderRule`]): a system's own disk fills unnoticed.
-//! An operator's word (`halo admin device replace`) has a device opened or made in any folder.
+//! The configuration sets which kind of folder a new device needs ([`FolderRule`]), because the system disk could otherwise fill
+//! up unnoticed. With `halo admin device replace`, an operator can have a device opened or created in any folder.
 //!
-//! Knows: what was seen of a folder. Must not know: who is asked for the record.
+//! Knows: the observed state of a folder. Must not know: where the record is fetched from.
 
 use std::io;
 use std::path::Path;

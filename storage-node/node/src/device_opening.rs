@@ -1,6 +1,6 @@
-//! How a device is opened in its folder, and how its index is built anew there.
+//! Opens a device in its folder, and rebuilds its index there.
 //!
-//! Knows: one folder at a time. Must not know: which devices are open (`open_devices`), and whether this one may be
+//! Knows: one folder at a time. Must not know: which devices are open (`open_devices`), or whether this one may be opened
 //! (`device_folder`).
 
 use std::path::Path;

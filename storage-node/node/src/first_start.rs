@@ -1,11 +1,12 @@
-//! Whether an empty metadata folder is a node's first start or a loss (DUR-5): what was lost founds no cluster.
+//! Decides whether an empty metadata folder means a first start or a lost store (DUR-5). A node that has lost its store must not
+//! bootstrap a cluster.
 //!
 //! ```text
-//! the note beside the configuration (`node_note`)   a loss
-//! no note, but a device that holds segments         a loss: the note could not be written, or the release wrote none
-//! neither                                           a first start
+//! a state file next to the configuration (`node_note`)   lost store
+//! no state file, but a device that holds segments        lost store: the file could not be written, or that release wrote none
+//! neither                                                first start
 //! ```
-//! Knows: the node's own files. Must not know: what becomes of a lost store (`rejoin`).
+//! Knows: the node's own files. Must not know: how a lost store is replaced (`rejoin`).
 
 use std::sync::Arc;
 use std::time::Duration;

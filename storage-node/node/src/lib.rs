@@ -1,13 +1,13 @@
-//! One machine of the cluster: its shards (Raft groups over one RocksDB), its devices, repair and scrub, its server.
+//! One node of the cluster: its shards (Raft groups over one RocksDB), its devices, repair and scrub, and its server.
 //!
 //! ```text
 //! wire port --> NodeService --> Shards (Raft over one RocksDB)
 //! blob port --> DeviceSet   --> DiskDevice ...
 //! background work --> ClusterClient --> own shards and devices directly, those of others over wire and blob ports
 //! ```
-//! At a start the shards open first, and the node is reached; its devices open after that, beside each other.
+//! At startup the shards open first and the node becomes reachable. Its devices then open in parallel.
 //!
-//! Knows: everything of this crate, in order to wire it. Must not know: objects, users, HTTP of the edges.
+//! Knows: all parts of this crate, in order to connect them. Must not know: objects, users, the HTTP APIs of the edges.
 
 pub mod backends;
 pub mod backups;

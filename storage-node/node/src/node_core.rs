@@ -1,4 +1,4 @@
-//! [`NodeCore`]: everything of a node but its sockets, so that a simulation can join nodes by other means.
+//! [`NodeCore`]: a complete node without its sockets, so that a simulation can connect nodes by other means.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

@@ -1,17 +1,19 @@
-//! What a node notes beside its configuration: its metadata store, those whose place that took, and which of its disks are
-//! disks of their own. So it knows at a start that disks are missing, even when all are, and when no other node has one
-//! either; and it does not take a store from a disk that comes back late for the one that it has had since (DUR-5).
+//! The state file that a node keeps next to its configuration. It records the node's metadata store, the stores that this one
+//! replaced, and which disks have their own file system.
+//!
+//! With it, a node detects missing disks at startup, even if all its disks are missing and no other node has any either. It also
+//! does not mistake an old store on a disk that returns late for the store that has replaced it (DUR-5).
 //!
 //! ```text
-//! file NODE.member beside NODE.toml = JSON of `NodeNote`:
+//! file NODE.member next to NODE.toml = JSON of `NodeNote`:
 //! {"version":1,"cluster":"000102030405060708090a0b0c0d0e0f","node":3,"mounted":[4,5],
 //!  "metadata_mounted":true,"store":"<incarnation>","store_mounted":true,"replaced":["<incarnation>"]}
 //! ```
-//! It is written when the metadata store has opened, before anybody is served from that, and anew when another store or
-//! another disk with a file system of its own has. A note of another cluster or node is none. One that cannot be read
-//! counts: to begin anew is what cannot be taken back. Later versions add keys only.
+//! The node writes the file after the metadata store has opened and before it serves requests from that store. It rewrites the
+//! file when another store opens, or another disk with its own file system. A file of another cluster or node is ignored. An
+//! unreadable file counts as present, because reinitializing cannot be undone. Later versions only add keys.
 //!
-//! Knows: one file. Must not know: what follows from it (`first_start`, `device_folder`, `shard::opening`).
+//! Knows: one file. Must not know: the decisions based on it (`first_start`, `device_folder`, `shard::opening`).
 
 use std::collections::BTreeSet;
 use std::io;

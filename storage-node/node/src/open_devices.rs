@@ -1,7 +1,7 @@
-//! The devices of this node: which serve, why others do not, and whose turn it is to open or close one.
+//! This node's devices: which are in service, why the others are not, and the locks that serialize opening and closing.
 //!
-//! Each device has a turn of its own, and opens in a task of its own: one that takes hours holds up no other. Whether
-//! its folder may be opened at all is decided before (`device_folder`).
+//! Each device has its own lock and opens in its own task, so a device that takes hours to open delays no other. `device_folder`
+//! decides beforehand whether its folder may be opened at all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

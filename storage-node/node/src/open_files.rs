@@ -1,6 +1,8 @@
-//! Whether this process still has files open in some folders: how a stop knows that the databases are really closed.
+//! Checks whether this process still has open files in given folders. Shutdown uses this to confirm that the databases are
+//! closed.
 //!
-//! RocksDB closes when its last user lets go, on whatever thread that is, and aborts a process that exits in the middle.
+//! RocksDB closes when its last handle is dropped, on whichever thread that happens, and aborts a process that exits during the
+//! close.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

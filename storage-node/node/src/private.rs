@@ -1,4 +1,4 @@
-//! Folders that only the account of this process can read: they hold people's data, and hashes of their passwords.
+//! Folders that only this process's account can read, because they hold user data and password hashes.
 
 use std::fs::DirBuilder;
 use std::io;

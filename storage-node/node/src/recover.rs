@@ -1,8 +1,8 @@
-//! Recovery of the shards that have lost their majority, across nodes: survey all stores, plan, and have each source
-//! continue with its shards (`shard::recovery`), from its own replicas or from a backup on its computer.
+//! Coordinates the recovery of shards that have lost their majority: surveys all stores, makes a plan, and has each source node
+//! recover its shards (`shard::recovery`), from its own replicas or from a backup on its computer.
 //!
-//! The running node with the lowest id does it, and the others forward to it, so two recoveries never run at once. Nothing
-//! is stored in between: after an interruption the next plan has the shards that are left.
+//! The running node with the lowest id coordinates, and the others forward requests to it, so two recoveries never run at once.
+//! No intermediate state is stored: after an interruption, the next plan covers the remaining shards.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,7 +1,8 @@
-//! This node's record in the system shard: where it is reached, and which devices it has.
+//! This node's record in the system shard: its addresses and its devices.
 //!
-//! A device is named there once it has opened, and stays named while it is out: so the record says at the next start
-//! whose folder was used before (`device_folder`). One that is taken out of the configuration is named no more.
+//! A device is listed once it has opened, and stays listed while it is out of service. So at the next start the record shows
+//! which devices' folders were in use (`device_folder`). A device that is removed from the configuration is removed from the
+//! record.
 //!
 //! Knows: the node's own record. Must not know: rings, other nodes.
 

@@ -1,12 +1,13 @@
-//! How a node whose metadata store is gone comes back by itself (DUR-5); the rules are in `shard::renewal`.
+//! Automatically rejoins a node that has lost its metadata store (DUR-5). The rules are in `shard::renewal`.
 //!
-//! One loop, a look a second: quarantined -> have the others count without this node, then start over; new -> make the
-//! store known, then ask the shards to take it in. Every step may be repeated, so a crash anywhere goes on where it was.
+//! One loop checks the state once a second. A quarantined node has the other nodes remove it from the shards, then starts over
+//! with an empty store. A node with a new store announces it, then requests admission to the shards. Every step is safe to
+//! repeat, so the process resumes after a crash at any point.
 //!
-//! A store that was missing at the start may lie on a disk that is mounted late. Nobody gives it up before the others have
-//! had a majority without it for [`LATE_DISK_MAX`]; until then it is opened whenever it comes.
+//! A store that was missing at startup may be on a disk that is mounted late. It is not abandoned until the other nodes have had
+//! a majority without it for [`LATE_DISK_MAX`]. Until then it is opened as soon as it appears.
 //!
-//! A store in which damage was met counts until all other voters are well; then it is given up too.
+//! A store in which corruption was detected keeps voting until all other voters are healthy. Then it is abandoned too.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

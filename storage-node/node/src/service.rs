@@ -1,4 +1,4 @@
-//! Everything others may call on this node: its shards, its status, its administration.
+//! The requests that this node serves to other processes: shards, status and administration.
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock, Weak};

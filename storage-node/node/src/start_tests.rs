@@ -1,5 +1,5 @@
-//! Starts of one node whose disks are there, missing, slow or new. A test cannot mount: a folder moved away is a disk
-//! that is not mounted, and `d0.mounted` beside `d0` says that this has a file system of its own.
+//! Tests of starting one node whose disks are present, missing, slow or new. A test cannot mount, so a moved folder simulates an
+//! unmounted disk, and `d0.mounted` next to `d0` marks that folder as having its own file system.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! [`StorageNode`]: the parts of one node, built and wired in one visible place, and stopped in good order.
+//! [`StorageNode`]: builds and connects the parts of one node in one place, and shuts them down gracefully.
 
 use std::path::PathBuf;
 use std::sync::Arc;

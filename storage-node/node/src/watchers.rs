@@ -1,7 +1,7 @@
-//! Which processes keep their copy of the system shard through this node, and how far each has come.
+//! Tracks which processes update their copy of the system shard through this node, and the position of each.
 //!
-//! A watcher that asks for changes after an index says thereby that it has applied everything up to it. One that has
-//! not asked for longer than the staleness bound does not use its copy any more, so nobody waits for it.
+//! A request for the changes after an index confirms that the watcher has applied everything up to that index. A watcher that has
+//! sent no request for longer than the staleness bound stops using its copy, so nothing waits for it.
 
 use std::collections::HashMap;
 use std::time::Duration;

@@ -1,8 +1,8 @@
-//! The folders of scheduled backups: which one takes the next file, and which files are deleted. Every call blocks.
+//! The folders of scheduled backups: which one receives the next file, and which files are deleted. Every call blocks.
 //!
 //! ```text
 //! FOLDER/metadata-CLUSTER-TAKEN_MS.node-N.halo
-//! FOLDER/metadata-CLUSTER-TAKEN_MS.node-N.unaccepted    of restored metadata, so that nobody takes it for the newest
+//! FOLDER/metadata-CLUSTER-TAKEN_MS.node-N.unaccepted    of restored metadata, so that it is not mistaken for the newest
 //! ```
 //! Only files of these forms, of this cluster and node, are ever deleted. So nodes may share a folder with each other and with
 //! manual backups.

@@ -1,4 +1,4 @@
-//! Takes the hold of one backup while it is written: a wide one before its views open, then the exact one.
+//! Records the hold of a backup that is being written: a broad hold before its views open, then the exact one.
 
 use std::collections::BTreeMap;
 use std::path::Path;

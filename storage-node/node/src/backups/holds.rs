@@ -1,13 +1,14 @@
-//! The records that keep reclaim away from the data of backups (DUR-3).
+//! Holds: the records that stop reclaim from removing data that backups reference (DUR-3).
 //!
 //! ```text
 //! table "backup_holds"; JSON, version 1:
-//! key "scheduled":   {"version": 1, "newest": HOLD or null, "running": [HOLD], "request": null, "at_risk": false, "released": false}
+//! key "scheduled":   {"version": 1, "newest": HOLD or null, "running": [HOLD], "request": null,
+//!                     "at_risk": false, "released": false}
 //! key "manual-ID":   {"version": 1, ...HOLD}
 //! HOLD = {"node": 3, "path": "/disk/...", "shards": {"1": {"ended_from_ms": 5, "written_until_ms": 6}}}
 //! ```
-//! A backup records its hold before it opens a view, and reclaim reads the holds after it has read a page of its queue. So an entry
-//! that reclaim finds without a hold had ended before the view of any backup that it does not know.
+//! A backup records its hold before it opens a view, and reclaim reads the holds after it has read a page of its queue. So if
+//! reclaim finds no hold for an entry, that stream had ended before the view of any backup that reclaim does not know of.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -3,9 +3,9 @@
 //! Each node keeps a record of its attempts in the system shard (`record`), and decides from all records whether it is next
 //! (`turn`). It writes to the configured folder, or else to an object disk that does not hold its metadata (`folder`).
 //!
-//! A backup refers to data that may be deleted afterwards. Reclaim keeps what the newest complete one and the running one name
-//! (`holds`, `holder`), unless the disks are full and no new backup succeeds (`space`). Older backups rely on `reclaim_delay_s`,
-//! so backups start at least three times in that delay.
+//! A backup references data that may be deleted afterwards. Reclaim keeps the data that the newest complete backup and the
+//! running backup reference (`holds`, `holder`), unless the disks are full and no new backup succeeds (`space`). Older backups
+//! rely on `reclaim_delay_s`, so backups start at least three times in that delay.
 
 mod folder;
 mod holder;

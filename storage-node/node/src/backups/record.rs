@@ -1,4 +1,4 @@
-//! What the cluster knows of its backups.
+//! The cluster's records of its metadata backups.
 //!
 //! ```text
 //! table "metadata_backups", key = id of a node that makes scheduled backups, or "manual"; JSON, version 1:

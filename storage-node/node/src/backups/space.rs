@@ -1,11 +1,11 @@
-//! Keeps the data of backups from filling the disks. The leader of the system shard does this.
+//! Stops data that is held for backups from filling the disks. The leader of the system shard does this.
 //!
 //! ```text
 //! held data exceeds a disk's free space --> request a backup, which replaces the hold
-//!                    the request fails  --> the status says that the backup is at risk
-//!       after a notice, a disk is full  --> the status says that it is released, and reclaim goes on
+//!                    the request fails  --> the status reports that the backup is at risk
+//!      after a warning, a disk is full  --> the status reports that the hold is released, and reclaim continues
 //! ```
-//! The times restart when another node leads, which only delays a step.
+//! The timers restart when another node becomes leader, which only delays a step.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

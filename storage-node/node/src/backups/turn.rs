@@ -1,7 +1,7 @@
-//! When a node makes the next backup: a plain function of all nodes' records.
+//! Decides when a node makes the next backup: a pure function of all nodes' records.
 //!
-//! Once a backup is due, the node whose last attempt is oldest goes first. Each later one waits a step longer, so a node that
-//! is down delays the backup by one step. Two backups at once are harmless. Times are compared in both directions, because
+//! Once a backup is due, the node whose last attempt is oldest goes first. Each later node waits one step longer, so a node that
+//! is down delays the backup by one step. Two concurrent backups are harmless. Times are compared in both directions, because
 //! clocks may be wrong.
 
 use std::collections::BTreeMap;

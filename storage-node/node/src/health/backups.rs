@@ -1,4 +1,4 @@
-//! What is wrong with the backups of the metadata.
+//! Reports problems with the metadata backups.
 
 use ids::NodeId;
 

@@ -1,4 +1,4 @@
-//! Asks everybody at once for what the status is made of. Whoever does not answer in time is noted as that.
+//! Queries all nodes and shards in parallel for the inputs of the status, and records which did not respond in time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The status as programs read it, in JSON.
+//! The JSON form of the status, for programs.
 
 use serde::{Deserialize, Serialize};
 use ts_rs::TS;

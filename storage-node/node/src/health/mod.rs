@@ -1,6 +1,7 @@
-//! Whether a cluster is well, and what is wrong with it: asks every node and every shard, and puts the answers together.
+//! Cluster health: queries every node and every shard, and combines the responses into a status and a list of problems.
 //!
-//! Silence is never taken for health. Knows: what nodes and shards say of themselves. Must not know: how it is shown.
+//! A missing response never counts as healthy. Knows: what nodes and shards report about themselves. Must not know: how the
+//! status is displayed.
 
 mod backups;
 mod evidence;

@@ -1,6 +1,7 @@
-//! Partitions that stay on a drained or failed disk until an operator acts. Plain functions.
+//! Finds partitions that stay on a drained or failed disk until an operator acts. Pure functions.
 //!
-//! Partitions count, not weights: a drain can take several steps, and a failed disk keeps the partitions that no other can take.
+//! The check uses partitions, not weights: a drain can take several steps, and a failed disk keeps the partitions that no other
+//! disk can take.
 
 use std::collections::BTreeMap;
 

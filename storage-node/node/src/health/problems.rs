@@ -1,7 +1,7 @@
-//! What is wrong with a cluster, the worst first, each in a sentence that says what to do: a plain function of what was
-//! asked. Nothing here means that everything was asked, answered, and is well; who did not answer is a problem too.
+//! Lists a cluster's problems, most severe first, each as a sentence that says what to do. A pure function of the collected
+//! responses. An empty list means that everything was queried, responded and is healthy: a missing response is a problem too.
 //!
-//! Knows: what nodes and shards say of themselves. Must not know: how they are asked, how it is shown.
+//! Knows: what nodes and shards report about themselves. Must not know: how they are queried, how the result is displayed.
 
 use std::collections::{BTreeMap, BTreeSet};
 

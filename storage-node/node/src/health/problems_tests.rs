@@ -1,4 +1,4 @@
-//! Unit tests: each fault is named, in the order of its weight, with what to do; silence is never taken for health.
+//! Unit tests: each fault is reported in order of severity, with what to do. A missing response never counts as healthy.
 
 use blobs::Usage;
 use metadata::query::Summary;

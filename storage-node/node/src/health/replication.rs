@@ -1,4 +1,4 @@
-//! The problems of nodes that run and still hold replication back: slow syncs, and refused log entries.
+//! Reports running nodes that hold back replication through slow syncs or rejected log entries.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

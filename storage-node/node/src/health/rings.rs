@@ -1,4 +1,4 @@
-//! Which disks hold partitions in the live rings, and what a ring change waits for. Plain functions.
+//! Computes which disks hold partitions in the live rings, and what a ring change is waiting for. Pure functions.
 
 use std::collections::BTreeSet;
 

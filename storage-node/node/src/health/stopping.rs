@@ -1,6 +1,7 @@
-//! Whether a node may be stopped now without a write being refused: a plain function of what was asked.
+//! Decides whether a node can be stopped now without causing writes to be refused: a pure function of the collected responses.
 //!
-//! Knows: what nodes and shards say of themselves, and the live rings. Must not know: how they are asked, who stops a node.
+//! Knows: what nodes and shards report about themselves, and the live rings. Must not know: how they are queried, who stops a
+//! node.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Puts the answers of nodes and shards together to one status: a plain function.
+//! Combines the responses of nodes and shards into one status: a pure function.
 
 use std::collections::{BTreeMap, BTreeSet};
 

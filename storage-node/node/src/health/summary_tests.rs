@@ -1,4 +1,4 @@
-//! Unit tests of the status: who leads, who is away, and that what nobody knows is not called zero.
+//! Unit tests of the status: leaders, unreachable nodes, and that an unknown value is not reported as zero.
 
 use wire::NodeAddress;
 use wire::status::{DeviceDetails, ShardsStatus};

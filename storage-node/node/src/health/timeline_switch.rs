@@ -1,4 +1,4 @@
-//! The problems of a cluster whose metadata went back to an earlier state, and of lost chunks.
+//! Reports lost chunks, and the problems of a cluster whose metadata was rolled back to an earlier state.
 
 use super::lines::{ShardHealth, ShardLine};
 use super::problems::{Kind, Problem, named};

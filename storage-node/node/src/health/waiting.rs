@@ -1,5 +1,5 @@
-//! The advice for problems that end without an operator, but only under conditions. Where a condition is not met, the advice names
-//! it instead of saying "wait". `docs/troubleshooting.md` lists these texts. Plain functions.
+//! Advice for problems that resolve without an operator, but only under certain conditions. If a condition is not met, the advice
+//! names it instead of saying "wait". `docs/troubleshooting.md` lists these texts. Pure functions.
 
 use std::collections::BTreeSet;
 

@@ -1,16 +1,17 @@
-//! All that nodes tell each other, and what shards keep in the same form, as bytes that the releases wrote.
+//! Compatibility tests: all messages between nodes, and the values that shards store in the same encoding, as the bytes that each
+//! release wrote.
 //!
-//! postcard writes no names: with a field more, or a variant in another place, nodes of two releases read nonsense in what
-//! the other one says. Rows have a test of their own (`metadata::apply`), and so have requests to devices (`blob_http`).
+//! postcard encodes no names, so an added field or a reordered variant makes nodes of two releases misread each other's messages.
+//! Rows have their own test (`metadata::apply`), and so do requests to devices (`blob_http`).
 //!
 //! ```text
 //! messages-RELEASE.txt   what that release added, as its code wrote it; no line ever changes
-//! messages-next.txt      what came since; a line may change until it is released
+//! messages-next.txt      what was added since; a line may change until it is released
 //!
-//! line = message | what it shows beside the first variant of everything | its bytes in hex
+//! line = message | how it differs from the first variant of everything | its bytes in hex
 //! ```
-//! Each variant of each enum is in some line, each option once without a value, each truth value both ways. When a release
-//! is made, its lines get a file with its name.
+//! The lines cover every variant of every enum, every option once without a value, and both values of every boolean. At a
+//! release, its lines move to a file named after it.
 
 use metadata::codec;
 use recordings::lists;

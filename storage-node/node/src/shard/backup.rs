@@ -1,11 +1,11 @@
-//! Backups of all shards of a cluster, each read from one of its voters (`export`) and written by one node.
+//! Backs up all shards of a cluster. Each shard is read from one of its voters (`export`), and one node writes the file.
 //!
-//! The views of all shards are opened before any is read, so they are moments apart, and each has everything that was
-//! acknowledged before the backup began. The system shard's comes last, so a restored cluster never gives a new bucket an
-//! id that a key shard has rows of. A bucket that is deleted between the views leaves such rows without a name. The file
-//! gets its final name only when it is complete and synced.
+//! The views of all shards are opened before any is read, so they are only moments apart, and each contains everything that was
+//! acknowledged before the backup began. The system shard's view is opened last, so a restored cluster never gives a new bucket
+//! an id for which a key shard has rows. A bucket that is deleted between the views leaves such rows without a bucket name. The
+//! file gets its final name only when it is complete and synced.
 //!
-//! Knows: views, frames. Must not know: who asked.
+//! Knows: views, frames. Must not know: who requested the backup.
 
 use std::collections::BTreeMap;
 use std::fmt;

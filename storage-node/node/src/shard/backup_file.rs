@@ -1,4 +1,4 @@
-//! The file of a metadata backup.
+//! The file format of a metadata backup.
 //!
 //! ```text
 //! file  = "HALOMETA" | version u16 LE | frame ...
@@ -6,10 +6,10 @@
 //!
 //! Head, then for each shard: Shard, Rows ..., ShardEnd; Tail at the end
 //! ```
-//! A file without its `Tail` is incomplete. Every shard's rows carry a BLAKE3 of their own in `ShardEnd`.
-//! Version 2 has the same layout. It marks a file with a shard of apply version 3 or more, which release 0.2 must not restore.
+//! A file without its `Tail` is incomplete. Each `ShardEnd` holds a BLAKE3 hash of that shard's rows. Version 2 has the same
+//! layout. It marks a file with a shard of apply version 3 or more, which release 0.2 must not restore.
 //!
-//! Knows: bytes. Must not know: where they come from or go.
+//! Knows: bytes. Must not know: their source or destination.
 
 use std::fs::File;
 use std::io::{self, Read, Write};

@@ -1,5 +1,5 @@
-//! A backup's file while it is written. It ends with `.part` and is locked until it is complete, so the next backup into that
-//! folder can tell and delete what a killed process left.
+//! A backup file while it is being written. Until it is complete, its name ends with `.part` and it is locked, so the next backup
+//! into that folder can recognize and delete files left by a killed process.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Seek};

@@ -1,6 +1,6 @@
-//! Reads a backup shard by shard, and refuses one that is damaged, incomplete or of another cluster. Everything blocks.
+//! Reads a backup shard by shard, and rejects one that is corrupt, incomplete or from another cluster. Every call blocks.
 //!
-//! Knows: frames, generations. Must not know: what becomes of a shard that was read.
+//! Knows: frames, generations. Must not know: how a shard is used after it was read.
 
 use std::collections::BTreeSet;
 use std::fs::File;

@@ -1,14 +1,14 @@
-//! Which leader hands which shard over to whom, so that leaders are spread evenly. Decides only.
+//! Decides which leader transfers which shard to which voter, so that leaders are spread evenly. It performs no transfer itself.
 //!
-//! Every shard has a *home*: one of its voters, by the shard's number, so all nodes agree on it without talking. A
-//! leader hands over only to the home, only while it holds more than its fair share or leads away from a home that has
-//! been well for a while; since the home never hands back, leaders do not flap.
+//! Every shard has a *home*: one of its voters, chosen by the shard's number, so all nodes agree on it without communication. For
+//! balance, a leader transfers a shard only to its home, and only if it leads more than its fair share or the home has been
+//! healthy for a while. The home never transfers the shard back, so leadership does not flap.
 //!
-//! A leader whose clock is off hands over to another voter that is well, and leads on while there is none: shard time does
-//! not hang on its clock. Whose clock is off is judged by all voters' clocks, so nobody hands back to it.
+//! A leader with a skewed clock transfers to another healthy voter. If there is none it stays leader, because shard time does not
+//! depend on its clock. Skew is measured against all voters' clocks, so no voter transfers the shard back to it.
 //!
-//! A home with slow syncs gets no shard, because every write waits for the leader's sync. A leader with slow syncs hands over to a
-//! voter with fast ones.
+//! A home with slow syncs receives no shard, because every write waits for the leader's sync. A leader with slow syncs transfers
+//! to a voter with fast ones.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

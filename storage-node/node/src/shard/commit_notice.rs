@@ -1,7 +1,7 @@
-//! Leaves out the message that tells a follower of a commit, when the next entry follows at once and tells it too.
+//! Skips the message that notifies a follower of a commit, if the next entry follows at once and carries the same information.
 //!
-//! openraft sends an append without entries after each commit. For a client that writes one request after another, those are
-//! half of the messages between nodes, and the next entry would queue behind them.
+//! openraft sends an append without entries after each commit. With a client that writes sequentially, those are half of the
+//! messages between nodes, and the next entry would queue behind them.
 
 use std::time::Duration;
 

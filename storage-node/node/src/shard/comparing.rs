@@ -1,17 +1,18 @@
-//! A follower whose rows differ from its leader's finds out who is wrong, and takes the rows anew when it is the one.
+//! Resolves diverged replicas. A follower whose rows differ from its leader's determines which of the two is wrong, and fetches
+//! all rows again if its own are.
 //!
 //! ```text
-//! leader      AppendMessage { digest }  ->  a follower has another one at that log index: it takes nothing from this
-//!                                           leader, answers no queries, stands for no election
-//! each voter  <- Digests                    asked by the follower at every upkeep; `divergence` judges:
-//!   the follower is wrong                   SendRows -> leader: a snapshot, as if it had been away too long
-//!   the leader is                           the follower stands for election; the old leader finds out about itself
+//! leader      AppendMessage { digest }  ->  a follower with another digest at that log index accepts nothing from this
+//!                                           leader, serves no queries and starts no election
+//! each voter  <- Digests                    requested by the follower at every upkeep; `divergence` decides:
+//!   the follower is wrong                   SendRows -> leader: a snapshot, as for a follower that was offline too long
+//!   the leader is wrong                     the follower starts an election; the old leader detects its own divergence
 //!                                           when it follows the new one
-//!   two differ, and the third is away       they wait for it
-//!   a voter knows no such question          the follower stops for good: no release before this one could tell
+//!   two differ, and the third is down       they wait for the third
+//!   a voter does not support the request    the follower stops permanently: earlier releases cannot decide which is wrong
 //! ```
-//! The log and the vote are kept: both are right, whatever the rows are. A restart forgets what was compared; the next
-//! digest shows the difference again.
+//! The log and the vote are kept, because both are correct even if the rows are not. A restart discards the comparison, and the
+//! next digest reveals the difference again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

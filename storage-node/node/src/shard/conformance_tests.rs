@@ -1,4 +1,4 @@
-//! What every store under the shards must do; run on each of them.
+//! Conformance tests that every row store must pass. They run on each implementation.
 
 use std::sync::Arc;
 

@@ -1,11 +1,11 @@
-//! Which streams a backup of one shard can name, as two times. Both come from the rows of the backup's own view, so no clock can
-//! make them wrong.
+//! The streams that a backup of one shard can reference, described by two timestamps. Both come from the rows of the backup's own
+//! view, so a wrong clock cannot affect them.
 //!
 //! ```text
 //!          written           ended
-//! stream   |-------------------|            named: written before the view, and ended after it
-//! stream                 |-------|          not named: written after the view
-//! stream   |-----|                          not named: ended before the view
+//! stream   |-------------------|            referenced: written before the view, and ended after it
+//! stream                 |-------|          not referenced: written after the view
+//! stream   |-----|                          not referenced: ended before the view
 //!                    ^ view
 //! ```
 

@@ -1,13 +1,13 @@
-//! A store that does not give back some of its rows: a bad place on its disk, or bits that flipped.
+//! Handles a store that cannot read some of its rows, because of a bad sector or flipped bits.
 //!
 //! ```text
-//! somebody has met it       the status says so; this node hands its shards over, and takes none
-//! all other voters are well it is given up, like one that was found damaged at a start (`renewal`)
+//! a read hits the corruption     the status reports it; this node transfers the shards that it leads, and accepts none
+//! all other voters are healthy   the store is abandoned, like one that is found corrupt at startup (`renewal`)
 //! ```
-//! Until then it counts: its log and its votes are whole, and two nodes with a bad place each are still a majority. A restart
-//! forgets the damage, and whoever meets it next finds it again.
+//! Until then the store keeps voting: its log and its votes are intact, and two nodes with one bad sector each are still a
+//! majority. A restart clears the corruption flag, and the next read of that data sets it again.
 //!
-//! Knows: this node's store and shards. Must not know: how the others are asked (`node::rejoin`).
+//! Knows: this node's store and shards. Must not know: how the other nodes are queried (`node::rejoin`).
 
 use ids::NodeId;
 

@@ -1,19 +1,20 @@
-//! Shards that have gone on without this node.
+//! Detects that this node was removed from a shard, and deactivates its replica.
 //!
-//! DUR-5   A leader sends nothing to who is no member, so a replica that was left behind keeps the list of members that it
-//! had. It would stand for election, in vain and for ever; and when a node on its list loses its store, the empty one
-//! would vote for it. So it asks:
+//! DUR-5   A leader sends nothing to non-members, so a removed replica keeps its outdated member list. It would start elections
+//! forever without winning. And if a node on that list lost its store, the empty replacement would vote for it. So the replica
+//! queries its peers:
 //! ```text
-//! replica       Members ────>  the nodes it knows; a member proves its answer as it proves a read (CON-1)
-//!               notes, synced, where the shard was when it had gone on
-//!               from then on sends nothing of Raft, and stands for no election
-//!  leader       takes the node in again: with the log up to there the list is of that time or later, and the note ends
+//! replica       Members ────>  the nodes it knows; a member confirms its response like a read (CON-1)
+//!               syncs a departure note: the shard's log position, at which this node is no longer a member
+//!               from then on sends no Raft messages and starts no elections
+//!  leader       adds the node again: once its log reaches that position, its member list is as new and the note is deleted
 //! ```
-//! The same note keeps a replica silent that has lost entries, after an operator has accepted that loss for other shards: until
-//! it has again what the shard had decided it does not stand, nor vote for who lacks that too (`recovery`). So does one whose
-//! store was put back to an earlier state, by a snapshot of its machine for example: a heartbeat names what it has confirmed.
+//! The same note deactivates a replica that has lost entries, after an operator has accepted that loss for other shards. Until it
+//! has regained what the shard had committed, it starts no election and votes for no candidate that lacks those entries too
+//! (`recovery`). This also applies to a replica whose store was rolled back, for example by a VM snapshot: a heartbeat shows
+//! which entries it had acknowledged.
 //!
-//! Knows: one replica and its peers. Must not know: why somebody asks (`renewal`, `node::work`).
+//! Knows: one replica and its peers. Must not know: why the check is requested (`renewal`, `node::work`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

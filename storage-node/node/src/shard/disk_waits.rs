@@ -1,5 +1,5 @@
-//! When one replica's log waits for the disk. openraft does nothing else meanwhile: it sends no heartbeats and reads no
-//! messages, but its election timer runs on.
+//! Tracks when a replica's log is waiting for the disk. openraft does nothing else meanwhile: it sends no heartbeats and reads no
+//! messages, but its election timer keeps running.
 
 use std::sync::Arc;
 use std::time::Duration;

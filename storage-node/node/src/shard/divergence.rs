@@ -1,7 +1,7 @@
-//! Which replicas of a shard are wrong when their rows differ. Decides only.
+//! Decides which replicas of a shard are wrong when their rows differ. It takes no action itself.
 //!
-//! All replicas keep digests of their rows at the same log indexes. Each digest covers all that was changed before it,
-//! so replicas that differ at one index differ at every later one.
+//! All replicas keep digests of their rows at the same log indexes. Each digest covers all earlier changes, so replicas that
+//! differ at one index differ at every later one.
 
 use std::collections::{BTreeMap, BTreeSet};
 

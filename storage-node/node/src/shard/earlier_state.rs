@@ -1,7 +1,8 @@
-//! The one write with which a shard continues from an earlier state, on one node: after a restore or a recovery.
+//! The single write with which one node resumes a shard from an earlier state, after a restore or a recovery.
 //!
-//! It holds the shard's mark ([`TimelineSwitch`]), the skipped ids, the removal of fences, the only voter and the switch to the rows.
-//! After a crash the shard has all of that or none, so it never serves earlier rows without the mark that starts the check against the disks.
+//! The write contains the shard's marker ([`TimelineSwitch`]), the skipped ids, the removal of fences, the sole voter and the
+//! switch to the rows. It is atomic across a crash, so the shard never serves earlier rows without the marker that starts the
+//! check against the disks.
 
 use client::TimelineSwitch;
 use ids::{NodeId, RequestId, ShardId};

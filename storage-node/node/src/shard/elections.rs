@@ -1,15 +1,17 @@
-//! Keeps slow syncs from causing elections, and from making them fail.
+//! Stops slow syncs from causing elections, and from making them fail.
 //!
-//! An election takes four syncs in a row: the candidate's vote, the voter's, the committed vote and the first entry. openraft's
-//! timers are fixed and shorter than one slow sync. So its elections are switched off for a replica
+//! An election takes four sequential syncs: the candidate's vote, the voter's vote, the committed vote and the first entry.
+//! openraft's timers are fixed and shorter than one slow sync. So this module disables openraft's elections for a replica in
+//! these cases:
 //! ```text
-//! that waits for its own disk, or just has   its timer expired while it could not read messages (`disk_waits`)
-//! whose vote request a live peer still has   the peer is syncing the vote, and a new term would discard that
-//! that was twice refused for a shorter log   its new terms would keep defeating the slower replica that can win
-//! that twice refused one with a longer log   the same, if its old list of voters lacks that replica, so that it never asks it
+//! it waits for its disk, or just did            its timer expired while it could not read messages (`disk_waits`)
+//! its vote request is pending at a live peer    the peer is syncing the vote, and a new term would discard that
+//! it was rejected twice for a shorter log       its new terms would keep defeating the slower replica that can win
+//! it twice rejected a peer with a longer log    the same, if its old voter list lacks that peer, so it never requests its vote
 //! ```
-//! and a leader that waits for a slow disk sends heartbeats from here. A wait far above the disk's recent syncs gets none, so a
-//! leader whose disk hangs is replaced. The messages are ordinary ones, which every release reads.
+//! This module also sends the heartbeats of a leader that is waiting for a slow disk. It sends none during a wait that far
+//! exceeds the disk's recent sync times, so a leader whose disk hangs is replaced. These are ordinary messages, which every
+//! release can read.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

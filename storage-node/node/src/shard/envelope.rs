@@ -1,17 +1,17 @@
-//! The bytes of Raft messages between nodes.
+//! The wire format of Raft messages between nodes.
 //!
 //! ```text
-//! call   = version (1 byte, RAFT_FORMAT) | postcard(Header) | postcard(message)
-//! answer = version (1 byte, RAFT_FORMAT) | postcard(AnswerHeader) | postcard(Result<answer, RaftFault>)
+//! request  = version (1 byte, RAFT_FORMAT) | postcard(Header) | postcard(message)
+//! response = version (1 byte, RAFT_FORMAT) | postcard(AnswerHeader) | postcard(Result<response, RaftFault>)
 //!
-//! kind          message          answer
+//! kind          message          response
 //! RaftAppend    AppendMessage    AppendEntriesResponse
 //! RaftVote      VoteMessage      VoteAnswer
 //! RaftSnapshot  SnapshotMessage  SnapshotAnswer
 //! RaftUpkeep    UpkeepMessage    UpkeepAnswer
 //! ```
-//! Every message shows who sends it, by which store, and what store it expects at the other end (DUR-5); every message
-//! and answer shows its sender's clock.
+//! Every request identifies its sender, the sender's store, and the store that it expects at the receiver (DUR-5). Every request
+//! and response carries its sender's clock time.
 
 use std::collections::{BTreeMap, BTreeSet};
 

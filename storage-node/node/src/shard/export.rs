@@ -1,4 +1,4 @@
-//! A replica's rows, read from one view of the store and handed out part by part for a backup.
+//! Exports a replica's rows for a backup, in parts, from one view of the store.
 //!
 //! ```text
 //! Begin   ->   the replica applies all that is acknowledged, opens a view, and returns Part::Begin

@@ -1,11 +1,11 @@
-//! A store that takes nothing more after its first failure.
+//! A store wrapper that rejects all writes after the first failure.
 //!
-//! DUR-4   What a failed write or sync has left on the disk is known only after the checks of a start. RocksDB resumes by
-//! itself once a full disk has room; behind this store it writes nothing then. Reads go on.
+//! DUR-4   Only the startup checks can determine what a failed write or sync has left on the disk. RocksDB resumes automatically
+//! once a full disk has space again, but this wrapper passes it no more writes. Reads continue.
 //!
-//! A read that meets damage fails alone, and is remembered: see `damage`.
+//! A read that hits corruption fails without stopping the store, and the corruption is recorded: see `damage`.
 //!
-//! Knows: that something failed. Must not know: what is written, and who opens the store again (`reopening`).
+//! Knows: that something failed. Must not know: what is written, or what reopens the store (`reopening`).
 
 use std::sync::{Arc, OnceLock};
 

@@ -1,4 +1,4 @@
-//! A store that is slow or broken on demand: the injectable sync delay, and failures for tests. Wraps any other.
+//! Wraps any store to inject faults: a configurable sync delay, and failures for tests.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

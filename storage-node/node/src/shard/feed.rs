@@ -1,14 +1,13 @@
-//! The latest changes of the system shard, for processes that keep a copy of it.
+//! The recent changes of the system shard, for processes that keep a copy of it.
 //!
-//! A ring of changes by log index, bounded in bytes. A reader that is too far behind is sent a dump instead: pages of
-//! rows, each from the replica as it is then, and after them all changes since the dump began. Rows and changes are
-//! written over each other in that order, so the copy ends equal to the replica.
+//! The changes are kept by log index in a ring buffer with a size limit in bytes. A reader that is too far behind gets a dump
+//! instead: pages of rows, each read from the replica's state at that moment, followed by all changes since the dump began. The
+//! reader applies rows and changes in that order, so its copy ends up equal to the replica.
 //!
-//! A reader is known by its log index alone. So where a log goes on otherwise than somebody may have read it, after a
-//! recovery from a loss or a backup, it goes on far above all indexes there were ([`in_new_history`]): every older copy
-//! is too far behind then.
+//! A reader's position is only a log index. After a recovery from a loss or a backup, the log may diverge from what readers have
+//! seen. So it then continues far above all earlier indexes ([`in_new_history`]), which makes every older copy too far behind.
 //!
-//! Knows: rows and indexes. Must not know: who watches.
+//! Knows: rows and indexes. Must not know: who the readers are.
 
 use std::collections::VecDeque;
 

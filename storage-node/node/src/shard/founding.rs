@@ -1,9 +1,9 @@
-//! A shard's first members, and who gave it them.
+//! Bootstraps a shard with its initial members, and records which replica did so.
 //!
-//! The replica that did notes it beside its log, until every shard's commands have the outcomes that new clusters begin with
-//! (`node::work::apply_version`): a restart before that must not make an old cluster of a new one.
+//! That replica keeps a flag next to its log until every shard has the apply version that new clusters start with
+//! (`node::work::apply_version`). Otherwise a restart before that point would make a new cluster look like an upgraded one.
 //!
-//! Knows: one replica. Must not know: what is done with that knowledge.
+//! Knows: one replica. Must not know: how the flag is used.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};

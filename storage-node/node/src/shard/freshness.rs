@@ -1,7 +1,7 @@
-//! How long ago a replica was known to have applied all that was acknowledged. Decides only.
+//! Computes how long ago a replica was last known to have applied all acknowledged entries. It takes no action itself.
 //!
-//! A follower knows it by its leader's messages, a leader by the followers that accept its own. Both count from a moment
-//! of the steady clock: openraft's numbers stand still while its core waits for a disk that hangs.
+//! A follower learns this from its leader's messages, and a leader from the followers that accept its messages. Both measure from
+//! an instant of the monotonic clock, because openraft's metrics freeze while its core waits for a hung disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 

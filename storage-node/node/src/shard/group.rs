@@ -1,6 +1,6 @@
-//! One replica of one shard: its Raft, its packer, its readers.
+//! One replica of one shard: its Raft instance, its packer and its reads.
 //!
-//! CON-1   A reply comes from an entry that a majority has synced; a read is answered after the read index is applied.
+//! CON-1   A write's response comes from an entry that a majority has synced. A read is served after the read index is applied.
 //!
 //! Knows: Raft and the shard's state. Must not know: other shards.
 

@@ -1,7 +1,8 @@
-//! Handing leadership over in good order. openraft 0.9 has no transfer of leadership, so it is done with what it has:
-//! the leader lets nothing new in, waits until the other holds the whole log, and asks it to hold an election, which
-//! the leader itself votes for. With three voters that is a majority; with more, the rest must first forget the
-//! leader's lease, so heartbeats and reads pause for that long.
+//! Graceful leadership transfer, which openraft 0.9 does not provide.
+//!
+//! The leader stops accepting new work, waits until the target has the whole log, requests that the target start an election, and
+//! votes for it. With three voters that is a majority. With more, the leader's lease must first expire at the other voters, so
+//! heartbeats and reads pause for that long.
 
 use std::time::Duration;
 

@@ -1,12 +1,12 @@
-//! The row that says who a store is. Its version also says which releases may open the store.
+//! The row that identifies a store. Its version also determines which releases may open the store.
 //!
 //! ```text
 //! version 1 | postcard(StoreIdentity)     every release
-//! version 2 | postcard(StoreIdentity)     a shard has rows that release 0.1 would misjudge
-//! version 3 | postcard(StoreIdentity)     a shard has apply version 3 or more, which release 0.2 would misjudge
+//! version 2 | postcard(StoreIdentity)     a shard has rows that release 0.1 would misinterpret
+//! version 3 | postcard(StoreIdentity)     a shard has apply version 3 or more, which release 0.2 would misinterpret
 //! ```
-//! Every release reads this row before any other, and does not start when it does not know the version. The version goes up in the
-//! very write that brings the first such row (STORE-1), and never down.
+//! Every release reads this row first, and refuses to start if it does not know the version. The version is raised in the same
+//! write that adds the first such row (STORE-1), and is never lowered.
 
 use metadata::keys::Release;
 use parking_lot::Mutex;

@@ -1,4 +1,4 @@
-//! Raft's messages as they arrive at a replica.
+//! Handles the Raft messages that a replica receives.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A metadata store whose disk was mounted after the node's start, and one over which a disk was.
+//! Handles a metadata store whose disk was mounted after the node started, or whose folder was hidden by a later mount.
 
 use std::path::Path;
 use std::sync::Arc;

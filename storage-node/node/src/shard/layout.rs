@@ -1,24 +1,24 @@
-//! Where the rows of shards stand in the spaces of the store.
+//! The key layout of the shards' rows in the store's spaces.
 //!
 //! ```text
 //! Log                 shard u64 | index u64                             -> version 1 | postcard(Entry)
-//! State    0x01                                                         -> version 1 or 2 | postcard(StoreIdentity)
+//! State    0x01                                                         -> version 1, 2 or 3 | postcard(StoreIdentity)
 //!          0x02       node u64                                          -> incarnation of that peer's store, u128
 //!          0x03                                                         -> version 1 | postcard(Newcomer)
-//!          0x04       node u64                                          -> incarnation of its store that was given up
+//!          0x04       node u64                                          -> incarnations of its abandoned stores (see `peers`)
 //!          0x10       shard u64                                         -> version 1 | postcard(Generations)
 //!          0x11       shard u64                                         -> version 1 | postcard(Vote)
 //!          0x12       shard u64                                         -> version 1 | postcard(LogId): last purged
 //!          0x13       shard u64                                         -> version 1 | postcard(Applied)
-//!          0x14       shard u64                                         -> version 1 | postcard(Members) that went on alone
-//!          0x15       shard u64                                         -> version 1: founded here (see `founding`)
+//!          0x14       shard u64                                         -> version 1 | postcard(Members): departure note
+//!          0x15       shard u64                                         -> version 1: bootstrapped here (see `founding`)
 //! Current, Versions,
 //! Inline, Requests    shard u64 | generation u32 | key                  -> value
 //! Rows                shard u64 | generation u32 | family u8 | key      -> value
 //! ```
-//! All numbers are big endian, so that byte order is their order.
+//! All numbers in keys are big-endian, so that byte order equals numeric order.
 //!
-//! Knows: keys. Must not know: what the values say.
+//! Knows: keys. Must not know: what the values mean.
 
 use ids::{NodeId, ShardId};
 use metadata::keys::after_prefix;

@@ -1,13 +1,13 @@
-//! Proves with as few messages as possible that a leader may answer a read (CON-1). No clock is involved.
+//! Confirms with as few messages as possible that a leader may serve a read (CON-1). No clock is involved.
 //!
-//! A leader may answer if a majority still had its vote at some moment after the read began: then no later leader had been
-//! elected when it began. With three voters, the leader needs one other:
+//! A leader may serve a read if a majority still held its vote at some moment after the read began: then no later leader had been
+//! elected when the read began. With three voters, the leader needs one other voter:
 //! ```text
-//! the read comes from a follower   the follower's vote comes with the query           no message
-//! it comes from anywhere else      one heartbeat, to the voter that answered in time  two messages
+//! the read comes from a follower   the follower's vote comes with the query            no message
+//! it comes from anywhere else      one heartbeat, to the voter that responded in time  two messages
 //! ```
-//! Both need a leader that has applied its whole log, so that its rows are the read's result. Otherwise, and with more
-//! voters, openraft asks all of them.
+//! Both cases require that the leader has applied its whole log, so that its rows give the read's result. Otherwise, or with more
+//! voters, openraft contacts all voters.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};

@@ -1,5 +1,5 @@
-//! The size limits and timeouts that guard rare paths of a shard. A server uses the defaults; the simulation draws small
-//! ones, so that those paths run often.
+//! The size limits and timeouts that trigger a shard's rare code paths. A server uses the defaults. The simulation picks small
+//! random values, so that those paths run often.
 
 use std::time::Duration;
 

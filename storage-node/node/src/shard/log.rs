@@ -1,14 +1,13 @@
-//! A shard's Raft log and vote over the store.
+//! A shard's Raft log and vote, kept in the store.
 //!
-//! DUR-1   An append is reported to openraft only after the sync that covers it, except for a leader's commands (`own_sync`).
-//! A vote is synced before it is cast.
+//! DUR-1   An append is reported to openraft only after the sync that covers it, except for a leader's commands (`own_sync`). A
+//! vote is synced before it is cast.
 //!
-//! The latest entries stay in memory, bounded by bytes, so that replication and apply do not read the disk for the
-//! tail.
+//! The latest entries stay in memory, up to a limit in bytes, so that replication and apply do not read the tail from disk.
 //!
-//! When a snapshot is installed, openraft purges the log up to it at once, while the rows are still being switched. A
-//! purge above what is applied is therefore only noted in memory; it becomes durable in the batch that makes the
-//! snapshot's rows live, and appends wait for that, so that a crash at any point leaves a log without holes.
+//! When a snapshot is installed, openraft purges the log up to it at once, while the rows are still being switched. So a purge
+//! beyond the applied index is recorded only in memory. It becomes durable in the batch that makes the snapshot's rows live, and
+//! appends wait for that batch, so that a crash at any point leaves a log without gaps.
 //!
 //! Knows: entries and votes. Must not know: what commands mean.
 

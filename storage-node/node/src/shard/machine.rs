@@ -1,4 +1,4 @@
-//! A shard's state machine as openraft drives it: each call goes to a thread of a pool and waits there.
+//! A shard's state machine for openraft. Each call runs on a thread pool, where it may block.
 
 use std::sync::Arc;
 

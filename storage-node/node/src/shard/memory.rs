@@ -1,4 +1,4 @@
-//! The store in memory, which knows synced writes from unsynced ones: for simulation and tests.
+//! An in-memory store that distinguishes synced from unsynced writes, for the simulation and tests.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

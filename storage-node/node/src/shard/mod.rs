@@ -6,42 +6,46 @@
 //!                        └─────> machine ─> state: apply ─────────────┘ rows + applied id, unsynced, same WAL
 //!  query ──> read index (at most one round for all) ─> applied? ─> view of the store ─> metadata::query::answer
 //! ```
-//! Read in this order: `wire::calls` (what is asked from outside), `shards` (a node), `group` (one replica), `packer`,
-//! `stamp` (shard time), `log` and `writer` (durability), `state` (rows), `read_index` and `leadership`, `snapshot`, `network` and
-//! `incoming` (between nodes), `opening` (start), `room` (what a full disk still takes), `shrinking` (how it gets room).
+//! Read in this order: `wire::calls` (external requests), `shards` (a node), `group` (one replica), `packer`, `stamp` (shard
+//! time), `log` and `writer` (durability), `state` (rows), `read_index` and `leadership`, `snapshot`, `network` and `incoming`
+//! (between nodes), `opening` (startup), `room` (which writes a full disk still accepts), `shrinking` (how it frees space).
 //!
-//! # Promises kept here
-//! - **DUR-1** A proposal is answered after its entry is synced on a majority: a follower confirms an append only
-//!   after `writer` has synced it, and a leader waits for its own sync before it acts on a commit (`own_sync`).
-//! - **DUR-4** A failed sync is never retried; every shard of the node stops ([`ShardFault::Fatal`]). Where the disk was
-//!   full, `reopening` closes the store and opens it anew, with the checks of a start, once there is room.
-//! - **CON-1** Commands carry request ids; `metadata::apply` keeps the replies in the shard's rows, so a repeat at any
-//!   leader gets the first one. Reads wait for a read index that a majority confirmed after they began; no leases.
-//! - **CON-2** Rows of an acknowledged entry are visible before its reply is sent.
-//! - **MEM-1** Queues, caches, batches, pools and pages have named limits; snapshots pass in parts.
+//! # Guarantees
+//! - **DUR-1** A proposal is acknowledged after its entry is synced on a majority: a follower confirms an append only after
+//!   `writer` has synced it, and a leader waits for its own sync before it acts on a commit (`own_sync`).
+//! - **DUR-4** A failed sync is never retried; every shard of the node stops ([`ShardFault::Fatal`]). If the disk was full,
+//!   `reopening` closes the store and reopens it with the startup checks once there is space.
+//! - **CON-1** Commands carry request ids. `metadata::apply` stores the responses in the shard's rows, so a retry at any leader
+//!   gets the original response. Reads wait for a read index that a majority confirmed after they began; there are no leases.
+//! - **CON-2** The rows of an acknowledged entry are visible before its response is sent.
+//! - **MEM-1** Queues, caches, batches, pools and pages have named limits, and snapshots are transferred in parts.
 //!
-//! # DUR-5: a store that lost something does not vote
-//! Every store has a random *incarnation*. Beside the database lies a small file that notes, after each sync, the
-//! sequence number that sync has covered, so a database that opens below it has lost synced writes, and an empty one
-//! beside a note was emptied. Both open *quarantined*: no Raft is started, every call answers
-//! [`ShardFault::Quarantined`] with a sentence that says what to do. For a folder that was emptied altogether the
-//! peers speak: each Raft message and answer shows its sender's incarnation and the one it expects at the other end;
-//! every node keeps, synced, the first incarnation it met of each node id and refuses another, and a node that is told
-//! so quarantines itself. It comes back as a new member, with an empty store and a new incarnation: the steps are in
-//! `renewal`, the table of verdicts in `store_identity`, the file in `synced_note`. Where no majority is left an operator
-//! decides: `recovery`. A replica whose rows alone went wrong takes those anew, without all this: `comparing`. One that
-//! cannot read some of its rows counts until the others can do without it: `damage`. One whose node has left the shard falls
-//! silent (`departure`) and is then erased (`removal`).
+//! # DUR-5: a store that has lost data does not vote
+//! Every store has a random *incarnation*. After each sync, a small file next to the database records the sequence number that
+//! the sync covered. A database that opens below that number has lost synced writes, and an empty database next to such a file
+//! was wiped. Both open *quarantined*: Raft does not start, and every request returns [`ShardFault::Quarantined`] with a message
+//! that says what to do.
 //!
-//! # What follows from openraft 0.9
-//! - It awaits each append, so throughput comes from packing ([`Packing`]), and `own_sync` lets leader and followers sync at once.
-//! - It sends a message for each commit: `commit_notice` leaves out those that the next entry replaces.
-//! - Its snapshots and purges go by counts: `upkeep` drives them from bytes and age ([`LogLimits`]).
+//! Peers detect a folder that was wiped entirely. Each Raft request and response carries its sender's incarnation and the one
+//! that it expects at the receiver. Every node durably records the first incarnation that it sees for each node id and rejects
+//! any other. A node that is rejected this way quarantines itself. It rejoins as a new member, with an empty store and a new
+//! incarnation. `renewal` has the steps, `store_identity` the decision table, and `synced_note` the file.
+//!
+//! If no majority is left, an operator decides (`recovery`). If only a replica's rows have diverged, it fetches them again
+//! without these steps (`comparing`). A replica that cannot read some of its rows keeps voting until the others no longer need it
+//! (`damage`). A replica whose node has left the shard is deactivated (`departure`) and then erased (`removal`).
+//!
+//! # Consequences of using openraft 0.9
+//! - It awaits each append, so throughput comes from packing ([`Packing`]), and `own_sync` lets leader and followers sync in
+//!   parallel.
+//! - It sends a message for each commit: `commit_notice` skips those that the next entry makes redundant.
+//! - It triggers snapshots and purges by entry count: `upkeep` triggers them by size and age ([`LogLimits`]).
 //! - It purges the log while a snapshot is still being installed: `log` makes that purge durable only with the install.
-//! - Its timers are fixed, and shorter than a slow sync: `runtime` lifts its deadlines, and `elections` postpones its elections.
-//! - It has no leadership transfer: `handover` builds one from an election that the leader itself asks for.
+//! - Its timers are fixed, and shorter than a slow sync: `runtime` disables its deadlines, and `elections` postpones its
+//!   elections.
+//! - It has no leadership transfer: `handover` builds one from an election that the leader itself requests.
 //!
-//! Knows: Raft, RocksDB, the trait of the wire. Must not know: sockets, objects, what commands mean.
+//! Knows: Raft, RocksDB, the transport trait. Must not know: sockets, objects, what commands mean.
 //!
 //! [`ShardFault::Fatal`]: wire::calls::ShardFault::Fatal
 //! [`ShardFault::Quarantined`]: wire::calls::ShardFault::Quarantined

@@ -1,4 +1,4 @@
-//! Raft's messages to other nodes, over whatever [`Caller`](wire::Caller) the process has.
+//! Sends Raft messages to other nodes, through the process's [`Caller`](wire::Caller).
 
 use std::collections::BTreeMap;
 use std::future::Future;

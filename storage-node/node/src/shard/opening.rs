@@ -1,11 +1,11 @@
-//! Opening a node's metadata store: what is on the disk, and may it vote (DUR-5)?
+//! Opens a node's metadata store: inspects what is on the disk, and decides whether the store may vote (DUR-5).
 //!
 //! ```text
-//! <dir>/synced   the note of what is synced, see `synced_note`
+//! <dir>/synced   the side file that records what is synced, see `synced_note`
 //! <dir>/db/      the database
 //! ```
-//! Order at a birth: the note (sequence 0) is synced, the identity row is synced, the note is written again with the
-//! sequence number reached. Whatever is cut off in between goes on at the next start.
+//! A new store is created in this order: the side file is synced with sequence 0, the identity row is synced, and the side file
+//! is rewritten with the sequence number reached. An interrupted creation resumes at the next start.
 
 use std::io;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! What a node's shards are told at start.
+//! The startup options of a node's shards.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -1,13 +1,14 @@
-//! Lets a leader sync an entry while its followers do, so that a write waits for one sync and not for two in a row.
+//! Lets a leader sync an entry in parallel with its followers, so that a write waits for one sync instead of two in a row.
 //!
 //! openraft 0.9 replicates an entry only after the leader's append is reported as done. So `log` reports a leader's append at
 //! once, and openraft may count a majority that includes the unsynced copy. Nothing acts on that commit before the sync (DUR-1):
 //! ```text
 //! machine   does not apply the entry, so no response, read or snapshot shows it
-//! network   tells no follower that it is committed; a leader whose disk hangs thus stops its heartbeats and is replaced
+//! network   sends the commit to no follower; a leader whose disk hangs thus stops its heartbeats and is replaced
 //! log       appends nothing more, so at most one append is unsynced
 //! ```
-//! A leader that crashes can lack an entry that followers have. It never reuses that entry's id, because it must be elected again.
+//! A leader that crashes can lack an entry that followers have. It never reuses that entry's id, because it must be elected
+//! again.
 
 use tokio::sync::watch;
 

@@ -1,14 +1,14 @@
-//! Packs the commands that wait for one shard into Raft entries: all that came while the entries before them were
-//! synced travel in the next one, bounded in count and bytes, each with its own reply.
+//! Batches a shard's queued commands into Raft entries. Commands that arrive while earlier entries are syncing go into the next
+//! entry, up to limits on count and bytes. Each command gets its own response.
 //!
-//! openraft 0.9 awaits each append, so the entry is the unit of throughput; with [`Packing::in_flight_max`] entries
-//! proposed, the leader writes the next one while followers sync the one before.
+//! openraft 0.9 awaits each append, so entries are the unit of throughput. With [`Packing::in_flight_max`] entries proposed, the
+//! leader writes the next entry while followers sync the previous one.
 //!
-//! An entry with one command costs as many syncs as one with a thousand. When an entry is answered its callers mostly
-//! come back at once, one after the other; so the first of them waits for the others ([`Company`]), for a part
-//! of the last round at most. A caller that is alone waits for nobody.
+//! An entry with one command costs as many syncs as an entry with a thousand. After an entry is acknowledged, its callers usually
+//! send their next commands in quick succession. So the first command waits for the others ([`Company`]), for at most a fraction
+//! of the last entry's latency. A single caller never waits.
 //!
-//! Knows: envelopes and replies. Must not know: what commands do.
+//! Knows: envelopes and responses. Must not know: what commands do.
 
 use std::sync::Arc;
 use std::time::Duration;

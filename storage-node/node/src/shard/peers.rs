@@ -1,15 +1,15 @@
-//! What this node knows of the others: the incarnation of each one's store (DUR-5) and what its clock shows.
+//! This node's view of its peers: the incarnation of each peer's store (DUR-5), and each peer's clock.
 //!
-//! The first incarnation a peer shows is kept, synced, before the peer is answered. From then on a message from that
-//! node id with another incarnation is refused, and so is an answer: a node that lost its store cannot vote again
-//! under its old name. A node is known anew only after [`Peers::forget`], which belongs to taking it out of the cluster.
+//! The first incarnation that a peer presents is synced to disk before the peer gets a response. From then on, requests and
+//! responses from that node id with another incarnation are rejected, so a node that lost its store cannot vote again under its
+//! old identity. [`Peers::forget`] clears the recorded incarnation, as part of removing the node from the cluster.
 //!
-//! A store that an operator has given up is known by [`GIVEN_UP`], which no store shows. Beside what is known of a node
-//! stand the stores whose place that took:
+//! A node whose store an operator has abandoned is recorded as [`GIVEN_UP`], an incarnation that no store has. Each node's former
+//! stores are recorded too:
 //! ```text
-//! given up    incarnation (16 bytes, little-endian) ...    oldest first
+//! abandoned   incarnation (16 bytes, little-endian) ...    oldest first
 //! ```
-//! None of them is welcome again: one on a disk that was missing for a while would vote by what it knew then.
+//! None of them is accepted again: a store on a disk that was missing for a while would vote from outdated state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

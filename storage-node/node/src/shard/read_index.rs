@@ -1,9 +1,9 @@
-//! Coalesced read-index: one round of asking a majority "am I still the leader?" serves every read that was waiting
-//! when the round began.
+//! Coalesced read index: one round of confirming leadership with a majority serves every read that was waiting when the round
+//! began.
 //!
-//! CON-1, CON-2   A read that arrives while a round is under way joins the next one, never the present one: only a
-//! round that begins after a read began proves that the leader knew, at that time, all that was acknowledged before.
-//! There are no lease reads: openraft 0.9 forgets a voter's lease when it restarts.
+//! CON-1, CON-2   A read that arrives during a round joins the next round, never the current one. Only a round that starts after
+//! the read proves that the leader had everything that was acknowledged before the read began. There are no lease reads, because
+//! openraft 0.9 forgets a voter's lease when it restarts.
 
 use std::sync::Arc;
 

@@ -1,20 +1,20 @@
-//! Shards that go on with what one node has left, after an operator has accepted the loss (DUR-5).
+//! Recovers shards from one node's surviving data, after an operator has accepted the loss (DUR-5).
 //!
-//! Each shard that the plan (`recovery_plan`) takes from this node applies everything its log holds, and then has this node
-//! as its only voter. What was acknowledged and is in that log stays; what was only in the lost stores is gone, and
-//! processes reload their copies (`feed`). A shard may also come from a backup on this node (`recovery_backup`).
+//! Each shard that the plan (`recovery_plan`) assigns to this node applies its whole log, and then has this node as its only
+//! voter. Acknowledged writes in that log survive. Writes that were only in the lost stores are gone, and processes reload their
+//! copies (`feed`). A shard may also come from a backup on this node (`recovery_backup`).
 //!
-//! The lost may come back with sound stores, and among themselves they are a majority still. So their stores are
-//! *given up* before the shards start again:
+//! The lost nodes may return with intact stores, and would still form a majority among themselves. So their stores are abandoned
+//! before the shards restart:
 //! ```text
-//! this node    checks that the plan still holds  a damaged store neither votes nor counts as whole meanwhile
-//!              refuses, synced, all that the lost ones say with the stores they have
-//!              GiveUp ──────────────────────>   every other node does the same, once it counts the lost as silent; those
-//!                                               that do not confirm it are named
-//!              is the only voter, and starts
-//! a lost node  is told so by the first node it speaks to, takes no part any more, and joins again with an empty store
+//! this node    checks that the plan is valid    meanwhile a damaged store neither votes nor counts as intact
+//!              durably records that it rejects all messages from the lost nodes' current stores
+//!              GiveUp ──────────────────────>   every other node does the same, once it considers the lost nodes down;
+//!                                               nodes that do not confirm are reported
+//!              becomes the only voter, and starts
+//! a lost node  learns this from the first node that it contacts, stops participating, and rejoins with an empty store
 //! ```
-//! Knows: logs, votes, peers. Must not know: how a lost node joins again (`renewal`).
+//! Knows: logs, votes, peers. Must not know: how a lost node rejoins (`renewal`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

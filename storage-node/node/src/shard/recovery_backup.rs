@@ -1,7 +1,7 @@
-//! Key shards that a recovery takes from a backup, because no running node has a newer replica.
+//! Recovers key shards from a backup, when no running node has a newer replica.
 //!
-//! The node that has the file is their source. It loads their rows beside its live ones while its shards still run, so a
-//! file that cannot be read, a full disk or a crash changes nothing. `recovery` then switches to them.
+//! The node that has the file is their source. It loads their rows next to its live rows while its shards still run, so an
+//! unreadable file, a full disk or a crash changes nothing. `recovery` then switches to the loaded rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

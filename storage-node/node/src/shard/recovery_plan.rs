@@ -1,15 +1,15 @@
-//! Which replica each shard continues from after it has lost its majority: a plain function of what the nodes report.
+//! Chooses the replica from which each shard resumes after losing its majority: a pure function of what the nodes report.
 //!
-//! The newest log wins, by Raft's own order, so it has every committed entry that another survivor has. A replica that its
-//! node left earlier loses to every member that has heard of the shard since.
+//! The newest log wins, by Raft's own ordering, so it has every committed entry that any other survivor has. A replica whose node
+//! left the shard earlier ranks below every member that has had contact with the shard since.
 //!
-//! A key shard comes from a backup, if one is given, when no readable replica is as new. The system shard never does: the
+//! If a backup is given, a key shard is taken from it when no readable replica is as new. The system shard never is, because the
 //! key shards would keep buckets, storage policies and ring fences that it does not know.
 //!
-//! All stores that cannot be used are given up, not only those of known voters: the survivors may have missed a change of
-//! members, and voters they never heard of could return as a majority.
+//! All unusable stores are abandoned, not only those of known voters: the survivors may have missed a membership change, and
+//! voters unknown to them could return as a majority.
 //!
-//! [`StoreSurvey`], [`BackupSurvey`] and [`RecoveryPlan`] travel as JSON. Fields may be added, with defaults.
+//! [`StoreSurvey`], [`BackupSurvey`] and [`RecoveryPlan`] are sent as JSON. Fields may be added, with defaults.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

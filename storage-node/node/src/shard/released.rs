@@ -1,4 +1,4 @@
-//! What shards say to each other, are asked, and keep, for [`wire::released`].
+//! The messages, requests and stored values of shards, for the compatibility test in [`wire::released`].
 
 use bytes::Bytes;
 use openraft::raft::AppendEntriesResponse;

@@ -1,15 +1,16 @@
-//! Removes the replica of a shard that this node has left, once three others have all that it has.
+//! Removes the replica of a shard that this node has left, once three other nodes have all of its data.
 //!
 //! ```text
-//! ask      three members prove that they have applied the log up to the departure note (`departure`)
+//! query    three members prove that they have applied the log up to the departure note (`departure`)
 //! stop     the replica's Raft; wait until nothing uses its log or rows
 //! check    its log still ends before the note
 //! erase    log and rows, in steps that each leave a valid replica
 //! start    an empty replica, which a leader can add again like any other
 //! ```
-//! DUR-5   The node may be added again at any moment, so Raft's safety rests on the local check alone: a replica that has not
-//! reached the note has acknowledged nothing that was uncommitted then. Its vote and the note stay, so it helps no candidate
-//! that lacks what was erased. Release 0.1 ignores the note, so nothing is removed while that release can open the store.
+//! DUR-5   The node may be added again at any moment, so Raft's safety depends on the local check alone: a replica that has not
+//! reached the note has acknowledged nothing that was uncommitted then. Its vote and the note are kept, so it votes for no
+//! candidate that lacks the erased entries. Release 0.1 ignores the note, so nothing is removed while that release can open the
+//! store.
 
 use std::sync::Arc;
 use std::time::Duration;

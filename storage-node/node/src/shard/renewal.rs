@@ -1,23 +1,24 @@
-//! A store that is given up for an empty one.
+//! Replaces an abandoned store with an empty one.
 //!
-//! DUR-5   A node whose store lost something comes back as a new member:
+//! DUR-5   A node whose store has lost data rejoins as a new member:
 //! ```text
-//!  the node itself        the others
+//!  this node              the other nodes
 //!  quarantined
-//!   dismiss  ───────────> every leader takes it out of its shard, unless its former store is alive somewhere
-//!   start over            (only when every shard has a leader that counts without it)
-//!   welcome  ───────────> know its new store from now on, unless a shard of theirs still counts the former one; a
-//!                         shard that has gone on without them does not count (`departure`)
-//!   admit    ───────────> leaders of shards with too few voters give it the log, then a vote
+//!   dismiss  ───────────> every leader removes it from its shard, unless its former store is still running somewhere
+//!   start over            (only when every shard has a leader with a majority without it)
+//!   welcome  ───────────> accept its new store from now on, unless one of their shards still has the former one as a
+//!                         member; shards that they have left are ignored (`departure`)
+//!   admit    ───────────> leaders of shards with too few voters replicate the log to it, then make it a voter
 //! ```
-//! The former store is set aside beside the new one (`damaged-TIME`), one at most, until the node is a member again, and
-//! after a restore until an operator accepts that: it may be newer than the backup. A store that came to be in this way
-//! never founds a cluster, and does not quarantine itself when a peer that was away knows the former one: it makes
-//! itself known to that peer.
+//! The former store is moved to a folder next to the new one (`damaged-TIME`); at most one is kept. It stays until the node is a
+//! member again. After a restore it stays until an operator accepts the restore, because it may be newer than the backup.
 //!
-//! Where no majority is left an operator decides: see `recovery`.
+//! A replacement store never bootstraps a cluster. If a peer that was offline still expects the former store, the new store
+//! announces itself to that peer instead of quarantining itself.
 //!
-//! Knows: stores, membership. Must not know: who asks whom (`node::rejoin`).
+//! If no majority is left, an operator decides: see `recovery`.
+//!
+//! Knows: stores, membership. Must not know: which node sends which request (`node::rejoin`).
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -1,10 +1,10 @@
-//! A store whose disk was full is closed, and opened again once there is room: as a restart does, without one. So is one
-//! that did not open at the start because of its disk, and one in whose folder another disk was mounted meanwhile.
+//! Closes a store whose disk was full, and reopens it once there is space, without a process restart. It also reopens a store
+//! that failed to open at startup because of its disk, and one in whose folder another disk has since been mounted.
 //!
-//! DUR-4   Nothing is written again in place: a write that found no room leaves a store behind that only the checks of a
-//! start can judge. Any other failure stays final until somebody has looked at the disk and restarted the process.
+//! DUR-4   A write is never retried in place: after a write runs out of space, only the startup checks can validate the store.
+//! Any other failure is permanent until an operator has inspected the disk and restarted the process.
 //!
-//! Knows: when to close and to open. Must not know: how (`shards`, `opening`).
+//! Knows: when to close and open the store. Must not know: how (`shards`, `opening`).
 
 use std::collections::BTreeSet;
 use std::sync::Weak;

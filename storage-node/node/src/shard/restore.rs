@@ -1,15 +1,16 @@
-//! A metadata store made from a backup, for one node of a cluster that has lost all of its stores.
+//! Builds a metadata store from a backup, for one node of a cluster that has lost all of its stores.
 //!
-//! The node becomes the only voter of every shard; when it serves, the other nodes, whose stores are empty, join again
-//! by themselves (`renewal`). The devices stay as they are: blobs that the backup knows are found on them; blobs written
-//! after it look unreferenced, so the restore leaves a record ([`RESTORED_TABLE`]) that keeps the collector of orphans
-//! from removing anything without an operator's word (DUR-3). Every shard gets its mark, as in a recovery (`earlier_state`).
+//! The node becomes the only voter of every shard. Once it is serving, the other nodes, whose stores are empty, rejoin
+//! automatically (`renewal`). The devices are unchanged, and the blobs that the backup references are found on them. Blobs
+//! written after the backup look unreferenced, so the restore writes a record ([`RESTORED_TABLE`]) that stops the orphan
+//! collector from removing anything without an operator's approval (DUR-3). Every shard gets its marker, as in a recovery
+//! (`earlier_state`).
 //!
-//! The stores that the other nodes had are given up, as by a recovery: one that turns up again, whole, would go on from where
-//! it was, and take away what was written since.
+//! The other nodes' former stores are abandoned, as in a recovery. Otherwise a store that reappeared intact would resume from its
+//! old state and discard what was written since.
 //!
-//! The store is built beside its place and moved there when it is whole and synced: a restore that was cut off leaves
-//! nothing, and is repeated.
+//! The store is built next to its final location, and moved there when it is complete and synced. An interrupted restore leaves
+//! nothing behind and can be repeated.
 //!
 //! Knows: frames, rows. Must not know: devices.
 

@@ -1,9 +1,9 @@
-//! How much of a shard's log is kept: by bytes and by age. Decides only; nothing is read or removed here.
+//! Decides how much of a shard's log is kept, by size and by age. It reads and removes nothing itself.
 //!
-//! A node that was away for ten minutes shall catch up from the log, without a snapshot, also at full load. Bodies of up to
-//! 4 KiB travel in the log: one bucket that takes 3,000 of them a second writes 1 GiB in 80 seconds. So a limit in bytes
-//! alone would fail just then, and what is young stays until the log is several times as large. That room is the price, for
-//! as long as the load lasts; an ordinary shard comes near neither limit.
+//! A node that was offline for ten minutes should catch up from the log, without a snapshot, even at full load. Bodies of up to
+//! 4 KiB are stored in the log, so one bucket that receives 3,000 of them a second writes 1 GiB in 80 seconds. A size limit alone
+//! would fail under such load, so recent entries are kept until the log is several times that limit. The extra space is used only
+//! while the load lasts; an ordinary shard stays far below both limits.
 
 use std::collections::VecDeque;
 use std::time::Duration;

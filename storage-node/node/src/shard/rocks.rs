@@ -1,9 +1,9 @@
-//! The store over RocksDB: one database per node, a column family per [`Space`].
+//! The RocksDB store: one database per node, one column family per [`Space`].
 //!
-//! Memory is bounded (MEM-1): one block cache that also holds index and filter blocks, one write-buffer manager, a
-//! bounded number of open files. A sync is `flush_wal(true)` after plain writes, so that unsynced writes of applied
-//! state never wait behind somebody else's sync. RocksDB syncs closed WAL files before it flushes a family, so a
-//! family never gets ahead of the others across a crash, and a WAL file is replayed only if the one before it is complete (STORE-2).
+//! Memory is bounded (MEM-1): one block cache that also holds index and filter blocks, one write-buffer manager, and a limit on
+//! open files. A sync is `flush_wal(true)` after plain writes, so that unsynced writes of applied state never wait behind another
+//! writer's sync. RocksDB syncs closed WAL files before it flushes a family, so no family is ahead of the others after a crash,
+//! and a WAL file is replayed only if the previous one is complete (STORE-2).
 //!
 //! Knows: RocksDB. Must not know: what the rows mean.
 

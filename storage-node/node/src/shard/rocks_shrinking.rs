@@ -1,13 +1,14 @@
-//! Gives back the bytes of removed rows, which RocksDB does by itself only where enough new ones come.
+//! Frees the space of deleted rows, which RocksDB does automatically only where enough new rows are written.
 //!
 //! ```text
-//! a removal       is one more row, until a compaction brings it down to the row that it removes
-//! a small object  lies in a blob file, which goes once all in it are removed or copied to a new one
+//! a deletion      is one more row (a tombstone), until a compaction merges it with the row that it deletes
+//! a small object  is stored in a blob file, which is removed once all its values are deleted or copied to a new file
 //! ```
-//! So the spaces are compacted piece by piece: a piece is one file of the last level and what lies above it. Compactions copy
-//! the rest of the oldest blob files, as many as there is room for; the more that frees, the more the next round copies.
+//! So this module compacts the spaces piece by piece: a piece is one file of the last level plus the overlapping data in higher
+//! levels. Compactions copy the live values of the oldest blob files, as many files as the free space allows. The more space that
+//! frees, the more the next round copies.
 //!
-//! Knows: files of RocksDB. Must not know: how much room there is.
+//! Knows: RocksDB's files. Must not know: how much space is free.
 
 use rocksdb::{BottommostLevelCompaction, CompactOptions, DB, LiveFile};
 

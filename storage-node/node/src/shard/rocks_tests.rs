@@ -1,4 +1,4 @@
-//! What a lookup costs in a database with more rows than its cache has room for, and what RocksDB says of a bad one.
+//! Tests the cost of a lookup in a database whose rows exceed its cache, and the errors that RocksDB reports for a bad database.
 
 use std::path::Path;
 use std::time::Instant;

@@ -1,26 +1,26 @@
-//! How much room the metadata has, here and on the other voters, and what is still taken.
+//! Tracks the free space for metadata, on this node and on the other voters, and decides which writes are still accepted.
 //!
 //! ```text
-//! free on the file system            Room     taken
-//! the reserve and more               Plenty   everything
-//! less than the reserve              Short    what adds no data (`metadata::growth`): deletes, reclaim, records of the cluster
-//! less than a quarter of the reserve Spent    nothing: a write that finds no room closes all shards of a node, for reads too
+//! free on the file system            Room     accepted
+//! the reserve or more                Plenty   everything
+//! less than the reserve              Short    writes that add no data (`metadata::growth`): deletes, reclaim, cluster records
+//! less than a quarter of the reserve Spent    nothing: a write that runs out of space closes all shards of a node, reads too
 //!
 //! reserve = 1 GiB, but at most a twentieth of the file system
 //! ```
-//! A leader refuses by the less of two: what it has itself, and what a majority of the voters has, whose disks its entries
-//! fill as well. A lone follower without room does not count: a full disk must not cost more than a node that is gone. It
-//! is filled until it closes its shards by itself, and opens them once it has room (`reopening`). So leaders ask the
-//! voters of their shards once a second; one that does not answer is left out, one of an older release has plenty. A leader
-//! that is short itself hands its shards over to voters that are not.
+//! A leader uses the lower of two levels: its own, and that of a majority of the voters, because its entries fill their disks
+//! too. A single follower without space is ignored, because a full disk must not cost more than a lost node. That follower keeps
+//! receiving entries until it closes its shards, and reopens them once it has space (`reopening`). Leaders poll the voters of
+//! their shards once a second. A voter that does not respond is ignored, and one of an older release counts as having plenty. A
+//! leader that is low on space transfers its shards to voters that are not.
 //!
-//! Before it comes to that, the store gives back what was deleted (`shrinking`). While there is no plenty, the log keeps only
-//! its latest entries and what a follower that answers still lacks.
+//! Before space runs low, the store frees the space of deleted rows (`shrinking`). Below the reserve, the log keeps only its
+//! latest entries and those that a responding follower still lacks.
 //!
-//! A snapshot is a second set of a shard's rows beside the first. One that uses up the room is given up while what it has
-//! brought can still be removed: a store that it had closed would never have room to open again.
+//! A snapshot is a second copy of a shard's rows. A snapshot that exhausts the space is aborted while its rows can still be
+//! removed: if it made the store close, the store would never have space to reopen.
 //!
-//! Knows: numbers of file systems, who votes, which buckets keep versions. Must not know: what commands mean.
+//! Knows: file system usage, the voters, which buckets keep versions. Must not know: what commands mean.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

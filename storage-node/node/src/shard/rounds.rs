@@ -1,4 +1,4 @@
-//! The two ways to find out a shard's read index: asking a majority as the leader, or asking the leader.
+//! The two ways to get a shard's read index: the leader confirms it with a majority, and a follower requests it from the leader.
 
 use std::sync::Arc;
 use std::time::Duration;

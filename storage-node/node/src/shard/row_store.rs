@@ -1,9 +1,9 @@
-//! The one ordered store under all shards of a node, as a trait: rows in a few *spaces*, batches that become visible
-//! at once and durable with the next sync, consistent views.
+//! The trait for the single ordered store that all shards of a node share: rows in a few *spaces*, consistent views, and batches
+//! that become visible at once and durable with the next sync.
 //!
-//! STORE-1  A write is atomic: after a crash all of its rows are there, or none.
-//! STORE-2  Writes survive in order: when one survived a crash, all written before it did.
-//! STORE-3  What was written before [`RowStore::sync`] was called survives when it returned `Ok`.
+//! STORE-1  A write is atomic: after a crash, either all of its rows exist or none.
+//! STORE-2  Writes survive in order: if a write survived a crash, all earlier writes did too.
+//! STORE-3  Everything written before [`RowStore::sync`] was called is durable once it returns `Ok`.
 //!
 //! Implementations: [`RocksStore`](super::rocks::RocksStore) and [`MemoryStore`](super::memory::MemoryStore); both pass
 //! `conformance_tests`. Must not know: Raft, shards, metadata's families.

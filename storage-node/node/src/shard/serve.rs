@@ -1,4 +1,4 @@
-//! The calls of other processes to this node's shards.
+//! Serves other processes' requests to this node's shards.
 
 use async_trait::async_trait;
 use bytes::Bytes;

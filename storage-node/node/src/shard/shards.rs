@@ -1,6 +1,6 @@
-//! All shards of one node: started together over one store, looked after, and spoken to from here.
+//! All shards of one node: starts them together over one store, maintains them, and routes requests to them.
 //!
-//! Knows: which shards there are. Must not know: what is in them, and how calls travel.
+//! Knows: which shards exist. Must not know: their contents, or how requests are transported.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

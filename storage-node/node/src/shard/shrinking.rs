@@ -1,10 +1,11 @@
-//! While little room is left on the metadata disk, what was deleted is given back to it now instead of some day: an operator
-//! who deletes to make room gets it, and where enough was deleted nothing is refused at all.
+//! Frees the space of deleted rows promptly while the metadata disk is low on space. So an operator who deletes data to free
+//! space gets it, and if enough was deleted, no write is refused at all.
 //!
-//! A store writes before it frees. So it is lent a part of what is left, asks again before each step, and rests after each
-//! round.
+//! A store must write before it can free space. So it gets a share of the remaining space as a budget, rechecks the budget before
+//! each step, and pauses after each round.
 //!
-//! Knows: when, and how much is lent. Must not know: how a store shrinks ([`RowStore::shrink`]), what is refused (`room`).
+//! Knows: when to shrink, and the budget. Must not know: how a store shrinks ([`RowStore::shrink`]), which writes are refused
+//! (`room`).
 //!
 //! [`RowStore::shrink`]: crate::shard::RowStore::shrink
 

@@ -1,13 +1,13 @@
-//! Snapshots of a shard: a read view of the store, streamed in bounded parts, filled into a new generation.
+//! Shard snapshots: a read view of the store, streamed in parts of bounded size and written into a new generation.
 //!
 //! ```text
 //! sender                                    receiver
-//! view; Begin { vote, applied }        ->   an empty generation beside the live one
+//! view; Begin { vote, applied }        ->   an empty generation next to the live one
 //! Rows { number, rows } ...            ->   rows written unsynced
 //! End { parts, hash }                  ->   count and hash verified; openraft installs: one synced switch
 //! ```
-//! Nothing is ever built ahead: the state machine itself is durable, so "the current snapshot" is whatever is applied
-//! when a transfer begins, and a snapshot costs no disk. A node sends one at a time.
+//! No snapshot is built in advance. The state machine itself is durable, so "the current snapshot" is the applied state at the
+//! start of a transfer, and it needs no disk space on the sender. A node sends one snapshot at a time.
 //!
 //! Knows: parts and generations. Must not know: sockets.
 

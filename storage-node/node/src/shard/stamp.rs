@@ -1,18 +1,18 @@
-//! Shard time: what a leader stamps its entries with.
+//! Shard time: the timestamp that a leader puts on its entries.
 //!
-//! Shard time decides how long a reply is remembered, when removed bytes go and what date an object has, and it never
-//! goes back. So it hangs on no single wall clock: it goes on by the steady clock from where it stood, and the wall
-//! clocks of the shard's voters, taken together, say where it should be.
+//! Shard time determines how long a response is remembered, when deleted data is reclaimed and what date an object has, and it
+//! never goes backwards. So it depends on no single wall clock. It advances with the monotonic clock from its last value, and the
+//! voters' wall clocks together determine its target.
 //!
-//! | Most voters' clocks say | What that may be | Shard time |
+//! | Most voters' clocks are | Possible cause | Shard time |
 //! |---|---|---|
-//! | it is later | an outage, a sleep, clocks that were set right | is there at once: several machines do not err alike |
-//! | it is earlier | wrong clocks have pushed it ahead | goes half as fast until they agree |
-//! | neither | one or two clocks are wrong, or not known | goes on by the steady clock |
+//! | ahead of it | an outage, a suspend, corrected clocks | jumps forward: several computers rarely share one error |
+//! | behind it | wrong clocks have pushed it ahead | runs at half speed until they agree |
+//! | neither | one or two clocks are wrong or unknown | advances with the monotonic clock |
 //!
-//! The clock of an only voter has no witness. After a start an outage is the likely reason for a gap, however long it is,
-//! so the clock is believed at once. While the process runs, its own steady clock contradicts a step ahead; the step is
-//! believed once it has lasted for [`BELIEVED_AFTER`], so that one which is mended before harms nobody.
+//! A sole voter has no other clock to compare with. After a start, an outage is the likely cause of a gap of any length, so its
+//! clock is trusted at once. While the process runs, its monotonic clock contradicts a forward jump. The jump is accepted once it
+//! has lasted for [`BELIEVED_AFTER`], so a jump that is fixed sooner does no harm.
 //!
 //! Knows: clocks. Must not know: entries, elections.
 

@@ -1,12 +1,12 @@
-//! A shard's rows and how far they have come: applying entries, switching generations.
+//! A shard's rows and its applied position: applies entries and switches generations.
 //!
 //! STATE-1  Rows and the applied log id change in one write, so a restart applies each later entry exactly once.
-//! STATE-2  Only entries that Raft has committed get here; only one call at a time changes a shard (openraft's worker).
-//! STATE-3  Cleanups run beside all that. The row of generations changes only under the lock of [`Book`], held from the look
-//!          at it until it is written, and nobody removes a generation that somebody else fills or removes.
+//! STATE-2  Only entries that Raft has committed are applied, and only one call at a time changes a shard (openraft's worker).
+//! STATE-3  Cleanups run concurrently. The row of generations changes only under the lock of [`Book`], held from reading the row
+//!          until it is written. No task removes a generation that another task is filling or removing.
 //!
-//! Everything here blocks on the store and runs on the pools' threads. Knows: rows, generations, digests. Must not
-//! know: the network, leaders.
+//! Every call here blocks on the store and runs on the pools' threads. Knows: rows, generations, digests. Must not know: the
+//! network, leaders.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -1,21 +1,21 @@
-//! Who a store is, and whether it may vote (DUR-5).
+//! A store's identity, and whether the store may vote (DUR-5).
 //!
-//! A store is born with a random *incarnation*, kept in the database and in the side file
-//! ([`SyncedNote`](super::synced_note)). When it opens, three things are compared: the side file, the identity row in
-//! the database, and the database's sequence number.
+//! A store is created with a random *incarnation*, kept in the database and in the side file
+//! ([`SyncedNote`](super::synced_note)). Opening compares three things: the side file, the identity row in the database, and the
+//! database's sequence number.
 //!
 //! ```text
-//! side file        identity row    verdict
-//! none             none            an empty store: born now
-//! sequence 0       none            a birth that was cut off before anything was acknowledged: goes on
-//! sequence > 0     none            the database was emptied: quarantined
-//! none             some            the side file is lost, so nothing proves that the database is whole: quarantined
-//! some             another         the database was replaced: quarantined
+//! side file        identity row    result
+//! none             none            an empty store: created now
+//! sequence 0       none            creation was interrupted before anything was acknowledged: resumes
+//! sequence > 0     none            the database was wiped: quarantined
+//! none             present         the side file is lost, so nothing proves that the database is complete: quarantined
+//! present          different       the database was replaced: quarantined
 //! sequence > db's  the same        the write-ahead log lost synced records: quarantined
-//! otherwise        the same        sound, unless the node has had another store since: quarantined
+//! otherwise        the same        valid, but quarantined if the node has had another store since
 //! ```
-//! A database that RocksDB itself finds damaged is quarantined as well. An identity of another cluster or node is no
-//! damage but a mistake in the configuration, and an error.
+//! A database that RocksDB itself finds corrupt is quarantined too. An identity of another cluster or node is a configuration
+//! mistake rather than corruption, and returns an error.
 
 use ids::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
-//! How long syncs have taken lately, on this node and on its peers, and how much longer deadlines must be for that.
+//! Tracks recent sync latency on this node and on its peers, and how far deadlines must be extended for it.
 //!
-//! A peer's time is that of an append, from its first attempt to the response, so it works with peers of every release.
+//! A peer's latency is that of an append, from its first attempt to the response, so this works with peers of every release.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

@@ -1,16 +1,16 @@
-//! The side file in which a node notes how far its store is known to be synced (DUR-5).
+//! The side file in which a node records how far its store is known to be synced (DUR-5).
 //!
 //! ```text
 //! file `synced` = slot 0 | slot 1, 128 bytes each; the one that is not synced yet is written
 //! slot = "HALOSYNC" | version u16 | cluster u128 | node u64 | incarnation u128 | counter u64 | sequence u64
 //!        | zeros | CRC-64 of all before it
 //! ```
-//! The valid slot with the larger counter speaks. A slot is written after every sync and never names more than that
-//! sync covered, so the note is never ahead of the store. The file itself is synced at most every
-//! [`NOTE_SYNC_INTERVAL`]: a lost or cut write-ahead log is noticed exactly while the machine ran on, and after a power
-//! cut up to that interval late.
+//! The valid slot with the larger counter is current. A slot is written after every sync and never records more than that sync
+//! covered, so the file is never ahead of the store. The file itself is synced at most every [`NOTE_SYNC_INTERVAL`]. So a lost or
+//! truncated write-ahead log is always detected if the computer kept running; after a power cut, the file may lag by up to that
+//! interval.
 //!
-//! It lies beside the database's folder, so that an emptied database is noticed too.
+//! The file is stored next to the database's folder, so that a wiped database is detected too.
 
 use std::io;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Compacts what scans had to step over: a page of a list behind a million deleted keys reads a million tombstones, until
-//! RocksDB gets round to compacting them, which after a burst of deletions may be never.
+//! Compacts ranges in which scans had to skip tombstones. A listing page after a million deleted keys reads a million tombstones
+//! until RocksDB compacts them, which may never happen after a burst of deletions.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};

@@ -1,7 +1,7 @@
-//! What openraft is told about us, and the values of the log and state spaces.
+//! The type configuration for openraft, and the values of the log and state spaces.
 //!
-//! A Raft command is a packed batch as bytes ([`Packed`], written and read by `metadata::codec`), so that an entry is
-//! decoded once, by `apply`, and is otherwise only passed on. The answer to an entry is one reply per command.
+//! A Raft command is a packed batch as bytes ([`Packed`], written and read by `metadata::codec`), so that an entry is decoded
+//! once, by `apply`, and is otherwise only passed on. Applying an entry returns one response per command.
 
 use std::fmt;
 

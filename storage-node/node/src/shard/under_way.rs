@@ -1,5 +1,4 @@
-//! The writes and syncs of a store that are under way. A disk that hangs fails nothing: that they do not end is all that
-//! it shows.
+//! Tracks a store's in-flight writes and syncs. A hung disk returns no errors, so its only symptom is that they do not complete.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,6 +1,6 @@
-//! What a replica does by itself again and again: it purges its log, keeps shard time, and says who else could lead.
+//! A replica's periodic maintenance: it purges its log, advances shard time, and reports which other voters could lead.
 //!
-//! Knows: one replica. Must not know: which of its shards a node hands over (`balance`).
+//! Knows: one replica. Must not know: which shards a node transfers to other leaders (`balance`).
 
 use clock::milliseconds;
 use ids::{NodeId, RequestId};

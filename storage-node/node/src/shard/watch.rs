@@ -1,4 +1,4 @@
-//! Answers to those who keep a copy of the system shard.
+//! Serves the watch requests of processes that keep a copy of the system shard.
 
 use std::time::Duration;
 

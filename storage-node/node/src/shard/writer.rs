@@ -1,9 +1,9 @@
-//! One thread per node that makes everybody's appends durable: what all shards queue while a sync runs is written as
-//! one batch and covered by the next sync, once.
+//! Group commit: one thread per node makes the appends of all shards durable. Everything that is queued during a sync is written
+//! as one batch and covered by the next sync.
 //!
-//! DUR-1   A callback is called with `Ok` only after the sync that covers its rows returned.
-//! DUR-4   A failed sync is never retried: the writer stops for good, every waiting and later job gets the failure. So it
-//! does when whoever writes beside it has failed ([`Writer::store`]).
+//! DUR-1   A callback is called with `Ok` only after the sync that covers its rows has returned.
+//! DUR-4   A failed sync is never retried: the writer stops permanently, and every waiting and later job gets the failure. The
+//! same happens when a direct write to the store has failed ([`Writer::store`]).
 //!
 //! Knows: batches and syncs. Must not know: what is written.
 

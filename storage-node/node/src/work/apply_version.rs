@@ -1,15 +1,16 @@
-//! When commands that exist get new outcomes ([`metadata::APPLY_VERSION`]).
+//! Decides when to raise the apply version, which changes the outcomes of existing commands ([`metadata::APPLY_VERSION`]).
 //!
 //! ```text
-//! a new cluster       -> as soon as its founders have said what they know
-//! an upgraded one     -> when every node has known them for a day, or at [`finish`]; until then the release before can be
+//! a new cluster       -> as soon as its initial voters have reported that they support the version
+//! an upgraded one     -> when every node has supported it for a day, or at [`finish`]; until then the previous release can be
 //!                        started again
 //!
 //! table "upgrades", key = apply version in decimal: JSON of `Known`
 //! ```
-//! A new shard begins with version 0 too: a founder may run the release before, and would decide its first entries differently.
+//! A new shard also starts at version 0: an initial voter may run the previous release, which would apply the first entries
+//! differently.
 //!
-//! Knows: what nodes say of themselves. Must not know: which outcomes differ.
+//! Knows: what nodes report about themselves. Must not know: which outcomes differ.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Work that cannot be done, more of it than one page of a queue, holds up nothing else.
+//! Tests that blocked work does not delay other work, even if it fills more than one page of a queue.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,4 +1,4 @@
-//! Reclaim beside backups, on a whole node. Its clock moves only when a test moves it, so the test decides when a backup is due.
+//! Tests of reclaim together with backups, on a complete node. Each test advances the clock, and so decides when a backup is due.
 
 use std::time::Duration;
 

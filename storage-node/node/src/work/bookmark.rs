@@ -1,7 +1,7 @@
-//! The progress of a walk over one shard, kept in the system shard so that it survives restarts and leader changes.
+//! The progress of a scan over one shard, kept in the system shard so that it survives restarts and leader changes.
 //!
 //! ```text
-//! key = shard, 10 digits:   JSON {"format": 1, "note": the walk's own note}
+//! key = shard, 10 digits:   JSON {"format": 1, "note": the scan's own state}
 //! ```
 
 use std::time::Duration;

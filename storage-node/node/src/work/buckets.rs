@@ -1,5 +1,5 @@
-//! Deletions of buckets that a crash left in the middle: finished when the key shard seals the bucket,
-//! undone when it is not empty. Done by the leader of the system shard; repeating any step is safe.
+//! Resolves bucket deletions that a crash interrupted. A deletion is completed if the key shard seals the bucket, and rolled back
+//! if the bucket is not empty. The leader of the system shard does this. Every step is safe to repeat.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! The walks over the metadata, on a whole node: after a restore or a recovery, and after disks came back empty.
+//! Tests of the metadata scans on a complete node: after a restore or a recovery, and after disks came back empty.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

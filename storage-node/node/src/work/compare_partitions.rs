@@ -1,15 +1,16 @@
-//! Comparing what devices hold with what they should hold, a partition at a time.
+//! Compares what devices hold with what they should hold, one partition at a time.
 //!
-//! For each device of this node, again and again, and at once after the rings have changed or a device was opened:
+//! Each device of this node is checked periodically, and at once after the rings have changed or a device was opened:
 //!
-//! - **Lacking.** The partitions it is a primary of: digests are compared with those of the other primaries. A difference
-//!   is only a question to the owning shard. What is referenced and not here is copied here: a few chunks through the
-//!   shard's `short` queue, which serves the fewest copies first; many at once by a job for the partition, which is noted
-//!   in the system shard until it is done, so that "healed" is a number from the log (HEAL-1).
-//! - **Surplus.** The partitions it holds something of without being named by a live ring: old copies after a change,
+//! - **Missing copies.** For the partitions of which it is a primary, its digests are compared with those of the other primaries.
+//!   A difference only leads to a query to the owning shard. Referenced chunks that are missing here are copied here. A few
+//!   chunks go through the shard's `short` queue, which repairs those with the fewest copies first. Many chunks are copied by a
+//!   job for the partition, which is recorded in the system shard until it is done, so that repair progress is a number from the
+//!   log (HEAL-1).
+//! - **Surplus copies.** These are in partitions that no live ring assigns to the device: old copies after a ring change, and
 //!   handoffs. See [`surplus`].
 //!
-//! What waits for another device is looked at again by itself, after a pause that grows; the rest keeps its interval.
+//! Work that waits for another device is retried separately, with increasing backoff. The rest keeps its interval.
 //!
 //! ```text
 //! table "repair_jobs", key = policy "/" device, 10 digits:   JSON of OpenJobs

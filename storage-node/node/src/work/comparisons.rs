@@ -1,8 +1,8 @@
-//! Which devices were compared with the others since they were opened.
+//! Tracks which devices have been compared with the others since they were opened.
 //!
-//! A disk may come back other than it was: replaced, emptied, or with what was on it before it was away. What it lacks is
-//! found when its partitions are compared (`compare_partitions`) and, when it came back empty, by a search over the log (`emptied`). So
-//! until both have ended once, nobody knows whether it is whole.
+//! A disk may return changed: replaced, wiped, or with outdated contents. Its missing copies are found by comparing its
+//! partitions (`compare_partitions`) and, if it came back empty, by a scan of the metadata (`emptied`). Until both have finished
+//! once, it is unknown whether the disk is complete.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};

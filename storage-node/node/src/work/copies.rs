@@ -1,11 +1,11 @@
-//! What is known of one chunk's copies, and what repair does next about them. Plain functions.
+//! The known state of one chunk's copies, and the next repair step for them. Pure functions.
 //!
-//! A chunk is whole when every primary's copy was read and proven, or written, in this very repair (INT-1): what an index
-//! says to be there may have rotted since. So a damaged primary that is met on the way gets a new copy, and a copy that
-//! lies elsewhere goes only when nobody needs it (HEAL-1).
+//! A chunk is fully repaired when this same repair has read and verified, or written, every primary's copy (INT-1), because a
+//! copy that an index lists may have been corrupted since. So a primary that is found with a corrupt copy gets a new one, and a
+//! copy on another device is removed only when it is no longer needed (HEAL-1).
 //!
-//! A device that answers and cannot read its copy gets a new one too. But that proves no loss: with a controller that hangs
-//! in every node, all copies are such, and all of them are still there.
+//! A device that responds but cannot read its copy gets a new one too. That does not prove a loss: if a controller hangs in every
+//! node, all copies are unreadable, yet all still exist.
 
 use ids::DeviceId;
 

@@ -1,5 +1,4 @@
-//! Copies that rot, or lie where a disk does not read, on the devices of one whole node: they are written anew, and no good
-//! copy goes before.
+//! Tests on a complete node that corrupt or unreadable copies are rewritten, and that no good copy is removed before that.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Replicas of shards that this node has given up its seat in. Nobody tells them, so they stand for election, in vain and
-//! for ever, and each attempt costs a sync. What they ask, and what follows, is in `shard::departure`.
+//! Periodically checks for replicas of shards in which this node is no longer a voter. They are not notified of their removal, so
+//! they would start elections forever, and each attempt costs a sync. `shard::departure` has the query and its consequences.
 
 use super::WorkContext;
 

@@ -1,17 +1,18 @@
-//! The search for chunks that were lost with a disk that came back empty (HEAL-1).
+//! Searches for chunks that were lost with a disk that came back empty (HEAL-1).
 //!
-//! A comparison shows what a device lacks of what others have. What all of them lack differs nowhere and is in no queue. So
-//! a device that opened without a blob, although the rings have it keep some, counts as compared only when it was held
-//! against the log: a chunk that is neither here nor at its other places goes to its shard's `short` queue, where repair
-//! asks everybody before it says "lost".
+//! A comparison finds only chunks that another device still has. A chunk that all devices lack causes no difference and is in no
+//! queue. So if a device opens without any blob although the rings assign partitions to it, it counts as compared only after a
+//! check against the metadata. A chunk that is neither on it nor at its other locations goes to its shard's `short` queue, where
+//! repair queries every device before it reports the chunk as lost.
 //!
-//! One walk serves all of a node's devices and policies. It goes round the shards: a device that opens meanwhile joins
-//! where the walk is, and is done when the walk passes that place again.
+//! One scan serves all of a node's devices and policies. It cycles through the shards: a device that opens meanwhile joins at the
+//! current position, and is done when the scan passes that position again.
 //!
 //! ```text
-//! table "emptied_devices", key = policy "/" device, 10 digits:   there until the search has ended
+//! table "emptied_devices", key = policy "/" device, 10 digits:   exists until the search has ended
 //! ```
-//! By then the device has blobs again, and a node that starts in the middle of the search would not begin it anew.
+//! The record is needed because the device receives blobs during the search, so a node that restarts midway would not otherwise
+//! search again.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};

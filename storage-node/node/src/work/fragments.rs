@@ -1,10 +1,10 @@
-//! Repairing one erasure coded chunk: who has which fragment, what is copied, what is rebuilt, prove.
+//! Repairs one erasure-coded chunk: locates its fragments, copies or rebuilds the missing ones, and verifies them.
 //!
-//! A fragment that is missing is copied from another device that has the same one, else rebuilt from k others. Fewer than
-//! k different good ones, when nobody is silent, are a lost chunk.
+//! A missing fragment is copied from another device that has it, or else rebuilt from k others. The chunk is lost if all devices
+//! respond and fewer than k distinct good fragments exist.
 //!
-//! The shard's queue names devices that hold something of the chunk, and not which fragment. So each of them is asked for
-//! all fragments.
+//! The shard's queue lists the devices that hold a part of the chunk, but not which fragment. So each of them is queried for all
+//! fragments.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,9 +1,9 @@
-//! Notices devices that are out for too long, has others stand in for them, and takes them back when they serve again
-//! (HEAL-1). Done by the leader of the system shard, from what the nodes say of themselves.
+//! Fails over devices that have been out of service for too long, and fails back when they return (HEAL-1). The leader of the
+//! system shard does this, based on what the nodes report.
 //!
-//! A device that is out is rebuilt at once everywhere else, so nothing is done in haste: a restart, a short cut of the
-//! network or a change of cables costs no copy. When more than [`SHARE_MAX`] of the devices are gone it is no disk that
-//! failed but a switch or a room, and an operator is asked. The time counted begins anew when another node leads.
+//! A failover immediately rebuilds the device's data on other devices, so it is delayed: a restart, a short network outage or a
+//! cable change causes no copying. If more than [`SHARE_MAX`] of the devices are down, the likely cause is a switch or a server
+//! room rather than a disk, and an operator must decide. The timers restart when another node becomes leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! The slow search for living chunks that lack copies without anybody having noticed: a device that was replaced, a
-//! write that was lost, rot found by nobody. What is found goes to the shard's `short` queue, which repairs it.
+//! A slow scan for live chunks that are under-replicated without having been detected: after a replaced device, a lost write or
+//! silent corruption. The scan adds them to the shard's `short` queue for repair.
 //!
-//! A device that does not answer proves nothing and is passed over; chunks that are in the queue already are left to it.
+//! A device that does not respond proves nothing and is skipped. Chunks that are already in the queue are skipped too.
 //!
 //! ```text
 //! table "missing_search":   a `bookmark` of SearchNote for each key shard

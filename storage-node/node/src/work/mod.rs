@@ -1,9 +1,9 @@
-//! Background work: repair, reclaim, collection, checks. Each kind is one loop with a plain decision, a status line, a
-//! throttle and bounded batches.
+//! Background work: repair, reclaim, orphan collection and checks. Each kind is one loop with a pure decision function, a status
+//! line, a throttle and bounded batches.
 //!
-//! Work on a shard's queue is done by the node that leads the shard, so exactly one place works on it; a node that loses
-//! the lead stops at its next step, and what two nodes might do at once is safe to do twice. Work on a device is done by
-//! the node that has it. Nothing here removes a blob without the metadata log's word (DUR-3).
+//! The node that leads a shard processes that shard's queues, so each queue has exactly one worker. A node that loses leadership
+//! stops at its next step, and any step that two nodes might run concurrently is safe to run twice. Work on a device runs on the
+//! node that has the device. Nothing here removes a blob unless the metadata log authorizes it (DUR-3).
 
 pub mod apply_version;
 #[cfg(test)]

@@ -1,15 +1,15 @@
-//! Blobs that nothing refers to (DUR-3).
+//! Collects orphans: blobs that nothing references (DUR-3).
 //!
-//! Each node walks its own devices slowly and asks, in batches, the shard that a blob's header names:
-//! - referenced: left; where the device is no primary, `compare_partitions` drops it once all primaries have good copies;
-//! - ending: left, the reclaim queue sees to it after the delay;
-//! - condemned or unknown: collected. At the end of the walk the shard is told to condemn the collected streams, and only
-//!   those it confirms are removed: a commit that names them is refused from then on, so the age limit is about cost only.
+//! Each node slowly scans its own devices, and looks up each blob, in batches, in the shard that the blob's header names:
+//! - referenced: kept. If the device is not a primary, `compare_partitions` drops it once all primaries have good copies.
+//! - ending: kept. The reclaim queue removes it after the delay.
+//! - condemned or unknown: collected. At the end of the scan, the node requests that the shard condemn the collected streams, and
+//!   removes only those that the shard confirms. The shard rejects any later commit of them, so the age limit affects only cost.
 //!
-//! When more than 1 % of a device looks unreferenced the walk removes nothing and asks the operator: a wrong or restored
-//! metadata store must not empty the devices. Streams that the log has a note of ([`metadata::begun`]) do not count: it saw
-//! them begin, and never their commit. That a stream is condemned is no such word: age alone says so, and so does the walk
-//! over another device.
+//! If more than 1 % of a device looks unreferenced, the scan removes nothing and requests an operator's approval: a wrong or
+//! restored metadata store must not empty the devices. Streams that the log recorded as begun ([`metadata::begun`]) do not count
+//! towards that share, because the log saw them start and never saw a commit. Being condemned is no such evidence: a stream can
+//! be condemned by age alone, or by the scan of another device.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! How long scrub and the search for missing copies may pause if a pass is to end within `check_pass_s`. Plain functions.
+//! Computes how long scrub and the scan for missing copies may pause if a pass must end within `check_pass_s`. Pure functions.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! How far the background checks are, for the status: read with a few requests to the system shard and one to each key
-//! shard, whatever the number of objects.
+//! The progress of the background checks, for the status. Reading it takes a few requests to the system shard and one to each key
+//! shard, regardless of the number of objects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,18 +1,18 @@
-//! Removing the blobs of streams that nothing refers to any more (DUR-3).
+//! Removes the blobs of streams that are no longer referenced (DUR-3).
 //!
-//! The shard's `reclaim` queue is the log's word. An entry becomes due when the reclaim delay has passed by shard time,
-//! so that slow readers end first. Its blobs are removed on all primaries and on the first handoffs; the entry is
-//! dropped when every primary has confirmed. The queue is walked to its end, past the entries that wait for a device; they
-//! are looked at again when they have rested.
+//! An entry in the shard's `reclaim` queue authorizes the removal. It becomes due when the reclaim delay has passed in shard
+//! time, so that slow readers can finish first. Its blobs are removed from all primaries and from the first handoffs, and the
+//! entry is dropped when every primary has confirmed. The queue is scanned to its end, skipping entries that wait for a device.
+//! Those are retried after a pause.
 //!
-//! A primary that is down keeps the entry in the queue until `reclaim_patience_ms`; then it is dropped all the same. That
-//! is safe: dropping an entry condemns the stream for good, no commit can name it again, and what is left on the device
-//! is an orphan that its node asks about and removes. Only space is at stake, never a blob that lives.
+//! A primary that is down keeps the entry in the queue until `reclaim_patience_ms`; then the entry is dropped anyway. That is
+//! safe: dropping an entry condemns the stream permanently, so no commit can reference it again. What remains on the device is an
+//! orphan, which its node looks up and removes. Only space is at risk, never a live blob.
 //!
-//! A guest can rewrite its volume many times within the reclaim delay. So a second walk runs ahead of the first, and removes only
+//! A guest can rewrite its volume many times within the reclaim delay. So a second scan runs ahead of the first, and removes only
 //! the blobs of volume buckets, after a few seconds. A slower reader of a volume looks its blocks up again.
 //!
-//! Both walks leave the entries that a [backup](crate::backups) names, and return to them when its hold has ended.
+//! Both scans skip the entries that a [backup](crate::backups) references, and return to them when its hold has ended.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

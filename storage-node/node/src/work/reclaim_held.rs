@@ -1,4 +1,4 @@
-//! What one walk over a reclaim queue has left in it because backups name it.
+//! Tracks the entries that one scan of a reclaim queue skipped because backups reference them.
 
 use std::collections::BTreeSet;
 

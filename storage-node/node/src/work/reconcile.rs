@@ -1,6 +1,6 @@
-//! Repeats in a key shard that went back what the system shard has decided since: the apply version, ring fences, and
-//! deletions of buckets. If the system shard went back behind a fence, its ring gets the fence's epoch. The check against
-//! the disks (`restore_check`) does all that, and every step may be repeated.
+//! Reapplies the system shard's later decisions to a key shard that was rolled back: the apply version, ring fences and bucket
+//! deletions. If the system shard was rolled back to before a fence, its ring gets the fence's epoch. The check against the disks
+//! (`restore_check`) runs all of this. Every step is safe to repeat.
 
 use std::collections::BTreeMap;
 

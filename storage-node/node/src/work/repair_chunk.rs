@@ -1,4 +1,4 @@
-//! Repairing one chunk: asks, reads, proves and writes as [`Copies`] decides. Chunks in fragments are repaired by `fragments`.
+//! Repairs one chunk: queries, reads, verifies and writes copies as [`Copies`] decides. `fragments` repairs erasure-coded chunks.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Taking repaired chunks out of a shard's queue, but not what was marked while they were repaired (HEAL-1).
+//! Removes repaired chunks from a shard's queue, except those that were marked again during the repair (HEAL-1).
 
 use ids::ShardId;
 use metadata::command::Command;

@@ -1,21 +1,21 @@
-//! Checks restored or recovered metadata against the disks (HEAL-1). Data that was deleted or overwritten after the earlier
-//! state may have been reclaimed, and no comparison of disks shows what all of them lack.
+//! Checks restored or recovered metadata against the disks (HEAL-1). Data that was deleted or overwritten after the earlier state
+//! may have been reclaimed, and comparing disks cannot reveal data that all of them lack.
 //!
-//! Each shard's leader walks its streams once, at full speed. A chunk that is not readable from its places is searched for on
-//! every disk of the cluster. If it is found, the repair queue gets its holders, which readers use too; otherwise it counts as
-//! lost. The walk waits while that depends on a disk that does not respond. Missing copies of readable chunks are left to
-//! the comparison of disks.
+//! Each shard's leader scans its streams once, at full speed. If a chunk is not readable at its expected locations, the leader
+//! searches every disk of the cluster. If it finds the chunk, it records the holders in the repair queue, which readers use too;
+//! otherwise the chunk counts as lost. The scan waits while the result depends on a disk that does not respond. Missing copies of
+//! readable chunks are left to the comparison of disks.
 //!
 //! ```text
 //! table "restore_check", key "check":   Check, in the format of a `bookmark`
 //!                        other keys:    a `bookmark` of ShardCheck for each key shard
 //! ```
-//! A backup contains the records of earlier checks. Versions of records only grow, and a restore writes its record on top of
-//! the backup's, so that record's version tells this restore from all that the backup knows. The check has a record of its
-//! own because `metadata accept` deletes the restore's.
+//! A backup contains the records of earlier checks. Record versions only increase, and a restore overwrites the backup's restore
+//! record, so that record's version distinguishes this restore from all earlier ones in the backup. The check has its own record
+//! because `metadata accept` deletes the restore's.
 //!
-//! A recovery leaves only a mark in each of its shards. A mark that the check's record does not name counts as a check that
-//! has not begun, and the shard's leader writes the restore's record for it (`unaccepted`). All key shards are then checked.
+//! A recovery leaves only a marker in each of its shards. A marker that the check's record does not list counts as a check that
+//! has not started, and the shard's leader writes the restore record for it (`unaccepted`). All key shards are then checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! Reading everything again at a set pace (INT-1), and freeing the space of removed blobs (DUR-2 is the device's).
+//! Scrub: rereads all data at a set rate (INT-1), and frees the space of removed blobs (the device guarantees DUR-2).
 //!
-//! How far each device is, and how its last whole pass went, is noted in the system shard, so that a node that starts
-//! again goes on where it was:
+//! Each device's progress and the result of its last full pass are recorded in the system shard, so that a restarted node resumes
+//! where it stopped:
 //!
 //! ```text
 //! table "scrub", key = device, 10 digits:   JSON of ScrubNote

@@ -1,11 +1,12 @@
-//! The queues of chunks that lack copies (HEAL-1): fewest copies first, several at once, until they are empty. What is done
-//! about one chunk is decided in `copies`, or in `fragments`, and carried out by `repair_chunk`.
+//! Processes the queues of under-replicated chunks until they are empty (HEAL-1): fewest copies first, several in parallel.
+//! `copies` or `fragments` decides how to repair a chunk, and `repair_chunk` carries that out.
 //!
-//! A chunk whose missing device is down is passed over without asking anybody; when the node answers again, the next
-//! look (at most [`WorkOptions::idle_pause`](crate::WorkOptions) and the memory of the failure later) repairs it.
-//! When all at the head of the queue wait, what stands behind them is looked through, some of it in each turn.
+//! A chunk whose missing copy belongs on a device that is down is skipped without any request. When the node responds again, the
+//! next check repairs the chunk, at the latest after [`WorkOptions::idle_pause`](crate::WorkOptions) plus the time for which the
+//! failure is remembered. If all entries at the head of the queue are waiting, each turn examines some of the entries behind
+//! them.
 //!
-//! A handoff's copy is removed only after every primary has proven its own and the shard has taken note of that.
+//! A handoff's copy is removed only after every primary has verified its own and the shard has recorded that.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;

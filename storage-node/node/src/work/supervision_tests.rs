@@ -1,4 +1,4 @@
-//! A node's background tasks panic, and do their work once the cause is gone.
+//! Tests that a node's background tasks resume their work after a panic, once the cause is gone.
 
 use std::sync::atomic::Ordering;
 

@@ -1,4 +1,4 @@
-//! One whole node with devices in memory whose faults a test sets.
+//! A test fixture: one complete node with in-memory devices, into which a test can inject faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};

@@ -1,17 +1,16 @@
-//! What the cluster keeps after shards went back to an earlier state (DUR-3), as long as the operator may still prefer
-//! another state, which refers to other data.
+//! Preserves data after shards were rolled back to an earlier state (DUR-3), for as long as the operator may still choose another
+//! state, which references other data.
 //!
 //! ```text
 //! table "restored", key "metadata":   "TIME"             from a backup; `metadata accept` deletes it
 //!                                     "recovered TIME"   from replicas; also deleted once the check finds nothing lost
 //! ```
-//! TIME is that of the earlier state, in milliseconds since the Unix epoch, in decimal. The format has no version: every
-//! release obeys the record whatever its value, and one that it cannot read lasts until `metadata accept`.
+//! TIME is the time of the earlier state, in milliseconds since the Unix epoch, in decimal. The format has no version: every
+//! release honors the record whatever its value, and a record that it cannot parse stays until `metadata accept`.
 //!
-//! While the record exists nothing is reclaimed,
-//! no orphan is collected, and earlier backups and stores stay. A restore writes it at once, and so does a
-//! recovery of the system shard. For key shards,
-//! `restore_check` writes it when it finds a shard's new mark ([`TimelineSwitch`]), because the system shard may recover last.
+//! While the record exists, nothing is reclaimed, no orphan is collected, and earlier backups and stores are kept. A restore
+//! writes the record at once, and so does a recovery of the system shard. For key shards, `restore_check` writes it when it finds
+//! a shard's new marker ([`TimelineSwitch`]), because the system shard may recover last.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

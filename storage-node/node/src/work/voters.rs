@@ -1,7 +1,7 @@
-//! Moves the shards' voters to where `placement` wants them. Done by the leader of the system shard, one change at a time; a new
-//! voter receives the shard before the old one leaves. Nodes and zones are those of the live ring of policy 0.
+//! Moves the shards' voters to the nodes that `placement` chooses. The leader of the system shard does this, one change at a
+//! time. A new voter receives the shard before the old one leaves. Nodes and zones come from the live ring of policy 0.
 //!
-//! Moving a voter copies a whole shard. So a node that is merely down keeps its votes until all its disks have failed over, and
+//! Moving a voter copies a whole shard. So a node that is merely down remains a voter until all its disks have failed over, and
 //! only urgent changes follow each other without a pause.
 
 mod placement;

@@ -1,4 +1,5 @@
-//! The repair of a disk that lacks whole partitions says why it is blocked, and ends when the cause or the disk is gone.
+//! Tests that the repair of a disk that lacks whole partitions reports why it is blocked, and ends when the cause or the disk is
+//! gone.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

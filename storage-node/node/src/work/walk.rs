@@ -1,5 +1,5 @@
-//! A walk over the chunks of a shard's live streams, a bounded page at a time, and what it reports to the repair queue.
-//! The search for missing copies, the search after a disk came back empty and the check after a restore all use it.
+//! Scans the chunks of a shard's live streams, one bounded page at a time, and reports findings to the repair queue. The scan for
+//! missing copies, the search after a disk came back empty and the check after a restore all use it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

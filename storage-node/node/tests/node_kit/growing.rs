@@ -1,4 +1,4 @@
-//! More nodes than three, and rings that follow each other.
+//! Test helpers for clusters of more than three nodes, and for successive rings.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Three storage nodes in this process: real sockets, real folders, one test's own everything.
+//! A test fixture: three storage nodes in this process, with real sockets and folders. Tests share nothing.
 
 pub mod growing;
 

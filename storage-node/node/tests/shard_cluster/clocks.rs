@@ -1,5 +1,5 @@
-//! Wall clocks that are wrong. Somebody reads all the while, as always in a running cluster: the followers hear their
-//! leader by every read.
+//! Tests with wrong wall clocks. A client reads continuously, as in any running cluster, so every read puts the followers in
+//! contact with their leader.
 
 use std::sync::Arc;
 use std::time::Duration;

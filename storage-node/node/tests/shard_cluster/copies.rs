@@ -1,4 +1,4 @@
-//! Copies of the system shard, as every process keeps one.
+//! Tests of the copy of the system shard that every process keeps.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;

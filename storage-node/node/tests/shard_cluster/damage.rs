@@ -1,4 +1,4 @@
-//! A store in which a row cannot be read: others lead.
+//! Tests that other nodes take over leadership from a store with an unreadable row.
 
 use wire::calls::ReadFrom;
 

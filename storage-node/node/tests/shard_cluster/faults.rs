@@ -1,4 +1,4 @@
-//! Lost leaders, lost nodes, restarts, followers that were away.
+//! Tests of lost leaders, lost nodes, restarts, and followers that were offline.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! A metadata disk that fills up: what is still taken, and how it goes on once there is room, without a restart.
+//! Tests of a metadata disk that fills up: which writes are still accepted, and how the node resumes without a restart once there
+//! is space.
 
 use std::time::Duration;
 

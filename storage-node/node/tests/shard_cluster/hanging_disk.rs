@@ -1,4 +1,4 @@
-//! A metadata disk that hangs: nothing fails, and the node says so all the same.
+//! Tests that a node reports a hung metadata disk, although no operation fails.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Nodes with real stores in one process, joined by a network that can be cut.
+//! A test fixture: nodes with real stores in one process, connected by a network that can be partitioned.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Shards of several nodes in one process, each with a real store, over a network that can be cut.
+//! Tests of the shards of several nodes in one process, each with a real store, over a network that can be partitioned.
 
 #![allow(clippy::unwrap_used, reason = "a test's own steps may panic")]
 

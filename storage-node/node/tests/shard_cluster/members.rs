@@ -1,4 +1,4 @@
-//! Members and leaders.
+//! Tests of membership and leadership.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

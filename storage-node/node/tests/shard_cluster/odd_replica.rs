@@ -1,5 +1,5 @@
-//! A replica whose rows differ from a majority's takes them anew; nobody else stops, and no other shard of its node
-//! suffers.
+//! Tests that a replica whose rows differ from the majority's fetches them again. No other replica stops, and the other shards of
+//! its node are unaffected.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! DUR-5: a store that was shortened, emptied or replaced does not vote, and says what to do. SEC-1: nobody speaks for
-//! a node but that node.
+//! DUR-5: a store that was truncated, wiped or replaced does not vote, and reports what to do. SEC-1: a node cannot be
+//! impersonated.
 
 use std::path::Path;
 

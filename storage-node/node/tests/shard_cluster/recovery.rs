@@ -1,4 +1,4 @@
-//! DUR-5: what an operator recovers from one node is not taken back by the nodes that were given up for it.
+//! DUR-5: after an operator has recovered shards from one node, the nodes whose stores were abandoned cannot undo the recovery.
 
 use std::collections::BTreeSet;
 

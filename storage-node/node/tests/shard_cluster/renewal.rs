@@ -1,5 +1,5 @@
-//! DUR-5: a node whose store is gone joins again as a new member; a majority that is gone is recovered by an operator
-//! (more in `recovery`); a backup makes a store.
+//! DUR-5: a node that has lost its store rejoins as a new member, an operator recovers from a lost majority (more in `recovery`),
+//! and a store is restored from a backup.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! How fast three nodes in one process decide and answer; run by name, prints what it measured.
+//! Benchmarks how fast three nodes in one process commit and respond. Run it by name; it prints its measurements.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Commands of three nodes: decided once, seen everywhere, synced before they are acknowledged.
+//! Tests that commands on three nodes are applied once, visible everywhere, and synced before they are acknowledged.
 
 use std::time::Duration;
 

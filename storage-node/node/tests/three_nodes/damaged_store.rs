@@ -1,4 +1,4 @@
-//! A metadata store in which one row cannot be read, on the node that leads.
+//! Tests an unreadable row in the leader's metadata store.
 
 use client::MetadataPlane;
 

@@ -1,5 +1,5 @@
-//! An erasure coded policy over real devices: what is lost is copied or rebuilt, moves follow the ring's slots, and what
-//! is deleted goes everywhere.
+//! Tests of an erasure-coded policy on real devices: lost fragments are copied or rebuilt, moves follow the ring's slots, and
+//! deleted data is removed from every device.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

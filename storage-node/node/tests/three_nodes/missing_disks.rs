@@ -1,4 +1,4 @@
-//! Disks that are missing at a start, on every node at once. A folder moved away stands for a disk that is not mounted.
+//! Tests of disks that are missing at startup, on every node at once. A moved folder simulates an unmounted disk.
 
 use std::fs;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Background checks finish their passes: over restarts and leader changes, and in the time that is set.
+//! Tests that background checks finish their passes across restarts and leader changes, and within the configured time.
 
 use std::time::Duration;
 

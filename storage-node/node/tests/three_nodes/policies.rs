@@ -1,4 +1,4 @@
-//! Several policies over the same devices: each is looked after by its own ring, and none touches what another's has.
+//! Tests of several policies on the same devices: each is maintained by its own ring, and none touches another's data.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Rings that follow each other while the cluster is in use (REB-1).
+//! Tests of successive ring changes while the cluster is in use (REB-1).
 
 use client::{DataPlane, Phase, PlaneError, RecordError, RingChangeError};
 use ids::PolicyId;

@@ -1,4 +1,4 @@
-//! What of a device is to be looked at, and when: all of it at intervals, what waits for another device sooner.
+//! Schedules a device's comparisons: all partitions at intervals, and those that wait for another device sooner.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};

@@ -1,8 +1,8 @@
-//! What a device holds without being named by a live ring: old copies after a change, handoffs.
+//! Handles copies on a device that no live ring assigns to it: old copies after a ring change, and handoffs.
 //!
-//! What is referenced is sent to the primaries that lack it, and dropped here once every primary has a good copy (REB-1):
-//! each is read and proven where it lies first, for what an index says may have rotted since (INT-1). That is done at the
-//! pace of moves. What is not referenced is left to reclaim and to the collector of orphans (DUR-3).
+//! A referenced blob is sent to the primaries that lack it, and dropped here once every primary has a good copy (REB-1). Each
+//! copy is first read and verified on its device, because a copy that an index lists may have been corrupted since (INT-1). This
+//! runs at the rate limit for moves. Unreferenced blobs are left to reclaim and the orphan collector (DUR-3).
 
 use std::collections::BTreeMap;
 

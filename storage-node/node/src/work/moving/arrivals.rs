@@ -1,4 +1,4 @@
-//! Which partitions a device is to receive, and where a partition's keys lie. Plain functions.
+//! Computes which partitions a device must receive, and where a partition's keys are stored. Pure functions.
 
 use blobs::BlobKey;
 use client::erasure::Code;

@@ -1,4 +1,4 @@
-//! Takes a change of the ring from phase to phase; done by the leader of the system shard. Every step may be repeated.
+//! Advances a ring change through its phases. The leader of the system shard does this. Every step is safe to repeat.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! One partition brought to one device: what it lacks of what others have, if the log says that it lives.
+//! Copies one partition to one device: the blobs that it lacks and other devices have, if the metadata still references them.
 //!
-//! A difference is only a question: referenced -> copied; ending, condemned, in flight -> left alone. So a
-//! deleted blob that some device still has is never copied back (DUR-3).
+//! A difference only leads to a query to the shard. Referenced blobs are copied; ending, condemned and in-flight blobs are
+//! skipped. So a deleted blob that some device still has is never copied back (DUR-3).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

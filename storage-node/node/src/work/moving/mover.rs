@@ -1,4 +1,4 @@
-//! The loop of each device: its jobs of the change under way, several at once, noted as they are done.
+//! The per-device loop that runs the jobs of the current ring change, several in parallel, and records each as it completes.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! How fast one device receives copies: so many chunks on their way at once, and whoever comes may overdraw by one chunk,
-//! the next waits until that is paid for at the rate set by then.
+//! Limits how fast one device receives copies, and how many chunks are in flight to it. A caller may exceed the budget by one
+//! chunk. The next caller waits until that excess is made up at the currently configured rate.
 
 use std::time::Duration;
 

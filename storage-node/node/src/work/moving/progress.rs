@@ -1,10 +1,10 @@
-//! How far one device is with the copies of one change, as noted in the system shard.
+//! One device's progress in one ring change, as recorded in the system shard.
 //!
 //! ```text
 //! table "ring_progress", key = policy "/" epoch, 20 digits "/" device, 10 digits:   JSON of Progress
 //! ```
-//! Only the device's node writes it, so nobody contends. Jobs are numbered by their place among the device's arrivals,
-//! which follow from the two rings alone.
+//! Only the device's node writes the record, so there is no contention. Jobs are numbered by their position in the device's list
+//! of incoming partitions, which depends only on the two rings.
 
 use client::Phase;
 use ids::{DeviceId, PolicyId};

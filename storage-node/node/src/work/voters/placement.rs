@@ -1,10 +1,12 @@
-//! Decides which nodes vote in which shard. Plain functions.
+//! Decides which nodes vote in which shard. Pure functions.
 //!
-//! Voters are spread as copies are: over as many regions as there are, then zones. With two zones one of them has the majority,
-//! and only the loss of the other is survived. Spread comes before balance, so the only node of a zone may vote in every shard.
+//! Voters are spread like copies: over as many regions as possible, then over zones. With two zones, one of them has the
+//! majority, and the shard survives only the loss of the other. Spread takes priority over balance, so a zone's only node may
+//! vote in every shard.
 //!
-//! Nothing flaps: while the ring stays the same, every change repairs a shard, spreads it further, or keeps its spread and makes
-//! the nodes' counts more even. None of that depends on who is up, which only decides what may be done now.
+//! Placement does not flap: while the ring stays the same, every change repairs a shard, spreads it further, or keeps its spread
+//! and evens out the nodes' counts. None of that depends on which nodes are up, which only determines the changes that can be
+//! made now.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

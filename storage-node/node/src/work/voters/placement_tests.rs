@@ -1,4 +1,4 @@
-//! Where voters go, in chosen clusters and in seeded random ones.
+//! Tests of voter placement, in fixed clusters and in seeded random ones.
 
 use clock::{Dice, SeededDice};
 use ids::DeviceId;

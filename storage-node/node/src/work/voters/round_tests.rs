@@ -1,4 +1,4 @@
-//! What one round does between two pauses, against shards that check each call.
+//! Tests of one round of voter moves between two pauses, against shards that check each call.
 
 use std::cell::RefCell;
 
