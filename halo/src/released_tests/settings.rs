@@ -439,7 +439,8 @@ fn a_missing_key_and_a_section_that_is_none_are_refused() {
         let Err(Fault::Toml(error)) = refused else {
             panic!("{line} was not missed");
         };
-        assert!(error.contains(told), "{error}");
+        let last = error.lines().last();
+        assert!(last.is_some_and(|last| last.starts_with(told)), "{error}");
     }
 }
 
