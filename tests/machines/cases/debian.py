@@ -9,6 +9,13 @@ from ssh import Guest
 
 BOOT_SECONDS_MAX = 900
 USER_DATA = b"#cloud-config\nwrite_files: [{path: /run/greeting, content: hello}]\n"
+# Debian's systemd-networkd ignores DHCP's search domain by default.
+USE_DOMAINS = """
+link=$(basename /sys/class/net/e*)
+netplan set "ethernets.$link.dhcp4-overrides.use-domains=true"
+netplan generate
+networkctl reload
+"""
 FORGET = """
 echo 'datasource_list: [OpenStack]' > /etc/cloud/cloud.cfg.d/99_metadata.cfg
 cloud-init clean
@@ -28,7 +35,9 @@ def run(world) -> None:
     check(guest, "DataSourceConfigDrive")
     peer = project.boot("db", cluster.image(bytes(1 << 20), "raw"))
     (fixed,) = project.port(peer)["fixed_ips"]
-    guest.wait(f"getent hosts db | grep -wF {fixed['ip_address']} && resolvectl query db.halo.internal", BOOT_SECONDS_MAX)
+    guest.wait(f"resolvectl query db.halo.internal | grep -wF {fixed['ip_address']}", BOOT_SECONDS_MAX)
+    guest.run("sudo sh -e", USE_DOMAINS.encode())
+    guest.wait(f"getent hosts db | grep -wF {fixed['ip_address']}", BOOT_SECONDS_MAX)
     guest.run("sudo sh -e", FORGET.encode())
     cluster.openstack("server", "reboot", "--hard", server)
     check(guest, "DataSourceOpenStack")
