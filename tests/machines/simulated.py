@@ -21,6 +21,7 @@ from kit.waiting import wait_for
 SECONDS_MAX = 90
 FEATURES = ["network=filtered", "server_actions", "volumes"]
 CAPACITY = {"vcpus": 32, "memory_mib": 65536, "disk_gib": 2000, "virt": "qemu"}
+NETWORK_STATUS = {"digest": "", "tunnel_address": None, "physical_networks": [], "vlans": False, "applied": [], "error": None}
 #: The event that ends a desired state, where its name differs.
 EVENTS = {"stopped": {"kind": "stopped", "cause": "wanted"}}
 
@@ -52,9 +53,8 @@ class Agent:
         """Says that the host is connected to these physical networks."""
         other = copy.copy(self)
         other.connection = http.client.HTTPConnection(self.connection.host, self.connection.port, timeout=SECONDS_MAX)
-        status = {"digest": "", "tunnel_address": None, "physical_networks": physical, "vlans": False, "applied": [], "error": None}
         with contextlib.closing(other.connection):
-            other.send("network", status)
+            other.send("network", NETWORK_STATUS | {"physical_networks": physical})
 
     def start(self) -> None:
         self.stopped = False

@@ -132,6 +132,7 @@ def defaults(tenant: Tenant) -> None:
         Placement={"AvailabilityZoneId": "nova", "Affinity": "default", "PartitionNumber": 0},
         NetworkPerformanceOptions={"BandwidthWeighting": "default"},
         InstanceMarketOptions={"MarketType": "on-demand"},
+        BlockDeviceMappings=[{"DeviceName": "/dev/sdg", "Ebs": {"VolumeSize": 1, "EbsCardIndex": 0}}],
     )
     (port,) = api.describe_network_interfaces(IncludeManagedResources=True)["NetworkInterfaces"]
     assert (port["PrivateIpAddress"], port["TagSet"]) == (address, [{"Key": "team", "Value": "a"}]), port
@@ -145,6 +146,11 @@ def defaults(tenant: Tenant) -> None:
     refused("UnsupportedOperation", api.modify_network_interface_attribute, **keep(False))
     refused("UnsupportedOperation", api.run_instances, **tenant.tiny, CpuOptions={"CoreCount": 2})
     api.modify_instance_attribute(InstanceId=vm, EnaSupport={"Value": False})
+    group = api.create_security_group(GroupName="peers", Description="peers")["GroupId"]
+    (default,) = api.describe_security_groups(GroupNames=["default"])["SecurityGroups"]
+    rule = {"GroupId": group, "SourceSecurityGroupName": "default"}
+    refused("UnsupportedOperation", api.authorize_security_group_ingress, **rule, SourceSecurityGroupOwnerId="123456789012")
+    api.authorize_security_group_ingress(**rule, SourceSecurityGroupOwnerId=default["OwnerId"])
     api.describe_instance_types(IncludeUnsupportedInRegion=True)
     api.allocate_address(PublicIpv4Pool="amazon")
     volume = api.create_volume(Size=1, AvailabilityZoneId="nova", VolumeInitializationRate=0)["VolumeId"]

@@ -58,7 +58,7 @@ def populate(cluster, size: int):
 def poll_networks(agent, address: str) -> None:
     """Ends with the cluster."""
     agent.connection = http.client.HTTPConnection(agent.connection.host, agent.connection.port, timeout=simulated.SECONDS_MAX)
-    status = {"digest": "", "tunnel_address": address, "physical_networks": [], "vlans": False, "applied": [], "error": None}
+    status = simulated.NETWORK_STATUS | {"tunnel_address": address}
     with contextlib.suppress(OSError, http.client.HTTPException):
         while True:
             status["digest"] = agent.send("network", status)["digest"]

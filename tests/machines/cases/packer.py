@@ -10,9 +10,6 @@ from kit.runner import Skipped
 from networking import Project
 from ssh import Guest
 
-# The tiny image keeps its root in memory.
-MOUNT = 'mount -t vfat "$(findfs LABEL=TINY)" /mnt'
-
 
 def run(world) -> None:
     if not shutil.which("packer"):
@@ -24,7 +21,8 @@ def run(world) -> None:
     network = project.network("build", "10.7.0.0/24", project.router())
     builder = {"type": "openstack", "source_image_name": "tiny", "flavor": "m1.tiny", "image_name": "built", "ssh_username": "root"}
     builder |= {"networks": [network["id"]], "floating_ip_network": "public", "security_groups": ["default"]}
-    provisioner = {"type": "shell", "inline": [MOUNT, "echo provisioned > /mnt/note", "umount /mnt"]}
+    # The tiny image keeps its root in memory.
+    provisioner = {"type": "shell", "inline": ["mount /dev/vda1 /mnt", "echo provisioned > /mnt/note", "umount /mnt"]}
     template.write_text(json.dumps({"builders": [builder], "provisioners": [provisioner]}))
 
     command = ["sh", "-c", '. "$0"; exec "$@"', cluster.data / "openrc", "packer", "build", "-color=false", template]
@@ -41,5 +39,5 @@ def run(world) -> None:
     server = project.compute("POST", "/os-volumes_boot", {"server": copy})["server"]["id"]
     cluster.wait_status(server, "ACTIVE")
     guest = Guest(world.key, project.floating_ip(project.port(server))["floating_ip_address"]).wait()
-    assert guest.run(f"{MOUNT} && cat /mnt/note") == "provisioned"
+    assert guest.on_disk("cat note") == "provisioned"
     cluster.remove_all()
