@@ -6,7 +6,7 @@
 //! ```text
 //! a third   buffers for large chunks
 //! half      buffers for small chunks: for short bodies, and for uploads that got no large buffer in time;
-//!           while this half is mostly unused, those uploads get a medium buffer
+//!           while this half is nearly empty (at most a sixth in use), those uploads get a medium buffer
 //! the rest  an upload's next chunks, while its previous ones are being written to the devices
 //! ```
 //! Small chunks cost 75% more work per byte, and medium ones 5% more (`docs/benchmarks.md`). Fast uploads release their buffers

@@ -3,7 +3,7 @@
 //! Dropping an [`Unfinished`] cancels the chunk writes in progress and removes what they stored. That is safe without checking
 //! the metadata log (DUR-3), because the stream was never committed and no longer can be: the only task that could commit it
 //! owned the guard. If the outcome of a commit is unknown, the guard is disarmed instead, and nothing is removed. Removal is best
-//! effort: any blob that it misses is an orphan, which the nodes detect and collect.
+//! effort: any blob that it misses is an orphan, which the nodes condemn and collect.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -7,7 +7,7 @@
 //! ```
 //! "As itself": the node named in a Raft message must be the one that authenticated the connection (`node::shard::node_parts`).
 //! All roles may make administration calls, because `halo admin` contacts proxies first, and because every process asks the
-//! nodes whether all replicas of the system shard have applied a change.
+//! nodes whether all processes' copies of the system shard have applied a change.
 
 use super::{CallKind, Peer};
 

@@ -5,7 +5,7 @@
 //!  this node              the other nodes
 //!  quarantined
 //!   dismiss  ───────────> every leader removes it from its shard, unless its former store is still running somewhere
-//!   start over            (only when every shard has a leader with a majority without it)
+//!   start over            (only when every shard has a leader that no longer counts it as a member)
 //!   welcome  ───────────> accept its new store from now on, unless one of their shards still has the former one as a
 //!                         member; shards that they have left are ignored (`departure`)
 //!   admit    ───────────> leaders of shards with too few voters replicate the log to it, then make it a voter

@@ -14,8 +14,8 @@
 //! their shards once a second. A voter that does not respond is ignored, and one of an older release counts as having plenty. A
 //! leader that is low on space transfers its shards to voters that are not.
 //!
-//! Before space runs low, the store frees the space of deleted rows (`shrinking`). Below the reserve, the log keeps only its
-//! latest entries and those that a responding follower still lacks.
+//! Before any write is refused, the store frees the space of deleted rows (`shrinking`). Below the reserve, the log keeps only
+//! its latest entries and those that a responding follower still lacks.
 //!
 //! A snapshot is a second copy of a shard's rows. A snapshot that exhausts the space is aborted while its rows can still be
 //! removed: if it made the store close, the store would never have space to reopen.

@@ -1,4 +1,4 @@
-//! Computes which partitions a device must receive, and where a partition's keys are stored. Pure functions.
+//! Computes which partitions a device must receive, and the range of blob keys that a partition covers. Pure functions.
 
 use blobs::BlobKey;
 use client::erasure::Code;
