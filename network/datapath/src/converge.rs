@@ -86,6 +86,9 @@ impl State {
         if host::lost_rules(&self.settings, &layout) {
             self.steps.forget(Namespace::Host, Step::Rules);
         }
+        if host::lost_routing_rules(&self.settings, &self.steps) {
+            self.steps.forget(Namespace::Host, Step::RoutingRules);
+        }
         self.converge(&plan, &layout);
         for local in &layout.routers {
             self.attempt(local.namespace(), |state| state.announce(local));

@@ -72,27 +72,50 @@ pub(crate) fn set(agent: &str, needed: bool, guard: impl FnOnce(&BTreeSet<String
     opened.iter().try_for_each(|link| switch(link, true))
 }
 
-/// Lets the opened interfaces forward only to these networks. Unlike the host's table, routing rules survive a reload of
-/// the firewall, which would otherwise make the host a router for its neighbours.
-pub(crate) fn confine(agent: &str, opened: &BTreeSet<String>, destinations: &[String]) -> Result {
+fn priorities(agent: &str) -> (u64, u64) {
     let allow = PRIORITIES + names::hash(agent) % PRIORITIES;
-    let deny = allow + PRIORITIES;
+    (allow, allow + PRIORITIES)
+}
+
+/// The commands, one for each routing rule, that let the opened interfaces forward only to these networks. Unlike the host's
+/// table, routing rules survive a reload of the firewall, which would otherwise make the host a router for its neighbours.
+pub(crate) fn rules(agent: &str, opened: &BTreeSet<String>, destinations: &BTreeSet<String>) -> String {
+    let (allow, deny) = priorities(agent);
     let mut commands = String::new();
-    let present = Namespace::Host.run("ip", &["-4", "-Numeric", "rule", "show"], "")?;
-    for priority in [deny, allow] {
-        let own = present
-            .lines()
-            .filter(|rule| rule.starts_with(&format!("{priority}:")) && rule.contains(&format!("proto {PROTOCOL}")));
-        commands.extend(own.map(|_| format!("rule delete priority {priority} protocol {PROTOCOL}\n")));
-    }
     for link in opened {
+        let mut add = |priority: u64, action: &str| {
+            commands += &format!("rule add priority {priority} protocol {PROTOCOL} iif {link} {action}\n");
+        };
+        // A host with VRFs looks up its own addresses after our rules.
+        add(allow, "lookup local");
         for destination in destinations {
-            commands +=
-                &format!("rule add priority {allow} protocol {PROTOCOL} iif {link} to {destination} lookup main\n");
+            add(allow, &format!("to {destination} lookup main"));
         }
-        commands += &format!("rule add priority {deny} protocol {PROTOCOL} iif {link} blackhole\n");
+        add(deny, "blackhole");
     }
-    Namespace::Host.ip(&commands)
+    commands
+}
+
+/// The priority of each routing rule that the agent has, those that deny first.
+pub(crate) fn present_rules(agent: &str) -> Result<Vec<u64>> {
+    let (allow, deny) = priorities(agent);
+    let listed = Namespace::Host.run("ip", &["-4", "-Numeric", "rule", "show"], "")?;
+    let own = listed
+        .lines()
+        .filter(|rule| rule.contains(&format!("proto {PROTOCOL}")));
+    let priorities = own.filter_map(|rule| rule.split(':').next()?.parse().ok());
+    Ok(priorities.filter(|found| [allow, deny].contains(found)).rev().collect())
+}
+
+/// Replaces the agent's routing rules with those of [`rules`].
+pub(crate) fn replace_rules(agent: &str, rules: &str) -> Result {
+    let present = match present_rules(agent) {
+        // A kernel without policy routing has none to remove.
+        Err(_) if rules.is_empty() => return Ok(()),
+        present => present?,
+    };
+    let delete = |priority| format!("rule delete priority {priority} protocol {PROTOCOL}\n");
+    Namespace::Host.ip(&(present.into_iter().map(delete).collect::<String>() + rules))
 }
 
 fn is_on(link: &str) -> bool {

@@ -25,7 +25,6 @@ fn arp_table(settings: &Settings) -> String {
 }
 
 fn remove_tables(settings: &Settings) -> Result {
-    forwarding::confine(&names::agent(&settings.cluster), &BTreeSet::new(), &[])?;
     Host.nft(&(tables::removal(&table(settings)) + &tables::removal(&arp_table(settings))))
 }
 
@@ -39,6 +38,7 @@ pub(crate) fn apply(settings: &Settings, layout: &Layout, steps: &mut Steps) -> 
     forwarding::set(&names::agent(&settings.cluster), forwards, |opened| {
         let name = table(settings);
         if !needs_table(settings, layout) {
+            confine(settings, &BTreeSet::new(), steps)?;
             return steps.run(Host, Step::Rules, "", || remove_tables(settings));
         }
         let rules = [
@@ -49,13 +49,29 @@ pub(crate) fn apply(settings: &Settings, layout: &Layout, steps: &mut Steps) -> 
             Table::new(&arp_table(settings), &arp_guard(layout)),
         ];
         steps.run(Host, Step::Rules, &tables::versions(&rules), || {
-            tables::load(Host, &rules)?;
-            let gateways = settings.gateways().map(|(_, gateway)| gateway.cidr.to_string());
-            let of_vms: Vec<_> = gateways.chain([transit::RANGE.to_string()]).collect();
-            forwarding::confine(&names::agent(&settings.cluster), opened, &of_vms)
-        })
+            tables::load(Host, &rules)
+        })?;
+        confine(settings, opened, steps)
     })?;
     bridges(settings, steps)
+}
+
+fn confine(settings: &Settings, opened: &BTreeSet<String>, steps: &mut Steps) -> Result {
+    let gateways = settings.gateways().map(|(_, gateway)| gateway.cidr.to_string());
+    let mut of_vms: BTreeSet<_> = gateways.chain([transit::RANGE.to_string()]).collect();
+    // Another cluster's agent may be of release 0.3, which adds no rules for its gateways.
+    let own = names::gateway_bridge_prefix(&settings.cluster);
+    for link in Host.links()? {
+        if link.starts_with(names::GATEWAY_BRIDGES) && !link.starts_with(&own) {
+            // Its agent may be deleting it.
+            of_vms.extend(Host.addresses(&link).unwrap_or_default());
+        }
+    }
+    let agent = names::agent(&settings.cluster);
+    let rules = forwarding::rules(&agent, opened, &of_vms);
+    steps.run(Host, Step::RoutingRules, &rules, || {
+        forwarding::replace_rules(&agent, &rules)
+    })
 }
 
 fn needs_table(settings: &Settings, layout: &Layout) -> bool {
@@ -68,9 +84,19 @@ pub(crate) fn lost_rules(settings: &Settings, layout: &Layout) -> bool {
     needs_table(settings, layout) && !list().is_ok_and(|chain| chain.contains("goto"))
 }
 
+/// systemd-networkd deletes other programs' routing rules when it restarts.
+pub(crate) fn lost_routing_rules(settings: &Settings, steps: &Steps) -> bool {
+    let added = steps
+        .input(Host, Step::RoutingRules)
+        .map_or(0, |rules| rules.lines().count());
+    let present = || forwarding::present_rules(&names::agent(&settings.cluster));
+    added > 0 && !present().is_ok_and(|present| present.len() == added)
+}
+
 pub(crate) fn close(settings: &Settings) -> Result {
     Host.delete_links(|link| link.starts_with(&names::gateway_bridge_prefix(&settings.cluster)))?;
     forwarding::set(&names::agent(&settings.cluster), false, |_| {
+        forwarding::replace_rules(&names::agent(&settings.cluster), "")?;
         match remove_tables(settings) {
             // Release 0.2 did not need nft, and made no table.
             Err(Error::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => Ok(()),

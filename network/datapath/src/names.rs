@@ -63,8 +63,11 @@ pub(crate) fn agent(cluster: &str) -> String {
     format!("{:05x}", hash(cluster) >> 44)
 }
 
+/// The start of the names of every cluster's gateway bridges.
+pub(crate) const GATEWAY_BRIDGES: &str = "halo-b";
+
 pub(crate) fn gateway_bridge_prefix(cluster: &str) -> String {
-    format!("halo-b{}", agent(cluster))
+    format!("{GATEWAY_BRIDGES}{}", agent(cluster))
 }
 
 /// The name of the host's bridge for a physical network with an [`Uplink::Gateway`](crate::Uplink::Gateway).

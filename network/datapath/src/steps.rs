@@ -10,6 +10,7 @@ use crate::namespace::Namespace;
 pub(crate) enum Step {
     Sysctls,
     Rules,
+    RoutingRules,
     Links,
     Taps,
     Tunnel,
@@ -33,6 +34,11 @@ impl Steps {
             self.0.insert((place, step), input.to_owned());
         }
         Ok(())
+    }
+
+    /// The input with which a step last succeeded.
+    pub(crate) fn input(&self, place: Namespace, step: Step) -> Option<&str> {
+        self.0.get(&(place, step)).map(String::as_str)
     }
 
     pub(crate) fn forget(&mut self, place: Namespace, step: Step) {

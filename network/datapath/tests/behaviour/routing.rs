@@ -152,13 +152,26 @@ fn the_host_forwards_for_its_vms_only() {
         assert_eq!(guest.connect(&OUTSIDE, FAR, 0).carries(LARGE).source(), "192.0.2.1");
         guest.send("169.254.1.1", 7, b"<<link-local>>");
     }
+    // As on a host with VRFs.
+    host.place
+        .sh("ip rule add priority 32765 table local; ip rule delete priority 0");
     neighbour.sh("ip route replace default via 192.0.2.1; ping -c1 -w10 192.0.2.1");
+    // As when systemd-networkd restarts.
+    host.place.sh("ip rule flush protocol 248");
+    host.call(Datapath::repair).unwrap();
     host.place.sh("nft flush ruleset");
     neighbour.send(FAR, 7, b"<<after the flush>>");
     host.call(Datapath::repair).unwrap();
     neighbour.send(FAR, 7, b"<<neighbour>>");
     b.send(FAR, 7, b"<<end>>");
     assert_eq!(labels(&sink), [""; 0]);
+
+    // The gateway of a cluster whose agent adds no routing rules.
+    host.place
+        .sh("ip link add halo-bother up type bridge; ip address add 172.24.5.1/24 dev halo-bother");
+    host.call(Datapath::repair).unwrap();
+    let route = host.place.sh("ip route get 172.24.5.9 from 192.0.2.2 iif eth0");
+    assert!(route.contains("dev halo-bother"), "{route}");
 
     // Someone else makes the host a router.
     host.place.sh("echo 1 > /proc/sys/net/ipv4/ip_forward");
