@@ -273,8 +273,10 @@ impl Config {
         if !(1..=COMPUTE_MAX).contains(&self.compute.len()) {
             return Err(value("compute", format!("must list 1 to {COMPUTE_MAX} addresses")));
         }
-        for url in &self.compute {
-            let uri = url
+        for given in &self.compute {
+            // A password may stand before the host.
+            let url = given.rsplit('@').next().unwrap_or_default();
+            let uri = given
                 .parse()
                 .map_err(|_| value("compute", format!("{url} is not a valid URL")))?;
             may_dial(&uri).map_err(|problem| value("compute", format!("{url}: {problem}")))?;
@@ -378,6 +380,8 @@ mod tests {
     fn keys_never_leave_the_machine_in_the_clear() {
         let error = checked(|config| config.compute = vec!["http://10.0.0.1:8774".into()]);
         assert!(error.is_err_and(|text| text.contains("use https")));
+        let error = checked(|config| config.compute = vec!["http://user:hunter2@10.0.0.1".into()]);
+        assert!(error.is_err_and(|text| !text.contains("hunter2")));
         let error = checked(|config| config.compute = vec!["https://10.0.0.1:8774".into()]);
         assert!(error.is_err_and(|text| text.starts_with("ca_file")));
     }

@@ -84,7 +84,7 @@ pub fn make(plan: &mut PlannedCluster, inputs: &Inputs) -> anyhow::Result<Files>
     let credentials = draft.drawn(CREDENTIALS, || {
         Ok(serde_json::to_vec_pretty(&Credentials::draw(inputs.dice))?)
     })?;
-    let credentials: Credentials = serde_json::from_slice(&credentials).context(CREDENTIALS)?;
+    let credentials = Credentials::parse(&credentials).map_err(|reason| anyhow!("{CREDENTIALS}: {reason}"))?;
     draft.ring(plan)?;
     let mut ca = Authorities::of(plan, inputs)?;
     if inputs.renew && ca.is_lost {

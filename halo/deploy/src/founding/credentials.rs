@@ -40,6 +40,19 @@ impl Credentials {
         }
     }
 
+    /// Reads the JSON of a credentials file.
+    ///
+    /// # Errors
+    /// What is wrong, without the value, which may be a password that lacks its quotes.
+    pub fn parse(json: &[u8]) -> Result<Self, String> {
+        serde_json::from_slice(json).map_err(|error| match error.to_string() {
+            text if text.starts_with("invalid type") => {
+                format!("the value in line {} has the wrong type", error.line())
+            }
+            text => text,
+        })
+    }
+
     #[cfg(test)]
     pub fn sample() -> Self {
         Self {
@@ -56,4 +69,15 @@ impl Credentials {
 #[must_use]
 pub fn draw_secret(dice: &dyn Dice) -> Secret {
     Secret::draw(dice, SECRET_BYTES)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_password_without_quotes_is_not_repeated() {
+        let error = Credentials::parse(b"{\n\"admin_password\": 12345678}").err();
+        assert_eq!(error.as_deref(), Some("the value in line 2 has the wrong type"));
+    }
 }

@@ -110,10 +110,7 @@ pub fn read_credentials(folder: &Folder) -> Result<Credentials, CreateError> {
         path: path.clone(),
         source,
     })?;
-    serde_json::from_slice(&text).map_err(|error| CreateError::Malformed {
-        path,
-        reason: error.to_string(),
-    })
+    Credentials::parse(&text).map_err(|reason| CreateError::Malformed { path, reason })
 }
 
 /// Creates everything `plan` asks for.
