@@ -1,9 +1,13 @@
 """A VM host joins a planned cluster with a token, and is removed again. No agent runs: tests/machines covers that."""
 
+import base64
 import json
 import shutil
 
 from kit.runner import Skipped
+from kit.waiting import wait_for
+
+SECONDS_MAX = 60
 
 
 def run(world):
@@ -13,8 +17,14 @@ def run(world):
     a, b, c = nodes = world.found("a", "b", "c")
     host = world.operator
     shutil.copy(agent, host.path("/usr/bin/halo-agent"))
-    token = next(word for word in world.follow("Add a VM host").split() if word.startswith("halo-host-"))
-    host.put("/root/token", token)
+
+    def get_complete_token():
+        """A token names the compute processes that have announced themselves so far; a running agent learns of the others."""
+        token = next(word for word in world.follow("Add a VM host").split() if word.startswith("halo-host-"))
+        host.put("/root/token", token)
+        return len(json.loads(base64.urlsafe_b64decode(token.partition(".")[2] + "=="))["compute"]) == len(nodes)
+
+    wait_for(get_complete_token, SECONDS_MAX, "a token that names every node")
 
     join = ("halo-agent", "join", "--token-file", "/root/token", "--config")
     host.must(*join, "/root/first/agent.toml")
