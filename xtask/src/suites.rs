@@ -28,12 +28,14 @@ pub const ALONE: [(&str, &[&str]); 3] = [
 /// Its full sizes take hours and up to 64 GiB of disk, so `./dev test --full` runs all its cases in their small sizes.
 pub const HOURS_IN_FULL_SIZE: &str = "acceptance";
 /// The cases that run an earlier release begin with these words.
-const WITH_PREVIOUS: [&str; 5] = [
+const WITH_PREVIOUS: [&str; 7] = [
     "mixed_version",
     "upgrade_",
     "downgrade_",
     "backup_of_earlier_release",
+    "scoped_key_with_old_proxy",
     "network_speed",
+    "boot_speed",
 ];
 
 /// Which cases, with which build.
