@@ -109,12 +109,6 @@ fn build(repository: &Path, release: Release, cache: &Path) -> anyhow::Result<Pa
 fn compile_command(workspace: &Path, package: &str) -> anyhow::Result<Command> {
     let mut compile = cargo(&["build", "--release", "--locked", "--package", package, "--bin", package]);
     compile.current_dir(workspace);
-    // The tests need a release's behaviour, not its speed. For a fair ratio of times, name an optimised build with `--previous`.
-    compile.envs([
-        ("CARGO_PROFILE_RELEASE_OPT_LEVEL", "1"),
-        ("CARGO_PROFILE_RELEASE_DEBUG", "false"),
-        ("CARGO_INCREMENTAL", "0"),
-    ]);
     compile.env_remove("ROCKSDB_LIB_DIR").env_remove("ROCKSDB_STATIC");
     // This tree's archive saves ten minutes, if it is of the same version.
     let is_same = rocksdb_version(workspace).is_some_and(|version| Some(version) == rocksdb_version(&root()));
