@@ -65,7 +65,8 @@ class ComputingCluster(Cluster):
         """Starts the agent alone: that of this cluster's `halo`, or of another one."""
         command = [Path(halo or self.halo).with_name("halo-agent"), "run", "--detach", "--config", self.data / "agent/agent.toml"]
         with (self.data / "agent/halo-agent.log").open("a") as log:
-            subprocess.run(command, stdout=log, stderr=log, timeout=CLIENT_SECONDS_MAX, check=True)
+            # The agent of release 0.2 can crash when its session began outside the PID namespace.
+            subprocess.run(command, stdout=log, stderr=log, timeout=CLIENT_SECONDS_MAX, check=True, start_new_session=bool(halo))
 
     def destroy_metadata(self) -> None:
         """Kills all nodes, and deletes their metadata. Agents, relays and VMs keep running."""
