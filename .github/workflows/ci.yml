@@ -23,6 +23,17 @@ env:
 
 jobs:
   test:
+    # GitHub ends a job after six hours, which the whole full run is likely to exceed.
+    strategy:
+      fail-fast: false
+      matrix:
+        parts: >-
+          ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag') && '[
+          "--only code --only acceptance --only openstack --only console --only swift",
+          "--only faults --only hosts --only operations --only package --only monitoring",
+          "--only machines",
+          "--only systems"
+          ]' || '[""]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     container:
@@ -41,7 +52,7 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: ~/.cache/halo
-          key: halo-${{ env.FULL }}-${{ hashFiles('Cargo.lock', 'dev') }}
+          key: halo-${{ env.FULL }}-${{ strategy.job-index }}-${{ hashFiles('Cargo.lock', 'dev') }}
           restore-keys: halo-
       # ./dev installs OpenTofu, Vault, RabbitMQ and other programs for the tests with it.
       - uses: mamba-org/setup-micromamba@v2
@@ -56,13 +67,13 @@ jobs:
         run: .ci/run
         timeout-minutes: 90
       - if: env.FULL == 'true'
-        run: ./dev test --full
-      - if: env.FULL == 'true' && !cancelled()
+        run: ./dev test --full ${{ matrix.parts }}
+      - if: env.FULL == 'true' && strategy.job-index == 0 && !cancelled()
         run: cargo deny --locked check advisories
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: test-results
+          name: test-results-${{ strategy.job-index }}
           path: ${{ env.CARGO_TARGET_DIR }}/test-results
 
   packages:

@@ -24,6 +24,7 @@ const LAST_OF_MACHINES: &str = "halo down";
 /// The folder of one run.
 pub struct Kept {
     folder: PathBuf,
+    resume: bool,
     /// The name of the code at the start of the run.
     code: String,
     name_code: fn() -> anyhow::Result<String>,
@@ -44,7 +45,7 @@ fn name_tree() -> anyhow::Result<String> {
 }
 
 impl Kept {
-    /// Opens the folder for this tree, and empties it unless the run is resumed.
+    /// Opens the folder for this tree. The results of steps that this run leaves out stay in it.
     pub fn open(full: bool, resume: bool) -> anyhow::Result<Self> {
         let name = name_tree()? + if full { "-full" } else { "" };
         Self::at(&target().join("test-results").join(name), resume, name_tree)
@@ -53,21 +54,25 @@ impl Kept {
     fn at(folder: &Path, resume: bool, name_code: fn() -> anyhow::Result<String>) -> anyhow::Result<Self> {
         if resume && !folder.exists() {
             eprintln!("== no results are kept for this code, so all tests run");
-        } else if !resume && folder.exists() {
-            std::fs::remove_dir_all(folder)?;
         }
         std::fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
         eprintln!("== results are kept in {}", folder.display());
         Ok(Self {
             folder: folder.to_owned(),
+            resume,
             code: name_code()?,
             name_code,
         })
     }
 
-    /// Runs a step unless it has passed before.
+    /// Runs a step, unless the run is resumed and the step has passed before.
     pub fn step(&self, name: &str, run: impl FnOnce(&mut Report)) -> Report {
         let file = self.folder.join(format!("{name}.json"));
+        if !self.resume {
+            std::fs::remove_file(&file).ok();
+            std::fs::remove_file(self.cases(name)).ok();
+            std::fs::remove_dir_all(self.logs(name)).ok();
+        }
         let earlier = std::fs::read(&file).ok();
         let earlier = earlier.and_then(|bytes| serde_json::from_slice::<Report>(&bytes).ok());
         if let Some(report) = earlier.filter(Report::is_green) {
@@ -140,6 +145,9 @@ mod tests {
         assert_eq!(run(true), ["good", "bad"]);
         assert_eq!(run(true), ["bad"]);
         assert_eq!(run(false), ["good", "bad"]);
+        let other_part = Kept::at(folder.path(), false, || Ok(String::new())).unwrap();
+        other_part.step("other", |_| ());
+        assert_eq!(run(true), ["bad"]);
     }
 
     #[test]

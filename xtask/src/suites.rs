@@ -137,13 +137,7 @@ pub fn run(suite: &str, halo: &Path, args: &SuiteArgs, results: &Path, report: &
         command.args(["--only", case]);
     }
     if args.needs_earlier_releases() {
-        let needed = |release: &released::Release| {
-            matches!(
-                (suite, release.name),
-                ("faults", _) | ("machines", "0.2") | ("systems", "0.3")
-            )
-        };
-        for release in released::RELEASES.into_iter().filter(needed) {
+        for release in releases_of(suite) {
             match released::program(release) {
                 Ok(program) => drop(command.arg("--previous").arg(program)),
                 Err(error) => report.add(suite, &format!("build of release {}", release.name), Err(error)),
@@ -151,6 +145,16 @@ pub fn run(suite: &str, halo: &Path, args: &SuiteArgs, results: &Path, report: &
         }
     }
     run_runner(suite, command.args(&args.options), results, report);
+}
+
+/// The earlier releases that the full cases of a suite run.
+pub fn releases_of(suite: &str) -> impl Iterator<Item = released::Release> {
+    released::RELEASES.into_iter().filter(move |release| {
+        matches!(
+            (suite, release.name),
+            ("faults", _) | ("machines", "0.2") | ("systems", "0.3")
+        )
+    })
 }
 
 fn run_runner(suite: &str, command: &mut Command, results: &Path, report: &mut Report) {
