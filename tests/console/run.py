@@ -30,14 +30,12 @@ WEB = Path(__file__).resolve().parents[2] / "console" / "web"
 VITEST = WEB / "node_modules" / "vitest" / "vitest.mjs"
 FILES = {file.name.split(".")[0]: file for file in sorted((WEB / "e2e" / "cases").glob("*.test.ts"))}
 SMALL = [name for name, file in FILES.items() if ".full." not in file.name]
-# A case has many tests, and a browser slows down a lot on a busy computer.
-SMALL_CASE_SECONDS_MAX = 900
 
 
 def main() -> int:
     if apart.entered():
         enclosed(Path(sys.argv[1]), sys.argv[2:])
-    frame = runner.Runner("console", __doc__, list(FILES), SMALL, SMALL_CASE_SECONDS_MAX)
+    frame = runner.Runner("console", __doc__, list(FILES), SMALL)
     frame.flags.add_argument("--test", metavar="PATTERN", help="only the tests whose names match")
     frame.flags.add_argument("--bail", action="store_true", help="end a case at its first failed test")
     frame.flags.add_argument("--dist", type=runner.resolved, help="take /assets/ from this output of `vite build`, not from the program")

@@ -26,8 +26,9 @@ from kit import timeout
 from kit.cluster import Cluster
 from kit.results import passed, record
 
-#: How long a case of `./dev test` may take, and any other.
-CASE_SECONDS_MAX = 300
+#: How long a case of `./dev test` may take, and any other. They only end a case that hangs: suites run side by side, which can
+#: triple a case's time.
+CASE_SECONDS_MAX = 900
 FULL_CASE_SECONDS_MAX = 3600
 T = TypeVar("T")
 #: What a case has measured, by its name; None is nothing.
@@ -43,9 +44,9 @@ class Skipped(Exception):
 class Runner:
     """One `run.py`."""
 
-    def __init__(self, name: str, page: str | None, cases: Sequence[str], small: Sequence[str], small_seconds: int = CASE_SECONDS_MAX) -> None:
-        """`small` are the cases that every change is tested with, and `small_seconds` is their timeout."""
-        self.name, self.cases, self.small, self.small_seconds = name, cases, small, small_seconds
+    def __init__(self, name: str, page: str | None, cases: Sequence[str], small: Sequence[str]) -> None:
+        """`small` are the cases that every change is tested with."""
+        self.name, self.cases, self.small = name, cases, small
         self.flags = argparse.ArgumentParser(description=page, formatter_class=argparse.RawDescriptionHelpFormatter)
         self.flags.add_argument("--halo", required=True, type=resolved, help="the halo executable")
         size = self.flags.add_mutually_exclusive_group()
@@ -100,7 +101,7 @@ class Runner:
         for name in options.only:
             print(f"{self.name}: {name} …", file=sys.stderr, flush=True)
             with tempfile.TemporaryDirectory(prefix=f"{name}-", dir=folder, ignore_cleanup_errors=True) as own:
-                seconds = self.small_seconds if name in self.small and not options.full else FULL_CASE_SECONDS_MAX
+                seconds = CASE_SECONDS_MAX if name in self.small and not options.full else FULL_CASE_SECONDS_MAX
                 results[name] = result = one(case, name, Path(own), options.timeout or seconds)
                 end, _, why = outcome(result).partition(": ")
                 record(options.results, name, end.lower(), None if end == "passed" else why)

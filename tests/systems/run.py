@@ -22,8 +22,6 @@ from kit import apart, packages, runner  # noqa: E402
 
 SMALL = ("installs",)
 CASES = (*SMALL, "debian_12", "debian_13", "upgrade_packages", "power_cuts_ext4", "power_cuts_xfs")
-# An emulated computer slows down a lot on a busy one.
-SMALL_CASE_SECONDS_MAX = 900
 
 
 def prepare(options, folder: Path) -> None:
@@ -36,7 +34,7 @@ def prepare(options, folder: Path) -> None:
 
 
 def main() -> int:
-    frame = runner.Runner("systems", __doc__, CASES, SMALL, SMALL_CASE_SECONDS_MAX)
+    frame = runner.Runner("systems", __doc__, CASES, SMALL)
     frame.flags.add_argument("--previous", type=runner.resolved, help="the halo of release 0.3, with its halo-agent in the same folder")
     frame.flags.add_argument("--cuts", type=int, help="how often each case of power cuts does it (default: 1, or 20 with --full)")
     options = frame.options()
