@@ -100,7 +100,8 @@ impl SuiteArgs {
 
     fn needs_earlier_releases(&self) -> bool {
         let named = |case: &String| WITH_PREVIOUS.iter().any(|start| case.starts_with(start));
-        let given = self.options.iter().any(|option| option == "--previous");
+        let has = |name: &str| self.options.iter().any(|option| option == name);
+        let given = has("--previous") || has("--baseline") && self.only == ["boot_speed"];
         !given && (self.only.iter().any(named) || (self.full || self.all) && self.only.is_empty())
     }
 }
