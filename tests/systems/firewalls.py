@@ -83,6 +83,16 @@ def assert_works(computer, vm: Vm) -> None:
     assert accepts(9000) and vm.is_filtered()
 
 
+def assert_vrfs_stay_closed(computer) -> None:
+    """The agent turns on forwarding for a new interface, and off again when that joins a VRF."""
+    forwarding = "/proc/sys/net/ipv4/conf/spare/forwarding"
+    computer.run("ip link add spare type dummy")
+    computer.wait(f"grep 1 {forwarding}")
+    computer.run("ip link add management up type vrf table 10 && ip link set spare master management")
+    computer.wait(f"grep 0 {forwarding} && ! ip rule | grep -e spare -e management")
+    computer.run("ip link delete spare && ip link delete management")
+
+
 def try_each(world, vm: Vm, names=FIREWALLS) -> None:
     """Docker stays on."""
     computer = world.computer
@@ -90,6 +100,7 @@ def try_each(world, vm: Vm, names=FIREWALLS) -> None:
     wait_for(lambda: accepts(OTHER_PORT), BOOT_SECONDS_MAX, "the other service")
     assert not advice(computer) and router_connects(computer, SECOND_ADDRESS, OTHER_PORT)
     assert_works(computer, vm)
+    assert_vrfs_stay_closed(computer)
     computer.run("nft flush ruleset")
     assert vm.is_filtered()
     assert_works(computer, vm)

@@ -30,7 +30,7 @@ pub(crate) struct State {
     /// These keep only new taps out of a network.
     dhcp_errors: BTreeMap<Uuid, String>,
     /// These are only reported.
-    resolver_errors: Vec<String>,
+    warnings: Vec<String>,
     /// The networks whose filter, bridge and uplink work.
     ready: BTreeSet<Uuid>,
     /// The announcements that routers have left to send.
@@ -47,7 +47,7 @@ impl State {
             steps: Steps::default(),
             errors: BTreeMap::new(),
             dhcp_errors: BTreeMap::new(),
-            resolver_errors: Vec::new(),
+            warnings: Vec::new(),
             ready: BTreeSet::new(),
             announcements: BTreeMap::new(),
         }
@@ -66,7 +66,7 @@ impl State {
         if self.plan.is_none() {
             // After an upgrade, the new filters would drop what the previous release's table lets in from peers.
             self.attempt(Namespace::Host, |state| {
-                host::apply(&state.settings, &layout, &mut state.steps)
+                host::apply(&state.settings, &layout, &mut state.steps, &mut state.warnings)
             });
         }
         (self.plan, self.confirmed) = (Some(Arc::new(plan.clone())), confirmed);
@@ -86,7 +86,7 @@ impl State {
         if host::lost_rules(&self.settings, &layout) {
             self.steps.forget(Namespace::Host, Step::Rules);
         }
-        if host::lost_routing_rules(&self.settings, &self.steps) {
+        if host::lost_routing_rules(&self.steps) {
             self.steps.forget(Namespace::Host, Step::RoutingRules);
         }
         self.converge(&plan, &layout);
@@ -99,7 +99,7 @@ impl State {
     fn converge(&mut self, plan: &Plan, layout: &Layout) {
         self.errors.clear();
         self.dhcp_errors.clear();
-        self.resolver_errors.clear();
+        self.warnings.clear();
         self.ready.clear();
         let wanted = layout.namespaces();
         self.filter_ports(plan, layout);
@@ -120,7 +120,7 @@ impl State {
         }
         // No tunnel or transit link may be made without the host's rules.
         if self.attempt(Namespace::Host, |state| {
-            host::apply(&state.settings, layout, &mut state.steps)
+            host::apply(&state.settings, layout, &mut state.steps, &mut state.warnings)
         }) {
             self.connect(layout);
         }
@@ -180,7 +180,7 @@ impl State {
     fn serve(&mut self, local: &LocalNetwork, has_orphans: bool) {
         let (folder, place) = (&self.settings.folder, local.namespace());
         let upstream = dhcp::resolver(folder, local, &mut self.steps).unwrap_or_else(|error| {
-            self.resolver_errors.push(format!("DNS forwarder of {place}: {error}"));
+            self.warnings.push(format!("DNS forwarder of {place}: {error}"));
             None
         });
         if let Err(error) = dhcp::serve(folder, local, upstream, has_orphans, &mut self.steps) {
@@ -351,7 +351,7 @@ impl State {
             .errors
             .values()
             .chain(self.dhcp_errors.values())
-            .chain(&self.resolver_errors)
+            .chain(&self.warnings)
             .take(REPORTED_ERRORS_MAX)
             .map(String::as_str)
             .collect();

@@ -4,23 +4,22 @@
 //! the host to route. Each agent notes the interfaces whose forwarding was off before it changes them:
 //!
 //! ```text
-//! /run/halo-forwarding/v1-NAMESPACE_INODE-AGENT     one interface name on each line
+//! /run/halo-forwarding/v1-NAMESPACE_INODE-AGENT     on each line an interface's name, or `/` and its index, which a rename keeps
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use serde_json::Value;
+use socket2::{Domain, Socket, Type};
+
 use crate::namespace::Namespace;
 use crate::{Error, Result, files, names};
 
 const NOTES: &str = "/run/halo-forwarding";
-/// An agent's routing rules have two priorities of their own: one in the second block of this size, and one in the third.
-const PRIORITIES: u64 = 10_000;
-/// Tells them from other programs' rules.
-const PROTOCOL: u8 = 248;
 const LOCK_WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// Excludes the other agents of this computer. Only root can open the file, so no user can hold the lock.
@@ -39,83 +38,78 @@ pub(crate) fn lock_host() -> Result<File> {
     Ok(folder)
 }
 
-/// `guard` gets the interfaces that must forward for VMs only. It runs before they start and after they stop forwarding.
-pub(crate) fn set(agent: &str, needed: bool, guard: impl FnOnce(&BTreeSet<String>) -> Result) -> Result {
+/// `guard` gets the interfaces that any agent has opened, which must forward for VMs only. It runs before they start and
+/// after they stop forwarding, and returns whether they are guarded. If not, they do not forward.
+pub(crate) fn set(agent: &str, needed: bool, guard: impl FnOnce(&BTreeSet<String>) -> Result<bool>) -> Result {
     let _lock = lock_host()?;
     let namespace = fs::metadata("/proc/thread-self/ns/net").map_err(Error::io("identify the host's namespace"))?;
     let prefix = format!("v1-{}-", namespace.ino());
     let note = Path::new(NOTES).join(format!("{prefix}{agent}"));
+    let mut links = Namespace::Host.links()?;
+    links.retain(|link| link != "lo" && !link.starts_with("halo") && names::is_plain(link));
+    // Without an index, the name stands for it.
+    let with_index = |link: String| (index(&link).unwrap_or_else(|| link.clone()), link);
+    let indexes: BTreeMap<_, _> = links.into_iter().map(with_index).collect();
     let (mut own, mut others) = (BTreeSet::new(), BTreeSet::new());
     for name in files::list(Path::new(NOTES))? {
         let path = Path::new(NOTES).join(&name);
         if name.starts_with(&prefix) && path.extension().is_none() {
             let noted = if path == note { &mut own } else { &mut others };
-            noted.extend(files::read(path)?.lines().map(String::from));
+            let text = files::read(path)?;
+            let lines: BTreeSet<_> = text.lines().collect();
+            let is_noted =
+                |(index, link): &(&String, &String)| lines.contains(index.as_str()) || lines.contains(link.as_str());
+            noted.extend(indexes.iter().filter(is_noted).map(|(_, link)| link.clone()));
         }
     }
     let is_router = is_on("all");
-    if is_router || !needed {
-        if !is_router {
-            own.difference(&others).try_for_each(|link| switch(link, false))?;
-        }
-        files::remove(&note)?;
-        return guard(&BTreeSet::new());
+    let mut opened = BTreeSet::new();
+    if !is_router && (needed || !others.is_empty()) {
+        let in_vrfs = links_in_vrfs()?;
+        opened.extend(indexes.values().filter(|link| !in_vrfs.contains(*link)).cloned());
+        opened.retain(|link| others.contains(link) || needed && (own.contains(link) || !is_on(link)));
     }
-    let mut opened = Namespace::Host.links()?;
-    opened.retain(|link| link != "lo" && !link.starts_with("halo") && names::is_plain(link));
-    opened.retain(|link| own.contains(link) || others.contains(link) || !is_on(link));
-    if opened != own {
-        let lines: String = opened.iter().flat_map(|link| [link, "\n"]).collect();
+    if !is_router {
+        own.difference(&opened).try_for_each(|link| switch(link, false))?;
+    }
+    if is_router || !needed {
+        files::remove(&note)?;
+    } else {
+        let noted = indexes.iter().filter(|(_, link)| opened.contains(*link));
+        let lines: String = noted.flat_map(|(index, link)| [link, "\n", index, "\n"]).collect();
         files::replace(&note, &lines, 0o600)?;
     }
-    guard(&opened)?;
-    opened.iter().try_for_each(|link| switch(link, true))
-}
-
-fn priorities(agent: &str) -> (u64, u64) {
-    let allow = PRIORITIES + names::hash(agent) % PRIORITIES;
-    (allow, allow + PRIORITIES)
-}
-
-/// The commands, one for each routing rule, that let the opened interfaces forward only to these networks. Unlike the host's
-/// table, routing rules survive a reload of the firewall, which would otherwise make the host a router for its neighbours.
-pub(crate) fn rules(agent: &str, opened: &BTreeSet<String>, destinations: &BTreeSet<String>) -> String {
-    let (allow, deny) = priorities(agent);
-    let mut commands = String::new();
-    for link in opened {
-        let mut add = |priority: u64, action: &str| {
-            commands += &format!("rule add priority {priority} protocol {PROTOCOL} iif {link} {action}\n");
-        };
-        // A host with VRFs looks up its own addresses after our rules.
-        add(allow, "lookup local");
-        for destination in destinations {
-            add(allow, &format!("to {destination} lookup main"));
-        }
-        add(deny, "blackhole");
+    let is_guarded = guard(&opened)?;
+    if needed || !is_guarded {
+        opened.iter().try_for_each(|link| switch(link, is_guarded))?;
     }
-    commands
+    Ok(())
 }
 
-/// The priority of each routing rule that the agent has, those that deny first.
-pub(crate) fn present_rules(agent: &str) -> Result<Vec<u64>> {
-    let (allow, deny) = priorities(agent);
-    let listed = Namespace::Host.run("ip", &["-4", "-Numeric", "rule", "show"], "")?;
-    let own = listed
-        .lines()
-        .filter(|rule| rule.contains(&format!("proto {PROTOCOL}")));
-    let priorities = own.filter_map(|rule| rule.split(':').next()?.parse().ok());
-    Ok(priorities.filter(|found| [allow, deny].contains(found)).rev().collect())
+/// An interface's index, as a note has it.
+fn index(link: &str) -> Option<String> {
+    let socket = Socket::new(Domain::IPV4, Type::DGRAM, None).ok()?;
+    socket.bind_device(Some(link.as_bytes())).ok()?;
+    Some(format!("/{}", socket.device_index_v4().ok()??))
 }
 
-/// Replaces the agent's routing rules with those of [`rules`].
-pub(crate) fn replace_rules(agent: &str, rules: &str) -> Result {
-    let present = match present_rules(agent) {
-        // A kernel without policy routing has none to remove.
-        Err(_) if rules.is_empty() => return Ok(()),
-        present => present?,
-    };
-    let delete = |priority| format!("rule delete priority {priority} protocol {PROTOCOL}\n");
-    Namespace::Host.ip(&(present.into_iter().map(delete).collect::<String>() + rules))
+/// VRFs and their members. Our routing rules could not guard them without cutting off their own addresses.
+fn links_in_vrfs() -> Result<BTreeSet<String>> {
+    let has_vrfs = ["/proc/sys/net/vrf", "/sys/module/vrf"].map(Path::new);
+    if !has_vrfs.into_iter().any(Path::exists) {
+        return Ok(BTreeSet::new());
+    }
+    let listed = Namespace::Host.run("ip", &["-json", "-details", "link", "show"], "")?;
+    let links: Vec<Value> = serde_json::from_str(&listed)
+        .map_err(|error| Error::Unavailable(format!("cannot read the output of `ip -json link`: {error}")))?;
+    let in_vrfs = links.iter().filter(|link| {
+        let info = &link["linkinfo"];
+        info["info_kind"] == "vrf" || info["info_slave_kind"] == "vrf"
+    });
+    Ok(in_vrfs
+        .filter_map(|link| link["ifname"].as_str())
+        .map(String::from)
+        .collect())
 }
 
 fn is_on(link: &str) -> bool {

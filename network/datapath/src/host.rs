@@ -14,7 +14,9 @@ use crate::nft::{self, LINK_LOCAL};
 use crate::steps::{Step, Steps};
 use crate::tables::{self, Table};
 use crate::tunnel::FROM_PEER;
-use crate::{Error, Result, Settings, TUNNEL_PORT, Uplink, files, forwarding, names, transit, tunnel, uplink};
+use crate::{
+    Error, Result, Settings, TUNNEL_PORT, Uplink, files, forwarding, names, routing_rules, transit, tunnel, uplink,
+};
 
 fn table(settings: &Settings) -> String {
     format!("inet halo-{}", names::agent(&settings.cluster))
@@ -28,7 +30,8 @@ fn remove_tables(settings: &Settings) -> Result {
     Host.nft(&(tables::removal(&table(settings)) + &tables::removal(&arp_table(settings))))
 }
 
-pub(crate) fn apply(settings: &Settings, layout: &Layout, steps: &mut Steps) -> Result {
+/// Without routing rules the host forwards nothing, which is added to `warnings`; all else works.
+pub(crate) fn apply(settings: &Settings, layout: &Layout, steps: &mut Steps, warnings: &mut Vec<String>) -> Result {
     let mut uplinks = layout
         .networks
         .iter()
@@ -37,29 +40,45 @@ pub(crate) fn apply(settings: &Settings, layout: &Layout, steps: &mut Steps) -> 
         || uplinks.any(|(_, uplink, _)| matches!(uplink, Uplink::Gateway(_)));
     forwarding::set(&names::agent(&settings.cluster), forwards, |opened| {
         let name = table(settings);
-        if !needs_table(settings, layout) {
-            confine(settings, &BTreeSet::new(), steps)?;
-            return steps.run(Host, Step::Rules, "", || remove_tables(settings));
+        if needs_table(settings, layout) {
+            let rules = [
+                Table::new(
+                    &name,
+                    &(tunnel_guard(settings, layout) + &routing(settings, layout, opened)),
+                ),
+                Table::new(&arp_table(settings), &arp_guard(layout)),
+            ];
+            steps.run(Host, Step::Rules, &tables::versions(&rules), || {
+                tables::load(Host, &rules)
+            })?;
+        } else {
+            steps.run(Host, Step::Rules, "", || remove_tables(settings))?;
         }
-        let rules = [
-            Table::new(
-                &name,
-                &(tunnel_guard(settings, layout) + &routing(settings, layout, opened)),
-            ),
-            Table::new(&arp_table(settings), &arp_guard(layout)),
-        ];
-        steps.run(Host, Step::Rules, &tables::versions(&rules), || {
-            tables::load(Host, &rules)
-        })?;
-        confine(settings, opened, steps)
+        let report = |error| {
+            warnings.push(format!(
+                "the host cannot guard forwarding, so it forwards nothing for VMs: {error}"
+            ))
+        };
+        Ok(confine(settings, opened, steps).map_err(report).is_ok())
     })?;
     bridges(settings, steps)
 }
 
 fn confine(settings: &Settings, opened: &BTreeSet<String>, steps: &mut Steps) -> Result {
-    let gateways = settings.gateways().map(|(_, gateway)| gateway.cidr.to_string());
-    let mut of_vms: BTreeSet<_> = gateways.chain([transit::RANGE.to_string()]).collect();
-    // Another cluster's agent may be of release 0.3, which adds no rules for its gateways.
+    let own = settings.gateways().map(|(_, gateway)| gateway.to_string());
+    let rules = wanted_routing_rules(settings, own, opened)?;
+    steps.run(Host, Step::RoutingRules, &rules, || routing_rules::replace(&rules))
+}
+
+fn wanted_routing_rules(
+    settings: &Settings,
+    own_gateways: impl IntoIterator<Item = String>,
+    opened: &BTreeSet<String>,
+) -> Result<String> {
+    if opened.is_empty() {
+        return Ok(String::new());
+    }
+    let mut of_vms: BTreeSet<_> = own_gateways.into_iter().chain([transit::RANGE.to_string()]).collect();
     let own = names::gateway_bridge_prefix(&settings.cluster);
     for link in Host.links()? {
         if link.starts_with(names::GATEWAY_BRIDGES) && !link.starts_with(&own) {
@@ -67,11 +86,7 @@ fn confine(settings: &Settings, opened: &BTreeSet<String>, steps: &mut Steps) ->
             of_vms.extend(Host.addresses(&link).unwrap_or_default());
         }
     }
-    let agent = names::agent(&settings.cluster);
-    let rules = forwarding::rules(&agent, opened, &of_vms);
-    steps.run(Host, Step::RoutingRules, &rules, || {
-        forwarding::replace_rules(&agent, &rules)
-    })
+    Ok(routing_rules::wanted(opened, &of_vms))
 }
 
 fn needs_table(settings: &Settings, layout: &Layout) -> bool {
@@ -84,23 +99,23 @@ pub(crate) fn lost_rules(settings: &Settings, layout: &Layout) -> bool {
     needs_table(settings, layout) && !list().is_ok_and(|chain| chain.contains("goto"))
 }
 
-/// systemd-networkd deletes other programs' routing rules when it restarts.
-pub(crate) fn lost_routing_rules(settings: &Settings, steps: &Steps) -> bool {
-    let added = steps
-        .input(Host, Step::RoutingRules)
-        .map_or(0, |rules| rules.lines().count());
-    let present = || forwarding::present_rules(&names::agent(&settings.cluster));
-    added > 0 && !present().is_ok_and(|present| present.len() == added)
+/// systemd-networkd deletes other programs' routing rules when it restarts, and a VPN may add its own before them.
+pub(crate) fn lost_routing_rules(steps: &Steps) -> bool {
+    let added = steps.input(Host, Step::RoutingRules).filter(|rules| !rules.is_empty());
+    added.is_some_and(|rules| !routing_rules::are_in_place(rules))
 }
 
 pub(crate) fn close(settings: &Settings) -> Result {
     Host.delete_links(|link| link.starts_with(&names::gateway_bridge_prefix(&settings.cluster)))?;
-    forwarding::set(&names::agent(&settings.cluster), false, |_| {
-        forwarding::replace_rules(&names::agent(&settings.cluster), "")?;
-        match remove_tables(settings) {
+    forwarding::set(&names::agent(&settings.cluster), false, |opened| {
+        let rules = wanted_routing_rules(settings, [], opened)?;
+        match (routing_rules::replace(&rules), remove_tables(settings)) {
+            (Err(error), _) if opened.is_empty() => Err(error),
             // Release 0.2 did not need nft, and made no table.
-            Err(Error::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => Ok(()),
-            result => result,
+            (rules, Err(Error::Io { source, .. })) if source.kind() == std::io::ErrorKind::NotFound => {
+                Ok(rules.is_ok())
+            }
+            (rules, tables) => tables.map(|()| rules.is_ok()),
         }
     })
 }

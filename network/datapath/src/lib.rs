@@ -32,6 +32,7 @@ mod offload;
 mod preview;
 mod probe;
 mod router;
+mod routing_rules;
 mod settings;
 mod steps;
 mod tables;

@@ -166,6 +166,47 @@ fn the_host_forwards_for_its_vms_only() {
     b.send(FAR, 7, b"<<end>>");
     assert_eq!(labels(&sink), [""; 0]);
 
+    // A transparent proxy's table forwards nothing, so it stays in use.
+    host.place
+        .sh("ip route add local 203.0.113.5 dev lo table 8; ip rule add priority 31000 table 8");
+    host.call(Datapath::repair).unwrap();
+    let route = host.place.sh("ip route get 203.0.113.5 from 192.0.2.2 iif eth0");
+    assert!(route.starts_with("local "), "{route}");
+
+    // The reverse path filter would hide what our rules let through.
+    host.place
+        .sh("cd /proc/sys/net/ipv4/conf; echo 0 > all/rp_filter; echo 0 > eth0/rp_filter");
+    let stays_closed = |case: &str, destination: &str| {
+        host.call(Datapath::repair).unwrap();
+        host.place.sh("nft flush ruleset");
+        neighbour.send(destination, 7, format!("<<{case}>>").as_bytes());
+        neighbour.sh("ping -c1 -w10 192.0.2.1");
+        host.call(Datapath::repair).unwrap();
+        b.send(FAR, 7, b"<<end>>");
+        assert_eq!(labels(&sink), [""; 0]);
+    };
+    OUTSIDE.sh("ip address add 169.254.64.0 dev lo");
+    host.place.sh("ip route add 169.254.0.0/16 via 192.0.2.254");
+    stays_closed("to an address that no router has", "169.254.64.0");
+    host.place
+        .sh("ip link set eth1 down; ip link set eth1 name renamed; ip link set renamed up");
+    host.call(Datapath::repair).unwrap();
+    assert!(host.place.sh("ip rule").contains("iif renamed blackhole"));
+    // A VPN's rule comes first unless it has a priority of its own.
+    for rule in ["table 7", "priority 50 goto 32000", "priority 1 table 7"] {
+        host.place.sh(&format!("ip rule add {rule} to {FAR}"));
+        stays_closed(rule, FAR);
+    }
+    host.place.sh("ip rule add priority 0 iif lo table 9");
+    host.call(Datapath::repair).unwrap();
+    host.place.sh("ip rule add priority 0 table 7 to 198.51.100.1");
+    let error = host.call(Datapath::repair).unwrap_err().to_string();
+    assert!(error.contains("give that rule a higher number"), "{error}");
+    assert_eq!(host.place.sh("cat /proc/sys/net/ipv4/conf/eth0/forwarding"), "0\n");
+    host.place.sh("ip rule delete priority 0 table 7");
+    host.call(Datapath::repair).unwrap();
+    b.connect(&OUTSIDE, FAR, 0);
+
     // The gateway of a cluster whose agent adds no routing rules.
     host.place
         .sh("ip link add halo-bother up type bridge; ip address add 172.24.5.1/24 dev halo-bother");
@@ -179,6 +220,7 @@ fn the_host_forwards_for_its_vms_only() {
     neighbour.connect(&OUTSIDE, FAR, 0);
     host.call(Datapath::close).unwrap();
     assert_eq!(host.place.sh("cat /proc/sys/net/ipv4/conf/eth0/forwarding"), "1\n");
+    assert!(!host.place.sh("ip rule").contains("proto 248"));
 }
 
 #[test]
