@@ -114,7 +114,24 @@ pub(in crate::work) fn witnesses(
     let needed = before.len().div_ceil(2).max(fragments);
     let needed = needed.saturating_sub(usize::from(is_own_witness(live, device, placement)));
     let needed = needed.min(all.len());
+    if had_only_stand_ins(live, placement) {
+        let everybody = live.current.whole.devices().map(|other| other.id);
+        all.extend(everybody.filter(|other| *other != device));
+        all.sort_unstable();
+        all.dedup();
+    }
     (all, before, needed)
+}
+
+/// Whether all primaries may have been failed at the same time during this change. What was written then is only on the
+/// devices that stood in for them, which no live ring names any more.
+fn had_only_stand_ins(live: &LiveRings, placement: u64) -> bool {
+    let state = &live.state;
+    let was_failed =
+        |device: &DeviceId| state.stood_in_for.contains(&device.0) || state.current.failed.contains(&device.0);
+    let mut rings = live.previous.iter().chain([&live.current]).map(|ring| &ring.whole);
+    !state.stood_in_for.is_empty()
+        && rings.any(|ring| ring.primaries(ring.partition_of(placement)).iter().all(was_failed))
 }
 
 /// Whether a receiver counts among the old holders: it owned the partition, and now takes it over from a failed device. Without
@@ -224,6 +241,21 @@ pub(in crate::work) mod tests {
         let received: usize = (0..4).map(|device| arrivals(&live, DeviceId(device)).len()).sum();
         assert_eq!(received, stood_in.count());
         assert_eq!(received, 12);
+    }
+
+    /// All primaries failed and returned within one change, which then ended without what was written meanwhile.
+    #[test]
+    fn heal_1_a_partition_that_had_only_stand_ins_is_fetched_from_all_devices() {
+        let mut live = growing();
+        live.previous = Some(live.current.clone());
+        let primaries = primaries_of(&live.current.ring, 0);
+        let mut asked_after = |returned: &[DeviceId]| {
+            live.state.stood_in_for = returned.iter().map(|device| device.0).collect();
+            let (all, _, needed) = witnesses(&live, 0, primaries[0]);
+            (all.len(), needed)
+        };
+        assert_eq!(asked_after(&primaries[..2]), (2, 2));
+        assert_eq!(asked_after(&primaries), (3, 2));
     }
 
     /// What was deleted while surplus copies of it lay at the old place stayed there as orphans.
