@@ -45,6 +45,10 @@ pub(crate) fn set(agent: &str, needed: bool, guard: impl FnOnce(&BTreeSet<String
     let namespace = fs::metadata("/proc/thread-self/ns/net").map_err(Error::io("identify the host's namespace"))?;
     let prefix = format!("v1-{}-", namespace.ino());
     let note = Path::new(NOTES).join(format!("{prefix}{agent}"));
+    if is_on("all") {
+        files::remove(&note)?;
+        return guard(&BTreeSet::new()).map(drop);
+    }
     let mut links = Namespace::Host.links()?;
     links.retain(|link| link != "lo" && !link.starts_with("halo") && names::is_plain(link));
     // Without an index, the name stands for it.
@@ -62,22 +66,19 @@ pub(crate) fn set(agent: &str, needed: bool, guard: impl FnOnce(&BTreeSet<String
             noted.extend(indexes.iter().filter(is_noted).map(|(_, link)| link.clone()));
         }
     }
-    let is_router = is_on("all");
     let mut opened = BTreeSet::new();
-    if !is_router && (needed || !others.is_empty()) {
+    if needed || !others.is_empty() {
         let in_vrfs = links_in_vrfs()?;
         opened.extend(indexes.values().filter(|link| !in_vrfs.contains(*link)).cloned());
         opened.retain(|link| others.contains(link) || needed && (own.contains(link) || !is_on(link)));
     }
-    if !is_router {
-        own.difference(&opened).try_for_each(|link| switch(link, false))?;
-    }
-    if is_router || !needed {
-        files::remove(&note)?;
-    } else {
+    own.difference(&opened).try_for_each(|link| switch(link, false))?;
+    if needed {
         let noted = indexes.iter().filter(|(_, link)| opened.contains(*link));
         let lines: String = noted.flat_map(|(index, link)| [link, "\n", index, "\n"]).collect();
         files::replace(&note, &lines, 0o600)?;
+    } else {
+        files::remove(&note)?;
     }
     let is_guarded = guard(&opened)?;
     if needed || !is_guarded {

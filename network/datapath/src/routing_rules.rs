@@ -1,8 +1,8 @@
 //! Routing rules (`ip rule`) that let the opened interfaces forward only to VMs. Unlike the host's table, they survive a reload
 //! of the firewall, which would otherwise make the host a router for its neighbours.
 //!
-//! All agents of a computer share one set, which they change under the lock of [`crate::forwarding`]. It has one priority, before
-//! every other program's rule that could forward a packet.
+//! All agents of a computer share one set, which they change under the lock of [`crate::forwarding`]. It has one priority: before
+//! every other program's rule that could forward a packet, and if possible after those that reject it or deliver it to the host.
 
 use std::collections::BTreeSet;
 
@@ -87,29 +87,48 @@ impl Rule {
         match value("lookup") {
             // The table `local` has a rule of ours, and interfaces in a VRF are not opened.
             Some("255" | "[l3mdev-table]") => Effect::None,
-            Some(table) if table != "254" && has_only_local_routes(table) => Effect::Delivers,
-            None if value("goto").is_none() => Effect::None,
+            Some(table) if table != "254" && cannot_forward(table) => Effect::Stops,
+            None if value("goto").is_none() => Effect::Stops,
             _ => Effect::Forwards,
         }
     }
 }
 
-/// What another program's rule can do with a packet from an opened interface, apart from rejecting it.
+/// What another program's rule can do with a packet from an opened interface.
+#[derive(Clone, Copy, Debug)]
 enum Effect {
     None,
-    /// To the host itself, as for a transparent proxy.
-    Delivers,
+    /// Rejects it, or delivers it to the host itself, as for a transparent proxy.
+    Stops,
     Forwards,
 }
 
-fn has_only_local_routes(table: &str) -> bool {
+/// An empty table does not count: a VPN fills its table when it connects.
+fn cannot_forward(table: &str) -> bool {
+    let stops = |route: &str| {
+        let kind = route.split_whitespace().next();
+        matches!(kind, Some("local" | "blackhole" | "prohibit" | "unreachable" | "throw"))
+    };
     let routes = Host.run("ip", &["-4", "-oneline", "route", "show", "table", table], "");
-    routes.is_ok_and(|routes| !routes.is_empty() && routes.lines().all(|route| route.starts_with("local ")))
+    routes.is_ok_and(|routes| !routes.is_empty() && routes.lines().all(stops))
+}
+
+/// The priority for our rules, given the other programs' in their order. There is none before 0.
+fn choose_priority(others: impl IntoIterator<Item = (u32, Effect)>) -> Option<u32> {
+    let mut wanted = USUAL_PRIORITY;
+    for (priority, effect) in others {
+        match effect {
+            Effect::None => {}
+            Effect::Stops => wanted = wanted.max(priority.saturating_add(1)),
+            Effect::Forwards => return Some(priority.checked_sub(1)?.min(wanted)),
+        }
+    }
+    Some(wanted)
 }
 
 struct Present {
     own: Vec<Rule>,
-    /// The one that our rules need. There is none before 0.
+    /// The one that our rules need.
     priority: Option<u32>,
 }
 
@@ -119,20 +138,32 @@ impl Present {
         let rules = listed.lines().filter_map(Rule::parse);
         let (own, others): (Vec<_>, Vec<_>) =
             rules.partition(|rule| word_after(&rule.words, "proto") == Some(PROTOCOL));
-        let mut after = USUAL_PRIORITY;
-        let mut before = u32::MAX;
-        for rule in others {
-            match rule.effect() {
-                Effect::None => {}
-                // Of rules with one priority, the newer comes later.
-                Effect::Delivers => after = after.max(rule.priority),
-                Effect::Forwards => {
-                    before = rule.priority;
-                    break;
-                }
-            }
-        }
-        let priority = before.checked_sub(1).map(|latest| latest.min(after));
+        let priority = choose_priority(others.iter().map(|rule| (rule.priority, rule.effect())));
         Ok(Self { own, priority })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Effect::{Forwards, None, Stops};
+    use super::*;
+
+    #[test]
+    fn our_rules_follow_those_that_stop_a_packet_and_precede_those_that_forward_it() {
+        let main = (32766, Forwards);
+        for (others, priority) in [
+            (&[][..], 1100),
+            (&[(0, None), (5000, None), main], 1100),
+            (&[(100, Stops), main], 1100),
+            (&[(1100, Stops), main], 1101),
+            (&[(5000, Stops), (6000, Stops), main, (40000, Stops)], 6001),
+            (&[(32765, Stops), main], 32765),
+            (&[(5000, Stops), (5000, Forwards)], 4999),
+            (&[(2000, Forwards), (5000, Stops), main], 1100),
+            (&[(1, Forwards)], 0),
+        ] {
+            assert_eq!(choose_priority(others.iter().copied()), Some(priority), "{others:?}");
+        }
+        assert!(choose_priority([(0, Forwards)]).is_none());
     }
 }

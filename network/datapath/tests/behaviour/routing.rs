@@ -173,6 +173,22 @@ fn the_host_forwards_for_its_vms_only() {
     let route = host.place.sh("ip route get 203.0.113.5 from 192.0.2.2 iif eth0");
     assert!(route.starts_with("local "), "{route}");
 
+    // The operator's rules that reject packets to VMs stay in use too.
+    host.place.sh("ip route add prohibit 172.24.4.0/24 table 10");
+    let reaches_vm = || {
+        host.call(Datapath::repair).unwrap();
+        let route = host
+            .place
+            .sh("ip route get 172.24.4.50 from 192.0.2.2 iif eth0 || true");
+        route.contains("dev halo-b")
+    };
+    for action in ["prohibit", "blackhole", "unreachable", "table 10"] {
+        host.place.sh(&format!("ip rule add priority 31500 iif eth0 {action}"));
+        assert!(!reaches_vm(), "{action}");
+        host.place.sh("ip rule delete priority 31500");
+        assert!(reaches_vm(), "{action}");
+    }
+
     // The reverse path filter would hide what our rules let through.
     host.place
         .sh("cd /proc/sys/net/ipv4/conf; echo 0 > all/rp_filter; echo 0 > eth0/rp_filter");
