@@ -26,8 +26,8 @@ from kit import timeout
 from kit.cluster import Cluster
 from kit.results import passed, record
 
-#: How long a case of `./dev test` may take, and any other. They only end a case that hangs: suites run side by side, which can
-#: triple a case's time.
+#: How long a case of `./dev test` may take, and any other. They only end a case that hangs: suites run side by side, which slows
+#: each of them down.
 CASE_SECONDS_MAX = 900
 FULL_CASE_SECONDS_MAX = 3600
 T = TypeVar("T")

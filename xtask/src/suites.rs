@@ -273,6 +273,23 @@ with runner.folder(options) as folder:
     }
 
     #[test]
+    fn an_earlier_release_is_built_unless_the_cases_were_given_one() {
+        let needs = |only: &[&str], options: &[&str]| {
+            let args = SuiteArgs {
+                only: only.iter().map(|&case| case.to_owned()).collect(),
+                options: options.iter().map(OsString::from).collect(),
+                ..SuiteArgs::default()
+            };
+            args.needs_earlier_releases()
+        };
+        assert!(!needs(&[], &[]));
+        assert!(needs(&["boot_speed"], &[]));
+        assert!(!needs(&["boot_speed"], &["--baseline", "halo"]));
+        assert!(needs(&["boot_speed", "network_speed"], &["--baseline", "halo"]));
+        assert!(!needs(&["mixed_version"], &["--previous", "halo"]));
+    }
+
+    #[test]
     fn a_case_that_fails_without_words_fails_the_run() {
         let lines = last_lines(&["--only", "wordless"]);
         assert_eq!(
