@@ -15,10 +15,11 @@ use client::{DataPlane, LiveRings, MetadataPlane};
 use ids::{NodeId, PolicyId, ShardId};
 use tokio::time::Instant;
 use wire::admin::{AdminAnswer, AdminCall};
-use wire::status::{NodeStatus, ShardRole, ShardStatus};
+use wire::status::{NodeDetails, NodeStatus, ShardRole, ShardStatus};
 
 use self::placement::{Change, Members, Topology, View, decide};
 use super::{WorkBoard, WorkContext};
+use crate::shard::SLOW_SYNC;
 
 pub(crate) const NAME: &str = "seats of shards";
 /// How long the nodes may take to report.
@@ -78,7 +79,13 @@ impl Cluster for WorkContext {
         if !self.leads(ShardId::SYSTEM) {
             return None;
         }
-        let reports = self.client.node_reports(LOOK_DEADLINE).await;
+        let (reports, details) = tokio::join!(
+            self.client.node_reports(LOOK_DEADLINE),
+            self.client.node_details(LOOK_DEADLINE)
+        );
+        let is_slow = |details: NodeDetails| Some(Duration::from_millis(details.metadata_sync_ms?) >= SLOW_SYNC);
+        let slow = details.into_iter();
+        let slow = slow.filter_map(|(node, details)| is_slow(details?)?.then_some(node));
         let rings = self.client.rings(PolicyId::default())?;
         let reports = reports.iter();
         let reports = reports.filter_map(|(node, report)| Some((*node, report.as_ref().ok()?)));
@@ -87,6 +94,7 @@ impl Cluster for WorkContext {
         Some(View {
             topology: topology(&rings),
             up: sound.map(|(node, _)| node).collect(),
+            slow: slow.collect(),
             complete: shards.len() as u64 > self.client.key_shards(),
             shards,
         })
@@ -189,8 +197,9 @@ async fn carry_out(cluster: &impl Cluster, known: &mut Known, change: Change) ->
             return Err(format!("its voters changed or failed while node {node} received it"));
         }
     }
+    let staying = counted_on.intersection(&before.voters);
+    let successor = staying.min_by_key(|node| known.view.slow.contains(node));
     let members = known.members(shard)?;
-    let successor = counted_on.intersection(&before.voters).next();
     if let Some(&target) = successor.filter(|_| change.leaves == Some(members.leader)) {
         // Without a handover, clients would wait for an election. The voters change right after it, or the leaders' own
         // balancing would hand the shard back.

@@ -45,6 +45,8 @@ pub(super) struct View {
     pub(super) topology: Topology,
     /// Nodes that respond and whose stores are sound.
     pub(super) up: BTreeSet<NodeId>,
+    /// Nodes whose metadata disks sync slowly.
+    pub(super) slow: BTreeSet<NodeId>,
     /// The shards that have a leader.
     pub(super) shards: Vec<Members>,
     /// Whether those are all. Otherwise the nodes' counts are wrong.

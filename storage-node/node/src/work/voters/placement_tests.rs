@@ -22,6 +22,7 @@ pub(crate) fn view(zones: &[u32], shards: &[&[u64]]) -> View {
     };
     View {
         up: topology.eligible.clone(),
+        slow: BTreeSet::new(),
         topology,
         shards: (0..).zip(shards).map(members).collect(),
         complete: true,

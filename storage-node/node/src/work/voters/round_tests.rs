@@ -88,6 +88,17 @@ async fn a_drained_node_is_replaced_without_pauses_up_to_a_bound() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_leader_that_leaves_hands_over_to_a_slow_node_only_if_no_other_stays() {
+    for (slow, successor) in [(&[2_u64][..], 3), (&[3], 2), (&[2, 3], 2)] {
+        let mut fake = Fake::new(1);
+        drain(fake.view.get_mut(), 1);
+        fake.view.get_mut().slow = nodes(slow);
+        assert_eq!(fake.round().await.0, 1);
+        assert_eq!(fake.view.get_mut().shards[0].leader, NodeId(successor), "{slow:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn shards_that_lack_a_voter_are_filled_in_one_round() {
     let mut fake = Fake::new(9);
     *fake.view.get_mut() = view(&[1, 2, 1, 3], &[&[1_u64, 2][..]; 9]);
