@@ -29,7 +29,9 @@ CASES += ("image_changes", "image_import", "image_download")
 CASES += ("guest", "image_deleted", "kills_at_each_step", "no_room", "restarts", "running_libvirtd")
 CASES += ("interfaces", "session", "network_commands", "opentofu", "debian", "two_hosts")
 CASES += ("upgrade_networks", "upgrade_old_compute", "network_speed")
-CASES += ("server_actions", "opentofu_changes", "evacuation", "action_kills", "upgrade_actions", "boot_speed")
+CASES += ("server_actions", "opentofu_changes", "evacuation", "upgrade_actions", "boot_speed")
+# The word after a dot is the argument of the case's module.
+CASES += ("action_kills.agent", "action_kills.libvirtd", "action_kills.compute", "action_kills.image")
 CASES += ("guest_disks", "vnc", "action_commands", "snapshots", "mirror_kills", "image_formats")
 CASES += ("everyday_changes", "list_speed", "scheduling", "host_figures", "many_hosts")
 CASES += ("flavors", "queue_setup", "queue_kills", "queue_losses")
@@ -125,7 +127,8 @@ def inside(frame: runner.Runner, options: argparse.Namespace) -> int:
 
     def case(name: str, _: Path) -> runner.Figures:
         if name != LAST:
-            return runner.module(name)(world)
+            module, *arguments = name.split(".")
+            return runner.module(module)(world, *arguments)
         world.stop()
         return None
 

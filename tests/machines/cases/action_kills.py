@@ -2,7 +2,6 @@
 
 A step is any state that can be told from outside: the VM's files, its journal, and the programs at work. An action is repeated, up to
 ROUNDS_MAX times, until it passes no new step. Each time it completes or fails with a reason, and the guest has the right disk.
-HALO_TEST_VICTIMS selects some of the victims.
 """
 
 import contextlib
@@ -25,7 +24,6 @@ from kit.waiting import kill, wait_for
 from networking import Project
 from ssh import Guest
 
-VICTIMS = ("agent", "libvirtd", "compute", "image")
 ROUNDS_MAX = 5
 ACTION_SECONDS_MAX = 900
 POLL_SECONDS = 0.002
@@ -34,30 +32,28 @@ STATUS_SECONDS = 0.1
 SPARE_SECTOR = 1000
 
 
-def run(world) -> dict:
+def run(world, victim: str) -> dict:
     world.stop()
-    cluster = world.started = SeparateCluster(world.halo, world.folder / "action-kills")
+    cluster = world.started = SeparateCluster(world.halo, world.folder / f"action-kills-{victim}")
     cluster.nodes = 1
     cluster.up()
-    processes, figures = Processes(cluster), {}
+    processes = Processes(cluster)
     project = Project(cluster, world.public_key)
     project.allow_ssh()
-    for victim in os.environ.get("HALO_TEST_VICTIMS", "").split() or VICTIMS:
-        server = Server(world, project, functools.partial(processes.restart, victim))
-        for action in (server.snapshot, server.rebuild, server.resize):
-            for _ in range(ROUNDS_MAX):
-                kills = len(server.steps)
-                action()
-                world.say(f"{victim}, {action.__name__}: {len(server.steps) - kills} kills; {server.failure or 'completed'}")
-                if len(server.steps) == kills:
-                    assert not server.failure, f"{action.__name__} fails without a kill: {server.failure}"
-                    break
-        figures[victim] = f"{len(server.steps)} kills"
-        assert {"prepare", "install", "start"} <= {stage for _, _, stage, *_ in server.steps}, server.steps
-        cluster.remove_machines()
+    server = Server(world, project, functools.partial(processes.restart, victim))
+    for action in (server.snapshot, server.rebuild, server.resize):
+        for _ in range(ROUNDS_MAX):
+            kills = len(server.steps)
+            action()
+            world.say(f"{action.__name__}: {len(server.steps) - kills} kills; {server.failure or 'completed'}")
+            if len(server.steps) == kills:
+                assert not server.failure, f"{action.__name__} fails without a kill: {server.failure}"
+                break
+    assert {"prepare", "install", "start"} <= {stage for _, _, stage, *_ in server.steps}, server.steps
+    cluster.remove_machines()
     processes.stop()
     world.stop()
-    return figures
+    return {"kills": len(server.steps)}
 
 
 class Processes:
