@@ -532,9 +532,11 @@ fn members(answers: &Answers, shards: &[ShardLine]) -> Vec<Problem> {
     }
     let faults = faults.into_iter().map(|((node, fault), shards)| {
         let which = named("shard", "shards", shards.into_iter());
-        // Release 0.1 takes a command that it does not know for damage.
+        // Release 0.1 takes a command that it does not know for damage. If Raft has more entries to apply, it may report only
+        // that the worker which applies them has stopped.
         let is_earlier = matches!(answers.details.get(&node), Some(None));
-        let why = match is_earlier && fault.contains("applying an entry") {
+        let worker_stopped = fault.contains(" Apply(") && fault.ends_with("channel closed");
+        let why = match is_earlier && (fault.contains("applying an entry") || worker_stopped) {
             true => "it runs an earlier release that lacks a feature now in use: start the newer release",
             false => fault,
         };

@@ -247,6 +247,15 @@ const CASES: &[Case] = &[
         "node 2 has a faulty replica in shard 1: it runs an earlier release",
     ),
     (
+        |a| {
+            a.details.insert(NodeId(2), None);
+            let entry = "LogId { leader_id: LeaderId { term: 2, node_id: 2 }, index: 7 }";
+            report(a, 1).shards.shards[0].fault = Some(format!("when Write Apply({entry}): channel closed"));
+        },
+        "shard_fault",
+        "node 2 has a faulty replica in shard 1: it runs an earlier release",
+    ),
+    (
         |a| report(a, 1).shards.shards[0].quorum_age_ms = Some(SILENCE_TOLD_MS + 1),
         "shard_behind",
         "shard 1",
