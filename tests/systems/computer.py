@@ -72,7 +72,8 @@ class Computer:
         self.run(f"mkdir -p {' '.join(DISKS)} && cat >> /etc/fstab && systemctl daemon-reload && mount -a && sync", lines)
 
     def power_on(self) -> None:
-        words = ["qemu-system-x86_64", "-nodefaults", "-display", "none", "-machine", "q35", "-cpu", "Nehalem", "-smp", "2", "-m", "6144"]
+        # One CPU: QEMU before 8.1 can run stale code on one while the kernel patches it on another, which ends in "Oops: int3".
+        words = ["qemu-system-x86_64", "-nodefaults", "-display", "none", "-machine", "q35", "-cpu", "Nehalem", "-smp", "1", "-m", "6144"]
         words += ["-kernel", self.system / "vmlinuz", "-append", "root=/dev/nvme0n1 rw console=ttyS0 net.ifnames=0 mitigations=off"]
         words += ["-chardev", f"file,id=log,path={self.folder}/console.log,append=on", "-serial", "chardev:log", "-device", "virtio-rng"]
         # The kernel has a driver for NVMe, and so needs no initrd.

@@ -13,7 +13,7 @@ from kit import page, runner
 from kit.cluster import own_environment
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
-# One emulated computer takes two cores, so it is every computer of the manual, and keeps one copy.
+# An emulated computer takes a whole core, so one is every computer of the manual, and keeps one copy.
 ONE_COMPUTER = {
     "for host in a b c": "for host in a",
     "compute add d": "compute add a",
