@@ -31,16 +31,16 @@ class Blocks:
         """The first `length` of every `period` blocks, as (first, count)."""
         return [(first, length) for first in range(0, len(self.stamps), period)]
 
-    def fill(self, relay):
-        self.write(relay, self.runs(MIB // BLOCK, MIB // BLOCK))
+    def fill(self, relay, in_flight=IN_FLIGHT_MAX):
+        self.write(relay, self.runs(MIB // BLOCK, MIB // BLOCK), in_flight=in_flight)
 
-    def write(self, relay, runs, command=WRITE):
+    def write(self, relay, runs, command=WRITE, in_flight=IN_FLIGHT_MAX):
         """Runs must not overlap. Those that were answered count, also if the connection ends."""
         client = Client(relay.socket)
         with client.socket:
-            for at in range(0, len(runs), IN_FLIGHT_MAX):
+            for at in range(0, len(runs), in_flight):
                 sent = {}
-                for first, count in runs[at : at + IN_FLIGHT_MAX]:
+                for first, count in runs[at : at + in_flight]:
                     stamps = [self.random.getrandbits(63) + 1 if command == WRITE else 0 for _ in range(count)]
                     sent[first * BLOCK] = stamps
                     client.send(command, first * BLOCK, count * BLOCK, b"".join(map(content, stamps)) if command == WRITE else b"")

@@ -120,16 +120,18 @@ def manual(world):
 
 
 def bounded(world):
-    """A volume is overwritten at full speed while backups run: each time they fail, they keep at most two versions of it."""
+    """A volume is overwritten without a pause while backups run: each time they fail, they keep at most two versions of it."""
     schedule, seen = Schedule(world), []
     with schedule.settings(), world.cluster("bounded") as cluster:
+        # Backups also keep what is overwritten during one pass of maintenance. With one write in flight, an overwrite takes 16 commits
+        # in a row and a pass about five, however busy the computer is.
         api, size = Volumes(cluster), 2 * SIZE
         blocks = Blocks(size)
         with api.attached(api.create(1)) as relay:
             for _ in range(2):
                 before, rounds = set(schedule.folder.glob("*.halo")), 0
                 while rounds < 3 or len(set(schedule.folder.glob("*.halo")) - before) < 2:
-                    blocks.fill(relay)
+                    blocks.fill(relay, in_flight=1)
                     rounds += 1
                 schedule.stop()
                 for _ in range(3):
