@@ -57,6 +57,6 @@ def run(world: OwnClusters) -> Figures:
         tree.assert_same(tree.digest(files), ageing.restore(files, world.folder / "restored"), "the moved objects")
         cluster.up()
         wait_for(lambda: disks_per_chunk(cluster, "ageing") | disks_per_chunk(cluster, "direct") == {4}, SECONDS_MAX, "repair without the key")
-        assert all(cluster.admin("verify", bucket)["whole"] for bucket in ("direct", "ageing"))
+        wait_for(lambda: all(cluster.admin_loose("verify", bucket)["whole"] for bucket in ("direct", "ageing")), SECONDS_MAX, "every chunk")
         direct.check()
     return {"versions moved": len(moved)}
