@@ -57,6 +57,7 @@ def run(world: OwnClusters) -> Figures:
         tree.assert_same(tree.digest(files), ageing.restore(files, world.folder / "restored"), "the moved objects")
         cluster.up()
         wait_for(lambda: disks_per_chunk(cluster, "ageing") | disks_per_chunk(cluster, "direct") == {4}, SECONDS_MAX, "repair without the key")
-        wait_for(lambda: all(cluster.admin_loose("verify", bucket)["whole"] for bucket in ("direct", "ageing")), SECONDS_MAX, "every chunk")
+        cluster.wait_healed(SECONDS_MAX)
+        assert all(cluster.admin("verify", bucket)["whole"] for bucket in ("direct", "ageing"))
         direct.check()
     return {"versions moved": len(moved)}
