@@ -78,7 +78,7 @@ def resolves(computer, vm: Vm) -> bool:
 
 def assert_works(computer, vm: Vm) -> None:
     wait_for(lambda: router_connects(computer, FAR, 80), BOOT_SECONDS_MAX, "a connection through the host")
-    wait_for(lambda: resolves(computer, vm), BOOT_SECONDS_MAX, "an outside name")
+    wait_for(lambda: resolves(computer, vm), BOOT_SECONDS_MAX, "an outside name", lambda: computer.run("ss -lunp"))
     vm.wait()
     assert accepts(9000) and vm.is_filtered()
 

@@ -27,8 +27,9 @@ pub(crate) fn resolver(root: &Path, local: &LocalNetwork, steps: &mut Steps) -> 
         return resolver.remove().map(|()| None);
     }
     let address = transit::connect(local.namespace(), steps)?;
+    // With bind-dynamic, dnsmasq can close its socket for good when another link leaves the host, as each VM's tap does.
     resolver.run(&format!(
-        "listen-address={address}\nport={RESOLVER_PORT}\nbind-dynamic\nno-hosts\ncache-size=0\n"
+        "listen-address={address}\nport={RESOLVER_PORT}\nbind-interfaces\nno-hosts\ncache-size=0\n"
     ))?;
     Ok(Some(address))
 }
