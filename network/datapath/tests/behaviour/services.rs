@@ -146,6 +146,12 @@ fn outside_names_resolve_only_behind_a_gateway() {
     add_router(&mut plan, "local");
     host.restarted().apply(&plan);
     assert_eq!(resolve(&a, "far.example"), Some(ip(FAR)));
+    // A forwarder that closes its socket when links change does not always open it again.
+    let socket = || host.place.sh("ss -Hlune 'sport = 9653' | grep -o 'ino:[0-9]*'");
+    let before = socket();
+    host.place.sh("ip link delete $(ip link | grep -o 'halo-d[0-9a-f]*')");
+    host.apply(&plan);
+    assert_eq!((resolve(&a, "far.example"), socket()), (Some(ip(FAR)), before));
     plan.ports[1].hostname = "renamed".into();
     host.apply(&plan);
     eventually(|| resolve(&a, "renamed").is_some());
