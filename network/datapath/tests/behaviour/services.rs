@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use compute_protocol::Mac;
 use compute_protocol::plan::{Port, Route};
-use datapath::Datapath;
+use datapath::{Datapath, RESOLVER_PORT};
 
 use crate::plans::*;
 use crate::traffic::*;
@@ -147,7 +147,8 @@ fn outside_names_resolve_only_behind_a_gateway() {
     host.restarted().apply(&plan);
     assert_eq!(resolve(&a, "far.example"), Some(ip(FAR)));
     // A forwarder that closes its socket when links change does not always open it again.
-    let socket = || host.place.sh("ss -Hlune 'sport = 9653' | grep -o 'ino:[0-9]*'");
+    let inode = format!("ss -Hlune 'sport = {RESOLVER_PORT}' | grep -o 'ino:[0-9]*'");
+    let socket = || host.place.sh(&inode);
     let before = socket();
     host.place.sh("ip link delete $(ip link | grep -o 'halo-d[0-9a-f]*')");
     host.apply(&plan);
