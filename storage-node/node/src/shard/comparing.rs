@@ -98,6 +98,10 @@ impl ShardGroup {
     /// Why nobody should believe this replica's rows now.
     pub(super) fn rows_fault(&self) -> Option<String> {
         let Difference { leader, verdict, .. } = self.difference()?;
+        // The difference itself stays, so that the former leader gets no vote.
+        if verdict == Verdict::ReplaceLeader && self.raft.metrics().borrow().state == ServerState::Leader {
+            return None;
+        }
         Some(match verdict {
             Verdict::Wait => format!(
                 "{ROWS_DIFFER} from those of its leader, node {leader}: waiting for a majority to determine which \

@@ -181,10 +181,9 @@ async fn a_leader_with_wrong_rows_does_not_stop_its_healthy_followers() {
     all.stores[&odd].spoil();
     all.write().await;
     all.mended(odd, one).await;
-    // The one that now leads remembers the difference for `LEADER_SILENCE_MAX`.
-    let is_healthy = || all.line(other).fault.is_none().then_some(());
-    all.cluster.until("the other follower is healthy", is_healthy).await;
-    assert_eq!(all.line(one).fault, None);
+    for node in [one, other] {
+        assert_eq!(all.line(node).fault, None);
+    }
     all.write().await;
 }
 
