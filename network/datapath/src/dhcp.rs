@@ -27,7 +27,8 @@ pub(crate) fn resolver(root: &Path, local: &LocalNetwork, steps: &mut Steps) -> 
         return resolver.remove().map(|()| None);
     }
     let address = transit::connect(local.namespace(), steps)?;
-    // With bind-dynamic, dnsmasq can close its socket for good when another link leaves the host, as each VM's tap does.
+    // With bind-dynamic, dnsmasq can close its socket when another link leaves the host, as each VM's tap does.
+    // It opens the socket again only at the next change of an address.
     resolver.run(&format!(
         "listen-address={address}\nport={RESOLVER_PORT}\nbind-interfaces\nno-hosts\ncache-size=0\n"
     ))?;

@@ -124,7 +124,7 @@ def bounded(world):
     schedule, seen = Schedule(world), []
     with schedule.settings(), world.cluster("bounded") as cluster:
         # Backups also keep what is overwritten during one pass of maintenance. With one write in flight, an overwrite takes 16 commits
-        # in a row and a pass about five, however busy the computer is.
+        # in a row, so a busy computer slows the writer as much as the pass.
         api, size = Volumes(cluster), 2 * SIZE
         blocks = Blocks(size)
         with api.attached(api.create(1)) as relay:

@@ -1,8 +1,8 @@
 //! Schedules early passes for families that are overwritten within seconds.
 //!
 //! A metadata backup refers to dead objects that no pass has deleted yet, and retains their data until the next backup. Early
-//! passes keep that garbage smaller than the family itself. Writes do not wait for them, so what is written during one pass comes
-//! on top.
+//! passes keep that garbage smaller than the family itself. Writes do not wait for them, so what is written during one pass and
+//! the pause before it comes on top.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
