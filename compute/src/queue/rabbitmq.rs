@@ -58,17 +58,17 @@ impl RabbitMq {
             .is_none_or(|declared| declared.elapsed() >= DECLARE_EVERY)
         {
             hosts.insert(host.to_owned(), Instant::now());
-            self.send(Frames::default().declare_host(host));
+            self.send(broker::declare_host(Frames::default(), host));
         }
     }
 
     /// What a new connection starts with: the broker may have lost everything.
     pub(super) fn declarations(&self, queue: Uuid) -> Frames {
-        let own = Frames::listen_as_process(self.process, queue);
+        let own = broker::listen_as_process(self.process, queue);
         self.hosts
             .lock()
             .keys()
-            .fold(own, |frames, host| frames.declare_host(host))
+            .fold(own, |frames, host| broker::declare_host(frames, host))
     }
 
     pub(super) fn handle(&self, event: Event) {
@@ -83,7 +83,7 @@ impl RabbitMq {
                 }
             }
             Event::Delivery(delivery) => {
-                if let Some((host, answer)) = delivery.reply() {
+                if let Some((host, answer)) = broker::reply_in(&delivery) {
                     self.calls.complete(host, answer);
                 }
             }
@@ -102,7 +102,7 @@ impl Transport for RabbitMq {
     }
 
     fn call<'a>(&'a self, host: &'a str, question: Question) -> BoxFuture<'a, Result<Reply, Busy>> {
-        let frames = Frames::to_host(
+        let frames = broker::to_host(
             host,
             Message::Call {
                 question,
@@ -113,10 +113,10 @@ impl Transport for RabbitMq {
     }
 
     fn cast(&self, host: &str, revision: u64) {
-        self.send(Frames::to_host(host, Message::Wake { revision }));
+        self.send(broker::to_host(host, Message::Wake { revision }));
     }
 
     fn fanout(&self) {
-        self.send(Frames::to_all(Message::Refresh));
+        self.send(broker::to_all(Message::Refresh));
     }
 }

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use halo_cli::admin_client::AdminClient;
-use halo_cli::sigv4::{Slash, encode};
 use halo_cli::terminal;
 use halo_deploy::reach::Reach;
+use http_client::sigv4::{Slash, encode};
 use indicatif::{ProgressBar, ProgressStyle};
 use ring::Ring;
 

@@ -25,13 +25,14 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use clap::Args;
 use clock::{Dice, SystemDice, milliseconds};
-use halo_cli::http_client::connection::Target;
-use halo_cli::http_client::payload::Payload;
+use halo_cli::connection::server_of;
+use halo_cli::payload::Payload;
 use halo_cli::secret::Secret;
-use halo_cli::sigv4::Signer;
 use halo_cli::terminal;
 use halo_deploy::up::cluster::Cluster;
 use halo_deploy::up::processes::Processes;
+use http_client::Server;
+use http_client::sigv4::Signer;
 use indicatif::{ProgressBar, ProgressStyle};
 use url::Url;
 
@@ -128,7 +129,7 @@ pub struct BenchArgs {
 
 /// Where the load goes, and who signs it.
 struct Site {
-    targets: Vec<Target>,
+    targets: Vec<Server>,
     signer: Signer,
     servers: Vec<Watched>,
 }
@@ -162,7 +163,7 @@ fn policy_name(text: &str) -> Result<String, &'static str> {
 }
 
 fn plain(args: &BenchArgs, url: &Url) -> anyhow::Result<Report> {
-    let target = Target::of(url, args.ca_file.as_deref())?;
+    let target = server_of(url, args.ca_file.as_deref())?;
     let path = url[url::Position::BeforePath..url::Position::AfterQuery].to_owned();
     measure(
         args,
@@ -262,7 +263,7 @@ fn progress_bar(total: u64, what: &'static str) -> ProgressBar {
     bar.with_style(style.expect("the template is fixed")).with_prefix(what)
 }
 
-fn load(args: &BenchArgs, targets: Vec<Target>, kind: Kind) -> Load {
+fn load(args: &BenchArgs, targets: Vec<Server>, kind: Kind) -> Load {
     Load {
         targets,
         kind,
@@ -323,11 +324,12 @@ fn site(args: &BenchArgs) -> anyhow::Result<Site> {
     let secret_key = secret_key.context("no secret key: give --data DIR, or set AWS_SECRET_ACCESS_KEY")?;
     let targets = endpoints
         .iter()
-        .map(|url| Target::of(url, ca_file.as_deref()))
+        .map(|url| server_of(url, ca_file.as_deref()))
         .collect::<Result<_, _>>()?;
     Ok(Site {
         targets,
-        signer: Signer::new(access_key, Secret::new(secret_key), region).with_session_token(session_token),
+        signer: Signer::new(access_key, secret_key, region)
+            .with_session_token(session_token.as_ref().map(Secret::reveal)),
         servers,
     })
 }

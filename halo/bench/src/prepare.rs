@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clock::SystemClock;
-use halo_cli::http_client::connection::{Answer, Keep};
-use halo_cli::http_client::payload::Payload;
+use halo_cli::connection::{Answer, Keep};
+use halo_cli::payload::Payload;
 use halo_cli::s3::{Call, S3Client, error_code};
 
 use super::run::{Load, S3Load};

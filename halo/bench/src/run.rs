@@ -10,11 +10,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use clock::{SeededDice, SystemClock};
-use halo_cli::http_client::connection::{Answer, Connection, Keep, RequestError, Target};
-use halo_cli::http_client::payload::Payload;
+use halo_cli::connection::{Answer, Connection, Keep};
+use halo_cli::payload::Payload;
 use halo_cli::s3::{Call, S3Client, error_code};
-use halo_cli::sigv4::Signer;
 use http::Request;
+use http_client::Server;
+use http_client::sigv4::Signer;
 
 use super::histogram::Histogram;
 use super::workload::{Step, Worker, Workload};
@@ -26,7 +27,7 @@ const REST_AFTER_FAILURE: Duration = Duration::from_millis(50);
 #[derive(Clone)]
 pub struct Load {
     /// Where connections go, in turn.
-    pub targets: Vec<Target>,
+    pub targets: Vec<Server>,
     /// Signed S3 requests, or plain GETs.
     pub kind: Kind,
     /// Connections.
@@ -212,7 +213,7 @@ fn drive(load: &Load, course: &Arc<Course>, connections: &[usize]) -> Tally {
     })
 }
 
-async fn connection(kind: Kind, target: Target, number: usize, course: Arc<Course>) -> Tally {
+async fn connection(kind: Kind, target: Server, number: usize, course: Arc<Course>) -> Tally {
     match kind {
         Kind::Plain { path } => plain(&path, target, &course).await,
         Kind::S3(load) => {
@@ -228,8 +229,8 @@ async fn connection(kind: Kind, target: Target, number: usize, course: Arc<Cours
     }
 }
 
-async fn plain(path: &str, target: Target, course: &Course) -> Tally {
-    let authority = target.authority.clone();
+async fn plain(path: &str, target: Server, course: &Course) -> Tally {
+    let authority = target.authority().to_owned();
     let mut connection = Connection::to(target);
     let mut tally = Tally::default();
     while let Some(counts) = course.admit(Instant::now()) {
@@ -257,7 +258,11 @@ async fn signed(load: &S3Load, client: &mut S3Client, worker: &mut Worker<'_>, c
 }
 
 /// Makes one request; also says how many payload bytes it sent.
-pub(super) async fn perform(load: &S3Load, client: &mut S3Client, step: Step) -> (u64, Result<Answer, RequestError>) {
+pub(super) async fn perform(
+    load: &S3Load,
+    client: &mut S3Client,
+    step: Step,
+) -> (u64, Result<Answer, http_client::Error>) {
     let bucket = &load.bucket;
     let object = |key: &str| format!("/{bucket}/{key}");
     let call = |method, path, payload| Call {
@@ -303,7 +308,7 @@ async fn note(
     counts: Counts,
     begun: Instant,
     sent: u64,
-    answer: Result<Answer, RequestError>,
+    answer: Result<Answer, http_client::Error>,
 ) {
     let took = begun.elapsed();
     let failed = match answer {
@@ -318,8 +323,8 @@ async fn note(
             return;
         }
         Ok(answer) => error_code(&answer),
-        Err(RequestError::Connect { .. }) => "no connection".to_owned(),
-        Err(RequestError::Broken(_)) => "connection broke".to_owned(),
+        Err(http_client::Error::Connect(..)) => "no connection".to_owned(),
+        Err(_) => "connection broke".to_owned(),
     };
     if counts == Counts::Yes {
         *tally.errors.entry(failed).or_default() += 1;

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, StatusCode};
+use http_client::Server;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use url::Url;
 
 use super::listener::{Holder, NodePort};
-use crate::http_client::connection::{Answer, Connection, Keep, Target, TargetError};
-use crate::http_client::payload::Payload;
+use crate::connection::{Answer, Connection, Keep, TargetError, server_of};
+use crate::payload::Payload;
 use crate::secret::Secret;
 
 /// How long one endpoint may take to answer.
@@ -152,7 +153,7 @@ impl AdminClient {
     async fn call(&self, method: Method, path: &str, body: Bytes, longest: Duration) -> Result<Vec<u8>, AdminError> {
         let (mut tried, mut taken) = (Vec::new(), None);
         for (number, Endpoint { url: endpoint, port }) in self.endpoints.iter().enumerate() {
-            let target = Target::of(endpoint, None)?;
+            let target = server_of(endpoint, None)?;
             let request = self.request(&target, &method, path, body.clone())?;
             match port.map_or(Holder::Trusted, NodePort::holder) {
                 Holder::Trusted => {}
@@ -161,7 +162,7 @@ impl AdminClient {
                     continue;
                 }
                 Holder::Stranger => {
-                    taken = Some(AdminError::Stranger(target.authority));
+                    taken = Some(AdminError::Stranger(target.authority().to_owned()));
                     continue;
                 }
             }
@@ -183,7 +184,7 @@ impl AdminClient {
     }
 
     async fn hangs(&self, endpoint: &Url) -> Result<bool, AdminError> {
-        let target = Target::of(endpoint, None)?;
+        let target = server_of(endpoint, None)?;
         let request = self.request(&target, &Method::GET, "/healthz", Bytes::new())?;
         let answer = tokio::time::timeout(ALIVE_MAX, Connection::to(target).send(request, Keep::Everything)).await;
         Ok(answer.is_err())
@@ -191,7 +192,7 @@ impl AdminClient {
 
     fn request(
         &self,
-        target: &Target,
+        target: &Server,
         method: &Method,
         path: &str,
         body: Bytes,
@@ -200,7 +201,7 @@ impl AdminClient {
         let request = Request::builder()
             .method(method)
             .uri(path)
-            .header("host", &target.authority)
+            .header("host", target.authority())
             .header("authorization", bearer.map_err(|_| AdminError::NoToken)?)
             .header("content-type", "application/json")
             .body(Payload::of(body))

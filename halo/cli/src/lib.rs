@@ -10,12 +10,12 @@
 
 pub mod admin_client;
 pub mod admin_documents;
-pub mod http_client;
+pub mod connection;
 pub mod listener;
+pub mod payload;
 pub mod process_stat;
 pub mod s3;
 pub mod secret;
-pub mod sigv4;
 pub mod terminal;
 pub mod versioned;
 

@@ -4,18 +4,19 @@ use std::sync::Arc;
 
 use clock::WallClock;
 use http::Request;
+use http_client::Server;
+use zeroize::Zeroizing;
 
-use crate::http_client::connection::{Answer, Connection, Keep, RequestError, Target};
-use crate::http_client::payload::Payload;
-use crate::secret::Secret;
-use crate::sigv4::{Signer, Slash, UNSIGNED, Unsigned, amz_time, encode, query_text};
+use crate::connection::{Answer, Connection, Keep};
+use crate::payload::Payload;
+use http_client::sigv4::{Signer, Slash, UNSIGNED, Unsigned, amz_time, encode, query_text};
 
 /// A client with one connection.
 pub struct S3Client {
     connection: Connection,
     authority: String,
     signer: Option<Signer>,
-    session_token: Option<Secret>,
+    session_token: Option<Zeroizing<String>>,
     clock: Arc<dyn WallClock>,
 }
 
@@ -39,9 +40,9 @@ pub struct Call<'a> {
 impl S3Client {
     /// A client that signs with `signer`.
     #[must_use]
-    pub fn new(target: Target, signer: Signer, clock: Arc<dyn WallClock>) -> Self {
+    pub fn new(target: Server, signer: Signer, clock: Arc<dyn WallClock>) -> Self {
         Self {
-            authority: target.authority.clone(),
+            authority: target.authority().to_owned(),
             connection: Connection::to(target),
             session_token: signer.session_token(),
             signer: Some(signer),
@@ -58,7 +59,7 @@ impl S3Client {
     ///
     /// # Errors
     /// When no answer came.
-    pub async fn send(&mut self, call: Call<'_>) -> Result<Answer, RequestError> {
+    pub async fn send(&mut self, call: Call<'_>) -> Result<Answer, http_client::Error> {
         let time = amz_time(self.clock.now_ms());
         let path = encode(call.path, Slash::Kept);
         let mut headers = vec![
@@ -67,7 +68,7 @@ impl S3Client {
             ("x-amz-date", &time),
         ];
         if let Some(token) = &self.session_token {
-            headers.push(("x-amz-security-token", token.reveal()));
+            headers.push(("x-amz-security-token", token.as_str()));
         }
         headers.extend(call.storage_class.map(|class| ("x-amz-storage-class", class)));
         let unsigned = Unsigned {

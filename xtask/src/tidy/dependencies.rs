@@ -12,6 +12,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("clock", &[]),
     ("text", &[]),
     ("tasks", &[]),
+    ("http-client", &["text"]),
     ("md5-lanes", &["clock"]),
     ("metadata", &["ids", "clock"]),
     ("ring-builder", &["ids", "clock", "text"]),
@@ -48,7 +49,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "client",
         ],
     ),
-    ("kms", &["clock", "text", "store"]),
+    ("kms", &["http-client", "clock", "text", "store"]),
     ("audit", &["clock", "tasks"]),
     (
         "identity",
@@ -61,11 +62,12 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     ("access-policy", &[]),
     ("iam", &["clock", "store", "audit", "identity", "access-policy"]),
-    ("iam-api", &["text", "identity", "access-policy", "iam"]),
+    ("iam-api", &["http-client", "text", "identity", "access-policy", "iam"]),
     ("keystone", &["identity", "openstack"]),
     (
         "proxy",
         &[
+            "http-client",
             "clock",
             "text",
             "store",
@@ -81,6 +83,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "glance",
         &[
+            "http-client",
             "clock",
             "store",
             "identity",
@@ -93,6 +96,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "halo-console",
         &[
+            "http-client",
             "clock",
             "text",
             "store",
@@ -103,7 +107,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "iam",
         ],
     ),
-    ("halo-cli", &["clock", "text"]),
+    ("halo-cli", &["http-client", "clock", "text"]),
     (
         "halo-config",
         &[
@@ -129,6 +133,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "halo-deploy",
         &[
+            "http-client",
             "compute-protocol",
             "datapath",
             "ids",
@@ -151,6 +156,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "halo-admin",
         &[
+            "http-client",
             "compute-protocol",
             "openstack",
             "ids",
@@ -177,7 +183,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "iam",
         ],
     ),
-    ("halo-bench", &["clock", "halo-cli", "halo-deploy"]),
+    ("halo-bench", &["http-client", "clock", "halo-cli", "halo-deploy"]),
     (
         "halo",
         &[
@@ -230,7 +236,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     ("compute-protocol", &[]),
-    ("broker", &["text", "compute-protocol"]),
+    ("amqp", &["text", "http-client"]),
+    ("broker", &["amqp", "compute-protocol"]),
     ("ledger", &["clock", "store", "openstack"]),
     (
         "network",
@@ -274,7 +281,15 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     (
         "halo-agent",
-        &["clock", "text", "compute-protocol", "broker", "datapath", "inspector"],
+        &[
+            "http-client",
+            "clock",
+            "text",
+            "compute-protocol",
+            "broker",
+            "datapath",
+            "inspector",
+        ],
     ),
     (
         "fuzz",

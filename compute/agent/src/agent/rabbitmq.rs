@@ -16,7 +16,7 @@ impl Agent {
         let (replies, mut outgoing) = mpsc::channel(QUESTIONS_MAX);
         let handle = |event| {
             if let Event::Delivery(delivery) = event
-                && let Some(message) = delivery.message()
+                && let Some(message) = broker::message_in(&delivery)
             {
                 self.receive(message, &host, &replies);
             }
@@ -24,7 +24,7 @@ impl Agent {
         broker
             .run(
                 &broker::host_user(&host),
-                || Frames::listen_as_host(&host),
+                || broker::listen_as_host(&host),
                 &mut outgoing,
                 handle,
             )
@@ -47,7 +47,7 @@ impl Agent {
                         question: question.id,
                         reply: reply(&agent, question).await,
                     };
-                    slot.send(Frames::reply(&host, reply_to, &answer));
+                    slot.send(broker::reply(&host, reply_to, &answer));
                 });
             }
             Message::Call { .. } | Message::Other => {}

@@ -6,9 +6,10 @@ use blobs::{Blob, BlobHeader, BlobKey, BlobSlice};
 use client::{BlobError, DataPlane, MetadataPlane, PlaneError};
 use clock::{ManualClock, SeededDice};
 use halo_cli::admin_client::{AdminClient, AdminError};
-use halo_cli::http_client::connection::{Connection, Keep, Target};
-use halo_cli::http_client::payload::Payload;
+use halo_cli::connection::{Connection, Keep};
+use halo_cli::payload::Payload;
 use http::{Request, StatusCode};
+use http_client::Server;
 use identity::policy::Action;
 use identity::token::{AuthMethod, DomainRef, ProjectRef, ROLE_ADMIN, ROLE_READER, Scope, StaticTokens, TokenContext};
 use ids::{PolicyId, RequestId, ShardId};
@@ -221,11 +222,7 @@ async fn get(address: SocketAddr, path: &str) -> (StatusCode, String) {
 
 async fn send(address: SocketAddr, method: &str, path: &str, header: Option<(&str, &str)>) -> (StatusCode, String) {
     let authority = address.to_string();
-    let target = Target {
-        address: authority.clone(),
-        authority: authority.clone(),
-        tls: None,
-    };
+    let target = Server::new(&authority, None).unwrap();
     let mut request = Request::builder().method(method).uri(path).header("host", authority);
     if let Some((name, value)) = header {
         request = request.header(name, value);

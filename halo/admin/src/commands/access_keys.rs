@@ -4,8 +4,8 @@ use anyhow::Context;
 use clap::{Args, Subcommand};
 use clock::{SystemClock, WallClock};
 use halo_cli::admin_client::AdminClient;
-use halo_cli::sigv4::{Slash, encode};
 use halo_cli::terminal;
+use http_client::sigv4::{Slash, encode};
 use identity::{KeyScope, Services};
 use openstack::form::parse_moment;
 

@@ -2,8 +2,8 @@
 
 use clap::Subcommand;
 use halo_cli::admin_client::AdminClient;
-use halo_cli::sigv4::{Slash, encode};
 use halo_cli::terminal;
+use http_client::sigv4::{Slash, encode};
 
 use super::{Shown, quota};
 use crate::api::classes::{ClassList, NewClass, removed};

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::Subcommand;
 use halo_cli::admin_client::AdminClient;
-use halo_cli::sigv4::{Slash, encode};
 use halo_cli::terminal;
+use http_client::sigv4::{Slash, encode};
 
 use super::Shown;
 use crate::api::policies::{NewPolicy, Policies, PolicyLine};

@@ -2,8 +2,8 @@
 
 use clap::{Args, Subcommand};
 use halo_cli::admin_client::AdminClient;
-use halo_cli::sigv4::query_text;
 use halo_cli::terminal;
+use http_client::sigv4::query_text;
 
 use super::Shown;
 use crate::api::quota::{Limit, NewQuota, QuotaLine};

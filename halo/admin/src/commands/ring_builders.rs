@@ -10,8 +10,8 @@ use async_trait::async_trait;
 use clap::Args;
 use halo_cli::admin_client::AdminClient;
 use halo_cli::secret::write_private;
-use halo_cli::sigv4::{Slash, encode};
 use halo_deploy::up::cluster::Cluster;
+use http_client::sigv4::{Slash, encode};
 use ring::Builder;
 
 use crate::api::nodes::{LiveRingFile, Nodes};

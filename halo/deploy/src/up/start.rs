@@ -16,12 +16,13 @@ use std::time::{Duration, Instant};
 
 use clock::SystemClock;
 use halo_cli::admin_client::{AdminClient, AdminError};
-use halo_cli::http_client::connection::{Connection, Keep, Target, TargetError};
-use halo_cli::http_client::payload::Payload;
+use halo_cli::connection::{Connection, Keep, TargetError, server_of};
+use halo_cli::payload::Payload;
 use halo_cli::s3::{Call, S3Client, error_code};
-use halo_cli::secret::{Secret, SecretError};
-use halo_cli::sigv4::Signer;
+use halo_cli::secret::SecretError;
 use http::{Request, StatusCode};
+use http_client::Server;
+use http_client::sigv4::Signer;
 use serde_json::json;
 use url::Url;
 
@@ -215,7 +216,7 @@ async fn all_serve(cluster: &Cluster, say: &dyn Fn(String)) -> Result<(), StartE
     let ca = cluster.folder.certificate();
     let signer = Signer::new(
         credentials.access_key.clone(),
-        Secret::new(credentials.secret_key.clone()),
+        credentials.secret_key.clone(),
         cluster.plan.region.clone(),
     );
     for endpoint in cluster.plan.local().s3_endpoints() {
@@ -248,11 +249,7 @@ async fn wait_ready(cluster: &Cluster, process: &PlannedProcess, ends: Instant) 
 /// With what it lacks, in its own words, or why it does not answer.
 pub async fn ask_ready(admin: SocketAddr) -> Result<(), String> {
     let authority = admin.to_string();
-    let target = Target {
-        address: authority.clone(),
-        authority: authority.clone(),
-        tls: None,
-    };
+    let target = Server::new(&authority, None).map_err(|error| error.to_string())?;
     let request = Request::builder()
         .uri("/readyz")
         .header("host", authority)
@@ -322,7 +319,7 @@ pub async fn tell(
 
 async fn wait_s3(endpoint: &str, ca: Option<&Path>, signer: &Signer, ends: Instant) -> Result<(), StartError> {
     let url = Url::parse(endpoint).map_err(|_| TargetError::Url(endpoint.to_owned()))?;
-    let target = Target::of(&url, ca)?;
+    let target = server_of(&url, ca)?;
     let mut client = S3Client::new(target, signer.clone(), Arc::new(SystemClock));
     let begun = Instant::now();
     loop {

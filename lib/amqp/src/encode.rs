@@ -22,8 +22,10 @@ const EXCHANGE: u16 = 40;
 const QUEUE: u16 = 50;
 pub(crate) const BASIC: u16 = 60;
 
-pub(crate) const DURABLE: u8 = 1 << 1;
-pub(crate) const EXCLUSIVE: u8 = 1 << 2;
+/// The queue outlives a restart of the broker.
+pub const DURABLE: u8 = 1 << 1;
+/// The queue ends with its connection.
+pub const EXCLUSIVE: u8 = 1 << 2;
 const DECLARE_NO_WAIT: u8 = 1 << 4;
 const BIND_NO_WAIT: u8 = 1;
 const NO_ACK: u8 = 1 << 1;
@@ -103,7 +105,8 @@ impl Frames {
         Self::default().method(CHANNEL, 10, &[&short("")])
     }
 
-    pub(crate) fn exchange(self, name: &str, kind: &str) -> Self {
+    /// Declares a durable exchange.
+    pub fn exchange(self, name: &str, kind: &str) -> Self {
         let flags = [DURABLE | DECLARE_NO_WAIT];
         self.method(
             EXCHANGE,
@@ -112,18 +115,21 @@ impl Frames {
         )
     }
 
-    pub(crate) fn queue(self, name: &str, flags: u8, limits: &[(&str, i32)]) -> Self {
+    /// Declares a queue.
+    pub fn queue(self, name: &str, flags: u8, limits: &[(&str, i32)]) -> Self {
         let field = |(name, value): &(&str, i32)| table_field(name, b'I', &value.to_be_bytes());
         let table = long(&limits.iter().flat_map(field).collect::<Vec<_>>());
         self.method(QUEUE, 10, &[RESERVED, &short(name), &[flags | DECLARE_NO_WAIT], &table])
     }
 
-    pub(crate) fn bind(self, queue: &str, exchange: &str, key: &str) -> Self {
+    /// Routes an exchange's messages to a queue.
+    pub fn bind(self, queue: &str, exchange: &str, key: &str) -> Self {
         let names = [queue, exchange, key].map(short).concat();
         self.method(QUEUE, 20, &[RESERVED, &names, &[BIND_NO_WAIT], EMPTY_TABLE])
     }
 
-    pub(crate) fn consume(self, queue: &str) -> Self {
+    /// Receives a queue's messages.
+    pub fn consume(self, queue: &str) -> Self {
         self.method(
             BASIC,
             20,
@@ -131,7 +137,8 @@ impl Frames {
         )
     }
 
-    pub(crate) fn publish(exchange: &str, key: &str, user: &str, message: &impl Serialize) -> Self {
+    /// Sends a message as `user`.
+    pub fn publish(exchange: &str, key: &str, user: &str, message: &impl Serialize) -> Self {
         let body = serde_json::to_vec(message).expect("messages have text for keys");
         let header = [
             &BASIC.to_be_bytes(),

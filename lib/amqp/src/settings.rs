@@ -4,13 +4,9 @@ use std::fs::File;
 use std::io::Read;
 use std::net::IpAddr;
 use std::path::Path;
-use std::sync::Arc;
 
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
+use http_client::Trust;
 use serde::{Deserialize, Serialize};
-use tokio_rustls::TlsConnector;
 use url::Url;
 use zeroize::Zeroizing;
 
@@ -47,22 +43,25 @@ impl<P: AsRef<Path>> Settings<P> {
                 "url must not contain credentials: the user's name is fixed, and password_file has the password".into(),
             );
         }
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
         let host = url.host_str().ok_or(form)?.trim_matches(['[', ']']);
+        if host.parse::<IpAddr>().is_err() && !host.bytes().all(is_plain) {
+            return Err(form.into());
+        }
         let is_loopback = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         let (tls, usual_port) = match (url.scheme(), &self.ca_file) {
-            ("amqps", Some(path)) => (Some(connector(path.as_ref())?), 5671),
+            ("amqps", Some(path)) => (Some(trust(path.as_ref())?), 5671),
             ("amqps", None) => return Err("amqps needs ca_file, the CA of the broker's certificate".into()),
             ("amqp", None) if is_loopback => (None, 5672),
             _ => return Err("url must use amqps; amqp is for loopback only, without ca_file".into()),
         };
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
         let virtual_host = match url.path().trim_start_matches('/') {
             "" | "%2f" | "%2F" => "/",
             name if name.len() <= 255 && name.bytes().all(is_plain) => name,
             _ => return Err("the virtual host in url must be at most 255 letters, digits, '-', '_' and '.'".into()),
         };
         Ok(Broker {
-            name: ServerName::try_from(host.to_owned()).map_err(|_| form)?,
+            host: host.to_owned(),
             port: url.port().unwrap_or(usual_port),
             virtual_host: virtual_host.to_owned(),
             tls,
@@ -90,16 +89,8 @@ fn password(path: &Path) -> Result<Zeroizing<String>, String> {
     Ok(Zeroizing::new(password.to_owned()))
 }
 
-fn connector(path: &Path) -> Result<TlsConnector, String> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&text::pem(&read(path)?)).flatten());
-    if roots.is_empty() {
-        return Err(format!("{} contains no certificate in PEM format", path.display()));
-    }
-    let config = ClientConfig::builder()
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    Ok(Arc::new(config).into())
+fn trust(path: &Path) -> Result<Trust, String> {
+    Trust::from_pem(&read(path)?).map_err(|_| format!("{} contains no certificate in PEM format", path.display()))
 }
 
 #[cfg(test)]

@@ -1,23 +1,22 @@
-//! The client side of AWS Signature Version 4, as far as the load generator and the start-up check need it.
+//! The client side of AWS Signature Version 4.
 //!
 //! Knows: canonical requests and signing keys (AWS "Signing and authenticating REST requests"). Must not know: who sends the
 //! requests. Bodies are declared `UNSIGNED-PAYLOAD`, so that the client does not hash them while it measures a server.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
-
-use crate::secret::Secret;
+use zeroize::Zeroizing;
 
 /// What stands for the body's hash when the body is not signed.
 pub const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
 
 /// Who signs, and for where.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Signer {
     access_key: String,
-    secret_key: Secret,
+    secret_key: Zeroizing<String>,
     region: String,
-    session_token: Option<Secret>,
+    session_token: Option<Zeroizing<String>>,
     /// The signing key of a day, `YYYYMMDD`.
     cached: Option<(String, [u8; 32])>,
 }
@@ -42,10 +41,10 @@ pub struct Unsigned<'a> {
 impl Signer {
     /// Signs as `access_key` for service `s3` in `region`.
     #[must_use]
-    pub fn new(access_key: String, secret_key: Secret, region: String) -> Self {
+    pub fn new(access_key: String, secret_key: String, region: String) -> Self {
         Self {
             access_key,
-            secret_key,
+            secret_key: secret_key.into(),
             region,
             session_token: None,
             cached: None,
@@ -54,13 +53,14 @@ impl Signer {
 
     /// For temporary credentials. The token must be a valid header value.
     #[must_use]
-    pub fn with_session_token(self, session_token: Option<Secret>) -> Self {
+    pub fn with_session_token(self, token: Option<&str>) -> Self {
+        let session_token = token.map(|token| token.to_owned().into());
         Self { session_token, ..self }
     }
 
     /// The value of `x-amz-security-token`, which the caller sends and signs.
     #[must_use]
-    pub fn session_token(&self) -> Option<Secret> {
+    pub fn session_token(&self) -> Option<Zeroizing<String>> {
         self.session_token.clone()
     }
 
@@ -82,7 +82,7 @@ impl Signer {
         {
             return *key;
         }
-        let first = format!("AWS4{}", self.secret_key.reveal());
+        let first = format!("AWS4{}", self.secret_key.as_str());
         let by_day = hmac(first.as_bytes(), day.as_bytes());
         let by_region = hmac(&by_day, self.region.as_bytes());
         let key = hmac(&hmac(&by_region, b"s3"), b"aws4_request");
@@ -172,7 +172,7 @@ mod tests {
     const HOST: (&str, &str) = ("host", "examplebucket.s3.amazonaws.com");
 
     fn signature(method: &str, path: &str, query: &[(&str, &str)], headers: &[(&str, &str)], payload: &str) -> String {
-        let secret = Secret::new("wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY".into());
+        let secret = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY".into();
         let mut signer = Signer::new("AKIAIOSFODNN7EXAMPLE".into(), secret, "us-east-1".into());
         let path = encode(path, Slash::Kept);
         let request = Unsigned {

@@ -4,12 +4,11 @@ use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
 
-use rustls::pki_types::ServerName;
+use http_client::{Socket, Trust};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
-use tokio_rustls::TlsConnector;
 use zeroize::Zeroizing;
 
 use crate::decode::{Decoder, Received};
@@ -23,10 +22,10 @@ const RETRY_MAX: Duration = Duration::from_secs(5);
 
 /// A broker's address, and the credentials for it.
 pub struct Broker {
-    pub(crate) name: ServerName<'static>,
+    pub(crate) host: String,
     pub(crate) port: u16,
     pub(crate) virtual_host: String,
-    pub(crate) tls: Option<TlsConnector>,
+    pub(crate) tls: Option<Trust>,
     pub(crate) password: Zeroizing<String>,
 }
 
@@ -38,10 +37,6 @@ pub enum Event {
     Delivery(Delivery),
 }
 
-trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
-
 impl Broker {
     /// Sends and receives until dropped. Each connection starts with `listen`; what is sent between connections is lost.
     pub async fn run(
@@ -51,7 +46,7 @@ impl Broker {
         outgoing: &mut mpsc::Receiver<Frames>,
         report: impl Fn(Event),
     ) {
-        let broker = format!("{}:{}", self.name.to_str(), self.port);
+        let broker = format!("{}:{}", self.host, self.port);
         let (mut pause, mut logged) = (RETRY_MIN, String::new());
         loop {
             for _ in 0..outgoing.len() {
@@ -80,11 +75,11 @@ impl Broker {
         }
     }
 
-    async fn connect(&self, user: &str, listen: &Frames) -> io::Result<Box<dyn Stream>> {
-        let socket = TcpStream::connect((&*self.name.to_str(), self.port)).await?;
+    async fn connect(&self, user: &str, listen: &Frames) -> io::Result<Box<dyn Socket>> {
+        let socket = TcpStream::connect((self.host.as_str(), self.port)).await?;
         socket.set_nodelay(true)?;
-        let mut stream: Box<dyn Stream> = match &self.tls {
-            Some(tls) => Box::new(tls.connect(self.name.clone(), socket).await?),
+        let mut stream: Box<dyn Socket> = match &self.tls {
+            Some(tls) => tls.secure(&self.host, socket).await?,
             None => Box::new(BufReader::new(socket)),
         };
         send(&mut stream, &Frames::greeting()).await?;

@@ -5,11 +5,12 @@
 
 use std::io;
 
-use compute_protocol::bounds::ANSWER_BYTES_MAX;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use crate::encode::{BASIC, BODY, CHANNEL, CONNECTION, FRAME_END, HAS_TYPE, HAS_USER, HEADER, METHOD};
 
+/// A longer message is skipped.
+pub const BODY_BYTES_MAX: usize = 1 << 20;
 /// RabbitMQ's default.
 const FRAME_BYTES_MAX: u32 = 128 * 1024;
 const HAS_HEADERS: u16 = 1 << 13;
@@ -106,7 +107,7 @@ fn header(mut fields: Fields<'_>) -> Option<(Delivery, usize)> {
     let length = usize::try_from(u64::from_be_bytes(fields.array()?)).ok()?;
     let flags = fields.u16()?;
     // The lowest bit would announce more flags, and move all properties.
-    if length > ANSWER_BYTES_MAX || flags & (HAS_TYPE | HAS_USER | 1) != HAS_TYPE | HAS_USER {
+    if length > BODY_BYTES_MAX || flags & (HAS_TYPE | HAS_USER | 1) != HAS_TYPE | HAS_USER {
         return None;
     }
     for flag in (0..16)
@@ -156,7 +157,7 @@ mod tests {
     use proptest::test_runner::{Config, RngSeed};
 
     use super::*;
-    use crate::{Frames, Message};
+    use crate::Frames;
 
     async fn deliveries(mut bytes: &[u8]) -> io::Result<Vec<Delivery>> {
         let (mut decoder, mut all) = (Decoder::default(), Vec::new());
@@ -171,19 +172,11 @@ mod tests {
     #[tokio::test]
     async fn an_oversized_body_is_skipped_and_the_next_one_read() {
         let message = |bytes: usize| Frames::publish("", "", "u", &"x".repeat(bytes - 2)).0;
-        let read = deliveries(&[ANSWER_BYTES_MAX + 1, ANSWER_BYTES_MAX, 2].map(message).concat()).await;
+        let read = deliveries(&[BODY_BYTES_MAX + 1, BODY_BYTES_MAX, 2].map(message).concat()).await;
         let lengths: Vec<_> = read.unwrap().iter().map(|delivery| delivery.body.len()).collect();
-        assert_eq!(lengths, [ANSWER_BYTES_MAX, 2]);
+        assert_eq!(lengths, [BODY_BYTES_MAX, 2]);
         let oversized = Frames::default().frame(BODY, 1, &vec![0; FRAME_BYTES_MAX as usize + 1]);
         assert!(deliveries(&oversized.0).await.is_err());
-    }
-
-    #[tokio::test]
-    async fn only_the_service_sends_to_hosts() {
-        let forged = Frames::publish("", "", "halo-host-b", &Message::Refresh);
-        let read = deliveries(&[forged.0, Frames::to_all(Message::Refresh).0].concat()).await;
-        let messages: Vec<_> = read.unwrap().iter().map(Delivery::message).collect();
-        assert_eq!(messages, [None, Some(Message::Refresh)]);
     }
 
     #[test]
@@ -202,7 +195,7 @@ mod tests {
         #![proptest_config(Config { rng_seed: RngSeed::Fixed(1), ..Config::with_cases(2000) })]
         #[test]
         fn no_input_panics(rest: Vec<u8>, damage: [(usize, u8); 3]) {
-            let mut bytes = Frames::to_all(Message::Refresh).0.repeat(2);
+            let mut bytes = Frames::publish("halo.fanout", "", "user", &"refresh").0.repeat(2);
             let length = bytes.len();
             damage.into_iter().for_each(|(at, byte)| bytes[at % length] = byte);
             let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
