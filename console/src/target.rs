@@ -10,15 +10,9 @@ use axum::extract::Request;
 use axum::response::Response;
 use axum::{BoxError, Router};
 use http::{HeaderValue, StatusCode, header};
+use http_client::{Connection, Server, Trust};
 use http_server::{Stalling, client_address};
-use hyper::client::conn::http1::{self, SendRequest};
-use hyper_util::rt::TokioIo;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 use tower::ServiceExt;
 use url::{Position, Url};
 
@@ -91,7 +85,7 @@ impl Target {
         let tls = urls
             .iter()
             .any(|url| url.scheme() == "https")
-            .then(|| connector(ca_file));
+            .then(|| Trust::load(ca_file));
         let tls = tls
             .transpose()
             .map_err(|error| format!("cannot read the CAs (ca_file): {error}"))?;
@@ -120,28 +114,10 @@ fn parse_url(text: &str) -> Option<Url> {
     (is_bare && matches!(url.scheme(), "http" | "https")).then_some(url)
 }
 
-fn connector(ca_file: Option<&Path>) -> Result<TlsConnector, BoxError> {
-    let mut roots = rustls::RootCertStore::empty();
-    roots.add_parsable_certificates(match ca_file {
-        Some(path) => CertificateDer::pem_slice_iter(&text::pem(&std::fs::read(path)?))
-            .flatten()
-            .collect(),
-        None => rustls_native_certs::load_native_certs().certs,
-    });
-    if roots.is_empty() {
-        return Err("no certificate was found".into());
-    }
-    let config = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    Ok(Arc::new(config).into())
-}
-
 struct Remote {
     urls: Vec<Url>,
     /// With the CAs as they were at the start.
-    tls: Option<TlsConnector>,
+    tls: Option<Trust>,
     /// Read again for each connection, because a rotation of the CA restarts no process.
     ca_file: Option<PathBuf>,
     /// The index of the URL to try first.
@@ -154,14 +130,14 @@ impl Remote {
         let first = self.preferred.load(Ordering::Relaxed);
         for index in (first..first + self.urls.len()).map(|index| index % self.urls.len()) {
             let url = &self.urls[index];
-            let sender = match within(CONNECT_TIMEOUT, self.connect(url)).await {
-                Ok(sender) => sender,
+            let connection = match self.connect(url).await {
+                Ok(connection) => connection,
                 Err(cause) => {
                     tracing::warn!(service, %url, %cause, "the console cannot connect to a service");
                     continue;
                 }
             };
-            let result = exchange(sender, url, request).await;
+            let result = exchange(connection, request).await;
             let works = result
                 .as_ref()
                 .is_ok_and(|response| response.status() != StatusCode::SERVICE_UNAVAILABLE);
@@ -178,35 +154,20 @@ impl Remote {
         )))
     }
 
-    async fn connect(&self, url: &Url) -> Result<SendRequest<Body>, BoxError> {
-        let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-        let socket = TcpStream::connect((host, url.port_or_known_default().unwrap_or_default())).await?;
-        socket.set_nodelay(true)?;
-        let Some(mut tls) = self.tls.clone().filter(|_| url.scheme() == "https") else {
-            return handshake(Box::new(socket)).await;
-        };
-        if let Some(path) = self.ca_file.clone() {
-            tls = clock::threads::blocking(move || connector(Some(&path))).await??;
+    async fn connect(&self, url: &Url) -> Result<Connection<Body>, BoxError> {
+        let mut trust = self.tls.clone().filter(|_| url.scheme() == "https");
+        if let (Some(trust), Some(path)) = (&mut trust, self.ca_file.clone()) {
+            *trust = clock::threads::blocking(move || Trust::load(Some(&path))).await??;
         }
-        let name = ServerName::try_from(host.to_owned())?;
-        handshake(Box::new(tls.connect(name, socket).await?)).await
+        let server = Server::new(url.authority(), trust)?;
+        Ok(server.with_connect_timeout(CONNECT_TIMEOUT).connect().await?)
     }
 }
 
-trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
-
-async fn handshake(socket: Box<dyn Socket>) -> Result<SendRequest<Body>, BoxError> {
-    let (sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
-    // It ends with its only response, through which it reports its errors.
-    tokio::spawn(connection.with_upgrades());
-    Ok(sender)
-}
-
-async fn exchange(mut sender: SendRequest<Body>, url: &Url, mut request: Request) -> Result<Response, BoxError> {
+async fn exchange(mut connection: Connection<Body>, mut request: Request) -> Result<Response, BoxError> {
     let client = client_address(request.extensions());
     let headers = request.headers_mut();
-    headers.insert(header::HOST, url.authority().parse()?);
+    headers.remove(header::HOST);
     if let Some(client) = client {
         let node = if client.is_ipv6() {
             format!("\"[{client}]\"")
@@ -218,10 +179,6 @@ async fn exchange(mut sender: SendRequest<Body>, url: &Url, mut request: Request
     }
     let is_upload = text_of(headers, header::CONTENT_TYPE) == Some("application/octet-stream");
     let limit = if is_upload { UPLOAD_TIMEOUT } else { RESPONSE_TIMEOUT };
-    let response = timeout(limit, sender.send_request(request)).await??;
+    let response = timeout(limit, connection.send(request)).await??;
     Ok(response.map(|body| Body::new(Stalling::new(body, BODY_IDLE))))
-}
-
-async fn within<T>(limit: Duration, work: impl Future<Output = Result<T, BoxError>>) -> Result<T, BoxError> {
-    timeout(limit, work).await?
 }
