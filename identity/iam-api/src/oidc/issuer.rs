@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
+use http_client::Trust;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use tokio_rustls::TlsConnector;
 use url::Url;
 
 use super::fetch::{self, Failure};
@@ -47,7 +47,7 @@ pub(crate) struct Issuers(Vec<Arc<Issuer>>);
 struct Issuer {
     url: String,
     source: Source,
-    tls: Option<TlsConnector>,
+    tls: Option<Trust>,
     state: Mutex<State>,
     waiting: Semaphore,
 }
@@ -113,11 +113,11 @@ impl Issuer {
             None => Source::Discovery(discovery),
         };
         let (Source::Keys(url) | Source::Discovery(url)) = &source;
-        let tls = (url.scheme() == "https").then(|| fetch::connector(options.ca_file.as_deref()));
+        let tls = (url.scheme() == "https").then(|| Trust::load(options.ca_file.as_deref()));
         Ok(Self {
             url: options.url.clone(),
             source,
-            tls: tls.transpose()?,
+            tls: tls.transpose().map_err(|error| format!("ca_file: {error}"))?,
             state: Mutex::default(),
             waiting: Semaphore::new(WAITING_MAX),
         })
