@@ -41,6 +41,6 @@ mod watch;
 pub use api::{ROUTES, router};
 pub use boot::{BootImage, HostTicket};
 pub use service::{ImageSettings, Images, ImagesOptions};
-pub use source::{Connection, Destinations, Internet, Network};
+pub use source::{Destinations, Internet, Network, Socket};
 pub use taps::HashAlgo;
 pub use volumes::{VolumeImage, retain_free_properties};

@@ -23,7 +23,7 @@ use tokio::time::{Instant, timeout_at};
 use url::Url;
 
 pub use destinations::Destinations;
-pub use network::{Connection, Internet, Network};
+pub use network::{Internet, Network, Socket};
 pub(crate) use web::Web;
 
 use crate::service::Images;

@@ -5,13 +5,8 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use async_trait::async_trait;
-use tokio::io::{AsyncRead, AsyncWrite};
+pub use http_client::Socket;
 use tokio::net::{TcpStream, lookup_host};
-
-/// Bytes in both directions.
-pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
 
 /// Finds and reaches other computers. Whether it may is decided before, on the address that it gets.
 #[async_trait]
@@ -26,7 +21,7 @@ pub trait Network: Debug + Send + Sync {
     ///
     /// # Errors
     /// When there is none.
-    async fn connect(&self, to: SocketAddr) -> io::Result<Box<dyn Connection>>;
+    async fn connect(&self, to: SocketAddr) -> io::Result<Box<dyn Socket>>;
 }
 
 /// The computer's own.
@@ -40,7 +35,7 @@ impl Network for Internet {
         Ok(found.map(|address| address.ip()).collect())
     }
 
-    async fn connect(&self, to: SocketAddr) -> io::Result<Box<dyn Connection>> {
+    async fn connect(&self, to: SocketAddr) -> io::Result<Box<dyn Socket>> {
         Ok(Box::new(TcpStream::connect(to).await?))
     }
 }

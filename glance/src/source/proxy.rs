@@ -5,15 +5,15 @@ use std::io;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use http::header::{HOST, PROXY_AUTHORIZATION};
+use http::header::PROXY_AUTHORIZATION;
 use http::{HeaderValue, Request};
 use http_body_util::Empty;
-use hyper::client::conn::http1;
+use http_client::Server;
 use hyper_util::rt::TokioIo;
 use percent_encoding::percent_decode_str;
 use url::{Host, Url};
 
-use super::network::Connection;
+use super::network::Socket;
 
 /// A forward proxy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,14 +56,12 @@ impl Proxy {
     }
 
     /// Turns a connection to the proxy into one to `HOST:PORT`.
-    pub(crate) async fn tunnel(&self, stream: Box<dyn Connection>, to: &str) -> io::Result<Box<dyn Connection>> {
-        let request = Request::connect(to).header(HOST, to).body(Empty::<Bytes>::new());
+    pub(crate) async fn tunnel(&self, stream: Box<dyn Socket>, to: &str) -> io::Result<Box<dyn Socket>> {
+        let request = Request::connect(to).body(Empty::<Bytes>::new());
         let mut request = request.map_err(io::Error::other)?;
         self.authorize(&mut request);
-        let (mut sender, driver) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        // It ends with the response.
-        tokio::spawn(driver.with_upgrades());
-        let response = sender.send_request(request).await.map_err(io::Error::other)?;
+        let sent = async { Server::new(to, None)?.open(stream).await?.send(request).await };
+        let response = sent.await.map_err(io::Error::other)?;
         let status = response.status();
         if !status.is_success() {
             return Err(io::Error::other(format!(

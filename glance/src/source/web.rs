@@ -17,25 +17,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use http::header::{ACCEPT, ACCEPT_ENCODING, CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH, HOST, LOCATION, USER_AGENT};
+use http::header::{ACCEPT, ACCEPT_ENCODING, CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH, LOCATION, USER_AGENT};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Empty};
+use http_client::{Server, Trust};
 use http_server::{Stalled, Stalling};
 use hyper::body::Incoming;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
-use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, RootCertStore};
 use store::{Body, BodyError};
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 use url::{Host, Position, Url};
 
 use super::Source;
 use super::attempts::{first_success, in_turn};
 use super::destinations::{Closed, Destinations};
-use super::network::{Connection, Network};
+use super::network::{Network, Socket};
 use super::proxy::Proxy;
 
 /// How often a server may lead on to another place.
@@ -57,7 +53,7 @@ pub(crate) enum Unfetched {
     #[error("{0} cannot be reached: {1}")]
     Unreachable(String, io::Error),
     #[error("{0} sent no valid HTTP response: {1}")]
-    Broken(String, hyper::Error),
+    Broken(String, http_client::Error),
     #[error("{0} returned {1}")]
     Refused(String, StatusCode),
     #[error("{0} sent a redirect without a valid Location")]
@@ -83,7 +79,7 @@ enum Route<'a> {
 pub(crate) struct Web {
     network: Arc<dyn Network>,
     open: Destinations,
-    trust: OnceCell<Arc<ClientConfig>>,
+    trust: OnceCell<Trust>,
 }
 
 impl Web {
@@ -183,25 +179,32 @@ impl Web {
                         .await?
                 }
             };
-            if !is_secure {
-                return io::Result::Ok(stream);
-            }
-            Ok(Box::new(self.secure(&host, stream).await?) as Box<dyn Connection>)
+            let trust = if is_secure {
+                Some(self.trust.get_or_try_init(system_trust).await?.clone())
+            } else {
+                None
+            };
+            io::Result::Ok((stream, trust))
         };
-        let stream = connecting
-            .await
-            .map_err(|error| Unfetched::Unreachable(host.to_string(), error))?;
-        let broken = |error| Unfetched::Broken(host.to_string(), error);
-        let (mut sender, driver) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
-        // It ends with the body; a broken connection is reported there.
-        tokio::spawn(driver);
+        let unreachable = |error| Unfetched::Unreachable(host.to_string(), error);
+        let (stream, trust) = connecting.await.map_err(unreachable)?;
         let request =
             request(url, forwarding).map_err(|_| Unfetched::Url("the URL is not valid in an HTTP request"))?;
-        sender.send_request(request).await.map_err(broken)
+        let sent = async {
+            Server::new(url.authority(), trust)?
+                .open(stream)
+                .await?
+                .send(request)
+                .await
+        };
+        sent.await.map_err(|error| match error {
+            http_client::Error::Connect(_, error) => unreachable(error),
+            error => Unfetched::Broken(host.to_string(), error),
+        })
     }
 
     /// Connects to the proxy. The operator chose it, so its address may be any.
-    async fn connect(&self, proxy: &Proxy) -> io::Result<Box<dyn Connection>> {
+    async fn connect(&self, proxy: &Proxy) -> io::Result<Box<dyn Socket>> {
         let addresses = in_turn(self.addresses(&proxy.host).await).into_iter();
         let attempts: Vec<_> = addresses
             .map(|address| self.network.connect(SocketAddr::new(address, proxy.port)))
@@ -212,16 +215,6 @@ impl Web {
             }
             None => Err(io::Error::other("the proxy's host name has no address")),
         }
-    }
-
-    async fn secure(&self, host: &Host<&str>, stream: Box<dyn Connection>) -> io::Result<impl Connection + use<>> {
-        let name = match host {
-            Host::Domain(domain) => ServerName::try_from((*domain).to_owned()).map_err(io::Error::other)?,
-            Host::Ipv4(address) => ServerName::IpAddress(IpAddr::V4(*address).into()),
-            Host::Ipv6(address) => ServerName::IpAddress(IpAddr::V6(*address).into()),
-        };
-        let trust = self.trust.get_or_try_init(system_trust).await?;
-        TlsConnector::from(trust.clone()).connect(name, stream).await
     }
 }
 
@@ -239,13 +232,8 @@ fn place(url: &Url) -> Result<(Host<&str>, u16), Unfetched> {
 
 /// The request for a server, or for a proxy that forwards it.
 fn request(url: &Url, forwarding: Option<&Proxy>) -> Result<Request<Empty<Bytes>>, http::Error> {
-    let host = match (url.host_str().unwrap_or_default(), url.port()) {
-        (host, Some(port)) => format!("{host}:{port}"),
-        (host, None) => host.to_owned(),
-    };
     let start = forwarding.map_or(Position::BeforePath, |_| Position::BeforeScheme);
     let mut request = Request::get(&url[start..Position::AfterQuery])
-        .header(HOST, host)
         .header(USER_AGENT, concat!("halo-glance/", env!("CARGO_PKG_VERSION")))
         .header(ACCEPT, "*/*")
         .header(ACCEPT_ENCODING, "identity")
@@ -298,15 +286,9 @@ fn broken(code: &'static str, message: &str) -> BodyError {
     }
 }
 
-/// The authorities that the system trusts; read once.
-async fn system_trust() -> io::Result<Arc<ClientConfig>> {
-    let found = tokio::task::spawn_blocking(rustls_native_certs::load_native_certs).await?;
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(found.certs);
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let builder = builder.map_err(io::Error::other)?;
-    Ok(Arc::new(builder.with_root_certificates(roots).with_no_client_auth()))
+async fn system_trust() -> io::Result<Trust> {
+    let loaded = tokio::task::spawn_blocking(|| Trust::load(None)).await?;
+    loaded.map_err(io::Error::other)
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ impl Network for Secured {
             .into())
     }
 
-    async fn connect(&self, to: SocketAddr) -> io::Result<Box<dyn Connection>> {
+    async fn connect(&self, to: SocketAddr) -> io::Result<Box<dyn Socket>> {
         self.connected.lock().expect("whole").push(to);
         let (ours, theirs) = duplex(1 << 16);
         let acceptor = TlsAcceptor::from(self.certificate.clone());
@@ -50,7 +50,7 @@ impl Network for Secured {
 async fn certificates_are_checked_for_the_name_in_the_url() {
     let CertifiedKey { cert, signing_key } = generate_simple_self_signed(["images.example".to_owned()]).expect("a key");
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let server = ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions();
+    let server = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let key = rustls::pki_types::PrivateKeyDer::try_from(signing_key.serialize_der()).expect("a key");
     let server = server.expect("versions").with_no_client_auth();
     let server = server
@@ -60,15 +60,8 @@ async fn certificates_are_checked_for_the_name_in_the_url() {
         certificate: Arc::new(server),
         connected: Mutex::default(),
     });
-    let mut roots = RootCertStore::empty();
-    roots.add(cert.der().clone()).expect("a certificate");
-    let client = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let client = client
-        .expect("versions")
-        .with_root_certificates(roots)
-        .with_no_client_auth();
     let web = Web {
-        trust: OnceCell::new_with(Some(Arc::new(client))),
+        trust: OnceCell::new_with(Trust::from_pem(cert.pem().as_bytes()).ok()),
         ..Web::new(network.clone(), Destinations::default())
     };
 
@@ -105,7 +98,7 @@ impl Network for Recording {
             .collect())
     }
 
-    async fn connect(&self, to: SocketAddr) -> io::Result<Box<dyn Connection>> {
+    async fn connect(&self, to: SocketAddr) -> io::Result<Box<dyn Socket>> {
         self.0.lock().expect("whole").push(to.to_string());
         if to.is_ipv6() {
             return std::future::pending().await;

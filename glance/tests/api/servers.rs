@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use glance::{Connection, Network};
+use glance::{Network, Socket};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::time::sleep;
 
@@ -98,7 +98,7 @@ impl Network for Servers {
         Ok(next.into_iter().collect())
     }
 
-    async fn connect(&self, to: SocketAddr) -> io::Result<Box<dyn Connection>> {
+    async fn connect(&self, to: SocketAddr) -> io::Result<Box<dyn Socket>> {
         held(&self.connected).push(to);
         let (ours, theirs) = duplex(PIPE_BYTES);
         tokio::spawn(serve(theirs, held(&self.files).clone()));
