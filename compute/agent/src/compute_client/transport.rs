@@ -2,25 +2,15 @@
 //! mistaken for a refusal.
 
 use std::convert::Infallible;
-use std::io;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::Full;
-use http_body_util::combinators::BoxBody;
+use http_client::{Server, Trust};
 use hyper::body::{Body, Incoming};
-use hyper::client::conn::http1;
-use hyper::header::{HOST, HeaderName};
+use hyper::header::HeaderName;
 use hyper::{Method, Request, Response, Uri};
-use hyper_util::rt::TokioIo;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 
 use crate::config::may_dial;
 
@@ -32,7 +22,7 @@ const CONNECT_MAX: Duration = Duration::from_secs(10);
 /// Requests over TLS, or in the clear to this machine.
 #[derive(Clone)]
 pub struct Transport {
-    tls: Option<TlsConnector>,
+    tls: Option<Trust>,
 }
 
 /// Why a request had no answer.
@@ -42,11 +32,11 @@ pub enum TransportError {
     #[error("{0}")]
     Address(&'static str),
     /// No connection, or one that broke.
-    #[error("{0}")]
-    Connection(#[from] io::Error),
-    /// What came is no HTTP, or stopped.
-    #[error("{0}")]
-    Http(#[from] hyper::Error),
+    #[error(transparent)]
+    Client(#[from] http_client::Error),
+    /// No response in time.
+    #[error("timed out")]
+    TimedOut,
 }
 
 impl Transport {
@@ -55,19 +45,9 @@ impl Transport {
     /// # Errors
     /// When there is no certificate in it.
     pub fn new(pem: Option<&str>) -> Result<Self, &'static str> {
-        let Some(pem) = pem else { return Ok(Self { tls: None }) };
-        let mut roots = RootCertStore::empty();
-        let certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).filter_map(Result::ok);
-        let (taken, _) = roots.add_parsable_certificates(certificates);
-        if taken == 0 {
-            return Err("the CA file contains no certificate");
-        }
-        let config = ClientConfig::builder()
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        Ok(Self {
-            tls: Some(TlsConnector::from(Arc::new(config))),
-        })
+        let tls = pem.map(|pem| Trust::from_pem(pem.as_bytes())).transpose();
+        let tls = tls.map_err(|_| "the CA file contains no certificate")?;
+        Ok(Self { tls })
     }
 
     pub(super) fn has_ca(&self) -> bool {
@@ -80,7 +60,8 @@ impl Transport {
     /// When there is none.
     pub async fn get(&self, url: &str, headers: &[(&str, &str)]) -> Result<Response<Incoming>, TransportError> {
         let sent = self.send(Method::GET, url, headers, Bytes::new());
-        timeout(CONNECT_MAX + IDLE_MAX, sent).await.map_err(|_| late())?
+        let response = timeout(CONNECT_MAX + IDLE_MAX, sent).await;
+        response.map_err(|_| TransportError::TimedOut)?
     }
 
     /// Sends a body. The caller says how long the answer may take.
@@ -117,65 +98,21 @@ impl Transport {
         may_dial(&uri).map_err(TransportError::Address)?;
         let authority = uri.authority().ok_or(TransportError::Address("the URL has no host"))?;
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
-        let mut request = Request::builder()
-            .method(method)
-            .uri(path)
-            .header(HOST, authority.as_str());
+        let mut request = Request::builder().method(method).uri(path);
         for (name, value) in headers {
             request = request.header(
                 HeaderName::from_bytes(name.as_bytes()).map_err(|_| unsendable())?,
                 *value,
             );
         }
-        let request = request.body(BoxBody::new(body)).map_err(|_| unsendable())?;
-        timeout(CONNECT_MAX, self.connect(&uri))
-            .await
-            .map_err(|_| late())??
-            .send(request)
-            .await
+        let request = request.body(body).map_err(|_| unsendable())?;
+        let trust = match uri.scheme_str() {
+            Some("https") => Some(self.tls.clone().ok_or(TransportError::Address("https needs ca_file"))?),
+            _ => None,
+        };
+        let server = Server::new(authority.as_str(), trust)?.with_connect_timeout(CONNECT_MAX);
+        Ok(server.connect().await?.send(request).await?)
     }
-
-    async fn connect(&self, uri: &Uri) -> Result<Sender, TransportError> {
-        let secure = uri.scheme_str() == Some("https");
-        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-        let port = uri.port_u16().unwrap_or(if secure { 443 } else { 80 });
-        let socket = TcpStream::connect((host, port)).await?;
-        socket.set_nodelay(true)?;
-        // A VNC tunnel may be silent for hours, so nothing else would notice that its peer is gone.
-        socket2::SockRef::from(&socket).set_tcp_keepalive(&socket2::TcpKeepalive::new().with_time(IDLE_MAX))?;
-        if !secure {
-            return Sender::over(socket).await;
-        }
-        let tls = self
-            .tls
-            .as_ref()
-            .ok_or(TransportError::Address("https needs ca_file"))?;
-        let name = ServerName::try_from(host.to_owned())
-            .map_err(|_| TransportError::Address("the host name is not valid for TLS"))?;
-        Sender::over(tls.connect(name, socket).await?).await
-    }
-}
-
-struct Sender(http1::SendRequest<BoxBody<Bytes, Infallible>>);
-
-impl Sender {
-    async fn over(socket: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> Result<Self, TransportError> {
-        let (sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
-        // It ends with the answer's body, or when whoever wanted that is gone.
-        tokio::spawn(connection.with_upgrades());
-        Ok(Self(sender))
-    }
-
-    async fn send(
-        mut self,
-        request: Request<BoxBody<Bytes, Infallible>>,
-    ) -> Result<Response<Incoming>, TransportError> {
-        Ok(self.0.send_request(request).await?)
-    }
-}
-
-fn late() -> TransportError {
-    io::Error::from(io::ErrorKind::TimedOut).into()
 }
 
 fn unsendable() -> TransportError {
@@ -184,9 +121,13 @@ fn unsendable() -> TransportError {
 
 #[cfg(test)]
 mod tests {
+    use std::io;
+    use std::sync::Arc;
+
     use http_body_util::BodyExt;
     use hyper::server::conn::http1 as server;
     use hyper::service::service_fn;
+    use hyper_util::rt::TokioIo;
     use rcgen::{CertifiedKey, generate_simple_self_signed};
     use rustls::ServerConfig;
     use rustls::pki_types::PrivateKeyDer;
@@ -232,7 +173,10 @@ mod tests {
         let body = answer.into_body().collect().await.expect("a body").to_bytes();
         assert_eq!(body, "hello");
         let stranger = trusting(&certificate().cert.pem()).get(&url, &[]).await;
-        assert!(matches!(stranger, Err(TransportError::Connection(_))), "{stranger:?}");
+        assert!(
+            matches!(stranger, Err(TransportError::Client(http_client::Error::Connect(..)))),
+            "{stranger:?}"
+        );
         let unprepared = Transport::new(None).expect("for plain HTTP").get(&url, &[]).await;
         assert!(matches!(unprepared, Err(TransportError::Address(_))), "{unprepared:?}");
     }
