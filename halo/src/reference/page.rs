@@ -1,5 +1,5 @@
-//! Renders all commands as one Markdown page. Each has its usage, its description, its arguments with their defaults and
-//! environment variables, and the closing text of its help.
+//! Renders all commands as one Markdown page. Each has its description, its usage if arguments are required or positional, its
+//! arguments with their defaults and environment variables, and the closing text of its help.
 
 use clap::builder::StyledStr;
 use clap::{Arg, Command, Id};
@@ -43,7 +43,10 @@ fn describe(command: &mut Command, heading: &str, known: &[Id], tables: &mut Tab
         parts.push(format!("{}\n", sentence(about)));
     }
     let usage = command.render_usage().to_string();
-    parts.push(format!("```text\n{}\n```\n", usage.trim_start_matches("Usage: ")));
+    let usage = usage.trim_start_matches("Usage: ");
+    if usage.replace(" [OPTIONS]", "").replace(" <COMMAND>", "") != name {
+        parts.push(format!("```text\n{usage}\n```\n"));
+    }
     let is_new = |argument: &&Arg| !known.contains(argument.get_id());
     let mut rows: Vec<Row> = command.get_arguments().filter(is_new).filter_map(row).collect();
     let shared = take_shared(&mut rows, tables);
@@ -170,12 +173,12 @@ mod tests {
         let below = Command::new("below").about("Does it").arg(size);
         let page = markdown([Command::new("program").arg(json.help("As JSON")).subcommand(below)]);
         assert_eq!(page.matches("--json").count(), 1, "{page}");
+        assert!(!page.contains("[OPTIONS]"), "{page}");
         for line in [
             "## program",
             "| `--json` | As JSON. Subcommands accept it too. |",
             "### program below",
             "Does it.",
-            "program below [OPTIONS]",
             r"| `-s, --size <size>` | A size, \<n>KiB or `a\|b`. Default: `4KiB`. |",
         ] {
             assert!(
