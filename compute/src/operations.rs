@@ -7,8 +7,8 @@ use uuid::Uuid;
 use crate::flavor::Flavor;
 use crate::report::{fail, mark_running};
 use crate::rows::{
-    Image, MappingState, Migration, MigrationStatus, Move, Operation, OperationKind, Placement, Resize, Server, Verb,
-    Wish,
+    DesiredState, Image, MappingState, Migration, MigrationStatus, Move, Operation, OperationKind, Placement, Resize,
+    Server, Verb,
 };
 use crate::servers::Origin;
 use crate::state::{PowerState, TaskState, VmState};
@@ -55,7 +55,9 @@ pub(crate) fn check(server: &Server, verb: Verb) -> Result<(), Refusal> {
             require_idle(server, verb, &[Resized, Active, Error])
         }
         Verb::Unrescue if server.rescue.is_some() => require_idle(server, verb, &[Rescued, Active, Error]),
-        Verb::Evacuate if server.wish == Wish::Delete => Err(conflict(server, verb.name(), "task_state", "deleting")),
+        Verb::Evacuate if server.wish == DesiredState::Delete => {
+            Err(conflict(server, verb.name(), "task_state", "deleting"))
+        }
         // A dead host never ends its task.
         Verb::Evacuate => return require_state(server, verb, &[Active, Stopped, Error]),
         _ => require_state(server, verb, &[]),
@@ -91,8 +93,8 @@ pub(crate) fn begin(server: &Server, request: &Request, id: Uuid, origin: &Origi
     };
     let mut after = server.clone();
     after.updated_ms = origin.began_ms;
-    let is_off = server.wish == Wish::Stop;
-    let same_power = if is_off { Wish::Stop } else { Wish::Run };
+    let is_off = server.wish == DesiredState::Stop;
+    let same_power = if is_off { DesiredState::Stop } else { DesiredState::Run };
     let (kind, task, wish) = match request {
         Request::Snapshot { image } => (
             OperationKind::Snapshot { image: *image },
@@ -102,7 +104,7 @@ pub(crate) fn begin(server: &Server, request: &Request, id: Uuid, origin: &Origi
         Request::Rebuild(image) => {
             let old_image = Box::new(std::mem::replace(&mut after.image, image.clone()));
             let wish = if server.state == VmState::Error {
-                Wish::Run
+                DesiredState::Run
             } else {
                 same_power
             };
@@ -144,16 +146,16 @@ pub(crate) fn begin(server: &Server, request: &Request, id: Uuid, origin: &Origi
         }
         Request::Rescue(image) => {
             after.rescue = Some(Box::new(image.clone()));
-            (OperationKind::Rescue, TaskState::Rescuing, Wish::Run)
+            (OperationKind::Rescue, TaskState::Rescuing, DesiredState::Run)
         }
-        Request::Unrescue => (OperationKind::Unrescue, TaskState::Unrescuing, Wish::Run),
+        Request::Unrescue => (OperationKind::Unrescue, TaskState::Unrescuing, DesiredState::Run),
         Request::Evacuate { host, stays_off } => {
             move_to(&mut after, host);
             // The local disks stay behind, and with them any resize or rescue.
             after.copies.push(source.to_owned());
             (after.resize, after.rescue) = (None, None);
             after.migration = Some(Box::new(migration(host, &server.flavor)));
-            let wish = if *stays_off { Wish::Stop } else { same_power };
+            let wish = if *stays_off { DesiredState::Stop } else { same_power };
             (OperationKind::Evacuate, TaskState::Rebuilding, wish)
         }
     };
@@ -247,7 +249,11 @@ pub(crate) fn finish(server: &mut Server, result: Result<(), &str>, power: Power
     }
     match result {
         Err(reason) if is_fatal => {
-            server.wish = if is_running { Wish::Run } else { Wish::Stop };
+            server.wish = if is_running {
+                DesiredState::Run
+            } else {
+                DesiredState::Stop
+            };
             fail(server, reason.to_owned(), server.updated_ms);
         }
         _ if confirms => {
@@ -262,7 +268,7 @@ pub(crate) fn finish(server: &mut Server, result: Result<(), &str>, power: Power
         }
         _ => {
             (server.state, server.fault) = (server.settled_state(), None);
-            server.task = (server.wish == Wish::Run && !is_running).then_some(TaskState::PoweringOn);
+            server.task = (server.wish == DesiredState::Run && !is_running).then_some(TaskState::PoweringOn);
         }
     }
 }

@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use crate::hosts::is_delayed_start;
 use crate::operations::finish;
-use crate::rows::{Fault, Placement, Server, Wish};
+use crate::rows::{DesiredState, Fault, Placement, Server};
 use crate::state::{PowerState, TaskState, VmState};
 use crate::volumes;
 
@@ -36,7 +36,7 @@ pub(crate) fn reported(server: &Server, host: &str, report: &Report, now_ms: u64
     after.updated_ms = now_ms;
     // The result of an operation is matched by its id, whatever the generation.
     if let Some((id, result, power)) = operation_result(&report.event) {
-        if server.wish == Wish::Delete || server.operation.as_ref().is_none_or(|operation| operation.id != id) {
+        if server.wish == DesiredState::Delete || server.operation.as_ref().is_none_or(|operation| operation.id != id) {
             return Outcome::Known;
         }
         finish(&mut after, result, power);
@@ -53,11 +53,13 @@ pub(crate) fn reported(server: &Server, host: &str, report: &Report, now_ms: u64
     match &report.event {
         Event::Starting => return starting(server, at.clone(), after),
         Event::Running => running(&mut after, report),
-        Event::Paused if server.wish == Wish::Pause => settle(&mut after, PowerState::Paused),
-        Event::Suspended if server.wish == Wish::Suspend => settle(&mut after, PowerState::Suspended),
+        Event::Paused if server.wish == DesiredState::Pause => settle(&mut after, PowerState::Paused),
+        Event::Suspended if server.wish == DesiredState::Suspend => settle(&mut after, PowerState::Suspended),
         // Without an id, this is a suspend that failed.
-        Event::OperationFailed { .. } if server.wish == Wish::Suspend && server.power != PowerState::Suspended => {
-            after.wish = Wish::Run;
+        Event::OperationFailed { .. }
+            if server.wish == DesiredState::Suspend && server.power != PowerState::Suspended =>
+        {
+            after.wish = DesiredState::Run;
             settle(&mut after, PowerState::Running);
         }
         Event::Paused
@@ -76,7 +78,7 @@ pub(crate) fn reported(server: &Server, host: &str, report: &Report, now_ms: u64
         Event::Evacuated => return Outcome::Refused("the VM belongs to this host"),
         Event::Stopped { cause } => stopped(&mut after, *cause),
         Event::Failed { reason, again } => {
-            if server.wish == Wish::Delete {
+            if server.wish == DesiredState::Delete {
                 return Outcome::Known;
             }
             at.failures += 1;
@@ -85,7 +87,7 @@ pub(crate) fn reported(server: &Server, host: &str, report: &Report, now_ms: u64
             }
             fail(&mut after, reason.clone(), now_ms);
         }
-        Event::Deleted if server.wish == Wish::Delete => return Outcome::Gone,
+        Event::Deleted if server.wish == DesiredState::Delete => return Outcome::Gone,
         Event::Deleted => return Outcome::Refused("the VM is not marked for deletion"),
         Event::Other => return Outcome::Refused("this release does not support the reported event"),
     }
@@ -152,7 +154,7 @@ pub(crate) fn fail(server: &mut Server, message: String, now_ms: u64) {
 
 /// Only what is accepted here is ever started. From then on the machine may run, so it stays on this host.
 fn starting(server: &Server, mut placement: Placement, mut after: Box<Server>) -> Outcome {
-    if server.wish != Wish::Run || server.awaits_power_off() {
+    if server.wish != DesiredState::Run || server.awaits_power_off() {
         return Outcome::Refused("the VM's desired state is not running");
     }
     // After a state reset or a failed rebuild, the VM itself is sound.
@@ -177,7 +179,7 @@ pub(crate) fn mark_running(server: &mut Server) {
         server.launched_ms = Some(server.updated_ms);
         volumes::host::mark_attached(server);
     }
-    if server.wish == Wish::Run {
+    if server.wish == DesiredState::Run {
         server.power = PowerState::Running;
     }
 }
@@ -200,7 +202,7 @@ fn running(server: &mut Server, report: &Report) {
     let reboot = server
         .task
         .filter(|task| !rebooted && matches!(task, TaskState::Rebooting | TaskState::RebootingHard));
-    if server.wish == Wish::Run {
+    if server.wish == DesiredState::Run {
         settle(server, PowerState::Running);
         server.task = server.task.or(reboot);
     }
@@ -212,13 +214,13 @@ fn stopped(server: &mut Server, cause: StopCause) {
         StopCause::Wanted | StopCause::Guest | StopCause::Other => PowerState::Shutdown,
     };
     // It went off by itself, and stays off, also when its host restarts.
-    if cause != StopCause::Wanted && server.wish != Wish::Delete {
-        server.wish = Wish::Stop;
+    if cause != StopCause::Wanted && server.wish != DesiredState::Delete {
+        server.wish = DesiredState::Stop;
         if server.task == Some(TaskState::ImageSnapshot) {
             server.state = VmState::Stopped;
         }
     }
-    if server.wish == Wish::Stop {
+    if server.wish == DesiredState::Stop {
         settle(server, server.power);
     }
 }

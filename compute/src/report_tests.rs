@@ -61,7 +61,11 @@ fn a_machine_becomes_active_once_and_a_second_report_changes_nothing() {
 fn a_guest_that_shuts_down_stays_off() {
     for cause in [StopCause::Guest, StopCause::Crashed] {
         let off = after(&run("vm"), off(cause));
-        assert_eq!((off.state, off.wish), (VmState::Stopped, Wish::Stop), "{cause:?}");
+        assert_eq!(
+            (off.state, off.wish),
+            (VmState::Stopped, DesiredState::Stop),
+            "{cause:?}"
+        );
     }
 }
 

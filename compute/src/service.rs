@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use identity::Identity;
 use ledger::{Ledger, LedgerError};
 use network::Networking;
@@ -70,10 +70,10 @@ impl Compute {
         images: Arc<dyn ImageCatalog>,
         identity: Arc<Identity>,
         clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
         options: ComputeOptions,
     ) -> Self {
-        let ledger = Arc::new(Ledger::new(store, clock, dice));
+        let ledger = Arc::new(Ledger::new(store, clock, rng));
         Self {
             network: Arc::new(Networking::new(ledger.clone(), identity.clone())),
             queue: Queue::following(&ledger),

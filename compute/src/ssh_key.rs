@@ -11,7 +11,7 @@
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use clock::Dice;
+use clock::Rng;
 use md5::{Digest, Md5};
 use zeroize::Zeroizing;
 
@@ -87,15 +87,15 @@ pub(crate) fn check(key_type: &str, bytes: &[u8]) -> Result<(), BadLine> {
     is_whole.then_some(()).ok_or(BadLine::Damaged)
 }
 
-/// Makes a key pair; none when the dice give no key, which they do not.
-pub(crate) fn make(comment: &str, dice: &dyn Dice) -> Option<NewKey> {
+/// Makes a key pair; none if the random bytes are no valid key, which does not happen.
+pub(crate) fn make(comment: &str, rng: &dyn Rng) -> Option<NewKey> {
     let mut seed = Zeroizing::new([0; 32]);
-    dice.fill(seed.as_mut());
+    rng.fill(seed.as_mut());
     let pair = Ed25519KeyPair::from_seed_unchecked(seed.as_ref()).ok()?;
     let half = pair.public_key().as_ref();
     let public = joined(&[ED25519.as_bytes(), half]);
     let mut check = [0; 4];
-    dice.fill(&mut check);
+    rng.fill(&mut check);
     let both = Zeroizing::new([seed.as_ref(), half].concat());
     let mut private = Zeroizing::new([check, check].concat());
     private.extend(joined(&[ED25519.as_bytes(), half, &both, comment.as_bytes()]));
@@ -157,13 +157,13 @@ fn joined(strings: &[&[u8]]) -> Vec<u8> {
 mod tests {
     use std::process::Command;
 
-    use clock::SystemDice;
+    use clock::SystemRng;
 
     use super::*;
 
     #[test]
     fn a_new_key_is_read_back() {
-        let key = make("made by halo", &SystemDice).expect("a key");
+        let key = make("made by halo", &SystemRng).expect("a key");
         assert_eq!(crate::authorized_keys::read(&key.public.text), Ok(key.public));
         assert!(key.private.ends_with("-----END OPENSSH PRIVATE KEY-----\n"));
     }
@@ -173,7 +173,7 @@ mod tests {
     fn openssh_reads_a_new_key() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("key");
-        let key = make("made by halo", &SystemDice).expect("a key");
+        let key = make("made by halo", &SystemRng).expect("a key");
         std::fs::write(&path, key.private.as_bytes()).expect("it is written");
         let mode = std::os::unix::fs::PermissionsExt::from_mode(0o600);
         std::fs::set_permissions(&path, mode).expect("it is its owner's");

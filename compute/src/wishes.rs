@@ -2,7 +2,7 @@
 
 use openstack::Refusal;
 
-use crate::rows::{Server, Verb, Wish};
+use crate::rows::{DesiredState, Server, Verb};
 use crate::state::{PowerState, TaskState, VmState};
 
 /// An action that only changes the desired state.
@@ -52,7 +52,7 @@ impl Action {
                 require_settled(server, self.verb(), states)?;
                 // After a state reset, a server can be active without running.
                 match (server.wish, server.power) {
-                    (Wish::Run, PowerState::Running) => Ok(()),
+                    (DesiredState::Run, PowerState::Running) => Ok(()),
                     _ => Err(conflict(
                         server,
                         self.verb().name(),
@@ -129,15 +129,15 @@ pub(crate) fn next_generation(server: &mut Server) {
 pub(crate) fn wished(server: &Server, action: Action, now_ms: u64) -> Result<Server, Refusal> {
     action.check(server)?;
     let (wish, task) = match action {
-        Action::Start => (Wish::Run, TaskState::PoweringOn),
-        Action::Stop => (Wish::Stop, TaskState::PoweringOff),
-        Action::RebootSoft => (Wish::Run, TaskState::Rebooting),
-        Action::RebootHard => (Wish::Run, TaskState::RebootingHard),
-        Action::Pause => (Wish::Pause, TaskState::Pausing),
-        Action::Unpause => (Wish::Run, TaskState::Unpausing),
-        Action::Suspend => (Wish::Suspend, TaskState::Suspending),
-        Action::Resume => (Wish::Run, TaskState::Resuming),
-        Action::Delete => (Wish::Delete, TaskState::Deleting),
+        Action::Start => (DesiredState::Run, TaskState::PoweringOn),
+        Action::Stop => (DesiredState::Stop, TaskState::PoweringOff),
+        Action::RebootSoft => (DesiredState::Run, TaskState::Rebooting),
+        Action::RebootHard => (DesiredState::Run, TaskState::RebootingHard),
+        Action::Pause => (DesiredState::Pause, TaskState::Pausing),
+        Action::Unpause => (DesiredState::Run, TaskState::Unpausing),
+        Action::Suspend => (DesiredState::Suspend, TaskState::Suspending),
+        Action::Resume => (DesiredState::Run, TaskState::Resuming),
+        Action::Delete => (DesiredState::Delete, TaskState::Deleting),
     };
     let mut after = server.clone();
     (after.wish, after.task, after.updated_ms) = (wish, Some(task), now_ms);
@@ -147,11 +147,11 @@ pub(crate) fn wished(server: &Server, action: Action, now_ms: u64) -> Result<Ser
         .placement
         .as_ref()
         .is_some_and(|placement| placement.failures > 0);
-    if wish == Wish::Run && (server.wish == Wish::Stop || has_failures) {
+    if wish == DesiredState::Run && (server.wish == DesiredState::Stop || has_failures) {
         next_generation(&mut after);
     }
     // The host has already reported that it is off, and will not do so again.
-    if wish == Wish::Stop && matches!(server.power, PowerState::Shutdown | PowerState::Crashed) {
+    if wish == DesiredState::Stop && matches!(server.power, PowerState::Shutdown | PowerState::Crashed) {
         (after.state, after.task, after.fault) = (after.settled_state(), None, None);
     }
     Ok(after)
@@ -160,7 +160,7 @@ pub(crate) fn wished(server: &Server, action: Action, now_ms: u64) -> Result<Ser
 /// The row after an administrator has reset its state. The VM is not touched. A deletion or an operation keeps its task,
 /// because only the host knows what has become of the disks.
 pub(crate) fn reset(server: &Server, state: VmState) -> Server {
-    let keeps_task = server.operation.is_some() || server.wish == Wish::Delete;
+    let keeps_task = server.operation.is_some() || server.wish == DesiredState::Delete;
     Server {
         state,
         task: server.task.filter(|_| keeps_task),
@@ -183,7 +183,7 @@ mod tests {
         let after = wished(&server, Action::RebootHard, 9).expect("it is allowed");
         let placement = after.placement.expect("it stays there");
         assert_eq!((placement.generation, placement.failures), (4, 0));
-        assert_eq!((after.wish, after.reboots.hard), (Wish::Run, 1));
+        assert_eq!((after.wish, after.reboots.hard), (DesiredState::Run, 1));
     }
 
     #[test]
@@ -194,7 +194,7 @@ mod tests {
             assert_eq!(generation(&after), Some(1), "{action:?}");
         }
         let mut off = running("vm");
-        (off.state, off.wish) = (VmState::Stopped, Wish::Stop);
+        (off.state, off.wish) = (VmState::Stopped, DesiredState::Stop);
         for action in [Action::Start, Action::RebootHard] {
             let after = wished(&off, action, 9).expect("it is allowed");
             assert_eq!(generation(&after), Some(2), "{action:?}");

@@ -38,7 +38,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use identity::Identity;
 use proxy::rules::access::AccessRecords;
 use proxy::s3::S3Edge;
@@ -76,7 +76,7 @@ pub struct ConsoleParts {
     /// The process's clock.
     pub clock: Arc<dyn WallClock>,
     /// The process's source of random numbers.
-    pub dice: Arc<dyn Dice>,
+    pub rng: Arc<dyn Rng>,
 }
 
 /// The console of one process. Cheap to clone.

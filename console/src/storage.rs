@@ -149,7 +149,7 @@ pub(crate) async fn swift(call: &Call) -> Result<Response> {
 
 pub(crate) fn store_context(parts: &ConsoleParts, project: &str) -> RequestContext {
     RequestContext::new(
-        RequestId::new(parts.clock.now_ms(), parts.dice.u128()),
+        RequestId::new(parts.clock.now_ms(), parts.rng.u128()),
         project.to_owned(),
         DEADLINE,
     )

@@ -53,7 +53,7 @@ impl Images {
             return Err(self.too_large());
         }
         let limits = self.limits(&image.about.owner).await?;
-        let id = TaskId::draw(self.clock.now_ms(), &*self.dice);
+        let id = TaskId::draw(self.clock.now_ms(), &*self.rng);
         let start = Start {
             way: Way::Import,
             size: source.size,
@@ -93,7 +93,7 @@ impl Images {
             ..task
         };
         let mut changes = rows::moved(&image, &failed);
-        changes.extend(noted(TaskId::draw(now_ms, &*self.dice), id, &task));
+        changes.extend(noted(TaskId::draw(now_ms, &*self.rng), id, &task));
         self.change(changes, None).await?;
         Ok(())
     }

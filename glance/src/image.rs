@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use clock::Dice;
+use clock::Rng;
 use identity::policy::{self, Action, Target};
 use identity::token::TokenContext;
 use serde::{Deserialize, Serialize};
@@ -29,9 +29,9 @@ impl ImageId {
     }
 
     /// A new one.
-    pub(crate) fn draw(dice: &dyn Dice) -> Self {
+    pub(crate) fn draw(rng: &dyn Rng) -> Self {
         let mut bytes = [0; 16];
-        dice.fill(&mut bytes);
+        rng.fill(&mut bytes);
         Self(uuid::Builder::from_random_bytes(bytes).into_uuid())
     }
 

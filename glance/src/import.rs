@@ -24,7 +24,7 @@ impl Images {
             let since_ms = self.clock.now_ms();
             let mut changes = rows::moved(&image, &Content::new(state, since_ms));
             changes.extend(self.released(id).await?);
-            changes.extend(noted(TaskId::draw(since_ms, &*self.dice), id, task));
+            changes.extend(noted(TaskId::draw(since_ms, &*self.rng), id, task));
             match self.change(changes, None).await {
                 Ok(_) => return Ok(()),
                 Err(error) => image = self.found_again(id, error).await?,

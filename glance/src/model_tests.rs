@@ -136,11 +136,11 @@ struct World {
 }
 
 pub(crate) fn service(cluster: &Cluster) -> Images {
-    let (clock, dice) = (Arc::new(cluster.clock.clone()), Arc::new(clock::SeededDice::new(7)));
+    let (clock, rng) = (Arc::new(cluster.clock.clone()), Arc::new(clock::SeededRng::new(7)));
     let identity = Identity::new(
         cluster.store.clone(),
         clock.clone(),
-        dice.clone(),
+        rng.clone(),
         &[1; 32],
         IdentityOptions::default(),
     );
@@ -148,7 +148,7 @@ pub(crate) fn service(cluster: &Cluster) -> Images {
         cluster.store.clone(),
         Arc::new(identity),
         clock,
-        dice,
+        rng,
         ImagesOptions::default(),
     )
 }
@@ -494,7 +494,7 @@ async fn an_import_whose_process_is_gone_begins_anew() {
             ..task(1)
         };
         let start = Start {
-            report: Some(Arc::new(Report::new(TaskId::draw(5, &*images.dice), task))),
+            report: Some(Arc::new(Report::new(TaskId::draw(5, &*images.rng), task))),
             ..Start::new(Way::Import, Some(5))
         };
         // The process ends here.

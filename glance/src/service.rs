@@ -5,7 +5,7 @@ mod turns;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use http_server::{Admission, AdmissionOptions};
 use identity::Identity;
 use inspector::{DiskFormat, Inspector};
@@ -121,7 +121,7 @@ pub struct Images {
     pub(crate) store: Store,
     pub(crate) identity: Arc<Identity>,
     pub(crate) clock: Arc<dyn WallClock>,
-    pub(crate) dice: Arc<dyn Dice>,
+    pub(crate) rng: Arc<dyn Rng>,
     pub(crate) options: ImagesOptions,
     pub(crate) web: Web,
     /// Seats of the imports that this process fetches; each project finds one.
@@ -138,14 +138,14 @@ impl Images {
         store: Store,
         identity: Arc<Identity>,
         clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
         options: ImagesOptions,
     ) -> Self {
         Self {
             store,
             identity,
             clock,
-            dice,
+            rng,
             web: Web::new(options.network.clone(), options.destinations.clone()),
             fetches: Admission::new(AdmissionOptions {
                 requests_max: FETCHES_MAX,
@@ -165,7 +165,7 @@ impl Images {
 
     /// The same for a project: one whose objects are read, or whose part of the store's memory an image's bytes take.
     pub(crate) fn request_for(&self, project: &str) -> RequestContext {
-        let request = RequestId::new(self.clock.now_ms(), self.dice.u128());
+        let request = RequestId::new(self.clock.now_ms(), self.rng.u128());
         RequestContext::new(request, project.to_owned(), DEADLINE)
     }
 

@@ -16,7 +16,7 @@
 //! Data belongs to an attempt. An event that does not name the current attempt is refused, so an attempt that was superseded, or
 //! that resumes after it expired, changes nothing. After a failure the image is `queued` again, and nothing else remains.
 
-use clock::Dice;
+use clock::Rng;
 use serde::{Deserialize, Serialize};
 
 /// One try to give an image its bytes; drawn anew for every try.
@@ -25,8 +25,8 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct Attempt(u128);
 
 impl Attempt {
-    pub(crate) fn draw(dice: &dyn Dice) -> Self {
-        Self(dice.u128())
+    pub(crate) fn draw(rng: &dyn Rng) -> Self {
+        Self(rng.u128())
     }
 
     pub(crate) fn to_bytes(self) -> [u8; 16] {

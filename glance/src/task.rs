@@ -6,7 +6,7 @@
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use clock::Dice;
+use clock::Rng;
 use openstack::Refusal;
 use serde::{Deserialize, Serialize};
 use store::{RecordChange, RecordCondition};
@@ -29,9 +29,9 @@ const SEARCH_PAGE: usize = 64;
 pub(crate) struct TaskId([u8; 16]);
 
 impl TaskId {
-    pub(crate) fn draw(now_ms: u64, dice: &dyn Dice) -> Self {
+    pub(crate) fn draw(now_ms: u64, rng: &dyn Rng) -> Self {
         let mut bytes = [0; 16];
-        dice.fill(&mut bytes);
+        rng.fill(&mut bytes);
         bytes[..6].copy_from_slice(&(!now_ms).to_be_bytes()[2..]);
         Self(uuid::Builder::from_custom_bytes(bytes).into_uuid().into_bytes())
     }
@@ -293,9 +293,9 @@ mod tests {
 
     #[test]
     fn ids_sort_newest_first_and_read_back() {
-        let dice = clock::SeededDice::new(1);
+        let rng = clock::SeededRng::new(1);
         let now_ms = 1_800_000_000_000;
-        let ids = [now_ms + 1, now_ms, now_ms - 1, 5].map(|ms| TaskId::draw(ms, &dice));
+        let ids = [now_ms + 1, now_ms, now_ms - 1, 5].map(|ms| TaskId::draw(ms, &rng));
         assert!(ids.is_sorted());
         assert!(ids[1] < TaskId::before(now_ms) && TaskId::before(now_ms) < ids[2]);
         for id in ids {

@@ -153,7 +153,7 @@ impl Images {
             report,
             others,
         } = start;
-        let attempt = Attempt::draw(&*self.dice);
+        let attempt = Attempt::draw(&*self.rng);
         let state = image.content.state.after(Event::Begin(attempt, way));
         let state = state.map_err(|_| not_queued(&image))?;
         let content = Content::new(state, self.clock.now_ms());

@@ -22,7 +22,7 @@ async fn an_image_that_cannot_be_given_up_holds_up_no_other() {
             status: TaskStatus::Processing,
             ..task(number)
         };
-        let id = TaskId::draw(images.clock.now_ms(), &*images.dice);
+        let id = TaskId::draw(images.clock.now_ms(), &*images.rng);
         let report = Report::new(id, fetched);
         let start = Start {
             report: (way == Way::Import).then(|| Arc::new(report)),
@@ -123,7 +123,7 @@ async fn dead_import(images: &Images) -> TaskId {
         status: TaskStatus::Processing,
         ..task(1)
     };
-    let id = TaskId::draw(5, &*images.dice);
+    let id = TaskId::draw(5, &*images.rng);
     let start = Start {
         report: Some(Arc::new(Report::new(id, fetched))),
         ..Start::new(Way::Import, Some(5))
@@ -138,7 +138,7 @@ async fn the_task_under_way_is_found_behind_those_of_a_clock_that_was_ahead() {
     let cluster = Cluster::default();
     let images = service(&cluster);
     let under_way = dead_import(&images).await;
-    let ended = (100..200).flat_map(|ms| noted(TaskId::draw(ms, &*images.dice), id(1), &task(1)));
+    let ended = (100..200).flat_map(|ms| noted(TaskId::draw(ms, &*images.rng), id(1), &task(1)));
     images.change(ended.collect(), None).await.expect("it answers");
     let found = images.processing_task(id(1)).await.expect("it answers");
     assert_eq!(found.map(|(id, _)| id), Some(under_way));

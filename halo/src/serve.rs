@@ -35,7 +35,7 @@ use audit::AuditLog;
 use axum::Router;
 use clap::Args;
 use client::WrongDisks;
-use clock::{Dice, SystemClock, SystemDice, WallClock};
+use clock::{Rng, SystemClock, SystemRng, WallClock};
 use halo_admin::api::{self, AdminParts, Readiness};
 use halo_admin::monitoring::{CertificateEnds, Monitoring};
 use halo_admin::operator::WireOperator;
@@ -154,19 +154,19 @@ fn raise_open_files() {
     }
 }
 
-/// The clock and the dice of the whole process.
+/// The clock and the RNG of the whole process.
 #[derive(Clone)]
-struct ClockAndDice {
+struct ClockAndRng {
     clock: Arc<dyn WallClock>,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
 }
 
 async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Result<()> {
-    let clock_and_dice = ClockAndDice {
+    let clock_and_rng = ClockAndRng {
         clock: Arc::new(SystemClock),
-        dice: Arc::new(SystemDice),
+        rng: Arc::new(SystemRng),
     };
-    let certificates = Arc::new(Certificates::read(&config, clock_and_dice.clock.clone())?);
+    let certificates = Arc::new(Certificates::read(&config, clock_and_rng.clock.clone())?);
     let monitoring = Monitoring::start(&config, ends_of(&certificates))?;
     let cluster: ClusterId = config.cluster.id.parse().context("cluster.id")?;
     // Bound first: a second start of the same process fails here, before it touches a disk.
@@ -190,7 +190,7 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
         cluster,
         tls.clone(),
         &mut learned,
-        &clock_and_dice,
+        &clock_and_rng,
         &mut beside,
     )
     .await?;
@@ -199,7 +199,7 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
         Some(node) => node.client().clone(),
         None => {
             let book = learned.book(&config.cluster);
-            parts::remote_client(&config.cluster, cluster, WireRole::Proxy, tls, book, &clock_and_dice)?
+            parts::remote_client(&config.cluster, cluster, WireRole::Proxy, tls, book, &clock_and_rng)?
         }
     };
     let book = client.book().clone();
@@ -213,8 +213,8 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
     let operator = Arc::new(WireOperator::new(client, storage.as_ref().map(StorageNode::node)));
     let waiting = Arc::new(Waiting::new(planes.clone(), operator.clone()));
     beside.spawn(supervise_with("majority check", waiting.clone(), Waiting::run));
-    let kms = parts::kms(&config, cluster, &clock_and_dice)?;
-    let store = parts::store_over(&config, cluster, planes.clone(), kms.clone(), &clock_and_dice);
+    let kms = parts::kms(&config, cluster, &clock_and_rng)?;
+    let store = parts::store_over(&config, cluster, planes.clone(), kms.clone(), &clock_and_rng);
     if let Some(kms) = kms {
         let with = (kms, store.clone(), parts::process_name(&config));
         beside.spawn(supervise_with("key check", with, |(kms, store, name)| {
@@ -222,7 +222,7 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
         }));
     }
     let at_rest = files::at_rest_key(&config.cluster)?;
-    let identity = Arc::new(parts::identity(&config, store.clone(), &at_rest, &clock_and_dice)?);
+    let identity = Arc::new(parts::identity(&config, store.clone(), &at_rest, &clock_and_rng)?);
     let iam = Arc::new(iam::Iam::new(identity.directory()));
     let foundation = services::Foundation {
         config: &config,
@@ -230,7 +230,7 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
         identity: &identity,
         iam: &iam,
         certificates: &certificates,
-        clock_and_dice: &clock_and_dice,
+        clock_and_rng: &clock_and_rng,
         audit: &audit,
     };
     audit.started();
@@ -245,7 +245,7 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
         Some(node) if !config.has(Role::Proxy) => Arc::new(StorageReadiness::new(node.shards().clone(), waiting)),
         _ => Arc::new(EdgeReadiness::new(planes.clone(), waiting)),
     };
-    let ClockAndDice { clock, dice } = clock_and_dice.clone();
+    let ClockAndRng { clock, rng } = clock_and_rng.clone();
     let reloaded = certificates.clone();
     let parts_of_api = Arc::new(AdminParts {
         cluster,
@@ -265,7 +265,7 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
         reload_certificates: Arc::new(move || reloaded.reload()),
         audit: audit.clone(),
         clock,
-        dice,
+        rng,
     });
     let admin_router = api::router(parts_of_api.clone());
     let console = foundation.serve_console(handlers, admin_router).await?;
@@ -350,7 +350,7 @@ async fn start_storage(
     cluster: ClusterId,
     tls: Option<Arc<wire::Tls>>,
     learned: &mut LearnedAddresses,
-    clock_and_dice: &ClockAndDice,
+    clock_and_rng: &ClockAndRng,
     beside: &mut JoinSet<()>,
 ) -> anyhow::Result<Option<(StorageNode, Disks)>> {
     let Some(section) = config.storage.as_ref().filter(|_| config.has(Role::Storage)) else {
@@ -366,7 +366,7 @@ async fn start_storage(
     let others = learned.book(&config.cluster);
     others.forget(settings.node);
     let (source, has_run) = (TokenSource::of(args), settings.has_run().await);
-    let admission = joining::join(source, &config.cluster, &settings, has_run, others, clock_and_dice).await?;
+    let admission = joining::join(source, &config.cluster, &settings, has_run, others, clock_and_rng).await?;
     settings.welcome |= admission.is_new;
     // A cluster that gives tokens is founded, and its ring may be another one by now.
     let configured = if admission.is_new {
@@ -379,12 +379,12 @@ async fn start_storage(
     let founders = learned.founders(has_run, is_noted, configured).await;
     settings.founders = founders.contains(&settings.node).then_some(founders);
     let disks = Disks::of(&settings);
-    let node = StorageNode::start(settings, clock_and_dice.clock.clone(), clock_and_dice.dice.clone()).await?;
+    let node = StorageNode::start(settings, clock_and_rng.clock.clone(), clock_and_rng.rng.clone()).await?;
     if let Some(file) = admission.file {
         let client = node.client().clone();
-        let (node, clock_and_dice) = (node.node(), clock_and_dice.clone());
+        let (node, clock_and_rng) = (node.node(), clock_and_rng.clone());
         beside.spawn(supervise("join token removal", move || {
-            joining::put_away(file.clone(), node, client.clone(), clock_and_dice.clone())
+            joining::put_away(file.clone(), node, client.clone(), clock_and_rng.clone())
         }));
     }
     let client = node.client().clone();
@@ -446,7 +446,7 @@ impl Edges {
             store,
             identity,
             iam,
-            clock_and_dice,
+            clock_and_rng,
             ..
         } = *foundation;
         let Some(section) = config.proxy.as_ref().filter(|_| config.has(Role::Proxy)) else {
@@ -454,7 +454,7 @@ impl Edges {
         };
         let mut edges = Self::of(foundation, Role::Proxy);
         let budget = MemoryBudget::here(config);
-        let edge = parts::edge(config, section, budget, store.clone(), iam, clock_and_dice)?;
+        let edge = parts::edge(config, section, budget, store.clone(), iam, clock_and_rng)?;
         for address in &section.listen {
             let server = edges.bind(*address, HeaderCase::Aws).await?;
             edges.listen(
@@ -469,15 +469,15 @@ impl Edges {
         }
         let expirer = proxy::rules::Expirer {
             store: store.clone(),
-            clock: clock_and_dice.clock.clone(),
-            dice: clock_and_dice.dice.clone(),
+            clock: clock_and_rng.clock.clone(),
+            rng: clock_and_rng.rng.clone(),
             unfinished_upload_days: section.s3.unfinished_upload_days,
         };
         edges.keep_on("lifecycle", expirer, proxy::rules::Expirer::run);
         // The console sets quotas through Swift, even if that has no port.
         let mut settings = section.swift.clone().unwrap_or_default();
         settings.options.new_buckets = section.s3.new_buckets;
-        let swift = parts::swift_edge(&settings, budget, store.clone(), identity, iam, at_rest, clock_and_dice)?;
+        let swift = parts::swift_edge(&settings, budget, store.clone(), identity, iam, at_rest, clock_and_rng)?;
         for address in &settings.listen {
             let server = edges.bind(*address, HeaderCase::Swift).await?;
             edges.listen(

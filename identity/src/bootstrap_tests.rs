@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use clock::SeededDice;
+use clock::SeededRng;
 use serde_json::json;
 use store::testing::Cluster;
 
@@ -16,7 +16,7 @@ fn identity(cluster: &Cluster) -> Identity {
         ..IdentityOptions::default()
     };
     let (store, clock) = (cluster.store.clone(), Arc::new(cluster.clock.clone()));
-    Identity::new(store, clock, Arc::new(SeededDice::new(5)), &[1; 32], options)
+    Identity::new(store, clock, Arc::new(SeededRng::new(5)), &[1; 32], options)
 }
 
 fn seed(access_key: Option<&str>) -> Seed {

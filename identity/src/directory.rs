@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use access_policy::KeyScope;
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use quick_cache::sync::Cache;
 use serde_json::json;
 use store::{ProjectId, Record, Store};
@@ -168,8 +168,8 @@ pub fn check_key(access_key: &str, secret: &str) -> Result<(), &'static str> {
 impl Directory {
     /// A directory over `store`; `at_rest_key` is the cluster's own and seals the secrets.
     #[must_use]
-    pub fn new(store: Store, clock: Arc<dyn WallClock>, dice: Arc<dyn Dice>, at_rest_key: &[u8; 32]) -> Self {
-        let records = Arc::new(Records::new(store, clock, dice));
+    pub fn new(store: Store, clock: Arc<dyn WallClock>, rng: Arc<dyn Rng>, at_rest_key: &[u8; 32]) -> Self {
+        let records = Arc::new(Records::new(store, clock, rng));
         let token_rights = TokenRights::new(records.clone(), "");
         Self::over(records, Arc::new(Sealer::new(at_rest_key)), token_rights)
     }
@@ -503,7 +503,7 @@ impl Directory {
     /// Encrypts the secret of an access key for storage.
     #[must_use]
     pub fn seal_secret(&self, access_key: &str, secret: &str) -> String {
-        self.sealer.seal(&*self.records.dice, access_key, secret).to_text()
+        self.sealer.seal(&*self.records.rng, access_key, secret).to_text()
     }
 
     /// Decrypts what [`Self::seal_secret`] returned.
@@ -599,7 +599,7 @@ impl Directory {
         let mut text = String::with_capacity(count);
         while text.len() < count {
             let mut bytes = Zeroizing::new([0; 64]);
-            self.records.dice.fill(&mut *bytes);
+            self.records.rng.fill(&mut *bytes);
             let drawn = bytes.iter().map(|b| usize::from(*b)).filter(|b| *b < fair);
             text.extend(
                 drawn

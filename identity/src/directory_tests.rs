@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use clock::{ManualClock, SeededDice};
+use clock::{ManualClock, SeededRng};
 use store::ShardId;
 use store::testing::{Cluster, START_MS};
 
@@ -12,7 +12,7 @@ use crate::source::KeySource;
 
 fn directory(cluster: &Cluster, at_rest_key: [u8; 32]) -> Directory {
     let clock = Arc::new(ManualClock::at(START_MS));
-    Directory::new(cluster.store.clone(), clock, Arc::new(SeededDice::new(3)), &at_rest_key)
+    Directory::new(cluster.store.clone(), clock, Arc::new(SeededRng::new(3)), &at_rest_key)
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use argon2::password_hash::{PasswordHasher, PasswordVerifier};
 use argon2::{Algorithm, Argon2, Params, Version};
-use clock::Dice;
+use clock::Rng;
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::oneshot;
 use zeroize::Zeroizing;
@@ -149,7 +149,7 @@ impl Drop for Passwords {
 
 impl Passwords {
     /// Starts the threads; they end with this value.
-    pub(crate) fn start(dice: &dyn Dice, cost: HashCost) -> Self {
+    pub(crate) fn start(rng: &dyn Rng, cost: HashCost) -> Self {
         let queue = Arc::new(Queue::default());
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         for _ in 0..(cores / 2).max(1) {
@@ -161,7 +161,7 @@ impl Passwords {
             }
         }
         let mut bytes = [0; 32];
-        dice.fill(&mut bytes);
+        rng.fill(&mut bytes);
         let nobody = cost.hash(&hex::encode(bytes), &[7; SALT_BYTES]).unwrap_or_default();
         Self { queue, nobody }
     }
@@ -170,9 +170,9 @@ impl Passwords {
     ///
     /// # Errors
     /// [`IdentityError::Busy`].
-    pub(crate) async fn hash(&self, dice: &dyn Dice, password: &str) -> Result<String, IdentityError> {
+    pub(crate) async fn hash(&self, rng: &dyn Rng, password: &str) -> Result<String, IdentityError> {
         let mut salt = [0; SALT_BYTES];
-        dice.fill(&mut salt);
+        rng.fill(&mut salt);
         let (answer, answered) = oneshot::channel();
         self.submit(password, Work::Hash { salt, answer }, Lane::Own)?;
         let hashed = answered.await.map_err(|_| IdentityError::Busy)?;
@@ -247,13 +247,13 @@ fn work_off(queue: &Queue, cost: HashCost) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clock::SeededDice;
+    use clock::SeededRng;
 
     #[tokio::test]
     async fn only_the_right_password_is_right() {
-        let dice = SeededDice::new(1);
-        let passwords = Passwords::start(&dice, HashCost::default());
-        let hash = passwords.hash(&dice, "correct horse").await.expect("hashed");
+        let rng = SeededRng::new(1);
+        let passwords = Passwords::start(&rng, HashCost::default());
+        let hash = passwords.hash(&rng, "correct horse").await.expect("hashed");
         assert!(hash.starts_with("$argon2id$v=19$m=19456,t=2,p=1$"), "{hash}");
         assert!(
             passwords
@@ -268,7 +268,7 @@ mod tests {
                 .expect("checked")
         );
         assert!(!passwords.verify("", None, Lane::Guesses).await.expect("checked"));
-        let again = passwords.hash(&dice, "correct horse").await.expect("hashed");
+        let again = passwords.hash(&rng, "correct horse").await.expect("hashed");
         assert_ne!(hash, again, "salts differ");
     }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use store::{RecordCondition, RequestContext, RequestId, Store, StoreError};
@@ -44,18 +44,18 @@ pub const COMPUTED_MAX: Duration = Duration::from_millis(100);
 pub struct Records {
     store: Store,
     pub(crate) clock: Arc<dyn WallClock>,
-    pub(crate) dice: Arc<dyn Dice>,
+    pub(crate) rng: Arc<dyn Rng>,
     /// Counts this process's own changes: whatever was computed before the last one is stale.
     changes: AtomicU64,
     turns: Semaphore,
 }
 
 impl Records {
-    pub(crate) fn new(store: Store, clock: Arc<dyn WallClock>, dice: Arc<dyn Dice>) -> Self {
+    pub(crate) fn new(store: Store, clock: Arc<dyn WallClock>, rng: Arc<dyn Rng>) -> Self {
         Self {
             store,
             clock,
-            dice,
+            rng,
             changes: AtomicU64::new(0),
             turns: Semaphore::new(TURNS),
         }
@@ -85,12 +85,12 @@ impl Records {
     /// A new id as OpenStack makes them: 32 hex digits.
     #[must_use]
     pub fn new_id(&self) -> String {
-        format!("{:032x}", self.dice.u128())
+        format!("{:032x}", self.rng.u128())
     }
 
     /// Draws bytes that nobody can guess.
     pub fn draw(&self, bytes: &mut [u8]) {
-        self.dice.fill(bytes);
+        self.rng.fill(bytes);
     }
 
     /// One record and its version.
@@ -386,7 +386,7 @@ impl Records {
 
     /// A context for one question or change of identity's own.
     fn context(&self) -> RequestContext {
-        let id = RequestId::new(self.clock.now_ms(), self.dice.u128());
+        let id = RequestId::new(self.clock.now_ms(), self.rng.u128());
         RequestContext::new(id, OWNER.to_owned(), DEADLINE)
     }
 }

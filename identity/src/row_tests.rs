@@ -57,7 +57,7 @@ fn rows_of_the_first_format_are_read_on() {
         project: "p".into(),
         description: "restic".into(),
         created_ms: 18,
-        secret: sealer.seal(&clock::SeededDice::new(1), "KEY", "secret"),
+        secret: sealer.seal(&clock::SeededRng::new(1), "KEY", "secret"),
     };
     let read: AccessKeyRow = decode(ACCESS_KEYS, "KEY", &first_format(&key)).expect("readable");
     let sealed = Sealed::from_text(&read.secret).expect("base64");

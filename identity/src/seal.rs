@@ -9,7 +9,7 @@ use aes_gcm::aead::{Aead, Payload};
 use aes_gcm::{Aes256Gcm, KeyInit, Nonce};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use clock::Dice;
+use clock::Rng;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -51,9 +51,9 @@ impl Sealer {
     }
 
     /// Encrypts `secret`, readable only under the same `record`.
-    pub(crate) fn seal(&self, dice: &dyn Dice, record: &str, secret: &str) -> Sealed {
+    pub(crate) fn seal(&self, rng: &dyn Rng, record: &str, secret: &str) -> Sealed {
         let mut nonce = [0; NONCE_BYTES];
-        dice.fill(&mut nonce);
+        rng.fill(&mut nonce);
         let payload = Payload {
             msg: secret.as_bytes(),
             aad: record.as_bytes(),

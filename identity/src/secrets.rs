@@ -27,7 +27,7 @@ impl Identity {
     /// Seals a blob for the credential `id`.
     #[must_use]
     pub fn seal_blob(&self, id: &str, blob: &str) -> String {
-        self.sealer.seal(&*self.records.dice, &name(id), blob).to_text()
+        self.sealer.seal(&*self.records.rng, &name(id), blob).to_text()
     }
 
     /// Opens the blob of the credential `id`.

@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use quick_cache::sync::Cache;
 use serde::{Deserialize, Serialize};
 use store::Store;
@@ -122,13 +122,13 @@ impl Identity {
     pub fn new(
         store: Store,
         clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
         at_rest_key: &[u8; 32],
         options: IdentityOptions,
     ) -> Self {
-        let passwords = Passwords::start(&*dice, options.hash_cost);
-        let strangers = Strangers::new(&*dice);
-        let records = Arc::new(Records::new(store, clock, dice));
+        let passwords = Passwords::start(&*rng, options.hash_cost);
+        let strangers = Strangers::new(&*rng);
+        let records = Arc::new(Records::new(store, clock, rng));
         let sealer = Arc::new(Sealer::new(at_rest_key));
         let token_rights = TokenRights::new(records.clone(), &options.admin_project);
         Self {
@@ -224,7 +224,7 @@ impl Identity {
         // A token made in the millisecond in which older ones became void is not one of them.
         payload.issued_ms = payload.issued_ms.max(from_ms);
         let (id, key) = self.keys.newest().await.map_err(TokenError::Unavailable)?;
-        let token = sealed::seal(&*self.records.dice, id, &key, &payload);
+        let token = sealed::seal(&*self.records.rng, id, &key, &payload);
         let context = TokenContext {
             issued_ms: payload.issued_ms,
             ..context

@@ -91,7 +91,7 @@ impl Identity {
             ..session.0.clone()
         };
         let (id, key) = self.keys.newest().await?;
-        Ok(sealed::seal(&*self.records.dice, id, &session_key(&key), &payload))
+        Ok(sealed::seal(&*self.records.rng, id, &session_key(&key), &payload))
     }
 
     /// Opens a sealed session that has neither expired nor ended.

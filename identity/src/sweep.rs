@@ -58,7 +58,7 @@ impl Identity {
 mod tests {
     use std::sync::Arc;
 
-    use clock::{ManualClock, SeededDice, WallClock};
+    use clock::{ManualClock, SeededRng, WallClock};
     use store::testing::Cluster;
 
     use super::*;
@@ -79,18 +79,12 @@ mod tests {
     async fn sec_1_a_clock_that_is_ahead_ends_no_revocation() {
         let cluster = Cluster::default();
         let start_ms = cluster.clock.now_ms();
-        let (ahead, dice) = (ManualClock::at(start_ms + 5 * DAY_MS), SeededDice::new(1));
+        let (ahead, rng) = (ManualClock::at(start_ms + 5 * DAY_MS), SeededRng::new(1));
         let options = IdentityOptions {
             hash_cost: HashCost::least(),
             ..IdentityOptions::default()
         };
-        let identity = Identity::new(
-            cluster.store.clone(),
-            Arc::new(ahead),
-            Arc::new(dice),
-            &[1; 32],
-            options,
-        );
+        let identity = Identity::new(cluster.store.clone(), Arc::new(ahead), Arc::new(rng), &[1; 32], options);
         let revocation = Revocation {
             expires_ms: start_ms + DAY_MS,
         };
@@ -120,12 +114,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_expired_key_is_listed_for_30_days() {
         let cluster = Cluster::default();
-        let (clock, dice) = (Arc::new(cluster.clock.clone()), Arc::new(SeededDice::new(1)));
+        let (clock, rng) = (Arc::new(cluster.clock.clone()), Arc::new(SeededRng::new(1)));
         let options = IdentityOptions {
             hash_cost: HashCost::least(),
             ..IdentityOptions::default()
         };
-        let identity = Identity::new(cluster.store.clone(), clock, dice, &[1; 32], options);
+        let identity = Identity::new(cluster.store.clone(), clock, rng, &[1; 32], options);
         let directory = identity.directory();
         let project = directory.create_project("backups", None).await.expect("created");
         for expires_ms in [None, Some(cluster.clock.now_ms() + DAY_MS)] {
@@ -147,12 +141,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn mem_1_revocations_go_however_many_there_are() {
         let cluster = Cluster::default();
-        let (clock, dice) = (Arc::new(cluster.clock.clone()), Arc::new(SeededDice::new(1)));
+        let (clock, rng) = (Arc::new(cluster.clock.clone()), Arc::new(SeededRng::new(1)));
         let options = IdentityOptions {
             hash_cost: HashCost::least(),
             ..IdentityOptions::default()
         };
-        let identity = Identity::new(cluster.store.clone(), clock, dice, &[1; 32], options);
+        let identity = Identity::new(cluster.store.clone(), clock, rng, &[1; 32], options);
         let gone = Revocation { expires_ms: 1 };
         for number in 0..=2 * LIST_PAGE {
             let key = number.to_string();

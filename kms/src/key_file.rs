@@ -110,8 +110,8 @@ impl KeyFile {
     }
 
     /// Adds a random root key.
-    pub fn add(&mut self, dice: &dyn clock::Dice) -> Result<RootId, KeyFileError> {
-        self.push(SecretKey::random(dice))
+    pub fn add(&mut self, rng: &dyn clock::Rng) -> Result<RootId, KeyFileError> {
+        self.push(SecretKey::random(rng))
     }
 
     fn push(&mut self, key: SecretKey) -> Result<RootId, KeyFileError> {

@@ -24,7 +24,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use parking_lot::RwLock;
 use store::{ClusterId, EncryptionMethod, KeyError, KeyService, RequestContext, SecretKey, Store, StoreError};
 
@@ -43,7 +43,7 @@ pub struct Kms {
     file: RwLock<Result<KeyFile, KeyFileError>>,
     vault: Option<Vault>,
     clock: Arc<dyn WallClock>,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
 }
 
 impl fmt::Debug for Kms {
@@ -60,7 +60,7 @@ impl Kms {
         path: PathBuf,
         vault: Option<Vault>,
         clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
     ) -> Self {
         let file = RwLock::new(KeyFile::read(&path, cluster));
         Self {
@@ -69,7 +69,7 @@ impl Kms {
             file,
             vault,
             clock,
-            dice,
+            rng,
         }
     }
 
@@ -78,7 +78,7 @@ impl Kms {
             store,
             cx,
             clock: self.clock.as_ref(),
-            dice: self.dice.as_ref(),
+            rng: self.rng.as_ref(),
         }
     }
 
@@ -128,7 +128,7 @@ impl KeyService for Kms {
         } else {
             return Err(KeyError::UnknownKey(name.to_owned()).into());
         };
-        let wrapped = wrapping.wrap_key(key, &encode(method), self.dice.as_ref());
+        let wrapped = wrapping.wrap_key(key, &encode(method), self.rng.as_ref());
         Ok([header.as_slice(), &wrapped].concat().into())
     }
 

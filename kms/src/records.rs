@@ -6,7 +6,7 @@
 //! table "encryption-problems", key = a proxy's name = 01 | postcard(Problem)
 //! ```
 
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use store::{KeyError, Record, RecordCondition, RequestContext, Store, StoreError};
@@ -72,7 +72,7 @@ pub struct Records<'a> {
     pub store: &'a Store,
     pub cx: &'a RequestContext,
     pub clock: &'a dyn WallClock,
-    pub dice: &'a dyn Dice,
+    pub rng: &'a dyn Rng,
 }
 
 impl Records<'_> {
@@ -200,7 +200,7 @@ impl Records<'_> {
         NamedKey {
             version,
             created_ms: self.clock.now_ms(),
-            version_id: self.dice.u128().to_be_bytes(),
+            version_id: self.rng.u128().to_be_bytes(),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Local keys, over an in-memory cluster.
 
-use clock::SystemDice;
+use clock::SystemRng;
 use store::testing::{CLUSTER, Cluster, Shape};
 use tempfile::TempDir;
 
@@ -24,7 +24,7 @@ impl Site {
             folder.path().join("keys"),
             None,
             Arc::new(cluster.clock.clone()),
-            Arc::new(SystemDice),
+            Arc::new(SystemRng),
         );
         Self {
             cx: cluster.request(),
@@ -70,7 +70,7 @@ impl Site {
 
 pub(crate) fn file_of(cluster: ClusterId) -> KeyFile {
     let mut file = KeyFile::new(cluster);
-    file.add(&SystemDice).unwrap();
+    file.add(&SystemRng).unwrap();
     file
 }
 
@@ -179,7 +179,7 @@ async fn a_new_root_needs_a_backup_and_every_proxy() {
     let site = Site::with(&file).await;
     let (records, old) = (site.records(), site.write(SSE_S3).await.unwrap());
     assert!(records.roots().await.unwrap().without_backup().is_some());
-    let new = file.add(&SystemDice).unwrap();
+    let new = file.add(&SystemRng).unwrap();
     assert!(records.rotate_root().await.is_err() && records.note_backup(&[new]).await.is_err());
     records.note_backup(&file.ids()).await.unwrap();
     assert!(site.problems().await.contains(&new.to_string()) && records.rotate_root().await.is_err());

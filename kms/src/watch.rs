@@ -29,7 +29,7 @@ impl Kms {
             *self.file.write() = file;
         }
         self.vault.iter().for_each(Vault::expire);
-        let request = RequestId::new(self.clock.now_ms(), self.dice.u128());
+        let request = RequestId::new(self.clock.now_ms(), self.rng.u128());
         let cx = RequestContext::new(request, String::new(), QUERY_MAX);
         let records = self.records(store, &cx);
         let roots = records.recent_roots().await?;

@@ -116,7 +116,7 @@ impl Draft {
     fn pooled(&self, subnet: &Subnet) -> impl Iterator<Item = FixedIp> {
         let addresses = subnet.pools.iter().flat_map(|pool| {
             let (start, end) = (pool.start.to_bits(), pool.end.to_bits());
-            let first = start + self.dice.u64() as u32 % (end - start + 1);
+            let first = start + self.rng.u64() as u32 % (end - start + 1);
             (first..=end).chain(start..first)
         });
         addresses.map(|bits| FixedIp {

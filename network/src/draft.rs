@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use clock::Dice;
+use clock::Rng;
 use openstack::Refusal;
 use uuid::Uuid;
 
@@ -15,7 +15,7 @@ use crate::state::State;
 pub struct Draft {
     pub(crate) before: State,
     pub(crate) after: State,
-    pub(crate) dice: Arc<dyn Dice>,
+    pub(crate) rng: Arc<dyn Rng>,
     pub(crate) now_ms: u64,
     changed: BTreeSet<Uuid>,
 }
@@ -29,13 +29,13 @@ impl Deref for Draft {
 }
 
 impl Draft {
-    pub(crate) fn new(before: State, now_ms: u64, dice: Arc<dyn Dice>) -> Self {
+    pub(crate) fn new(before: State, now_ms: u64, rng: Arc<dyn Rng>) -> Self {
         let mut after = before.clone();
-        after.id = ledger::random_id(dice.as_ref());
+        after.id = ledger::random_id(rng.as_ref());
         Self {
             before,
             after,
-            dice,
+            rng,
             now_ms,
             changed: BTreeSet::new(),
         }
@@ -44,7 +44,7 @@ impl Draft {
     /// For a new resource.
     pub(crate) fn base(&self, project: &str, name: &str) -> Base {
         Base {
-            id: ledger::random_id(self.dice.as_ref()),
+            id: ledger::random_id(self.rng.as_ref()),
             project: project.to_owned(),
             name: name.to_owned(),
             created_ms: self.now_ms,

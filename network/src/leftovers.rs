@@ -139,7 +139,7 @@ impl Networking {
         }
         let state = self.current().await?;
         for (project, at_ms) in deletions {
-            let mut trial = Draft::new(state.clone(), 0, self.ledger.dice.clone());
+            let mut trial = Draft::new(state.clone(), 0, self.ledger.rng.clone());
             trial.remove_automatic(&project);
             let has_work = trial.changes().next().is_some();
             let is_old = self.ledger.now_ms().saturating_sub(at_ms) > LATE_REQUESTS_MS;

@@ -117,7 +117,7 @@ pub(crate) async fn load(ledger: &Ledger, known: State) -> Result<State, LedgerE
     }
     // Servers first: their networks are older, and never deleted.
     let servers = rows::<OldServer>(ledger, names::SERVERS).await?;
-    let mut draft = Draft::new(State::default(), 0, ledger.dice.clone());
+    let mut draft = Draft::new(State::default(), 0, ledger.rng.clone());
     (draft.after.id, draft.after.legacy) = (id, true);
     for Stored { row: subnet, .. } in rows::<OldSubnet>(ledger, b"subnet/").await? {
         draft.now_ms = subnet.created_ms;

@@ -88,7 +88,7 @@ impl Networking {
         let projects: BTreeSet<&String> = added.map(|row| &row.base().project).collect();
         for project in projects {
             // Every project gets its default group, whatever its limits are.
-            let mut before = Draft::new(draft.before.clone(), 0, draft.dice.clone());
+            let mut before = Draft::new(draft.before.clone(), 0, draft.rng.clone());
             before.default_group(project);
             for (kind, limit) in self.quotas(project).await? {
                 let (used, name) = (before.usage(project, kind), kind.name());

@@ -342,7 +342,7 @@ impl Draft {
             .ok_or_else(|| {
                 Refusal::Conflict("The external network uses all default ranges; create a network and name it.".into())
             })?;
-        let [network, subnet] = [(); 2].map(|()| ledger::random_id(self.dice.as_ref()));
+        let [network, subnet] = [(); 2].map(|()| ledger::random_id(self.rng.as_ref()));
         let subnet = self.add_private_network(project, network, subnet, cidr);
         if let Some(network) = public {
             let router = Router {

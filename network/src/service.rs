@@ -135,7 +135,7 @@ impl Networking {
         let turn = timeout(QUEUE_WAIT_MAX, self.writing.clone().acquire_owned()).await;
         let _turn = turn.ok().and_then(Result::ok).ok_or(StoreError::SlowDown)?;
         let (state, head) = self.read().await?;
-        let draft = Draft::new(state, self.ledger.now_ms(), self.ledger.dice.clone());
+        let draft = Draft::new(state, self.ledger.now_ms(), self.ledger.rng.clone());
         Ok(Transaction {
             draft,
             head,
@@ -165,7 +165,7 @@ impl Networking {
         let state = journal::write(draft, transaction.head, &mut changes);
         self.ledger.commit(changes).await?;
         self.publish(&draft.before, state);
-        if transaction.was_queued && self.ledger.dice.u64().is_multiple_of(PAUSE_ONE_IN) {
+        if transaction.was_queued && self.ledger.rng.u64().is_multiple_of(PAUSE_ONE_IN) {
             sleep((begun.elapsed() * 2).min(PAUSE_MAX)).await;
         }
         Ok(())
@@ -218,7 +218,7 @@ impl Networking {
     /// Repeats a step of the service's own until it changes nothing. It writes nothing before the migration.
     pub(crate) async fn settle(&self, step: impl Fn(&mut Draft)) -> Result<(), LedgerError> {
         for _ in 0..ATTEMPTS_MAX {
-            let mut trial = Draft::new(self.current().await?, 0, self.ledger.dice.clone());
+            let mut trial = Draft::new(self.current().await?, 0, self.ledger.rng.clone());
             step(&mut trial);
             if trial.legacy || trial.changes().next().is_none() {
                 return Ok(());

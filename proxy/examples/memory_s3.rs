@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use clock::{SystemClock, SystemDice, WallClock};
+use clock::{SystemClock, SystemRng, WallClock};
 use http_server::Server;
 use identity::StaticKeys;
 use proxy::s3::{S3Edge, S3Options};
@@ -38,7 +38,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         cluster.store.clone(),
         Arc::new(iam::Iam::for_tests(cluster.store.clone()).with_keys(Arc::new(keys))),
         Arc::new(SystemClock),
-        Arc::new(SystemDice),
+        Arc::new(SystemRng),
         options,
     );
     let server = Server::bind(([127, 0, 0, 1], port).into(), None).await?;

@@ -5,7 +5,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use clock::{SystemClock, SystemDice, WallClock};
+use clock::{SystemClock, SystemRng, WallClock};
 use http_server::Server;
 use identity::token::StaticTokens;
 use proxy::swift::{SwiftEdge, SwiftOptions, V1Auth};
@@ -35,14 +35,14 @@ async fn main() {
         v1: Some(V1Auth::new(&users, None, &[7; 32]).expect("good users")),
         ..SwiftOptions::default()
     };
-    let (clock, dice) = (Arc::new(SystemClock), Arc::new(SystemDice));
+    let (clock, rng) = (Arc::new(SystemClock), Arc::new(SystemRng));
     let iam = Arc::new(iam::Iam::for_tests(cluster.store.clone()));
     let edge = SwiftEdge::new(
         cluster.store.clone(),
         Arc::new(StaticTokens::default()),
         iam,
         clock,
-        dice,
+        rng,
         options,
     );
     tokio::spawn(edge.expirer().run());

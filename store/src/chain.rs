@@ -19,7 +19,7 @@ use crate::digest::BodyChecksums;
 use crate::error::StoreError;
 use crate::hashing::{HASHED_IN_PLACE_BYTES, HashThreads};
 use crate::request::{Digests, Tap};
-use crate::seats::ChunkMemory;
+use crate::upload_buffers::ChunkMemory;
 
 /// Taps see a body in pieces of about this many bytes, smaller than a chunk, so that one that judges by the beginning is
 /// heard before much has come in.

@@ -23,8 +23,8 @@ use crate::options::StoreOptions;
 use crate::placement::Placement;
 use crate::pool::BytePool;
 use crate::quorum::{Command, Decides, Event, WriteQuorum};
-use crate::seats::ChunkMemory;
 use crate::unfinished::Started;
+use crate::upload_buffers::ChunkMemory;
 
 /// How far a chunk's write is.
 #[derive(Clone, Debug, Default)]

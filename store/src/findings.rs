@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use blobs::BlobKey;
 use client::Planes;
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use ids::{BlobId, DeviceId, RequestId, ShardId};
 use metadata::command::Command;
 use quick_cache::sync::Cache;
@@ -35,7 +35,7 @@ const TELLING_DEADLINE: Duration = Duration::from_secs(5);
 pub(crate) struct Findings {
     planes: Planes,
     clock: Arc<dyn WallClock>,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
     turns: Arc<Semaphore>,
     told_ms: Arc<Cache<BlobId, u64>>,
 }
@@ -55,12 +55,12 @@ pub(crate) struct Finding {
 }
 
 impl Findings {
-    pub(crate) fn new(planes: Planes, clock: Arc<dyn WallClock>, dice: Arc<dyn Dice>) -> Self {
+    pub(crate) fn new(planes: Planes, clock: Arc<dyn WallClock>, rng: Arc<dyn Rng>) -> Self {
         let turns = Arc::new(Semaphore::new(TELLING_AT_ONCE));
         Self {
             planes,
             clock,
-            dice,
+            rng,
             turns,
             told_ms: Arc::new(Cache::new(TOLD_MAX)),
         }
@@ -82,7 +82,7 @@ impl Findings {
         };
         self.told_ms.insert(blob, now_ms);
         let made_ms = self.planes.metadata.date_ms(finding.shard, now_ms);
-        let request = RequestId::new(made_ms, self.dice.u128());
+        let request = RequestId::new(made_ms, self.rng.u128());
         let findings = self.clone();
         tokio::spawn(async move {
             let devices = findings.holders(&finding).await;

@@ -121,7 +121,7 @@ impl Store {
         let (bucket, encryption) = (&destination.bucket, destination.extensions.encryption());
         new.extensions = destination.extensions;
         self.room_beside_parts(cx, bucket, Coming::Upload(&key), 1).await?;
-        let upload = MultipartId::new(self.inner.clock.now_ms(), self.inner.dice.u128());
+        let upload = MultipartId::new(self.inner.clock.now_ms(), self.inner.rng.u128());
         self.check_extensions(cx, bucket, &new.extensions).await?;
         let (id, owner) = (bucket.info.id, cx.project.clone());
         let command = if new.extensions.is_empty() {
@@ -277,7 +277,7 @@ impl Store {
             salt: row
                 .extensions
                 .is_encrypted()
-                .then(|| self.inner.dice.u128().to_be_bytes()),
+                .then(|| self.inner.rng.u128().to_be_bytes()),
             destination: Destination {
                 bucket: bucket.in_tier(row.extensions.tier()),
                 key: self.data_key(cx, &row.extensions, customer_key).await?,

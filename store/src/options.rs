@@ -48,7 +48,7 @@ pub struct StoreOptions {
     /// Memory of documents and lists that requests hold whole, in bytes.
     pub document_pool_bytes: usize,
     /// How long a body waits for memory for large chunks before it is cut into small ones.
-    pub seat_wait: Duration,
+    pub buffer_wait: Duration,
     /// How long a body waits for memory for small chunks before its first byte is taken; then the client is told to slow
     /// down.
     pub pool_wait: Duration,
@@ -100,7 +100,7 @@ impl StoreOptions {
             laggard_pool_bytes: 24 * MIB,
             read_pool_bytes: 64 * MIB,
             document_pool_bytes: 40 * MIB,
-            seat_wait: Duration::from_secs(1),
+            buffer_wait: Duration::from_secs(1),
             pool_wait: Duration::from_secs(5),
             pool_wait_begun: Duration::from_secs(30),
             chunks_in_flight: 3,

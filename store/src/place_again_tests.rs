@@ -103,8 +103,8 @@ impl Moving {
             metadata: cluster.metadata.clone(),
             data: rings.clone(),
         };
-        let dice = Arc::new(clock::SeededDice::new(2));
-        let store = Store::new(planes, Arc::new(cluster.clock.clone()), dice, shape.options);
+        let rng = Arc::new(clock::SeededRng::new(2));
+        let store = Store::new(planes, Arc::new(cluster.clock.clone()), rng, shape.options);
         let (bucket, _) = store.create_bucket(&cluster.request(), "b", true).await.unwrap();
         let mut next = LiveRings::only(Arc::clone(&second)).keeping(kind);
         next.previous = Some(LiveRing {

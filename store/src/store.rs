@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 
 use client::Planes;
 use client::erasure::Code;
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use ids::{PolicyId, ShardId};
 use metadata::command::Command;
 use metadata::query::{Found, Query};
@@ -24,10 +24,10 @@ use crate::options::StoreOptions;
 use crate::placement::Placement;
 use crate::pool::{BytePool, Share};
 use crate::read_buffer::SentWhole;
-use crate::seats::Seats;
 use crate::sums::Sums;
 use crate::suspects::Suspects;
 use crate::unfinished::Removals;
+use crate::upload_buffers::UploadBuffers;
 
 /// The door to the cluster. Cloning costs one reference count.
 #[derive(Clone)]
@@ -38,9 +38,9 @@ pub struct Store {
 pub(crate) struct Inner {
     pub(crate) planes: Planes,
     pub(crate) clock: Arc<dyn WallClock>,
-    pub(crate) dice: Arc<dyn Dice>,
+    pub(crate) rng: Arc<dyn Rng>,
     pub(crate) options: StoreOptions,
-    pub(crate) seats: Seats,
+    pub(crate) buffers: UploadBuffers,
     pub(crate) laggard_pool: BytePool,
     pub(crate) read_pool: BytePool,
     pub(crate) sent_whole: SentWhole,
@@ -62,16 +62,16 @@ pub(crate) struct Inner {
 impl Store {
     /// A store over the two planes.
     #[must_use]
-    pub fn new(planes: Planes, clock: Arc<dyn WallClock>, dice: Arc<dyn Dice>, options: StoreOptions) -> Self {
+    pub fn new(planes: Planes, clock: Arc<dyn WallClock>, rng: Arc<dyn Rng>, options: StoreOptions) -> Self {
         let inner = Inner {
-            seats: Seats::new(&options),
+            buffers: UploadBuffers::new(&options),
             laggard_pool: BytePool::new("laggard", options.laggard_pool_bytes),
             read_pool: BytePool::new("read", options.read_pool_bytes),
             sent_whole: SentWhole::new(options.read_pool_bytes),
             document_pool: BytePool::new("document", options.document_pool_bytes),
             hash_threads: HashThreads::new(),
             removals: Removals::new(),
-            findings: Findings::new(planes.clone(), clock.clone(), dice.clone()),
+            findings: Findings::new(planes.clone(), clock.clone(), rng.clone()),
             suspects: Suspects::new(options.staleness_bound),
             records_known: AtomicBool::new(false),
             quotas_kept: AtomicBool::new(false),
@@ -81,7 +81,7 @@ impl Store {
             placements: Mutex::default(),
             planes,
             clock,
-            dice,
+            rng,
             options,
         };
         Self { inner: Arc::new(inner) }

@@ -130,7 +130,7 @@ impl Store {
             part,
             from,
             stored,
-            unused: MultipartId::new(self.inner.clock.now_ms(), self.inner.dice.u128()),
+            unused: MultipartId::new(self.inner.clock.now_ms(), self.inner.rng.u128()),
         };
         self.commit(cx, bucket, Command::Move(swap), unfinished).await?;
         metrics::counter!(MOVED_BYTES).increment(size);

@@ -6,7 +6,7 @@
 //!  taps           MD5 ... (in parallel)
 //! ```
 //! All memory for a chunk is reserved before its first byte is read, so that uploads wait for memory up front and never hold part
-//! of a chunk while they wait for the rest of its memory ([`crate::seats`], MEM-1).
+//! of a chunk while they wait for the rest of its memory ([`crate::upload_buffers`], MEM-1).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -34,10 +34,10 @@ use crate::error::StoreError;
 use crate::metrics::{SHORT_CHUNKS, WRITTEN_BYTES};
 use crate::placement::Placement;
 use crate::request::{Digests, Tap};
-use crate::seats::{ChunkMemory, Seat};
 use crate::short::ShortList;
 use crate::store::Store;
 use crate::unfinished::Unfinished;
+use crate::upload_buffers::{ChunkMemory, UploadBuffer};
 
 /// After a body that took so long, its devices are asked whether they still are the disks that took its first chunks.
 const LONG_BODY: Duration = Duration::from_secs(30);
@@ -99,22 +99,22 @@ impl Store {
                     .map_or(plain, |_| stored_bytes(plain).saturating_mul(copies))
             };
             let (length, bytes_max) = (spec.length.map(held), held(spec.bytes_max));
-            let seat = self
+            let buffer = self
                 .inner
-                .seats
+                .buffers
                 .take(cx.memory_share(), length, bytes_max, code)
                 .await?;
             let (stored_chunk_bytes, chunk_bytes) = match key {
-                None => (seat.chunk_bytes, seat.chunk_bytes as usize),
+                None => (buffer.chunk_bytes, buffer.chunk_bytes as usize),
                 Some(_) => {
-                    let stored = seat.chunk_bytes.div_ceil(2).next_multiple_of(FRAME_BYTES as u32);
+                    let stored = buffer.chunk_bytes.div_ceil(2).next_multiple_of(FRAME_BYTES as u32);
                     (stored, plain_bytes(stored.into()) as usize)
                 }
             };
             let mut writer: Option<StreamWriter> = None;
             while !cutter.ended() {
                 let memory = next_memory(
-                    &seat,
+                    &buffer,
                     cutter.upper_bound(chunk_bytes) * copies as usize,
                     writer.as_mut(),
                 )
@@ -204,17 +204,17 @@ impl Store {
 
 /// Memory for a body's next chunk. Whoever has to wait for that of the last one must not leave it waiting for MD5.
 async fn next_memory(
-    seat: &Seat,
+    buffer: &UploadBuffer,
     bytes: usize,
     writer: Option<&mut StreamWriter>,
 ) -> Result<Arc<ChunkMemory>, StoreError> {
-    if let Some(memory) = seat.try_chunk(bytes) {
+    if let Some(memory) = buffer.try_chunk(bytes) {
         return Ok(Arc::new(memory));
     }
     if let Some(writer) = writer {
         writer.digests.catch_up().await?;
     }
-    Ok(Arc::new(seat.chunk(bytes).await))
+    Ok(Arc::new(buffer.chunk(bytes).await))
 }
 
 /// A stream that is being written.
@@ -251,7 +251,7 @@ impl StreamWriter {
         inner.planes.metadata.time_ms(shard).await?;
         let placement = inner.placement(bucket.info.policy)?;
         let now_ms = inner.planes.metadata.date_ms(shard, inner.clock.now_ms());
-        let write = WriteId::new(now_ms, inner.dice.u128());
+        let write = WriteId::new(now_ms, inner.rng.u128());
         let (policy, ring_version) = (bucket.info.policy, placement.ring_version());
         let header = BlobHeader {
             cluster: options.cluster,

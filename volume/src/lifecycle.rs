@@ -177,7 +177,7 @@ impl Volumes {
         let mut volume = Volume {
             policy: self.policy_id(kind.policy.as_deref())?,
             // Not the volume's id, which its creator may use again after a deletion.
-            disk: DiskId::new(self.ledger.dice.u128()),
+            disk: DiskId::new(self.ledger.rng.u128()),
             ..prepared.clone()
         };
         let mut conditions = vec![(names::TYPES.to_vec(), types.unchanged())];

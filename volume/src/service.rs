@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use futures::{StreamExt, TryStreamExt, stream};
 use identity::Identity;
 use ledger::Ledger;
@@ -67,12 +67,12 @@ impl Volumes {
         images: Arc<glance::Images>,
         identity: Arc<Identity>,
         clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
     ) -> Self {
-        let disks = Disks::new(store.clone(), clock.clone(), dice.clone());
+        let disks = Disks::new(store.clone(), clock.clone(), rng.clone());
         Self {
-            images: ImageCopier::new(store.clone(), disks.clone(), images, clock.clone(), dice.clone()),
-            ledger: Ledger::new(store.clone(), clock, dice).in_bucket(":volume", "volumes"),
+            images: ImageCopier::new(store.clone(), disks.clone(), images, clock.clone(), rng.clone()),
+            ledger: Ledger::new(store.clone(), clock, rng).in_bucket(":volume", "volumes"),
             store,
             disks,
             identity,

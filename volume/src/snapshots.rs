@@ -41,7 +41,7 @@ impl Volumes {
                 name: new.name.clone(),
                 description: new.description.clone(),
                 metadata: new.metadata.clone(),
-                disk: source.row.disk.child(self.ledger.dice.u128()),
+                disk: source.row.disk.child(self.ledger.rng.u128()),
                 set_status: None,
                 created_ms: now_ms,
                 updated_ms: now_ms,

@@ -41,7 +41,7 @@ impl Volumes {
         name: Option<String>,
         no_snapshots: bool,
     ) -> Result<(Volume, String), Refusal> {
-        let key = format!("{:032x}", self.ledger.dice.u128());
+        let key = format!("{:032x}", self.ledger.rng.u128());
         let transfer = Transfer {
             id: self.ledger.new_id(),
             name,

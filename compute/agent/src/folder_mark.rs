@@ -13,7 +13,7 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, chown};
 use std::path::{Path, PathBuf};
 
-use clock::Dice;
+use clock::Rng;
 
 use crate::data_folder::{DataFolder, replace, there};
 
@@ -21,7 +21,7 @@ use crate::data_folder::{DataFolder, replace, there};
 ///
 /// # Errors
 /// When this host has served another folder there, with what to do; then nothing is written. And when it cannot be opened.
-pub fn open(data: &Path, key_file: &Path, dice: &dyn Dice) -> io::Result<DataFolder> {
+pub fn open(data: &Path, key_file: &Path, rng: &dyn Rng) -> io::Result<DataFolder> {
     let (path, copy_path) = (data.join("mark"), beside(key_file));
     let (mark, copy) = (there(fs::read(&path))?, there(fs::read(&copy_path))?);
     if copy.is_some() && copy != mark {
@@ -34,18 +34,18 @@ pub fn open(data: &Path, key_file: &Path, dice: &dyn Dice) -> io::Result<DataFol
     let folder = DataFolder::open(data)?;
     // A full disk, or settings that nobody may write to, must not keep machines waiting.
     if copy.is_none()
-        && let Err(error) = keep(&path, mark, key_file, dice)
+        && let Err(error) = keep(&path, mark, key_file, rng)
     {
         tracing::warn!(%error, copy = %copy_path.display(), "the agent will not be able to detect an unmounted data folder");
     }
     Ok(folder)
 }
 
-fn keep(path: &Path, mark: Option<Vec<u8>>, key_file: &Path, dice: &dyn Dice) -> io::Result<()> {
+fn keep(path: &Path, mark: Option<Vec<u8>>, key_file: &Path, rng: &dyn Rng) -> io::Result<()> {
     let mark = match mark {
         Some(mark) => mark,
         None => {
-            let drawn = format!("{:032x}\n", dice.u128()).into_bytes();
+            let drawn = format!("{:032x}\n", rng.u128()).into_bytes();
             replace(path, &drawn, 0o600)?;
             drawn
         }
@@ -65,7 +65,7 @@ fn beside(key_file: &Path) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
-    use clock::SystemDice;
+    use clock::SystemRng;
     use uuid::Uuid;
 
     use super::*;
@@ -79,13 +79,13 @@ mod tests {
         let earlier = DataFolder::open(&data).expect("it is made");
         earlier.machine(Uuid::from_u128(5)).make().expect("it is made");
         for _ in 0..2 {
-            let folder = open(&data, &key, &SystemDice).expect("it is served");
+            let folder = open(&data, &key, &SystemRng).expect("it is served");
             assert_eq!(folder.machine_ids().expect("it can be read").len(), 1);
         }
 
         fs::rename(&data, place.path().join("unmounted")).expect("it is there");
         fs::create_dir(&data).expect("it is made");
-        let error = open(&data, &key, &SystemDice).expect_err("it is empty").to_string();
+        let error = open(&data, &key, &SystemRng).expect_err("it is empty").to_string();
         let copy = place.path().join("agent.key.data");
         assert!(
             error.contains("mount") && error.contains(&copy.display().to_string()),
@@ -94,9 +94,9 @@ mod tests {
         assert_eq!(fs::read_dir(&data).expect("it is there").count(), 0);
 
         fs::remove_file(copy).expect("it is there");
-        open(&data, &key, &SystemDice).expect("it is served anew");
+        open(&data, &key, &SystemRng).expect("it is served anew");
         fs::remove_dir_all(&data).expect("it is there");
         fs::rename(place.path().join("unmounted"), &data).expect("it is there");
-        open(&data, &key, &SystemDice).expect_err("another folder was served since");
+        open(&data, &key, &SystemRng).expect_err("another folder was served since");
     }
 }

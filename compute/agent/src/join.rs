@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail, ensure};
-use clock::Dice;
+use clock::Rng;
 use compute_protocol::join::{PATH, Request, Token};
 use hyper::StatusCode;
 use sha2::{Digest, Sha256};
@@ -59,7 +59,7 @@ fn mapping(text: &str) -> Result<(String, String), &'static str> {
 ///
 /// # Errors
 /// With what to do. Invalid options are found before the token is used.
-pub fn join(token: &Token, options: &Options, dice: &dyn Dice) -> anyhow::Result<()> {
+pub fn join(token: &Token, options: &Options, rng: &dyn Rng) -> anyhow::Result<()> {
     let path = std::path::absolute(&options.config)?;
     let text = configuration(token, options, &path)?;
     let config = Config::parse(&text, &path)?;
@@ -79,7 +79,7 @@ pub fn join(token: &Token, options: &Options, dice: &dyn Dice) -> anyhow::Result
     };
     if !pending.key_file.exists() {
         let mut key = [0; 32];
-        dice.fill(&mut key);
+        rng.fill(&mut key);
         write(&pending.key_file, &hex::encode(key), 0o600)?;
     }
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
 use clap::{Parser, Subcommand};
-use clock::{Dice, SystemClock, SystemDice};
+use clock::{Rng, SystemClock, SystemRng};
 use compute_protocol::join::{TOKEN_BYTES_MAX, Token};
 use datapath::Datapath;
 use halo_agent::agent::{Agent, Host, Parts};
@@ -155,7 +155,7 @@ fn join(token_file: Option<&Path>, options: &join::Options) -> anyhow::Result<()
     // Twice the limit leaves room for line breaks.
     let text = io::read_to_string(input.take(2 * TOKEN_BYTES_MAX as u64)).context("cannot read the token")?;
     let token = Token::decode(&text).map_err(|problem| anyhow!(problem))?;
-    join::join(&token, options, &SystemDice)?;
+    join::join(&token, options, &SystemRng)?;
     let (mut out, config) = (io::stdout(), options.config.display());
     writeln!(
         out,
@@ -253,7 +253,7 @@ async fn keep(libvirtd: Libvirtd) {
 
 async fn agent(config: &Config, libvirtd: &Libvirtd) -> anyhow::Result<Arc<Agent>> {
     let virt = capacity::virt_type(config.virt_type).map_err(|problem| anyhow!(problem))?;
-    let folder = folder_mark::open(&config.data(), &config.key_file, &SystemDice)
+    let folder = folder_mark::open(&config.data(), &config.key_file, &SystemRng)
         .with_context(|| config.data().display().to_string())?;
     let transport = Transport::new(config.authority()?.as_deref()).map_err(|problem| anyhow!(problem))?;
     let client = ComputeClient::new(transport.clone(), &config.host, &config.key()?, config.compute.clone());
@@ -293,7 +293,7 @@ async fn agent(config: &Config, libvirtd: &Libvirtd) -> anyhow::Result<Arc<Agent
         networks: Networks::new(Arc::new(Datapath::open(config.datapath())?), support),
         room: capacity::room(config, disk_gib, virt),
         features,
-        agent: Uuid::from_u128(SystemDice.u128()),
+        agent: Uuid::from_u128(SystemRng.u128()),
         driver: Arc::new(driver),
         folder,
         images,

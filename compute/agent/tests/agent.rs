@@ -91,7 +91,7 @@ impl Site {
             ),
             client: ComputeClient::new(transport, HOST, KEY, self.processes.clone()),
             clock,
-            agent: Uuid::from_u128(clock::Dice::u128(&clock::SystemDice)),
+            agent: Uuid::from_u128(clock::Rng::u128(&clock::SystemRng)),
             room: Room {
                 vcpus: 4,
                 memory_mib: 4096,

@@ -141,7 +141,7 @@ impl<'a> Call<'a> {
     }
 
     pub(crate) fn new_id(&self) -> Uuid {
-        uuid::Builder::from_random_bytes(self.ec2.services.dice.u128().to_le_bytes()).into_uuid()
+        uuid::Builder::from_random_bytes(self.ec2.services.rng.u128().to_le_bytes()).into_uuid()
     }
 
     /// The account number of any project.

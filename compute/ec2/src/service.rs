@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use compute::Compute;
 use glance::Images;
 use iam::Iam;
@@ -28,7 +28,7 @@ pub struct Services {
     /// The time.
     pub clock: Arc<dyn WallClock>,
     /// New ids.
-    pub dice: Arc<dyn Dice>,
+    pub rng: Arc<dyn Rng>,
     /// The only region.
     pub region: String,
     /// The URL that clients use; from the request without.

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use openstack::Refusal;
 use serde::de::DeserializeOwned;
 use store::{Bucket, PAGE_MAX, RECORD_CHANGES_MAX, Record, RecordChange, RequestContext, RequestId, Store, StoreError};
@@ -43,7 +43,7 @@ pub struct Ledger {
     store: Store,
     clock: Arc<dyn WallClock>,
     /// The source of random numbers.
-    pub dice: Arc<dyn Dice>,
+    pub rng: Arc<dyn Rng>,
     /// Project and name of a bucket other than the compute service's.
     own_bucket: Option<(&'static str, &'static str)>,
     bucket: OnceCell<Bucket>,
@@ -87,11 +87,11 @@ impl From<LedgerError> for Refusal {
 
 impl Ledger {
     /// The bucket is created at its first use.
-    pub fn new(store: Store, clock: Arc<dyn WallClock>, dice: Arc<dyn Dice>) -> Self {
+    pub fn new(store: Store, clock: Arc<dyn WallClock>, rng: Arc<dyn Rng>) -> Self {
         Self {
             store,
             clock,
-            dice,
+            rng,
             own_bucket: None,
             bucket: OnceCell::new(),
             records_read: AtomicUsize::new(0),
@@ -131,7 +131,7 @@ impl Ledger {
 
     /// A random id.
     pub fn new_id(&self) -> Uuid {
-        random_id(self.dice.as_ref())
+        random_id(self.rng.as_ref())
     }
 
     /// Sets, once, what is called with a host and its new revision after each commit that concerns the host.
@@ -150,7 +150,7 @@ impl Ledger {
     }
 
     fn context(&self) -> RequestContext {
-        let request = RequestId::new(self.clock.now_ms(), self.dice.u128());
+        let request = RequestId::new(self.clock.now_ms(), self.rng.u128());
         let project = self.own_bucket.map_or(PROJECT, |(project, _)| project);
         RequestContext::new(request, project.to_owned(), DEADLINE)
     }
@@ -267,8 +267,8 @@ pub fn won(outcome: Result<(), Uncommitted>) -> Result<bool, LedgerError> {
 }
 
 /// A random UUID.
-pub fn random_id(dice: &dyn Dice) -> Uuid {
+pub fn random_id(rng: &dyn Rng) -> Uuid {
     let mut bytes = [0; 16];
-    dice.fill(&mut bytes);
+    rng.fill(&mut bytes);
     uuid::Builder::from_random_bytes(bytes).into_uuid()
 }

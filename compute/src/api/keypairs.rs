@@ -144,7 +144,7 @@ pub(super) fn row(call: &Call, name: String, user: String, public: ssh_key::Publ
         kind: KeyKind::Ssh,
         public: public.text,
         fingerprint: public.fingerprint,
-        number: u32::try_from(call.service.ledger.dice.u64() >> 33).unwrap_or(0),
+        number: u32::try_from(call.service.ledger.rng.u64() >> 33).unwrap_or(0),
         created_ms: call.service.ledger.now_ms(),
         tags: Default::default(),
     }
@@ -185,7 +185,7 @@ pub(super) fn key(
         Some(_) => Err(Refusal::invalid("public_key", "it must be a string")),
         None if version >= MADE_BY_CLIENTS => Err(required("public_key")),
         None => {
-            let made = ssh_key::make(name, call.service.ledger.dice.as_ref()).ok_or(Refusal::Unavailable)?;
+            let made = ssh_key::make(name, call.service.ledger.rng.as_ref()).ok_or(Refusal::Unavailable)?;
             Ok((made.public, Some(made.private)))
         }
     }

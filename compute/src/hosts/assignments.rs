@@ -10,7 +10,7 @@ use compute_protocol::{
 use ledger::LedgerError;
 use uuid::Uuid;
 
-use crate::rows::{Assignment, OperationKind, Server, Stored, Wish, encode, names, stored};
+use crate::rows::{Assignment, DesiredState, OperationKind, Server, Stored, encode, names, stored};
 use crate::service::Compute;
 
 /// VMs of one host.
@@ -114,7 +114,10 @@ impl Compute {
 
     fn operation(&self, server: &Server, host: &str) -> Option<Operation> {
         use compute_protocol::OperationKind as Kind;
-        let operation = server.operation.as_ref().filter(|_| server.wish != Wish::Delete)?;
+        let operation = server
+            .operation
+            .as_ref()
+            .filter(|_| server.wish != DesiredState::Delete)?;
         Some(Operation {
             id: operation.id,
             requested_ms: operation.requested_ms,
@@ -174,7 +177,7 @@ fn machine(server: Server, revision: u64, image: Image, user_data: Option<String
         _ => &server.flavor,
     };
     let (placement, zone) = (server.placement.as_ref(), server.host_zone().to_owned());
-    let wish = server.pending_move().map_or(server.wish, |_| Wish::Stop);
+    let wish = server.pending_move().map_or(server.wish, |_| DesiredState::Stop);
     let keys = server
         .key
         .map(|key| compute_protocol::keys::pack(&key.name, &key.public));
@@ -183,11 +186,11 @@ fn machine(server: Server, revision: u64, image: Image, user_data: Option<String
         revision,
         generation: placement.map_or(0, |placement| placement.generation),
         wanted: match wish {
-            Wish::Run => Wanted::Running,
-            Wish::Stop => Wanted::Stopped,
-            Wish::Pause => Wanted::Paused,
-            Wish::Suspend => Wanted::Suspended,
-            Wish::Delete => Wanted::Deleted,
+            DesiredState::Run => Wanted::Running,
+            DesiredState::Stop => Wanted::Stopped,
+            DesiredState::Pause => Wanted::Paused,
+            DesiredState::Suspend => Wanted::Suspended,
+            DesiredState::Delete => Wanted::Deleted,
         },
         keeps_disk: placement.is_some_and(|placement| placement.has_run),
         left: false,

@@ -64,7 +64,7 @@ impl Compute {
                 return Err(HostError::Exists(name.to_owned()));
             }
             let mut bytes = [0; 32];
-            self.ledger.dice.fill(&mut bytes);
+            self.ledger.rng.fill(&mut bytes);
             let (secret, expires_ms) = (hex::encode(bytes), self.ledger.now_ms() + VALID_MS);
             let row = InvitationRow {
                 secret_sha256: sha256(&secret),

@@ -21,7 +21,7 @@ use store::StoreError;
 use crate::entry::Entry;
 use crate::operations::{finish, move_to};
 use crate::report::mark_running;
-use crate::rows::{Assignment, Host, Server, Stored, Surveyed, Wish, names};
+use crate::rows::{Assignment, DesiredState, Host, Server, Stored, Surveyed, names};
 use crate::schedule::Amount;
 use crate::servers::ATTEMPTS_MAX;
 use crate::service::Compute;
@@ -96,7 +96,7 @@ fn moved(server: &Server, host: &str, vm: &Observed, timeline: u64) -> Server {
     } else {
         PowerState::Shutdown
     };
-    if after.wish != Wish::Delete {
+    if after.wish != DesiredState::Delete {
         (after.state, after.task, after.fault) = (after.settled_state(), None, None);
     }
     after

@@ -11,7 +11,7 @@ use tokio::time::MissedTickBehavior;
 use super::contact::SILENT_AFTER;
 use crate::entry::Entry;
 use crate::report::{TRIES_MAX, fail};
-use crate::rows::{Assignment, Placement, Server, Stored, Wish, names, stored};
+use crate::rows::{Assignment, DesiredState, Placement, Server, Stored, names, stored};
 use crate::servers::Relocation;
 use crate::service::Compute;
 
@@ -111,11 +111,11 @@ impl Compute {
 
 /// What the host was told leaves open whether it ever started the machine. Most have run, and are not read each round.
 fn may_be_stranded(assignment: Assignment) -> bool {
-    assignment.wish == Wish::Run && !assignment.has_run && !assignment.left
+    assignment.wish == DesiredState::Run && !assignment.has_run && !assignment.left
 }
 
 /// It waits for a host that was never allowed to start it.
 fn is_stranded(server: &Server, host: &str) -> bool {
     let never = server.placement.as_ref().is_some_and(|placement| !placement.started);
-    server.is_on(host) && never && server.wish == Wish::Run && !server.has_failed()
+    server.is_on(host) && never && server.wish == DesiredState::Run && !server.has_failed()
 }

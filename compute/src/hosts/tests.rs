@@ -109,7 +109,7 @@ async fn a_change_through_another_process_costs_seconds() {
         world.compute.images.clone(),
         world.identity.clone(),
         std::sync::Arc::new(world.cluster.clock.clone()),
-        std::sync::Arc::new(clock::SeededDice::new(9)),
+        std::sync::Arc::new(clock::SeededRng::new(9)),
         ComputeOptions::default(),
     );
     let origin = crate::servers::Origin {

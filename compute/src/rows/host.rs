@@ -4,7 +4,7 @@
 use compute_protocol::{Reboots, Room};
 use serde::{Deserialize, Serialize};
 
-use super::{Server, Wish, is_zero};
+use super::{DesiredState, Server, is_zero};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Host {
@@ -45,7 +45,7 @@ pub(crate) struct Host {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Assignment {
     pub(crate) generation: u64,
-    pub(crate) wish: Wish,
+    pub(crate) wish: DesiredState,
     #[serde(default)]
     pub(crate) reboots: Reboots,
     #[serde(default)]

@@ -4,7 +4,7 @@ use compute_protocol::GuestName;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Server, Wish, is_zero};
+use super::{DesiredState, Server, is_zero};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Mapping {
@@ -56,12 +56,12 @@ impl Server {
     /// host is not told about it.
     pub(crate) fn awaited_volume(&self) -> Option<&Mapping> {
         let awaited = self.volumes.iter().find(|mapping| !self.is_connected(mapping));
-        awaited.filter(|_| self.wish != Wish::Delete)
+        awaited.filter(|_| self.wish != DesiredState::Delete)
     }
 
     /// Whether its host must power it off, whatever its user wants.
     pub(crate) fn awaits_power_off(&self) -> bool {
-        self.has_stale_caches && self.wish != Wish::Delete
+        self.has_stale_caches && self.wish != DesiredState::Delete
     }
 
     /// Whether it loses no data by moving to another host. A swap disk has none while the VM is off.

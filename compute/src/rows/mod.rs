@@ -54,7 +54,7 @@ pub(crate) use keypair::{KeyKind, Keypair};
 pub(crate) use mapping::{Mapping, MappingState};
 pub(crate) use operation::{MIGRATIONS_MAX, Migration, MigrationStatus, Move, Operation, OperationKind, Resize};
 pub(crate) use scheduling::{Aggregate, DEFAULT_ZONE, GroupPolicy, Scheduling, ServerGroup};
-pub(crate) use server::{Fault, Key, Lock, Placement, Server, Surveyed, Wish};
+pub(crate) use server::{DesiredState, Fault, Key, Lock, Placement, Server, Surveyed};
 
 fn is_zero(number: &u64) -> bool {
     *number == 0

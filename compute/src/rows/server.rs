@@ -81,7 +81,7 @@ pub(crate) struct Server {
     /// Where it is; none when no host had room for it.
     #[serde(default)]
     pub(crate) placement: Option<Placement>,
-    pub(crate) wish: Wish,
+    pub(crate) wish: DesiredState,
     #[serde(default)]
     pub(crate) reboots: Reboots,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -167,13 +167,13 @@ impl Server {
     /// Its state once its host has done what its user wants.
     pub(crate) fn settled_state(&self) -> VmState {
         match self.wish {
-            Wish::Delete => self.state,
+            DesiredState::Delete => self.state,
             _ if self.resize.is_some() => VmState::Resized,
             _ if self.rescue.is_some() => VmState::Rescued,
-            Wish::Run => VmState::Active,
-            Wish::Stop => VmState::Stopped,
-            Wish::Pause => VmState::Paused,
-            Wish::Suspend => VmState::Suspended,
+            DesiredState::Run => VmState::Active,
+            DesiredState::Stop => VmState::Stopped,
+            DesiredState::Pause => VmState::Paused,
+            DesiredState::Suspend => VmState::Suspended,
         }
     }
 
@@ -253,7 +253,7 @@ pub(crate) struct Lock {
 /// What its user wants it to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Wish {
+pub(crate) enum DesiredState {
     Run,
     Stop,
     Pause,

@@ -34,7 +34,7 @@ fn a_row_of_the_first_release_is_read() {
     assert_eq!(row.image.disk_format, DiskFormat::Qcow2);
     assert_eq!(json!(row.cards), text["cards"]);
     assert!(row.image.hardware.is_default());
-    assert_eq!(row.wish, Wish::Stop);
+    assert_eq!(row.wish, DesiredState::Stop);
     let took = Amount::of(&row.flavor, &row.image);
     assert_eq!(took.disk_gib, 1, "its host counts no more for it");
 }

@@ -11,7 +11,7 @@ mod strategy;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clock::Dice;
+use clock::Rng;
 use compute_protocol::{ACTIONS_FEATURE, DEVICES_FEATURE, Hardware, VOLUMES_FEATURE};
 
 pub(crate) use amount::Amount;
@@ -152,12 +152,12 @@ pub(crate) fn place(
     request: &mut Request<'_>,
     hosts: &mut [HostView],
     strategy: &dyn Strategy,
-    dice: &dyn Dice,
+    rng: &dyn Rng,
 ) -> Result<HostView, NoHost> {
     let mut candidates = filters::apply(request, hosts)?;
     let lowest = candidates.iter().map(|host| request.penalty(host)).min();
     candidates.retain(|host| Some(request.penalty(host)) == lowest);
-    let chosen = strategy.choose(&candidates, dice).clone();
+    let chosen = strategy.choose(&candidates, rng).clone();
     if let Some(host) = hosts.iter_mut().find(|host| host.name == chosen.name) {
         host.used.add(request.need);
         host.placed += 1;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use clock::Dice;
+use clock::Rng;
 use serde::{Deserialize, Serialize};
 
 use super::HostView;
@@ -13,7 +13,7 @@ const LOAD_STEP: u64 = 20;
 
 pub(crate) trait Strategy: Sync {
     /// `hosts` is never empty.
-    fn choose<'a>(&self, hosts: &[&'a HostView], dice: &dyn Dice) -> &'a HostView;
+    fn choose<'a>(&self, hosts: &[&'a HostView], rng: &dyn Rng) -> &'a HostView;
 }
 
 /// The values of the setting `compute.scheduler`.
@@ -42,26 +42,26 @@ impl StrategyName {
 struct LeastLoaded;
 
 impl Strategy for LeastLoaded {
-    fn choose<'a>(&self, hosts: &[&'a HostView], dice: &dyn Dice) -> &'a HostView {
+    fn choose<'a>(&self, hosts: &[&'a HostView], rng: &dyn Rng) -> &'a HostView {
         let lowest = &grouped(hosts, |host| (host.load() / LOAD_STEP, host.placed))[0];
-        Random.choose(lowest, dice)
+        Random.choose(lowest, rng)
     }
 }
 
 struct Random;
 
 impl Strategy for Random {
-    fn choose<'a>(&self, hosts: &[&'a HostView], dice: &dyn Dice) -> &'a HostView {
-        hosts[dice.u64() as usize % hosts.len()]
+    fn choose<'a>(&self, hosts: &[&'a HostView], rng: &dyn Rng) -> &'a HostView {
+        hosts[rng.u64() as usize % hosts.len()]
     }
 }
 
 struct RandomInZone;
 
 impl Strategy for RandomInZone {
-    fn choose<'a>(&self, hosts: &[&'a HostView], dice: &dyn Dice) -> &'a HostView {
+    fn choose<'a>(&self, hosts: &[&'a HostView], rng: &dyn Rng) -> &'a HostView {
         let zones = grouped(hosts, HostView::zone);
-        Random.choose(&zones[dice.u64() as usize % zones.len()], dice)
+        Random.choose(&zones[rng.u64() as usize % zones.len()], rng)
     }
 }
 

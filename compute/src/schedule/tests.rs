@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use clock::SeededDice;
+use clock::SeededRng;
 
 use super::*;
 use crate::flavor::FLAVORS;
@@ -39,8 +39,8 @@ fn tag(host: &mut HostView, key: &str, value: &str) {
 
 /// The names of the chosen hosts, with `-` for none.
 fn chosen(mut request: Request<'_>, hosts: &[HostView], strategy: StrategyName, count: usize) -> String {
-    let (mut hosts, dice) = (hosts.to_vec(), SeededDice::new(1));
-    let next = |_| place(&mut request, &mut hosts, strategy.strategy(), &dice).map_or("-".into(), |host| host.name);
+    let (mut hosts, rng) = (hosts.to_vec(), SeededRng::new(1));
+    let next = |_| place(&mut request, &mut hosts, strategy.strategy(), &rng).map_or("-".into(), |host| host.name);
     (0..count).map(next).collect()
 }
 

@@ -24,7 +24,8 @@ use crate::quota::Quota;
 use crate::report::fail;
 use crate::rows::names::{self, Resource};
 use crate::rows::{
-    Actions, Ec2Settings, Event, Image, Key, Keypair, Placement, Scheduling, Server, Stored, Surveyed, Verb, Wish,
+    Actions, DesiredState, Ec2Settings, Event, Image, Key, Keypair, Placement, Scheduling, Server, Stored, Surveyed,
+    Verb,
 };
 use crate::schedule::{Amount, HostView, NoHost, Request, Requirements};
 use crate::service::Compute;
@@ -102,7 +103,7 @@ impl Compute {
             quota,
             image,
             key: self.key(order.key.as_deref(), origin).await?,
-            reservation: format!("r-{:08x}", self.ledger.dice.u64() & 0xFFFF_FFFF),
+            reservation: format!("r-{:08x}", self.ledger.rng.u64() & 0xFFFF_FFFF),
             origin,
             count: order.count.1,
             reserved: Vec::new(),
@@ -347,7 +348,7 @@ impl Batch<'_> {
             scheduling: order.scheduling.clone(),
             cards: Vec::new(),
             placement: place.as_ref().ok().map(|host| first_placement(host.name.clone())),
-            wish: Wish::Run,
+            wish: DesiredState::Run,
             reboots: Reboots::default(),
             operation: None,
             resize: None,

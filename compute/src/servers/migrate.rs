@@ -11,7 +11,7 @@ use openstack::Refusal;
 use super::{Origin, Relocation};
 use crate::entry::Entry;
 use crate::operations::{Request, finish, move_to};
-use crate::rows::{Move, OperationKind, Server, Stored, Verb, Wish};
+use crate::rows::{DesiredState, Move, OperationKind, Server, Stored, Verb};
 use crate::service::Compute;
 use crate::state::PowerState;
 use crate::wishes::{next_generation, require_host};
@@ -20,7 +20,7 @@ impl Server {
     /// The migration for which its host should stop it.
     pub(crate) fn pending_move(&self) -> Option<&Move> {
         match self.operation_kind() {
-            Some(OperationKind::Leave(pending)) if self.wish != Wish::Delete => Some(pending),
+            Some(OperationKind::Leave(pending)) if self.wish != DesiredState::Delete => Some(pending),
             _ => None,
         }
     }

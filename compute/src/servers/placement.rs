@@ -131,7 +131,7 @@ impl Compute {
 
     pub(super) fn place(&self, request: &mut Request<'_>, hosts: &mut [HostView]) -> Result<HostView, NoHost> {
         let strategy = self.options.scheduler.unwrap_or_default().strategy();
-        schedule::place(request, hosts, strategy, self.ledger.dice.as_ref())
+        schedule::place(request, hosts, strategy, self.ledger.rng.as_ref())
     }
 
     /// What a host must support for an existing server.

@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::{ATTEMPTS_MAX, Origin, no_such};
 use crate::entry::Entry;
-use crate::rows::{Server, Stored, Verb, Wish};
+use crate::rows::{DesiredState, Server, Stored, Verb};
 use crate::service::Compute;
 use crate::wishes::{Action, wished};
 
@@ -49,7 +49,7 @@ impl Compute {
     /// Returns whether a host that is up will report the deletion.
     async fn delete_in(&self, entry: &mut Entry, server: &Stored<Server>, origin: &Origin) -> Result<bool, Refusal> {
         origin.check_lock(&server.row)?;
-        if server.row.ec2.is_protected && server.row.wish != Wish::Delete {
+        if server.row.ec2.is_protected && server.row.wish != DesiredState::Delete {
             let id = server.row.id;
             return Err(Refusal::Conflict(format!(
                 "Instance {id} has termination protection. Turn it off first: aws ec2 modify-instance-attribute --instance-id i-{} --no-disable-api-termination",
@@ -63,7 +63,7 @@ impl Compute {
             }
             _ => (false, false),
         };
-        let (is_new, now_ms) = (server.row.wish != Wish::Delete, self.ledger.now_ms());
+        let (is_new, now_ms) = (server.row.wish != DesiredState::Delete, self.ledger.now_ms());
         if !needs_host {
             entry.leave_server(server, now_ms);
         } else if is_new {

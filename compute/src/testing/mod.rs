@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
-use clock::{Dice, SeededDice};
+use clock::{Rng, SeededRng};
 use http::{HeaderMap, Request, StatusCode};
 use identity::token::{DomainRef, ProjectRef, Scope, StaticTokens, TokenContext, TokenSource};
 use identity::{Identity, IdentityOptions};
@@ -93,23 +93,23 @@ impl World {
 
     pub(crate) fn with_tokens(options: ComputeOptions, tokens: Arc<dyn TokenSource>) -> Self {
         let cluster = Cluster::default();
-        let dice: Arc<dyn Dice> = Arc::new(SeededDice::new(2));
+        let rng: Arc<dyn Rng> = Arc::new(SeededRng::new(2));
         let clock = Arc::new(cluster.clock.clone());
         let store = cluster.store.clone();
         let identity = Identity::new(
             store.clone(),
             clock.clone(),
-            dice.clone(),
+            rng.clone(),
             &[1; 32],
             IdentityOptions::default(),
         );
         let identity = Arc::new(identity);
-        let other_dice = Arc::new(SeededDice::new(3));
+        let other_rng = Arc::new(SeededRng::new(3));
         let glance = glance::Images::new(
             store.clone(),
             identity.clone(),
             clock.clone(),
-            other_dice.clone(),
+            other_rng.clone(),
             Default::default(),
         );
         let glance = Arc::new(glance);
@@ -119,13 +119,13 @@ impl World {
             glance,
             identity.clone(),
             clock.clone(),
-            other_dice.clone(),
+            other_rng.clone(),
         );
-        let compute = Compute::new(store, images.clone(), identity.clone(), clock, dice.clone(), options);
+        let compute = Compute::new(store, images.clone(), identity.clone(), clock, rng.clone(), options);
         let compute = Arc::new(compute.with_volumes(Arc::new(volumes)));
         let kit = openstack::Kit {
             tokens,
-            dice,
+            rng,
             public_url: Some("http://h:8774".into()),
             https: false,
             running: tokio_util::task::TaskTracker::new(),

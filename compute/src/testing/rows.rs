@@ -4,7 +4,7 @@ use compute_protocol::{DiskFormat, Hardware, Reboots};
 use uuid::Uuid;
 
 use crate::flavor::FLAVORS;
-use crate::rows::{Image, Mapping, MappingState, Placement, Server, Wish};
+use crate::rows::{DesiredState, Image, Mapping, MappingState, Placement, Server};
 use crate::state::{PowerState, TaskState, VmState};
 
 /// A new machine of project `p` on host `h`.
@@ -55,7 +55,7 @@ pub(crate) fn server(name: &str) -> Server {
             has_run: false,
             failures: 0,
         }),
-        wish: Wish::Run,
+        wish: DesiredState::Run,
         reboots: Reboots::default(),
         lock: None,
         access_ipv4: None,

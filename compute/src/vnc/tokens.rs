@@ -44,7 +44,7 @@ fn invalid() -> Refusal {
 impl Compute {
     pub(super) async fn issue_token(&self, server: Uuid) -> Result<String, Refusal> {
         let mut secret = [0; 32];
-        self.ledger.dice.fill(&mut secret);
+        self.ledger.rng.fill(&mut secret);
         let token = format!("{server}.{}", hex::encode(secret));
         for _ in 0..TRIES_MAX {
             let stored = self.server(server).await?.ok_or_else(|| no_such(server))?;

@@ -6,7 +6,7 @@ use compute_protocol::{Event, GuestName, Volume, VolumeState};
 use tokio::time::timeout;
 
 use crate::rows::MappingState::{Attached, Attaching, Detaching};
-use crate::rows::{Fault, Mapping, Server, Wish};
+use crate::rows::{DesiredState, Fault, Mapping, Server};
 use crate::service::Compute;
 
 /// The outage that a VM waits for must not block showing it.
@@ -65,7 +65,7 @@ pub(crate) fn apply(server: &mut Server, event: &Event) {
         Event::VolumeAttached { attachment } => (attachment, Attaching, true),
         Event::AttachFailed { attachment, .. } => (attachment, Attaching, false),
         Event::VolumeDetached { attachment } => (attachment, Detaching, false),
-        Event::DetachFailed { attachment, .. } if server.wish != Wish::Delete => (attachment, Detaching, true),
+        Event::DetachFailed { attachment, .. } if server.wish != DesiredState::Delete => (attachment, Detaching, true),
         Event::Waiting { reason } if reason.as_ref() != server.waiting.as_ref().map(|fault| &fault.message) => {
             server.waiting = reason.clone().map(|reason| wait(reason, server.updated_ms));
             return;
@@ -121,7 +121,7 @@ impl Server {
                 format!("The server waits for volume {} to be prepared.", mapping.volume),
                 self.updated_ms,
             )),
-            None => self.waiting.clone().filter(|_| self.wish == Wish::Run),
+            None => self.waiting.clone().filter(|_| self.wish == DesiredState::Run),
         }
     }
 }

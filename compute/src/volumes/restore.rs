@@ -17,7 +17,7 @@ use tokio::time::sleep;
 
 use super::release;
 use crate::entry::Entry;
-use crate::rows::{Action, MappingState, Placement, Server, Stored, Verb, Wish, names, stored_rows};
+use crate::rows::{Action, DesiredState, MappingState, Placement, Server, Stored, Verb, names, stored_rows};
 use crate::servers::Origin;
 use crate::service::Compute;
 use crate::state::{PowerState, TaskState};
@@ -39,14 +39,14 @@ pub(crate) fn powered_off(server: &mut Server) {
         mapping.host = None;
     }
     (server.has_stale_caches, server.waiting, server.power) = (false, None, PowerState::Shutdown);
-    if matches!(server.wish, Wish::Pause | Wish::Suspend) || (is_given_up && server.has_failed()) {
-        server.wish = Wish::Stop;
+    if matches!(server.wish, DesiredState::Pause | DesiredState::Suspend) || (is_given_up && server.has_failed()) {
+        server.wish = DesiredState::Stop;
     }
     if server.has_failed() || server.operation.is_some() {
         return;
     }
     match server.wish {
-        Wish::Run => server.task = server.task.or(Some(TaskState::RebootingHard)),
+        DesiredState::Run => server.task = server.task.or(Some(TaskState::RebootingHard)),
         _ => (server.state, server.task) = (server.settled_state(), None),
     }
 }
@@ -56,7 +56,7 @@ impl Compute {
     pub(super) async fn has_restored_volume(&self, server: &Server, placement: &Placement) -> Result<bool, Refusal> {
         let volumes = self.volumes()?;
         for mapping in &server.volumes {
-            if mapping.host.is_none() || server.wish == Wish::Delete {
+            if mapping.host.is_none() || server.wish == DesiredState::Delete {
                 continue;
             }
             let Some(volume) = volumes.volume(mapping.volume).await? else {
@@ -100,7 +100,7 @@ impl Compute {
         let action = Action {
             ended: true,
             reason: Some(REASON.into()),
-            ..origin.action(if after.wish == Wish::Run {
+            ..origin.action(if after.wish == DesiredState::Run {
                 Verb::Reboot
             } else {
                 Verb::Stop
@@ -149,7 +149,7 @@ impl Compute {
                 .page(names::SERVERS, after.as_deref(), SERVERS_PER_PAGE)
                 .await?;
             for Stored { row, .. } in stored_rows::<Server>(&page).map_err(LedgerError::from)? {
-                if !row.volumes.is_empty() && row.wish != Wish::Delete {
+                if !row.volumes.is_empty() && row.wish != DesiredState::Delete {
                     result = result.and(self.check_server(&row).await);
                 }
             }

@@ -7,7 +7,7 @@ use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use axum::{Json, Router};
 use bytes::Bytes;
-use clock::SystemDice;
+use clock::SystemRng;
 use halo_console::{Console, ConsoleOptions, ConsoleParts, Target, Targets};
 use http::{Extensions, HeaderMap, HeaderValue};
 use http_server::ConnectionInfo;
@@ -55,7 +55,7 @@ pub(crate) async fn echo(request: Request) -> Response {
 fn keystone_api(identity: &Arc<Identity>) -> Router {
     let kit = openstack::Kit {
         tokens: identity.clone(),
-        dice: Arc::new(SystemDice),
+        rng: Arc::new(SystemRng),
         public_url: None,
         https: false,
         running: Default::default(),
@@ -64,10 +64,10 @@ fn keystone_api(identity: &Arc<Identity>) -> Router {
 }
 
 fn process(cluster: &Cluster, options: &IdentityOptions) -> ConsoleParts {
-    let (store, clock, dice) = (
+    let (store, clock, rng) = (
         cluster.store.clone(),
         Arc::new(cluster.clock.clone()),
-        Arc::new(SystemDice),
+        Arc::new(SystemRng),
     );
     let options = IdentityOptions {
         hash_cost: HashCost::least(),
@@ -76,7 +76,7 @@ fn process(cluster: &Cluster, options: &IdentityOptions) -> ConsoleParts {
     let identity = Arc::new(Identity::new(
         store.clone(),
         clock.clone(),
-        dice.clone(),
+        rng.clone(),
         &[1; 32],
         options,
     ));
@@ -89,13 +89,13 @@ fn process(cluster: &Cluster, options: &IdentityOptions) -> ConsoleParts {
     let echo = Some(Target::local(Router::new().fallback(echo)));
     ConsoleParts {
         cluster: "c1".into(),
-        s3: S3Edge::new(store.clone(), iam.clone(), clock.clone(), dice.clone(), s3).with_query_api(iam_api),
+        s3: S3Edge::new(store.clone(), iam.clone(), clock.clone(), rng.clone(), s3).with_query_api(iam_api),
         swift: SwiftEdge::new(
             store.clone(),
             identity.clone(),
             iam,
             clock.clone(),
-            dice.clone(),
+            rng.clone(),
             Default::default(),
         ),
         region: "here".into(),
@@ -113,7 +113,7 @@ fn process(cluster: &Cluster, options: &IdentityOptions) -> ConsoleParts {
         identity,
         store,
         clock,
-        dice,
+        rng,
     }
 }
 

@@ -128,7 +128,7 @@ mod tests {
             content: Content::new(state, 0),
             versions: Versions::default(),
         };
-        let attempt = Attempt::draw(&clock::SeededDice::new(1));
+        let attempt = Attempt::draw(&clock::SeededRng::new(1));
         let data = Data {
             attempt,
             size: 0,

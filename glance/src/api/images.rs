@@ -21,7 +21,7 @@ pub(super) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
     }
     call.allow(&Target::project(&about.owner))?;
     check_publicity(&call, &about)?;
-    let id = id.unwrap_or_else(|| ImageId::draw(&*service.dice));
+    let id = id.unwrap_or_else(|| ImageId::draw(&*service.rng));
     let image = service.create(id, about).await?;
     let made = Answer::created(Value::Object(shown(&image)));
     let made = made.with("location", format!("{}/v2/images/{id}", call.base));

@@ -22,7 +22,7 @@ use std::sync::{Arc, Mutex};
 use async_trait::async_trait;
 use axum::Router;
 use axum::body::{Body, Bytes};
-use clock::{ManualClock, SeededDice};
+use clock::{ManualClock, SeededRng};
 use futures::Stream;
 use glance::{ImageSettings, Images, ImagesOptions};
 use http::{HeaderMap, Request, StatusCode};
@@ -114,12 +114,12 @@ impl Service {
     }
 
     fn by(cluster: Cluster, options: ImagesOptions) -> Self {
-        let (clock, dice) = (cluster.clock.clone(), Arc::new(SeededDice::new(3)));
+        let (clock, rng) = (cluster.clock.clone(), Arc::new(SeededRng::new(3)));
         let wall = Arc::new(clock.clone());
         let identity = Identity::new(
             cluster.store.clone(),
             wall.clone(),
-            dice.clone(),
+            rng.clone(),
             &[1; 32],
             IdentityOptions::default(),
         );
@@ -129,7 +129,7 @@ impl Service {
             cluster.store.clone(),
             identity.clone(),
             wall,
-            dice.clone(),
+            rng.clone(),
             ImagesOptions {
                 network: servers.clone(),
                 running: running.clone(),
@@ -148,7 +148,7 @@ impl Service {
         });
         let kit = Kit {
             tokens: tokens.clone(),
-            dice,
+            rng,
             public_url: None,
             https: false,
             running: running.clone(),

@@ -101,7 +101,7 @@ pub(crate) async fn sentences(client: Option<&ClusterClient>, process: &str) -> 
 
 #[cfg(test)]
 mod tests {
-    use clock::{SystemClock, SystemDice};
+    use clock::{SystemClock, SystemRng};
     use ids::{ClusterId, NodeId};
     use node::{NodeConfig, StorageNode};
 
@@ -129,7 +129,7 @@ mod tests {
         let secret = wire::Secret::new(b"the secret of a test's own cluster").unwrap();
         let mut config = NodeConfig::new(ClusterId(1), NodeId(1), folder.path().join("metadata"), secret);
         (config.founders, config.shards.key_shards) = (Some([NodeId(1)].into()), 1);
-        let node = StorageNode::start(config, Arc::new(SystemClock), Arc::new(SystemDice));
+        let node = StorageNode::start(config, Arc::new(SystemClock), Arc::new(SystemRng));
         let node = node.await.unwrap();
         let is_reported = async || {
             let said = sentences(Some(node.client()), "node 1").await;

@@ -15,7 +15,7 @@ use std::time::Duration;
 use anyhow::bail;
 use bytes::Bytes;
 use client::{MetadataPlane, NODES_TABLE, NodeRecord};
-use clock::{Dice, WallClock, milliseconds};
+use clock::{Rng, WallClock, milliseconds};
 use halo_cli::secret::Secret;
 use ids::{NodeId, RequestId, ShardId};
 use metadata::command::{Command, RecordCondition};
@@ -70,7 +70,7 @@ pub struct JoinTokens {
     /// The time.
     pub clock: Arc<dyn WallClock>,
     /// Tokens and request ids.
-    pub dice: Arc<dyn Dice>,
+    pub rng: Arc<dyn Rng>,
 }
 
 impl JoinTokens {
@@ -79,7 +79,7 @@ impl JoinTokens {
     /// # Errors
     /// When the system shard does not answer.
     pub async fn issue(&self, valid: Duration) -> anyhow::Result<Secret> {
-        let token = Secret::draw(self.dice.as_ref(), TOKEN_BYTES);
+        let token = Secret::draw(self.rng.as_ref(), TOKEN_BYTES);
         let valid_ms = milliseconds(valid);
         let record = TokenRecord {
             version: TOKEN_FORMAT,
@@ -172,7 +172,7 @@ impl JoinTokens {
             value: Bytes::from(serde_json::to_vec(record)?),
         };
         let made_ms = self.metadata.date_ms(ShardId::SYSTEM, self.clock.now_ms());
-        let request = RequestId::new(made_ms, self.dice.u128());
+        let request = RequestId::new(made_ms, self.rng.u128());
         match self
             .metadata
             .propose(ShardId::SYSTEM, request, command, ANSWER_MAX)

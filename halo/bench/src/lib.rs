@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use clap::Args;
-use clock::{Dice, SystemDice, milliseconds};
+use clock::{Rng, SystemRng, milliseconds};
 use halo_cli::connection::server_of;
 use halo_cli::payload::Payload;
 use halo_cli::secret::Secret;
@@ -176,7 +176,7 @@ fn plain(args: &BenchArgs, url: &Url) -> anyhow::Result<Report> {
 
 fn s3(args: &BenchArgs, operation: Operation) -> anyhow::Result<Report> {
     let site = site(args)?;
-    let run = format!("{:016x}", SystemDice.u64());
+    let run = format!("{:016x}", SystemRng.u64());
     let bucket = args.bucket.clone().unwrap_or_else(|| format!("halo-bench-{run}"));
     let objects = args.objects.unwrap_or_else(|| operation.objects_default(args.size));
     let s3 = Arc::new(S3Load {
@@ -184,7 +184,7 @@ fn s3(args: &BenchArgs, operation: Operation) -> anyhow::Result<Report> {
         anonymous: args.anonymous,
         bucket: bucket.clone(),
         workload: Workload::new(operation, objects, run),
-        payload: Payload::random(args.size, &SystemDice),
+        payload: Payload::random(args.size, &SystemRng),
         page: args.page,
     });
     let load = load(args, site.targets, Kind::S3(s3.clone()));
@@ -192,7 +192,7 @@ fn s3(args: &BenchArgs, operation: Operation) -> anyhow::Result<Report> {
         prepare::create_bucket(&load, &s3, args.storage_class.as_deref())?;
     }
     let bar = progress_bar(objects, "preparing");
-    let prepared = Payload::random(operation.prepared_size(args.size), &SystemDice);
+    let prepared = Payload::random(operation.prepared_size(args.size), &SystemRng);
     prepare::fill(&load, &s3, objects, &prepared, &|| bar.inc(1))?;
     bar.finish_and_clear();
     let name = serde_json::to_value(operation)?.as_str().unwrap_or_default().to_owned();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use clock::{SeededDice, SystemClock};
+use clock::{SeededRng, SystemClock};
 use halo_cli::connection::{Answer, Connection, Keep};
 use halo_cli::payload::Payload;
 use halo_cli::s3::{Call, S3Client, error_code};
@@ -223,7 +223,7 @@ async fn connection(kind: Kind, target: Server, number: usize, course: Arc<Cours
             }
             let mut worker = load
                 .workload
-                .worker(number, Box::new(SeededDice::new(number as u64 + 1)));
+                .worker(number, Box::new(SeededRng::new(number as u64 + 1)));
             signed(&load, &mut client, &mut worker, &course).await
         }
     }

@@ -6,7 +6,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use clap::ValueEnum;
-use clock::Dice;
+use clock::Rng;
 use serde::Serialize;
 
 /// Shares of the mixed load, in percent: what a backup tool at work looks like.
@@ -58,7 +58,7 @@ pub struct Workload {
 /// One worker's share of the load.
 pub struct Worker<'a> {
     workload: &'a Workload,
-    dice: Box<dyn Dice>,
+    rng: Box<dyn Rng>,
     number: usize,
     written: u64,
     deleted: u64,
@@ -118,10 +118,10 @@ impl Workload {
 
     /// The share of worker `number`.
     #[must_use]
-    pub fn worker(&self, number: usize, dice: Box<dyn Dice>) -> Worker<'_> {
+    pub fn worker(&self, number: usize, rng: Box<dyn Rng>) -> Worker<'_> {
         Worker {
             workload: self,
-            dice,
+            rng,
             number,
             written: 0,
             deleted: 0,
@@ -145,7 +145,7 @@ impl Worker<'_> {
     }
 
     fn mixed(&mut self) -> Step {
-        match self.dice.u64() % 100 {
+        match self.rng.u64() % 100 {
             roll if roll < MIXED_GET => Step::Get(self.random_key()),
             roll if roll < MIXED_GET + MIXED_PUT => self.put(),
             roll if roll < MIXED_GET + MIXED_PUT + MIXED_DELETE => {
@@ -172,24 +172,24 @@ impl Worker<'_> {
 
     fn random_key(&self) -> String {
         self.workload
-            .prepared_key(self.dice.u64() % self.workload.prepared.max(1))
+            .prepared_key(self.rng.u64() % self.workload.prepared.max(1))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clock::SeededDice;
+    use clock::SeededRng;
     use std::collections::BTreeSet;
 
-    fn dice() -> Box<dyn Dice> {
-        Box::new(SeededDice::new(3))
+    fn rng() -> Box<dyn Rng> {
+        Box::new(SeededRng::new(3))
     }
 
     #[test]
     fn two_workers_never_write_the_same_key() {
         let load = Workload::new(Operation::Put, 0, "r".into());
-        let (mut one, mut two) = (load.worker(0, dice()), load.worker(1, dice()));
+        let (mut one, mut two) = (load.worker(0, rng()), load.worker(1, rng()));
         let keys: BTreeSet<_> = (0..100)
             .flat_map(|_| [format!("{:?}", one.next()), format!("{:?}", two.next())])
             .collect();
@@ -199,7 +199,7 @@ mod tests {
     #[test]
     fn every_prepared_object_is_deleted_once() {
         let load = Workload::new(Operation::Delete, 10, "r".into());
-        let (mut one, mut two) = (load.worker(0, dice()), load.worker(1, dice()));
+        let (mut one, mut two) = (load.worker(0, rng()), load.worker(1, rng()));
         let mut seen = Vec::new();
         while let Some(step) = one.next() {
             seen.push(step);
@@ -212,7 +212,7 @@ mod tests {
     #[test]
     fn the_mixed_load_deletes_only_what_it_wrote_and_keeps_its_shares() {
         let load = Workload::new(Operation::Mixed, 50, "r".into());
-        let mut worker = load.worker(0, dice());
+        let mut worker = load.worker(0, rng());
         let mut written = BTreeSet::new();
         let mut gets = 0;
         for _ in 0..2000 {

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use clock::Dice;
+use clock::Rng;
 use hyper::body::{Body, Frame, SizeHint};
 
 /// The block that is repeated. Its length is odd, so that no two chunks or fragments of a body are the same: the parity of equal
@@ -40,10 +40,10 @@ impl Payload {
 
     /// A random body of `size` bytes; clones share the block.
     #[must_use]
-    pub fn random(size: u64, dice: &dyn Dice) -> Self {
+    pub fn random(size: u64, rng: &dyn Rng) -> Self {
         let block = usize::try_from(size).unwrap_or(usize::MAX).min(BLOCK_BYTES);
         let mut bytes = vec![0; block];
-        dice.fill(&mut bytes);
+        rng.fill(&mut bytes);
         Self {
             block: Bytes::from(bytes),
             left: size,
@@ -84,13 +84,13 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use clock::SeededDice;
+    use clock::SeededRng;
     use http_body_util::BodyExt;
 
     #[tokio::test]
     async fn a_body_longer_than_its_block_has_its_exact_length() {
         let size = 2 * BLOCK_BYTES as u64 + 17;
-        let payload = Payload::random(size, &SeededDice::new(1));
+        let payload = Payload::random(size, &SeededRng::new(1));
         assert_eq!(payload.size_hint().exact(), Some(size));
         let sent = payload.collect().await.expect("infallible").to_bytes();
         assert_eq!(sent.len() as u64, size);
@@ -98,7 +98,7 @@ mod tests {
 
     #[tokio::test]
     async fn no_two_fragments_of_a_long_body_are_the_same() {
-        let payload = Payload::random(16 << 20, &SeededDice::new(1));
+        let payload = Payload::random(16 << 20, &SeededRng::new(1));
         let sent = payload.collect().await.expect("infallible").to_bytes();
         let fragments: BTreeSet<&[u8]> = sent.chunks(256 << 10).collect();
         assert_eq!(fragments.len(), 64);

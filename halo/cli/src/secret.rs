@@ -7,7 +7,7 @@ use std::io::Write;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use clock::Dice;
+use clock::Rng;
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
@@ -43,9 +43,9 @@ impl Secret {
 
     /// Draws `bytes` random bytes and keeps them as lower-case hex.
     #[must_use]
-    pub fn draw(dice: &dyn Dice, bytes: usize) -> Self {
+    pub fn draw(rng: &dyn Rng, bytes: usize) -> Self {
         let mut random = Zeroizing::new(vec![0; bytes]);
-        dice.fill(&mut random);
+        rng.fill(&mut random);
         Self::new(hex::encode(&*random))
     }
 
@@ -163,7 +163,7 @@ pub fn read_secret(path: &Path) -> anyhow::Result<Secret> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clock::SeededDice;
+    use clock::SeededRng;
 
     #[test]
     fn debug_text_shows_nothing() {
@@ -175,7 +175,7 @@ mod tests {
     fn a_written_secret_is_private_and_reads_back_without_its_line_end() {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let path = folder.path().join("token");
-        let drawn = Secret::draw(&SeededDice::new(7), 16);
+        let drawn = Secret::draw(&SeededRng::new(7), 16);
         write_private(&path, format!("{}\n", drawn.reveal()).as_bytes()).expect("written");
         assert!(!Secret::readable_by_others(&path));
         let read = Secret::read(&path).expect("read");

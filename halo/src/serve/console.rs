@@ -59,8 +59,8 @@ impl Foundation<'_> {
             public_url: section.public_url.clone(),
             ca: Arc::new(ca),
             options: section.options.clone(),
-            clock: self.clock_and_dice.clock.clone(),
-            dice: self.clock_and_dice.dice.clone(),
+            clock: self.clock_and_rng.clock.clone(),
+            rng: self.clock_and_rng.rng.clone(),
         });
         let router = console.router();
         for address in &section.listen {

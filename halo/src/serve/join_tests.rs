@@ -85,7 +85,7 @@ fn new_ca(folder: &Path) -> CertifiedIssuer<'static, KeyPair> {
 }
 
 /// The one node of a cluster.
-async fn founder(folder: &Path, ca: &CertifiedIssuer<'static, KeyPair>, parts: &ClockAndDice) -> StorageNode {
+async fn founder(folder: &Path, ca: &CertifiedIssuer<'static, KeyPair>, parts: &ClockAndRng) -> StorageNode {
     let secret = Secret::new(SECRET.as_bytes()).expect("long enough");
     let cluster = CLUSTER.parse().expect("an id");
     let mut founding = NodeConfig::new(cluster, FOUNDER, folder.join("founder"), secret);
@@ -94,7 +94,7 @@ async fn founder(folder: &Path, ca: &CertifiedIssuer<'static, KeyPair>, parts: &
     let (certificate, key) = certify(ca, FOUNDER, folder);
     let tls = Tls::from_pem(ca.pem().as_bytes(), certificate.as_bytes(), key.as_bytes());
     founding.tls = Some(Arc::new(tls.expect("good")));
-    let started = StorageNode::start(founding, parts.clock.clone(), parts.dice.clone()).await;
+    let started = StorageNode::start(founding, parts.clock.clone(), parts.rng.clone()).await;
     started.expect("started")
 }
 
@@ -103,7 +103,7 @@ async fn joining(
     folder: &Path,
     config: &Config,
     words: &[&str],
-    parts: &ClockAndDice,
+    parts: &ClockAndRng,
 ) -> anyhow::Result<(NodeConfig, Admission)> {
     let file = folder.join("node.toml");
     let args = ServerArgs {
@@ -137,16 +137,16 @@ async fn joining(
 async fn a_node_joins_with_its_own_certificate_and_a_file_that_is_gone_then() {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let folder = dir.path();
-    let parts = ClockAndDice {
+    let parts = ClockAndRng {
         clock: Arc::new(SystemClock),
-        dice: Arc::new(SystemDice),
+        rng: Arc::new(SystemRng),
     };
     let ca = new_ca(folder);
     let founder = founder(folder, &ca, &parts).await;
     let tokens = JoinTokens {
         metadata: founder.client().planes().metadata,
         clock: parts.clock.clone(),
-        dice: parts.dice.clone(),
+        rng: parts.rng.clone(),
     };
     let token = tokens.issue(Duration::from_secs(600)).await.expect("a token");
     certify(&ca, NEWCOMER, folder);
@@ -176,7 +176,7 @@ async fn a_node_joins_with_its_own_certificate_and_a_file_that_is_gone_then() {
         file: Some(file.clone()),
     };
     assert_eq!(admission, wanted);
-    let node = StorageNode::start(settings, parts.clock.clone(), parts.dice.clone()).await;
+    let node = StorageNode::start(settings, parts.clock.clone(), parts.rng.clone()).await;
     let node = node.expect("started");
     put_away(file.clone(), NEWCOMER, node.client().clone(), parts.clone()).await;
     assert!(!file.exists() && tokens.has_member(NEWCOMER).await.expect("an answer"));

@@ -25,7 +25,7 @@ use ids::NodeId;
 use node::NodeConfig;
 use wire::{AddressBook, Role as WireRole};
 
-use super::{ClockAndDice, ServerArgs, parts};
+use super::{ClockAndRng, ServerArgs, parts};
 
 /// The name of the file that is read without being named.
 const BESIDE: &str = "join-token";
@@ -99,7 +99,7 @@ pub(super) async fn join(
     settings: &NodeConfig,
     has_run: bool,
     others: AddressBook,
-    clock_and_dice: &ClockAndDice,
+    clock_and_rng: &ClockAndRng,
 ) -> anyhow::Result<Admission> {
     let node = settings.node;
     let Some((token, file)) = source.read(has_run)? else {
@@ -112,10 +112,10 @@ pub(super) async fn join(
         role,
         settings.tls.clone(),
         others,
-        clock_and_dice,
+        clock_and_rng,
     )?;
     let is_back = has_run && file.is_some();
-    match join_tokens(&client, clock_and_dice)
+    match join_tokens(&client, clock_and_rng)
         .join(token.reveal(), node, is_back)
         .await
     {
@@ -148,17 +148,17 @@ async fn unanswered(client: &ClusterClient, error: anyhow::Error) -> anyhow::Err
     anyhow::anyhow!("this node cannot join: {}", absent.join("; "))
 }
 
-fn join_tokens(client: &ClusterClient, clock_and_dice: &ClockAndDice) -> JoinTokens {
+fn join_tokens(client: &ClusterClient, clock_and_rng: &ClockAndRng) -> JoinTokens {
     JoinTokens {
         metadata: client.planes().metadata,
-        clock: clock_and_dice.clock.clone(),
-        dice: clock_and_dice.dice.clone(),
+        clock: clock_and_rng.clock.clone(),
+        rng: clock_and_rng.rng.clone(),
     }
 }
 
 /// Removes the token's file as soon as the cluster has the node on record.
-pub(super) async fn put_away(file: PathBuf, node: NodeId, client: ClusterClient, clock_and_dice: ClockAndDice) {
-    let tokens = join_tokens(&client, &clock_and_dice);
+pub(super) async fn put_away(file: PathBuf, node: NodeId, client: ClusterClient, clock_and_rng: ClockAndRng) {
+    let tokens = join_tokens(&client, &clock_and_rng);
     while !matches!(tokens.has_member(node).await, Ok(true)) {
         tokio::time::sleep(LOOK).await;
     }

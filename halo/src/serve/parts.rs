@@ -29,7 +29,7 @@ use store::{Planes, Store, StoreOptions};
 use wire::blob_http::Admission;
 use wire::{AddressBook, Credentials, NodeAddress, Role as WireRole, TcpCaller, Tls as PeerTls};
 
-use super::ClockAndDice;
+use super::ClockAndRng;
 
 /// How long one attempt to make the first ring known may take.
 const RING_MAX: Duration = Duration::from_secs(5);
@@ -122,7 +122,7 @@ pub(super) fn remote_client(
     role: WireRole,
     tls: Option<Arc<PeerTls>>,
     book: AddressBook,
-    clock_and_dice: &ClockAndDice,
+    clock_and_rng: &ClockAndRng,
 ) -> anyhow::Result<ClusterClient> {
     let credentials = Credentials {
         cluster,
@@ -130,7 +130,7 @@ pub(super) fn remote_client(
         secret: cluster_secret(section)?,
         tls,
     };
-    let caller = TcpCaller::new(credentials.clone(), book.clone(), clock_and_dice.dice.clone());
+    let caller = TcpCaller::new(credentials.clone(), book.clone(), clock_and_rng.rng.clone());
     let config = ClientConfig {
         credentials,
         book,
@@ -140,8 +140,8 @@ pub(super) fn remote_client(
     Ok(ClusterClient::start(
         config,
         caller,
-        clock_and_dice.clock.clone(),
-        clock_and_dice.dice.clone(),
+        clock_and_rng.clock.clone(),
+        clock_and_rng.rng.clone(),
     ))
 }
 
@@ -149,7 +149,7 @@ pub(super) fn remote_client(
 pub(super) fn kms(
     config: &Config,
     cluster: ClusterId,
-    clock_and_dice: &ClockAndDice,
+    clock_and_rng: &ClockAndRng,
 ) -> anyhow::Result<Option<Arc<Kms>>> {
     if !config.has(Role::Proxy) {
         return Ok(None);
@@ -158,8 +158,8 @@ pub(super) fn kms(
         tracing::warn!("{error}");
     }
     let vault = config.vault().map(VaultSection::client).transpose()?;
-    let ClockAndDice { clock, dice } = clock_and_dice.clone();
-    Ok(Some(Arc::new(Kms::new(cluster, config.key_file(), vault, clock, dice))))
+    let ClockAndRng { clock, rng } = clock_and_rng.clone();
+    Ok(Some(Arc::new(Kms::new(cluster, config.key_file(), vault, clock, rng))))
 }
 
 /// Tells this process from the cluster's others.
@@ -177,7 +177,7 @@ pub(super) fn store_over(
     cluster: ClusterId,
     planes: Planes,
     kms: Option<Arc<Kms>>,
-    clock_and_dice: &ClockAndDice,
+    clock_and_rng: &ClockAndRng,
 ) -> Store {
     let ninth = usize::try_from(MemoryBudget::here(config).proxy_bytes / 9).unwrap_or(usize::MAX / 9);
     let swift = config.proxy.as_ref().and_then(|proxy| proxy.swift.as_ref());
@@ -196,12 +196,7 @@ pub(super) fn store_over(
         document_pool_bytes: ninth,
         ..StoreOptions::new(cluster)
     };
-    Store::new(
-        planes,
-        clock_and_dice.clock.clone(),
-        clock_and_dice.dice.clone(),
-        options,
-    )
+    Store::new(planes, clock_and_rng.clock.clone(), clock_and_rng.rng.clone(), options)
 }
 
 pub(super) fn edge(
@@ -210,7 +205,7 @@ pub(super) fn edge(
     budget: MemoryBudget,
     store: Store,
     iam: &Arc<Iam>,
-    clock_and_dice: &ClockAndDice,
+    clock_and_rng: &ClockAndRng,
 ) -> anyhow::Result<S3Edge> {
     let options = S3Options {
         admission: AdmissionOptions {
@@ -223,9 +218,9 @@ pub(super) fn edge(
             .is_some_and(|section| section.customer_keys_without_tls),
         ..section.s3.clone()
     };
-    let ClockAndDice { clock, dice } = clock_and_dice.clone();
+    let ClockAndRng { clock, rng } = clock_and_rng.clone();
     let api = IamApi::new(iam.clone(), section.sts()?);
-    Ok(S3Edge::new(store, iam.clone(), clock, dice, options).with_query_api(Arc::new(api)))
+    Ok(S3Edge::new(store, iam.clone(), clock, rng, options).with_query_api(Arc::new(api)))
 }
 
 /// The Swift edge. Old tokens are signed with a key made of the cluster's own, so that every process can judge them.
@@ -239,7 +234,7 @@ pub(super) fn swift_edge(
     identity: &Arc<Identity>,
     iam: &Arc<Iam>,
     at_rest: &[u8; 32],
-    clock_and_dice: &ClockAndDice,
+    clock_and_rng: &ClockAndRng,
 ) -> anyhow::Result<SwiftEdge> {
     let users = section.v1_users_file.as_ref().map(|path| v1_users(path)).transpose()?;
     let v1 = if users.is_some() || section.v1_access_keys {
@@ -264,8 +259,8 @@ pub(super) fn swift_edge(
         store,
         identity.clone(),
         iam.clone(),
-        clock_and_dice.clock.clone(),
-        clock_and_dice.dice.clone(),
+        clock_and_rng.clock.clone(),
+        clock_and_rng.rng.clone(),
         options,
     ))
 }
@@ -278,13 +273,13 @@ pub(super) fn identity(
     config: &Config,
     store: Store,
     at_rest: &[u8; 32],
-    clock_and_dice: &ClockAndDice,
+    clock_and_rng: &ClockAndRng,
 ) -> anyhow::Result<Identity> {
     let section = config.identity.as_ref();
     let options = IdentityOptions {
         ldap: directories(section)?,
         ..section.map_or_else(IdentityOptions::default, |section| section.options.clone())
     };
-    let (clock, dice) = (clock_and_dice.clock.clone(), clock_and_dice.dice.clone());
-    Ok(Identity::new(store, clock, dice, at_rest, options))
+    let (clock, rng) = (clock_and_rng.clock.clone(), clock_and_rng.rng.clone());
+    Ok(Identity::new(store, clock, rng, at_rest, options))
 }

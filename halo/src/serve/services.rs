@@ -20,7 +20,7 @@ use volume::export::{self, Exports};
 
 use super::console::Handlers;
 use super::parts::process_name;
-use super::{ClockAndDice, Edges};
+use super::{ClockAndRng, Edges};
 
 /// What the services are made of.
 pub(super) struct Foundation<'a> {
@@ -29,7 +29,7 @@ pub(super) struct Foundation<'a> {
     pub(super) identity: &'a Arc<Identity>,
     pub(super) iam: &'a Arc<iam::Iam>,
     pub(super) certificates: &'a Certificates,
-    pub(super) clock_and_dice: &'a ClockAndDice,
+    pub(super) clock_and_rng: &'a ClockAndRng,
     pub(super) audit: &'a AuditLog,
 }
 
@@ -45,8 +45,8 @@ impl Foundation<'_> {
         Ok(Arc::new(Images::new(
             self.store.clone(),
             self.identity.clone(),
-            self.clock_and_dice.clock.clone(),
-            self.clock_and_dice.dice.clone(),
+            self.clock_and_rng.clock.clone(),
+            self.clock_and_rng.rng.clone(),
             options,
         )))
     }
@@ -55,7 +55,7 @@ impl Foundation<'_> {
         let edges = Edges::of(self, role);
         let kit = Kit {
             tokens: self.identity.clone(),
-            dice: self.clock_and_dice.dice.clone(),
+            rng: self.clock_and_rng.rng.clone(),
             public_url: public_url.cloned(),
             https: edges.certificate.is_some(),
             running: edges.running.clone(),
@@ -105,8 +105,8 @@ impl Foundation<'_> {
             self.store.clone(),
             self.images(TaskTracker::new())?,
             self.identity.clone(),
-            self.clock_and_dice.clock.clone(),
-            self.clock_and_dice.dice.clone(),
+            self.clock_and_rng.clock.clone(),
+            self.clock_and_rng.rng.clone(),
         )))
     }
 
@@ -122,8 +122,8 @@ impl Foundation<'_> {
             self.store.clone(),
             Arc::new(catalog),
             self.identity.clone(),
-            self.clock_and_dice.clock.clone(),
-            self.clock_and_dice.dice.clone(),
+            self.clock_and_rng.clock.clone(),
+            self.clock_and_rng.rng.clone(),
             section.map(|section| section.options.clone()).unwrap_or_default(),
         );
         Ok(Arc::new(compute.with_volumes(volumes.clone())))
@@ -172,18 +172,18 @@ impl Foundation<'_> {
             tracing::warn!("the Block Storage API is off; run halo cluster plan again, or set compute.volume.listen");
         }
         if let Some(section) = &section.ec2 {
-            let (region, ClockAndDice { clock, dice }) = (self.config.ec2_region(), self.clock_and_dice.clone());
+            let (region, ClockAndRng { clock, rng }) = (self.config.ec2_region(), self.clock_and_rng.clone());
             let api = Arc::new(ec2::Ec2::new(ec2::Services {
                 compute: compute.clone(),
                 volumes: volumes.clone(),
                 images: self.images(edges.running.clone())?,
                 iam: self.iam.clone(),
                 clock: clock.clone(),
-                dice: dice.clone(),
+                rng: rng.clone(),
                 region: region.clone(),
                 public_url: section.public_url.clone(),
             }));
-            let edge = proxy::s3::Ec2Edge::new(api, self.iam.clone(), clock, dice, &region);
+            let edge = proxy::s3::Ec2Edge::new(api, self.iam.clone(), clock, rng, &region);
             for address in &section.listen {
                 let server = edges.bind(*address, http_server::HeaderCase::Aws).await?;
                 let ending = edges.ending.clone().cancelled_owned();

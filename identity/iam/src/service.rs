@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use clock::{SeededDice, SystemClock};
+use clock::{SeededRng, SystemClock};
 use identity::registry::Records;
 use identity::{Directory, KeySource};
 use store::Store;
@@ -39,8 +39,8 @@ impl Iam {
     /// For tests and examples only: its secrets are predictable.
     #[must_use]
     pub fn for_tests(store: Store) -> Self {
-        let (clock, dice) = (Arc::new(SystemClock), Arc::new(SeededDice::new(0x1a3)));
-        Self::new(Arc::new(Directory::new(store, clock, dice, &[0; 32])))
+        let (clock, rng) = (Arc::new(SystemClock), Arc::new(SeededRng::new(0x1a3)));
+        Self::new(Arc::new(Directory::new(store, clock, rng, &[0; 32])))
     }
 
     /// Takes plain and root keys from another source than the directory.

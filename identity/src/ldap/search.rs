@@ -28,7 +28,7 @@ pub(crate) enum Found {
 
 /// A group as the directory has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Team {
+pub(crate) struct LdapGroup {
     pub(crate) id: String,
     pub(crate) name: String,
 }
@@ -176,8 +176,8 @@ pub(super) fn person(options: &LdapOptions, entry: &SearchEntry) -> Option<Perso
     })
 }
 
-pub(super) fn team(options: &LdapOptions, entry: &SearchEntry) -> Option<Team> {
-    Some(Team {
+pub(super) fn team(options: &LdapOptions, entry: &SearchEntry) -> Option<LdapGroup> {
+    Some(LdapGroup {
         id: value(entry, &options.group_id_attribute)?,
         name: value(entry, &options.group_name_attribute)?,
     })

@@ -10,7 +10,7 @@ use futures::{StreamExt, TryStreamExt};
 use serde_json::{Value, json};
 
 use super::Backend;
-use super::search::{self, Person, Team};
+use super::search::{self, LdapGroup, Person};
 use crate::error::IdentityError;
 use crate::model::{Document, Mark};
 use crate::names;
@@ -137,7 +137,7 @@ impl Backend {
         Ok(())
     }
 
-    async fn teams(&self, filter: &str) -> Result<Vec<Team>, IdentityError> {
+    async fn teams(&self, filter: &str) -> Result<Vec<LdapGroup>, IdentityError> {
         let Some(base) = &self.options.group_base else {
             return Ok(Vec::new());
         };
@@ -203,7 +203,7 @@ async fn keep_user(
     Ok(keep(records, USERS, domain, &id, &wanted).await?.map(|row| (id, row)))
 }
 
-async fn keep_group(records: &Records, domain: &str, team: &Team) -> Result<Option<String>, IdentityError> {
+async fn keep_group(records: &Records, domain: &str, team: &LdapGroup) -> Result<Option<String>, IdentityError> {
     let id = id_of(domain, "group", &team.id);
     let wanted = json!({ "name": team.name, "domain_id": domain, "description": "", LDAP_ID: team.id });
     Ok(keep(records, GROUPS, domain, &id, &wanted).await?.map(|_| id))

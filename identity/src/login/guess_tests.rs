@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use clock::{ManualClock, SeededDice, WallClock};
+use clock::{ManualClock, SeededRng, WallClock};
 use futures::future::join_all;
 use serde_json::{Value, json};
 use store::testing::Cluster;
@@ -43,16 +43,16 @@ impl Two {
     async fn start_ahead(lockout_failures: u32, ahead_ms: u64) -> Self {
         let cluster = Cluster::default();
         let clock = cluster.clock.clone();
-        let process = |dice, ahead_ms| {
+        let process = |rng, ahead_ms| {
             let options = IdentityOptions {
                 lockout_failures,
                 lockout_s: LOCKOUT_MS / 1000,
                 hash_cost: HashCost::least(),
                 ..IdentityOptions::default()
             };
-            let (store, dice) = (cluster.store.clone(), Arc::new(SeededDice::new(dice)));
+            let (store, rng) = (cluster.store.clone(), Arc::new(SeededRng::new(rng)));
             let clock = Arc::new(Ahead(clock.clone(), ahead_ms));
-            Identity::new(store, clock, dice, &[1; 32], options)
+            Identity::new(store, clock, rng, &[1; 32], options)
         };
         let processes = [process(1, 0), process(2, ahead_ms)];
         let seed = Seed {

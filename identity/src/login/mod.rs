@@ -34,7 +34,7 @@ pub use error::{LoginError, PASSCODE_REQUIRED, PASSWORD_EXPIRED, PASSWORD_MUST_C
 use guess::Guess;
 pub(crate) use guess::Turns;
 pub use new_password::Setter;
-use request::{ApplicationCredentialProof, AuthRequest, DomainName, Named, ScopeWish, UserName};
+use request::{ApplicationCredentialProof, AuthRequest, DomainName, Named, RequestedScope, UserName};
 pub(crate) use strangers::Strangers;
 #[cfg(feature = "testing")]
 pub(crate) use totp::passcode;
@@ -81,7 +81,7 @@ impl Identity {
             methods: vec![AuthMethod::Ec2credential],
             issued_ms: self.records.now_ms(),
             expires_ms: expiry(self, row.expires_ms),
-            audit: self.records.dice.u128().to_be_bytes(),
+            audit: self.records.rng.u128().to_be_bytes(),
             parent_audit: None,
             application_credential: row.application_credential.clone(),
             trust: row.trust.clone(),
@@ -107,7 +107,7 @@ async fn authenticate(
         methods: proven.methods.iter().copied().collect(),
         issued_ms: identity.records.now_ms(),
         expires_ms: expiry(identity, proven.ends_ms),
-        audit: identity.records.dice.u128().to_be_bytes(),
+        audit: identity.records.rng.u128().to_be_bytes(),
         parent_audit: proven.parent_audit,
         application_credential: None,
         trust: None,
@@ -118,7 +118,7 @@ async fn authenticate(
             payload.scope = PayloadScope::Project(row.project);
             payload.application_credential = Some(id);
         }
-        (None, Some(ScopeWish::Trust(id))) => return through_trust(identity, payload, &id).await,
+        (None, Some(RequestedScope::Trust(id))) => return through_trust(identity, payload, &id).await,
         (None, Some(wish)) => payload.scope = resolve(identity, wish).await?,
         (None, None) => {
             if let Some(project) = proven.row.default_project_id {
@@ -280,19 +280,19 @@ async fn by_application_credential(
 }
 
 /// The scope somebody asked for. What is not there is not told apart from what is not theirs.
-async fn resolve(identity: &Identity, wish: ScopeWish) -> Result<PayloadScope, LoginError> {
+async fn resolve(identity: &Identity, wish: RequestedScope) -> Result<PayloadScope, LoginError> {
     Ok(match wish {
-        ScopeWish::Unscoped => PayloadScope::Unscoped,
-        ScopeWish::System => PayloadScope::System,
-        ScopeWish::Domain(domain) => {
+        RequestedScope::Unscoped => PayloadScope::Unscoped,
+        RequestedScope::System => PayloadScope::System,
+        RequestedScope::Domain(domain) => {
             let id = find_domain(identity, &domain).await?;
             PayloadScope::Domain(id.ok_or(LoginError::Unproven)?)
         }
-        ScopeWish::Project(project) => {
+        RequestedScope::Project(project) => {
             let id = find_project(identity, &project).await?;
             PayloadScope::Project(id.ok_or(LoginError::Unproven)?)
         }
-        ScopeWish::Trust(_) => return Err(LoginError::Unproven),
+        RequestedScope::Trust(_) => return Err(LoginError::Unproven),
     })
 }
 

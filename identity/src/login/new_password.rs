@@ -123,6 +123,6 @@ impl Identity {
     /// # Errors
     /// [`IdentityError::Busy`] when too many wait for theirs.
     pub async fn hash_secret(&self, secret: &str) -> Result<String, IdentityError> {
-        self.passwords.hash(&*self.records.dice, secret).await
+        self.passwords.hash(&*self.records.rng, secret).await
     }
 }

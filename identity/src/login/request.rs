@@ -97,7 +97,7 @@ pub(crate) struct ApplicationCredentialProof {
 }
 
 /// A scope asked for.
-pub(crate) enum ScopeWish {
+pub(crate) enum RequestedScope {
     Unscoped,
     System,
     Domain(DomainName),
@@ -166,11 +166,11 @@ impl<'a> AuthRequest<'a> {
     }
 
     /// The scope asked for, if one was.
-    pub(crate) fn scope(&self) -> Result<Option<ScopeWish>, LoginError> {
+    pub(crate) fn scope(&self) -> Result<Option<RequestedScope>, LoginError> {
         let wrong = |why: &str| LoginError::Malformed(format!("auth.scope: {why}"));
         let scope = match self.scope {
             None | Some(Value::Null) => return Ok(None),
-            Some(Value::String(text)) if text == "unscoped" => return Ok(Some(ScopeWish::Unscoped)),
+            Some(Value::String(text)) if text == "unscoped" => return Ok(Some(RequestedScope::Unscoped)),
             Some(Value::Object(scope)) => scope,
             Some(_) => return Err(wrong("it must be an object")),
         };
@@ -181,13 +181,13 @@ impl<'a> AuthRequest<'a> {
             ));
         };
         let wish = match kind.as_str() {
-            "unscoped" => ScopeWish::Unscoped,
-            "system" if wanted.get("all") == Some(&Value::Bool(true)) => ScopeWish::System,
+            "unscoped" => RequestedScope::Unscoped,
+            "system" if wanted.get("all") == Some(&Value::Bool(true)) => RequestedScope::System,
             "system" => return Err(wrong("system must be {\"all\": true}")),
-            "domain" => ScopeWish::Domain(DomainName::deserialize(wanted).map_err(|error| wrong(&plain(&error)))?),
-            "project" => ScopeWish::Project(Named::deserialize(wanted).map_err(|error| wrong(&plain(&error)))?),
+            "domain" => RequestedScope::Domain(DomainName::deserialize(wanted).map_err(|error| wrong(&plain(&error)))?),
+            "project" => RequestedScope::Project(Named::deserialize(wanted).map_err(|error| wrong(&plain(&error)))?),
             "OS-TRUST:trust" => match wanted.get("id").and_then(Value::as_str) {
-                Some(id) => ScopeWish::Trust(id.to_owned()),
+                Some(id) => RequestedScope::Trust(id.to_owned()),
                 None => return Err(wrong("a trust must be given by its id")),
             },
             _ => return Err(wrong("unknown scope type")),

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use clock::Dice;
+use clock::Rng;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use tokio::time::Instant;
@@ -53,9 +53,9 @@ pub(super) struct Attempt {
 }
 
 impl Strangers {
-    pub(crate) fn new(dice: &dyn Dice) -> Self {
+    pub(crate) fn new(rng: &dyn Rng) -> Self {
         let mut key = [0; 32];
-        dice.fill(&mut key);
+        rng.fill(&mut key);
         Self {
             addresses: Cache::new(REMEMBERED_MAX),
             right: Cache::new(REMEMBERED_MAX),

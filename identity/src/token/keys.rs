@@ -125,11 +125,11 @@ impl TokenKeys {
 
     fn draw(&self, id: u32) -> KeyRow {
         let mut key = Zeroizing::new([0; 32]);
-        self.records.dice.fill(&mut *key);
+        self.records.rng.fill(&mut *key);
         let text = Zeroizing::new(hex::encode(*key));
         KeyRow {
             id,
-            key: self.sealer.seal(&*self.records.dice, &name(id), &text).to_text(),
+            key: self.sealer.seal(&*self.records.rng, &name(id), &text).to_text(),
             made_ms: self.records.now_ms(),
         }
     }

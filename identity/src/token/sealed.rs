@@ -12,7 +12,7 @@ use aes_gcm::aead::{Aead, Payload};
 use aes_gcm::{Aes256Gcm, KeyInit, Nonce};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use clock::Dice;
+use clock::Rng;
 
 use crate::model::TokenPayload;
 
@@ -30,9 +30,9 @@ pub(crate) struct Envelope {
 }
 
 /// Makes a token's text.
-pub(crate) fn seal(dice: &dyn Dice, key_id: u32, key: &[u8; 32], payload: &TokenPayload) -> String {
+pub(crate) fn seal(rng: &dyn Rng, key_id: u32, key: &[u8; 32], payload: &TokenPayload) -> String {
     let mut nonce = [0; NONCE_BYTES];
-    dice.fill(&mut nonce);
+    rng.fill(&mut nonce);
     let mut bytes = Vec::with_capacity(256);
     bytes.push(VERSION);
     bytes.extend(key_id.to_be_bytes());
@@ -80,7 +80,7 @@ impl Envelope {
 mod tests {
     use super::*;
     use crate::model::PayloadScope;
-    use clock::SeededDice;
+    use clock::SeededRng;
 
     fn payload() -> TokenPayload {
         TokenPayload {
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn sec_1_a_token_opens_only_unchanged_and_under_its_key() {
-        let token = seal(&SeededDice::new(1), 7, &[1; 32], &payload());
+        let token = seal(&SeededRng::new(1), 7, &[1; 32], &payload());
         assert!(
             token.len() < 255,
             "{} characters do not fit old clients' columns",

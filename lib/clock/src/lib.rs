@@ -3,7 +3,7 @@
 //! Knows: how to read the time, how to generate random bytes, and on which thread a job may block. Must not know:
 //! anything about Halo.
 //!
-//! Every crate that needs the wall clock or randomness takes a [`WallClock`] or [`Dice`] at construction, so that a simulation
+//! Every crate that needs the wall clock or randomness takes a [`WallClock`] or [`Rng`] at construction, so that a simulation
 //! controls both. Timers go through `tokio::time`, which a simulation pauses and seeds.
 
 pub mod threads;
@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{Rng as _, SeedableRng};
 
 /// The wall clock: milliseconds since the Unix epoch, UTC.
 pub trait WallClock: Send + Sync + 'static {
@@ -28,7 +28,7 @@ pub fn milliseconds(time: Duration) -> u64 {
 }
 
 /// A source of random bytes. Secrets are drawn from it too, so the real one is the operating system's.
-pub trait Dice: Send + Sync + 'static {
+pub trait Rng: Send + Sync + 'static {
     /// Fills `bytes` with random bytes.
     fn fill(&self, bytes: &mut [u8]);
 
@@ -64,9 +64,9 @@ impl WallClock for SystemClock {
 
 /// The operating system's random numbers, cryptographically strong.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct SystemDice;
+pub struct SystemRng;
 
-impl Dice for SystemDice {
+impl Rng for SystemRng {
     #[allow(
         clippy::disallowed_methods,
         reason = "this is the one place that asks the system for randomness"
@@ -104,19 +104,19 @@ impl WallClock for ManualClock {
     }
 }
 
-/// Dice that repeat from a seed; for tests and simulation, never for secrets.
+/// An RNG that repeats from a seed; for tests and simulation, never for secrets.
 #[derive(Debug)]
-pub struct SeededDice(std::sync::Mutex<SmallRng>);
+pub struct SeededRng(std::sync::Mutex<SmallRng>);
 
-impl SeededDice {
-    /// Dice whose every throw follows from `seed`.
+impl SeededRng {
+    /// An RNG whose numbers follow from `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self(std::sync::Mutex::new(SmallRng::seed_from_u64(seed)))
     }
 }
 
-impl Dice for SeededDice {
+impl Rng for SeededRng {
     fn fill(&self, bytes: &mut [u8]) {
         self.0
             .lock()

@@ -265,7 +265,7 @@ impl<S: Service> Shared<S> {
     }
 
     fn request_id(&self) -> String {
-        let id = format!("{:032x}", self.kit.dice.u128());
+        let id = format!("{:032x}", self.kit.rng.u128());
         format!(
             "req-{}-{}-{}-{}-{}",
             &id[..8],

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::response::Response;
-use clock::Dice;
+use clock::Rng;
 use http::HeaderMap;
 use identity::token::TokenSource;
 use tokio_util::task::TaskTracker;
@@ -57,7 +57,7 @@ pub struct Kit {
     /// Judges tokens.
     pub tokens: Arc<dyn TokenSource>,
     /// Draws request ids.
-    pub dice: Arc<dyn Dice>,
+    pub rng: Arc<dyn Rng>,
     /// The URL clients reach the service under; from the request's Host header without.
     pub public_url: Option<String>,
     /// Whether it is served over HTTPS.

@@ -6,7 +6,7 @@ use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::response::Response;
 use bytes::Bytes;
-use clock::SeededDice;
+use clock::SeededRng;
 use futures::{StreamExt, stream};
 use http::{HeaderMap, HeaderValue, Request, StatusCode};
 use hyper_util::service::TowerToHyperService;
@@ -161,7 +161,7 @@ fn world(careful: bool) -> World {
     let (tokens, callers) = callers();
     let kit = Kit {
         tokens: Arc::new(tokens),
-        dice: Arc::new(SeededDice::new(1)),
+        rng: Arc::new(SeededRng::new(1)),
         public_url: None,
         https: false,
         running: TaskTracker::new(),

@@ -10,7 +10,7 @@ mod rights;
 use std::sync::Arc;
 
 use axum::body::{Body, to_bytes};
-use clock::SeededDice;
+use clock::SeededRng;
 use identity::token::TokenContext;
 use identity::{Identity, IdentityOptions};
 use ledger::Ledger;
@@ -31,15 +31,15 @@ struct Client {
 
 impl Client {
     fn new(cluster: &Cluster, seed: u64) -> Self {
-        let (clock, dice) = (Arc::new(cluster.clock.clone()), Arc::new(SeededDice::new(seed)));
+        let (clock, rng) = (Arc::new(cluster.clock.clone()), Arc::new(SeededRng::new(seed)));
         let identity = Identity::new(
             cluster.store.clone(),
             clock.clone(),
-            dice.clone(),
+            rng.clone(),
             &[1; 32],
             IdentityOptions::default(),
         );
-        let ledger = Ledger::new(cluster.store.clone(), clock, dice.clone());
+        let ledger = Ledger::new(cluster.store.clone(), clock, rng.clone());
         let service = Arc::new(Networking::new(Arc::new(ledger), Arc::new(identity)));
         let admin = TokenContext {
             admin_project: true,
@@ -48,7 +48,7 @@ impl Client {
         let (tokens, callers) = callers();
         let kit = openstack::Kit {
             tokens: Arc::new(tokens.with("admin", admin)),
-            dice,
+            rng,
             public_url: Some("http://h".into()),
             https: false,
             running: tokio_util::task::TaskTracker::new(),

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use futures::future::BoxFuture;
 use store::{DAY_MS, RequestContext, RequestId, ShardId, Store, StoreError};
 use tokio::sync::watch::Sender;
@@ -31,14 +31,14 @@ pub struct Expirer {
     /// This process's clock.
     pub clock: Arc<dyn WallClock>,
     /// The source of request ids.
-    pub dice: Arc<dyn Dice>,
+    pub rng: Arc<dyn Rng>,
     /// The age at which unfinished uploads expire in all buckets.
     pub unfinished_upload_days: Option<u32>,
 }
 
 impl Expirer {
     pub(super) fn context(&self, project: &str) -> RequestContext {
-        let id = RequestId::new(self.clock.now_ms(), self.dice.u128());
+        let id = RequestId::new(self.clock.now_ms(), self.rng.u128());
         RequestContext::new(id, project.to_owned(), DEADLINE)
     }
 

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use futures::future::BoxFuture;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::BodyExt;
@@ -71,7 +71,7 @@ fn ec2_error(refused: &S3Error) -> (StatusCode, &str, &str) {
 #[derive(Clone)]
 pub struct Ec2Edge {
     query: Arc<QueryEdge>,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
 }
 
 impl Ec2Edge {
@@ -81,7 +81,7 @@ impl Ec2Edge {
         api: Arc<dyn QueryApi>,
         iam: Arc<Iam>,
         clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
         region: &str,
     ) -> Self {
         let query = QueryEdge {
@@ -96,13 +96,13 @@ impl Ec2Edge {
         };
         Self {
             query: Arc::new(query),
-            dice,
+            rng,
         }
     }
 
     fn serve(self, request: Request<Incoming>) -> BoxFuture<'static, Result<Response<EdgeBody>, Infallible>> {
         Box::pin(async move {
-            let ticket = Arc::new(Ticket::new(RequestId::new(self.query.clock.now_ms(), self.dice.u128())));
+            let ticket = Arc::new(Ticket::new(RequestId::new(self.query.clock.now_ms(), self.rng.u128())));
             let line = LogLine::begin(&request);
             let mut response = match *request.method() {
                 Method::GET | Method::POST => self.query.serve(request, &ticket).await,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{HeaderMap, Method, Request, Response};
@@ -63,7 +63,7 @@ struct Inner {
     query: QueryEdge,
     domains: Domains,
     clock: Arc<dyn WallClock>,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
     sigv2: bool,
     body_idle: Duration,
 }
@@ -71,13 +71,7 @@ struct Inner {
 impl S3Edge {
     /// An edge that serves `store` to the callers that `iam` knows, and its public buckets to everybody.
     #[must_use]
-    pub fn new(
-        store: Store,
-        iam: Arc<Iam>,
-        clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
-        options: S3Options,
-    ) -> Self {
+    pub fn new(store: Store, iam: Arc<Iam>, clock: Arc<dyn WallClock>, rng: Arc<dyn Rng>, options: S3Options) -> Self {
         let domains = Domains::new(&options.domains);
         let operations = Edge::new(store.clone(), iam.clone(), &options);
         let access = operations.access.clone();
@@ -134,7 +128,7 @@ impl S3Edge {
             query,
             domains,
             clock,
-            dice,
+            rng,
             sigv2: options.sigv2,
             body_idle: options.body_idle,
         }))
@@ -175,7 +169,7 @@ impl Inner {
     }
 
     async fn route(&self, request: Request<Incoming>) -> Response<EdgeBody> {
-        let mut ticket = Ticket::new(RequestId::new(self.clock.now_ms(), self.dice.u128()));
+        let mut ticket = Ticket::new(RequestId::new(self.clock.now_ms(), self.rng.u128()));
         let line = LogLine::begin(&request);
         let named_by_host = bucket_in_host(&self.domains, request.headers());
         let is_query = named_by_host.is_none() && query_api::is_query(&request);

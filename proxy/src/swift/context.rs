@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use http_server::Admission;
 use iam::Iam;
 use identity::token::TokenSource;
@@ -22,7 +22,7 @@ pub(crate) struct Swift {
     pub(crate) iam: Arc<Iam>,
     pub(crate) access: AccessRecords,
     pub(crate) clock: Arc<dyn WallClock>,
-    pub(crate) dice: Arc<dyn Dice>,
+    pub(crate) rng: Arc<dyn Rng>,
     pub(crate) admission: Admission,
     pub(crate) pace: Arc<Pace>,
     pub(crate) options: Arc<SwiftOptions>,

@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 
 use audit::Change;
 use bytes::Bytes;
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
@@ -54,7 +54,7 @@ impl SwiftEdge {
         tokens: Arc<dyn TokenSource>,
         iam: Arc<Iam>,
         clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
         mut options: SwiftOptions,
     ) -> Self {
         let admission = Admission::new(options.admission.clone());
@@ -67,7 +67,7 @@ impl SwiftEdge {
             tokens,
             iam,
             clock,
-            dice,
+            rng,
             admission,
             pace: Arc::default(),
             options,
@@ -95,7 +95,7 @@ impl SwiftEdge {
         Expirer {
             store: self.swift.store.clone(),
             clock: self.swift.clock.clone(),
-            dice: self.swift.dice.clone(),
+            rng: self.swift.rng.clone(),
             unfinished_upload_days: None,
         }
     }
@@ -110,7 +110,7 @@ impl SwiftEdge {
     /// # Errors
     /// When the store does not answer; what is left is found the next time.
     pub async fn sync_once(&self) -> Result<usize, store::StoreError> {
-        let holder = format!("{:032x}", self.swift.dice.u128());
+        let holder = format!("{:032x}", self.swift.rng.u128());
         sync::round(&self.swift, &holder).await
     }
 
@@ -121,7 +121,7 @@ impl SwiftEdge {
         B::Error: Into<AnyError>,
     {
         let swift = &self.swift;
-        let ticket = Arc::new(Ticket::new(RequestId::new(swift.clock.now_ms(), swift.dice.u128())));
+        let ticket = Arc::new(Ticket::new(RequestId::new(swift.clock.now_ms(), swift.rng.u128())));
         let line = LogLine::begin(&request);
         let head = request.method() == Method::HEAD;
         let (parts, body) = request.into_parts();

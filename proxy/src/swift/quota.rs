@@ -130,7 +130,7 @@ async fn exists(request: &SwiftRequest, container: &Container) -> Result<bool, R
 /// Tells all shards what containers were limited to before shards held anybody to it, and other APIs which projects archive:
 /// once for the cluster, as soon as shards do. Answers whether that is done.
 pub(crate) async fn tell_all_shards(swift: &Swift) -> Result<bool, StoreError> {
-    let id = RequestId::new(swift.clock.now_ms(), swift.dice.u128());
+    let id = RequestId::new(swift.clock.now_ms(), swift.rng.u128());
     let cx = RequestContext::new(id, String::new(), swift.options.deadline);
     let store = &swift.store;
     if store.recent_record(&cx, UPGRADES, TOLD).await?.is_some() {

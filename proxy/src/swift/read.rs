@@ -325,7 +325,7 @@ async fn partial(request: &Arc<SwiftRequest>, mut reply: Reply, bytes: Bytes, mu
         reply.body = Content::Stream(bytes.read(request, first..end).await?, Some(end - first));
         return Ok(reply);
     }
-    let boundary = format!("{:032x}", request.swift.dice.u128());
+    let boundary = format!("{:032x}", request.swift.rng.u128());
     let kind = reply
         .headers
         .get("content-type")

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use clock::{SystemClock, SystemDice, WallClock};
+use clock::{SystemClock, SystemRng, WallClock};
 use identity::token::StaticTokens;
 use proxy::swift::{SwiftEdge, SwiftOptions};
 
@@ -19,9 +19,9 @@ pub(crate) async fn swept(edge: &Edge) -> usize {
     let cluster = &edge.cluster;
     cluster.clock.set_ms(SystemClock.now_ms() + 1_000_000);
     let tokens = Arc::new(StaticTokens::default());
-    let (clock, dice) = (Arc::new(cluster.clock.clone()), Arc::new(SystemDice));
+    let (clock, rng) = (Arc::new(cluster.clock.clone()), Arc::new(SystemRng));
     let iam = Arc::new(iam::Iam::for_tests(cluster.store.clone()));
-    let swift = SwiftEdge::new(cluster.store.clone(), tokens, iam, clock, dice, SwiftOptions::default());
+    let swift = SwiftEdge::new(cluster.store.clone(), tokens, iam, clock, rng, SwiftOptions::default());
     swift.expirer().sweep_delete_at().await.expect("the store answers")
 }
 

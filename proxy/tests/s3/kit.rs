@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use clock::{SystemClock, SystemDice, WallClock};
+use clock::{SystemClock, SystemRng, WallClock};
 use http_server::{Server, ServerOptions, Tls};
 use identity::StaticKeys;
 use proxy::s3::{S3Edge, S3Options};
@@ -54,9 +54,9 @@ impl Edge {
             .with_roles("reader", "reader-secret", "main", &["reader"])
             .with_credential("delegated", "delegated-secret", "main", &["reader"])
             .with_roles("none", "none-secret", "main", &[]);
-        let (clock, dice) = (Arc::new(SystemClock), Arc::new(SystemDice));
+        let (clock, rng) = (Arc::new(SystemClock), Arc::new(SystemRng));
         let iam = Arc::new(iam::Iam::for_tests(cluster.store.clone()).with_keys(Arc::new(keys)));
-        let edge = S3Edge::new(cluster.store.clone(), iam.clone(), clock, dice, setup.options);
+        let edge = S3Edge::new(cluster.store.clone(), iam.clone(), clock, rng, setup.options);
         let any = SocketAddr::from(([127, 0, 0, 1], 0));
         let server = Server::bind_with(any, setup.tls, setup.server)
             .await

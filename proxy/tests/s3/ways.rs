@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use clock::{SystemDice, WallClock};
+use clock::{SystemRng, WallClock};
 use hmac::{Hmac, KeyInit, Mac};
 use http_server::Server;
 use identity::token::{
@@ -302,9 +302,9 @@ async fn listen(s3: &Edge, read_only: bool) -> SocketAddr {
         },
         ..SwiftOptions::default()
     };
-    let (clock, dice) = (Arc::new(s3.cluster.clock.clone()), Arc::new(SystemDice));
+    let (clock, rng) = (Arc::new(s3.cluster.clock.clone()), Arc::new(SystemRng));
     let iam = Arc::new(iam::Iam::for_tests(s3.cluster.store.clone()));
-    let edge = SwiftEdge::new(s3.cluster.store.clone(), Arc::new(tokens), iam, clock, dice, options);
+    let edge = SwiftEdge::new(s3.cluster.store.clone(), Arc::new(tokens), iam, clock, rng, options);
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
     let server = Server::bind(any, None).await.expect("port 0 is free");
     let address = server.local_addr();
@@ -484,10 +484,10 @@ async fn old_archives_are_told_of_after_an_upgrade() {
     let settings = Some(r#"{"x-versions-location":"old"}"#.into());
     let set = store.set_document(&cx, &bucket, "swift", settings).await;
     set.expect("the container takes settings");
-    let (clock, dice) = (Arc::new(both.s3.cluster.clock.clone()), Arc::new(SystemDice));
+    let (clock, rng) = (Arc::new(both.s3.cluster.clock.clone()), Arc::new(SystemRng));
     let tokens = Arc::new(StaticTokens::default());
     let iam = Arc::new(iam::Iam::for_tests(store.clone()));
-    let edge = SwiftEdge::new(store.clone(), tokens, iam, clock, dice, SwiftOptions::default());
+    let edge = SwiftEdge::new(store.clone(), tokens, iam, clock, rng, SwiftOptions::default());
     assert_eq!(edge.tell_quotas().await, Ok(true));
     assert!(both.write(Way::S3Put, "new", &[]).await);
     assert_eq!(both.list("old").await.len(), 1);

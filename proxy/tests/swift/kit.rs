@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use clock::{ManualClock, SystemClock, SystemDice, WallClock};
+use clock::{ManualClock, SystemClock, SystemRng, WallClock};
 use http_server::Server;
 use identity::token::{
     AccessRule, AuthMethod, DomainRef, ProjectRef, RoleRef, Scope, StaticTokens, TokenContext, UserRef,
@@ -130,9 +130,9 @@ impl Edge {
             v1: Some(V1Auth::new("p tester testing .admin\n", None, &[7; 32]).expect("good users")),
             ..options
         };
-        let (clock, dice) = (Arc::new(cluster.clock.clone()), Arc::new(SystemDice));
+        let (clock, rng) = (Arc::new(cluster.clock.clone()), Arc::new(SystemRng));
         let iam = Arc::new(iam::Iam::for_tests(cluster.store.clone()));
-        let edge = SwiftEdge::new(cluster.store.clone(), Arc::new(tokens), iam, clock, dice, options);
+        let edge = SwiftEdge::new(cluster.store.clone(), Arc::new(tokens), iam, clock, rng, options);
         let any = SocketAddr::from(([127, 0, 0, 1], 0));
         let server = Server::bind(any, None).await.expect("port 0 is free");
         let address = server.local_addr();
@@ -161,14 +161,14 @@ impl Edge {
     /// Another proxy of the cluster, whose clock is ahead.
     pub(crate) fn ahead(&self, seconds: u64) -> SwiftEdge {
         let clock = Arc::new(ManualClock::at(self.cluster.clock.now_ms() + seconds * 1000));
-        let (tokens, dice) = (Arc::new(StaticTokens::default()), Arc::new(SystemDice));
+        let (tokens, rng) = (Arc::new(StaticTokens::default()), Arc::new(SystemRng));
         let iam = Arc::new(iam::Iam::for_tests(self.cluster.store.clone()));
         SwiftEdge::new(
             self.cluster.store.clone(),
             tokens,
             iam,
             clock,
-            dice,
+            rng,
             SwiftOptions::default(),
         )
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clock::SystemDice;
+use clock::SystemRng;
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use http_server::{AdmissionOptions, Known};
@@ -94,7 +94,7 @@ async fn who_asks_for_an_old_token_where_there_are_none_is_told_what_is_off() {
     let (tokens, clock) = (Arc::new(StaticTokens::default()), Arc::new(cluster.clock.clone()));
     let options = SwiftOptions::default();
     let iam = Arc::new(iam::Iam::for_tests(cluster.store.clone()));
-    let edge = SwiftEdge::new(cluster.store.clone(), tokens, iam, clock, Arc::new(SystemDice), options);
+    let edge = SwiftEdge::new(cluster.store.clone(), tokens, iam, clock, Arc::new(SystemRng), options);
     let request = Request::get("/auth/v1.0").body(Full::<Bytes>::default());
     let answer = edge.serve(request.expect("a request")).await;
     assert_eq!(answer.status(), 412);

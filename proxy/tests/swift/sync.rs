@@ -756,7 +756,7 @@ async fn an_object_without_its_key_does_not_hold_up_the_others() {
             context: None,
         })
     };
-    let customer = store::Encrypt::Customer(store::SecretKey::random(&clock::SystemDice));
+    let customer = store::Encrypt::Customer(store::SecretKey::random(&clock::SystemRng));
     for (name, encrypt) in [("a", customer), ("b", kms("write-only")), ("c", kms("key-1"))] {
         let (store, cx) = (&pair.a.cluster.store, pair.a.cluster.request());
         let (bucket, mut put) = (store.bucket(&cx, "c").await.unwrap(), store::PutObject::plain());

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use blobs::{Blob, BlobHeader, BlobKey, BlobSlice, Digest, Purpose};
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use ids::{DeviceId, NodeId, PolicyId, RequestId, ShardId};
 use metadata::command::Command;
 use metadata::query::{Answer, Found, Query};
@@ -70,7 +70,7 @@ struct Inner {
     /// Until then queries carry no vote.
     votes_from: parking_lot::Mutex<Instant>,
     clock: Arc<dyn WallClock>,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
     tasks: Vec<AbortHandle>,
 }
 
@@ -83,9 +83,9 @@ impl Drop for Inner {
 impl ClusterClient {
     /// Starts a client over `remote`, which reaches the other nodes. Must be called inside a runtime.
     #[must_use]
-    pub fn start(config: ClientConfig, remote: SharedCaller, clock: Arc<dyn WallClock>, dice: Arc<dyn Dice>) -> Self {
-        let blobs = BlobClient::new(config.credentials.clone(), config.book.clone(), Arc::clone(&dice));
-        Self::start_over(config, remote, Arc::new(blobs), clock, dice)
+    pub fn start(config: ClientConfig, remote: SharedCaller, clock: Arc<dyn WallClock>, rng: Arc<dyn Rng>) -> Self {
+        let blobs = BlobClient::new(config.credentials.clone(), config.book.clone(), Arc::clone(&rng));
+        Self::start_over(config, remote, Arc::new(blobs), clock, rng)
     }
 
     /// As [`Self::start`], over any way to the devices of other nodes.
@@ -95,7 +95,7 @@ impl ClusterClient {
         remote: SharedCaller,
         remote_blobs: Arc<dyn RemoteBlobs>,
         clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
     ) -> Self {
         let ClientConfig {
             book,
@@ -109,12 +109,12 @@ impl ClusterClient {
             SystemCopy::new(),
         );
         let caller: SharedCaller = Arc::new(LocalFirst::new(local.clone(), remote));
-        let shards = ShardCaller::new(Arc::clone(&caller), book.clone(), Arc::clone(&hints), Arc::clone(&dice));
+        let shards = ShardCaller::new(Arc::clone(&caller), book.clone(), Arc::clone(&hints), Arc::clone(&rng));
         let shards = Arc::new(shards);
         let times = Arc::new(ShardTimes::new(
             Arc::clone(&shards),
             Arc::clone(&clock),
-            Arc::clone(&dice),
+            Arc::clone(&rng),
         ));
         let watcher = Watcher {
             copy: Arc::clone(&copy),
@@ -159,7 +159,7 @@ impl ClusterClient {
             local: service,
             votes_from: Instant::now().into(),
             clock,
-            dice,
+            rng,
             tasks,
         }))
     }
@@ -197,7 +197,7 @@ impl ClusterClient {
     /// A fresh id for a command of `shard`.
     #[must_use]
     pub fn request_id(&self, shard: ShardId) -> RequestId {
-        RequestId::new(self.date_ms(shard, self.now_ms()), self.0.dice.u128())
+        RequestId::new(self.date_ms(shard, self.now_ms()), self.0.rng.u128())
     }
 
     /// The time of a shard, in milliseconds since the Unix epoch, which no single clock can move; `None` while it is not

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clock::Dice;
+use clock::Rng;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use ids::{NodeId, ShardId};
@@ -32,7 +32,7 @@ pub(super) struct ShardCaller {
     caller: SharedCaller,
     book: AddressBook,
     hints: Arc<Hints>,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
     leaders: Mutex<HashMap<ShardId, NodeId>>,
 }
 
@@ -70,12 +70,12 @@ impl<A> Call<A> {
 }
 
 impl ShardCaller {
-    pub(super) fn new(caller: SharedCaller, book: AddressBook, hints: Arc<Hints>, dice: Arc<dyn Dice>) -> Self {
+    pub(super) fn new(caller: SharedCaller, book: AddressBook, hints: Arc<Hints>, rng: Arc<dyn Rng>) -> Self {
         Self {
             caller,
             book,
             hints,
-            dice,
+            rng,
             leaders: Mutex::default(),
         }
     }
@@ -193,7 +193,7 @@ impl ShardCaller {
     fn candidates(&self) -> Vec<NodeId> {
         let mut nodes = self.book.nodes();
         if !nodes.is_empty() {
-            let first = usize::try_from(self.dice.u64() % nodes.len() as u64).unwrap_or(0);
+            let first = usize::try_from(self.rng.u64() % nodes.len() as u64).unwrap_or(0);
             nodes.rotate_left(first);
         }
         nodes.sort_by_key(|node| self.hints.node_is_down(*node));
@@ -202,7 +202,7 @@ impl ShardCaller {
 
     /// Between half of `pause` and all of it, so that callers do not come in step.
     fn jitter(&self, pause: Duration) -> Duration {
-        let thousandths = u32::try_from(self.dice.u64() % 500).unwrap_or(0);
+        let thousandths = u32::try_from(self.rng.u64() % 500).unwrap_or(0);
         pause / 2 + pause * thousandths / 1000
     }
 }

@@ -19,7 +19,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clock::{Dice, WallClock, milliseconds};
+use clock::{Rng, WallClock, milliseconds};
 use ids::{RequestId, ShardId};
 use metadata::REQUEST_WINDOW_MS;
 use metadata::command::{Command, Envelope};
@@ -93,16 +93,16 @@ fn date(own_ms: u64, shard: Option<Known>) -> u64 {
 pub(super) struct ShardTimes {
     shards: Arc<ShardCaller>,
     clock: Arc<dyn WallClock>,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
     heard: Mutex<HashMap<ShardId, Heard>>,
 }
 
 impl ShardTimes {
-    pub(super) fn new(shards: Arc<ShardCaller>, clock: Arc<dyn WallClock>, dice: Arc<dyn Dice>) -> Self {
+    pub(super) fn new(shards: Arc<ShardCaller>, clock: Arc<dyn WallClock>, rng: Arc<dyn Rng>) -> Self {
         Self {
             shards,
             clock,
-            dice,
+            rng,
             heard: Mutex::default(),
         }
     }
@@ -176,7 +176,7 @@ impl ShardTimes {
     /// Has the shard's leader stamp an entry that changes nothing else.
     async fn have_stamped(&self, shard: ShardId, time_ms: u64) -> Result<(), PlaneError> {
         let tick = Envelope {
-            request: RequestId::new(time_ms, self.dice.u128()),
+            request: RequestId::new(time_ms, self.rng.u128()),
             command: Command::Tick,
         };
         let body = encode(&ProposeCall {

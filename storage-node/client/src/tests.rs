@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use clock::{Dice, ManualClock, SeededDice};
+use clock::{ManualClock, Rng, SeededRng};
 use ids::{BucketId, ClusterId, DeviceId, NodeId, RequestId, ShardId};
 use metadata::apply::{ShardKind, apply_batch};
 use metadata::command::{Batch, Command, Condition, Envelope, RecordCondition};
@@ -240,7 +240,7 @@ fn client_in(play: &Arc<Play>, clock_ms: u64, local: Option<LocalNode>) -> Clust
         config,
         remote,
         Arc::new(ManualClock::at(clock_ms)),
-        Arc::new(SeededDice::new(5)),
+        Arc::new(SeededRng::new(5)),
     )
 }
 
@@ -675,9 +675,9 @@ proptest! {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
         runtime.block_on(async {
             let play = Play::new([Act::Lead, Act::Lead, Act::Lead]);
-            let dice = SeededDice::new(seed);
+            let rng = SeededRng::new(seed);
             for (node, script) in NODES.into_iter().zip(&scripts) {
-                let hint = NODES[(dice.u64() % 3) as usize];
+                let hint = NODES[(rng.u64() % 3) as usize];
                 play.script(node, script.iter().map(|act| match act {
                     0 => not_leader(Some(hint)),
                     1 => not_leader(None),

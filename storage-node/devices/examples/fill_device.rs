@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use blobs::conformance::sample_blob;
 use blobs::{BlobStore, DeviceError};
-use clock::{SystemClock, SystemDice};
+use clock::{SystemClock, SystemRng};
 use devices::{DeviceOptions, DiskDevice, Identity, block_cache};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use ids::{ClusterId, DeviceId};
@@ -55,9 +55,9 @@ async fn fill(
         segment_bytes,
         ..DeviceOptions::default()
     };
-    let (clock, dice) = (Arc::new(SystemClock), Arc::new(SystemDice));
+    let (clock, rng) = (Arc::new(SystemClock), Arc::new(SystemRng));
     let cache = block_cache(CACHE_BYTES);
-    let (device, _) = DiskDevice::open(dir, identity, options, clock, dice, Some(&cache))?;
+    let (device, _) = DiskDevice::open(dir, identity, options, clock, rng, Some(&cache))?;
     let puts = stream::iter(numbers).map(|n| device.put(sample(identity.cluster, n)));
     puts.buffer_unordered(at_once).try_collect::<()>().await?;
     device.close().await

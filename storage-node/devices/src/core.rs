@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use blobs::{BlobHeader, BlobKey, BlobSlice, DeviceError, DeviceState, Digest, LIST_MAX, Purpose, Usage, frame_span};
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use ids::PolicyId;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -41,7 +41,7 @@ pub struct Parts {
     /// Stamps new segments.
     pub clock: Arc<dyn WallClock>,
     /// Draws the salts of new segments.
-    pub dice: Arc<dyn Dice>,
+    pub rng: Arc<dyn Rng>,
 }
 
 /// The shared side of an open device.

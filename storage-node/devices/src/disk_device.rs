@@ -15,7 +15,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use blobs::{Blob, BlobHeader, BlobKey, BlobSlice, BlobStore, DeviceError, Digest, Purpose, REMOVE_BATCH, Usage};
 use clock::threads::{self, BlockingWork};
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use ids::PolicyId;
 use parking_lot::Mutex;
 use rocksdb::Cache;
@@ -98,11 +98,11 @@ impl DiskDevice {
         identity: Identity,
         options: DeviceOptions,
         clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
         cache: Option<&Cache>,
     ) -> Result<(Self, OpenReport), DeviceError> {
         let disk: Arc<dyn Disk> = Arc::new(open_folder(dir)?);
-        Self::open_on_disk(disk, dir, identity, options, clock, dice, cache)
+        Self::open_on_disk(disk, dir, identity, options, clock, rng, cache)
     }
 
     /// As [`Self::open`], with the segments on a disk of the caller's (a slow or failing one), the index in `dir`.
@@ -112,14 +112,14 @@ impl DiskDevice {
         identity: Identity,
         options: DeviceOptions,
         clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
         cache: Option<&Cache>,
     ) -> Result<(Self, OpenReport), DeviceError> {
         let parts = |index| Parts {
             disk: Arc::clone(&disk),
             index: Arc::new(index),
             clock: Arc::clone(&clock),
-            dice: Arc::clone(&dice),
+            rng: Arc::clone(&rng),
         };
         let at = dir.join(INDEX);
         let open = || RocksIndex::open(&at, identity.cluster, cache);
@@ -176,7 +176,7 @@ impl DiskDevice {
         identity: Identity,
         options: DeviceOptions,
         clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
     ) -> Result<OpenReport, DeviceError> {
         let disk: Arc<dyn Disk> = Arc::new(open_folder(dir)?);
         let failed = |error: super::index::IndexError| DeviceError::Out(error.to_string());
@@ -187,7 +187,7 @@ impl DiskDevice {
             disk,
             index: Arc::new(index),
             clock,
-            dice,
+            rng,
         };
         let (mut writer, report) = recovery::open(parts, identity, options)?;
         writer.close()?;

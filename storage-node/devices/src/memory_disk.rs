@@ -15,7 +15,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use clock::Dice;
+use clock::Rng;
 use parking_lot::Mutex;
 
 use self::content::Content;
@@ -110,21 +110,21 @@ impl MemoryDisk {
 
     /// A disk with what a power cut at this moment may have left.
     #[must_use]
-    pub fn after_power_cut(&self, dice: &dyn Dice) -> Self {
+    pub fn after_power_cut(&self, rng: &dyn Rng) -> Self {
         let state = self.state.lock();
         let names: BTreeSet<&String> = state.files.keys().chain(state.durable.keys()).collect();
         let mut files = BTreeMap::new();
-        let keep_names = dice.u64() % 3;
+        let keep_names = rng.u64() % 3;
         for name in names {
             let (now, durable) = (state.files.get(name), state.durable.get(name));
             let cell = match (now, durable, keep_names) {
                 (Some(cell), Some(_), _) => Some(cell),
                 (_, durable, 0) => durable,
                 (now, _, 1) => now,
-                (now, durable, _) => now.or(durable).filter(|_| dice.u64().is_multiple_of(2)),
+                (now, durable, _) => now.or(durable).filter(|_| rng.u64().is_multiple_of(2)),
             };
             if let Some(cell) = cell {
-                let left = cell.lock().left_by_power_cut(dice);
+                let left = cell.lock().left_by_power_cut(rng);
                 files.insert(name.clone(), Arc::new(Mutex::new(left)));
             }
         }
@@ -297,7 +297,7 @@ impl DiskFile for MemoryFile {
         if state.failing_syncs > 0 {
             state.failing_syncs -= 1;
             state.failures += 1;
-            content.fail_sync(&clock::SeededDice::new(state.failures));
+            content.fail_sync(&clock::SeededRng::new(state.failures));
             return Err(io::Error::other("input/output error"));
         }
         content.sync();

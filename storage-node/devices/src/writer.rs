@@ -403,7 +403,7 @@ impl Writer {
         let segment = self.next_segment;
         self.next_segment += 1;
         let mut salt = [0; 32];
-        self.core.parts.dice.fill(&mut salt);
+        self.core.parts.rng.fill(&mut salt);
         let created_ms = self.core.parts.clock.now_ms();
         let header = SegmentHeader {
             identity: self.core.identity,

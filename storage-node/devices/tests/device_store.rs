@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use blobs::conformance::{conforms, sample_blob};
 use blobs::{Blob, BlobKey, BlobStore, DeviceError, DeviceState, FaultyDevice, MemoryDevice};
-use clock::{SystemClock, SystemDice};
+use clock::{SystemClock, SystemRng};
 use devices::{
     DeviceOptions, DiskDevice, DiskFaults, FaultyDisk, Identity, MapIndex, MemoryDisk, OnEmpty, OpenReport, Parts,
     RealDisk,
@@ -37,7 +37,7 @@ fn open(dir: &Path) -> Result<(DiskDevice, OpenReport), DeviceError> {
         IDENTITY,
         options(),
         Arc::new(SystemClock),
-        Arc::new(SystemDice),
+        Arc::new(SystemRng),
         None,
     )
 }
@@ -45,8 +45,8 @@ fn open(dir: &Path) -> Result<(DiskDevice, OpenReport), DeviceError> {
 fn open_slow(dir: &Path) -> (DiskDevice, Arc<DiskFaults>) {
     let faults = Arc::new(DiskFaults::default());
     let disk = FaultyDisk::new(Arc::new(RealDisk::open(dir).unwrap()), Arc::clone(&faults));
-    let (clock, dice) = (Arc::new(SystemClock), Arc::new(SystemDice));
-    let opened = DiskDevice::open_on_disk(Arc::new(disk), dir, IDENTITY, options(), clock, dice, None);
+    let (clock, rng) = (Arc::new(SystemClock), Arc::new(SystemRng));
+    let opened = DiskDevice::open_on_disk(Arc::new(disk), dir, IDENTITY, options(), clock, rng, None);
     (opened.unwrap().0, faults)
 }
 
@@ -105,7 +105,7 @@ async fn the_device_conforms_on_a_disk_in_memory_with_slow_syncs() {
         disk: Arc::new(FaultyDisk::new(Arc::new(MemoryDisk::default()), faults)),
         index: Arc::new(MapIndex::default()),
         clock: Arc::new(SystemClock),
-        dice: Arc::new(SystemDice),
+        rng: Arc::new(SystemRng),
     };
     let (device, _) = DiskDevice::open_parts(parts, IDENTITY, options()).unwrap();
     conforms(&device, CLUSTER).await;
@@ -119,7 +119,7 @@ async fn heal_1_a_disk_that_hangs_says_so_until_it_goes_on() {
         disk: Arc::new(FaultyDisk::new(Arc::new(MemoryDisk::default()), Arc::clone(&faults))),
         index: Arc::new(MapIndex::default()),
         clock: Arc::new(SystemClock),
-        dice: Arc::new(SystemDice),
+        rng: Arc::new(SystemRng),
     };
     let options = DeviceOptions {
         hangs_after: Duration::ZERO,
@@ -229,7 +229,7 @@ async fn dur3_a_rebuilt_index_is_the_index_that_was_lost() {
             IDENTITY,
             options(),
             Arc::new(SystemClock),
-            Arc::new(SystemDice),
+            Arc::new(SystemRng),
         )
     };
     let report = rebuild().unwrap();
@@ -448,14 +448,14 @@ async fn dur2_readers_and_writers_do_not_notice_reclaim() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_gets_room_from_deletes_in_holes_of_real_files() {
     let dir = tempfile::tempdir().unwrap();
-    let (clock, dice) = (Arc::new(SystemClock), Arc::new(SystemDice));
+    let (clock, rng) = (Arc::new(SystemClock), Arc::new(SystemRng));
     let options = DeviceOptions {
         capacity_bytes: Some(8 << 20),
         reserve_bytes: 0,
         ..options()
     };
     let disk = Arc::new(RealDisk::open(dir.path()).unwrap());
-    let opened = DiskDevice::open_on_disk(disk, dir.path(), IDENTITY, options, clock, dice, None);
+    let opened = DiskDevice::open_on_disk(disk, dir.path(), IDENTITY, options, clock, rng, None);
     let (device, _) = opened.unwrap();
     let mut stored = 0;
     while device.put(blob(stored, 30_000)).await.is_ok() {
@@ -486,8 +486,8 @@ async fn a_full_disk_gets_room_from_deletes_in_holes_of_real_files() {
 async fn zeros_take_no_place_in_real_files() {
     let dir = tempfile::tempdir().unwrap();
     let open = || {
-        let (clock, dice) = (Arc::new(SystemClock), Arc::new(SystemDice));
-        let opened = DiskDevice::open(dir.path(), IDENTITY, DeviceOptions::default(), clock, dice, None);
+        let (clock, rng) = (Arc::new(SystemClock), Arc::new(SystemRng));
+        let opened = DiskDevice::open(dir.path(), IDENTITY, DeviceOptions::default(), clock, rng, None);
         opened.unwrap().0
     };
     let zeros = |n| {
@@ -522,8 +522,8 @@ async fn mem1_a_full_queue_of_puts_does_not_hold_up_removes_and_cancelled_puts_f
         queue_blobs: 4,
         ..options()
     };
-    let (clock, dice) = (Arc::new(SystemClock), Arc::new(SystemDice));
-    let opened = DiskDevice::open_on_disk(Arc::new(disk), dir.path(), IDENTITY, options, clock, dice, None);
+    let (clock, rng) = (Arc::new(SystemClock), Arc::new(SystemRng));
+    let opened = DiskDevice::open_on_disk(Arc::new(disk), dir.path(), IDENTITY, options, clock, rng, None);
     let (device, _) = opened.unwrap();
     device.put(blob(1, 100)).await.unwrap();
     faults.sync_delay_us.store(20_000, Ordering::Relaxed);
@@ -555,9 +555,9 @@ fn a_wrong_folder_is_refused_with_a_sentence() {
         Ok(_) => panic!("opened"),
     };
     let dir = tempfile::tempdir().unwrap();
-    let (clock, dice) = (Arc::new(SystemClock), Arc::new(SystemDice));
+    let (clock, rng) = (Arc::new(SystemClock), Arc::new(SystemRng));
     let as_other = |identity: Identity, options: DeviceOptions| {
-        DiskDevice::open(dir.path(), identity, options, clock.clone(), dice.clone(), None)
+        DiskDevice::open(dir.path(), identity, options, clock.clone(), rng.clone(), None)
     };
     assert!(
         refused(as_other(
@@ -595,7 +595,7 @@ fn a_wrong_folder_is_refused_with_a_sentence() {
     std::fs::write(dir.path().join("notes.txt"), b"mine").unwrap();
     assert!(refused(opened(IDENTITY)).contains("notes.txt"));
     let missing = dir.path().join("no/such/parent");
-    let result = DiskDevice::open(&missing, IDENTITY, options(), clock.clone(), dice.clone(), None);
+    let result = DiskDevice::open(&missing, IDENTITY, options(), clock.clone(), rng.clone(), None);
     assert!(refused(result).contains("cannot be used"));
 }
 
@@ -626,8 +626,8 @@ async fn a_disk_without_a_free_byte_opens_once_half_of_it_was_deleted() {
         ..options()
     };
     let open = || {
-        let (clock, dice) = (Arc::new(SystemClock), Arc::new(SystemDice));
-        DiskDevice::open(&folder, IDENTITY, options, clock, dice, None)
+        let (clock, rng) = (Arc::new(SystemClock), Arc::new(SystemRng));
+        DiskDevice::open(&folder, IDENTITY, options, clock, rng, None)
     };
     let (device, _) = open().unwrap();
     for n in 0..400 {

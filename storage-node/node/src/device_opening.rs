@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use blobs::DeviceError;
-use clock::{Dice, WallClock, threads};
+use clock::{Rng, WallClock, threads};
 use devices::{
     DeviceOptions, DiskDevice, DiskFaults, FaultyDisk, Identity, OnEmpty, OpenReport, Parts, RealDisk, block_cache,
 };
@@ -34,7 +34,7 @@ pub(super) struct Opener {
     sync_delay: Duration,
     pub(super) folders: Arc<dyn Folders>,
     clock: Arc<dyn WallClock>,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
     cache: Cache,
     /// Where the metadata lies, and the devices when not in their folders.
     metadata: ShardOptions,
@@ -49,13 +49,13 @@ pub(super) struct Opened {
 }
 
 impl Opener {
-    pub(super) fn new(config: &NodeConfig, clock: Arc<dyn WallClock>, dice: Arc<dyn Dice>) -> Self {
+    pub(super) fn new(config: &NodeConfig, clock: Arc<dyn WallClock>, rng: Arc<dyn Rng>) -> Self {
         Self {
             cluster: config.cluster,
             sync_delay: config.sync_delay,
             folders: config.folders(),
             clock,
-            dice,
+            rng,
             cache: block_cache(usize::try_from(config.caches.index_cache_bytes).unwrap_or(usize::MAX)),
             metadata: config.shards.clone(),
         }
@@ -78,7 +78,7 @@ impl Opener {
             disk,
             index,
             clock: Arc::clone(&self.clock),
-            dice: Arc::clone(&self.dice),
+            rng: Arc::clone(&self.rng),
         };
         let (device, report) = DiskDevice::open_parts(parts, self.identity(config.id), config.options)?;
         Ok(Opened { device, report, folder })
@@ -95,13 +95,13 @@ impl Opener {
         // Before it opens: a disk that is mounted meanwhile is another folder then, and is noticed.
         let folder = self.folders.mark(&path).ok();
         options.left_free_bytes = self.left_to_metadata(folder);
-        let (clock, dice) = (Arc::clone(&self.clock), Arc::clone(&self.dice));
+        let (clock, rng) = (Arc::clone(&self.clock), Arc::clone(&self.rng));
         let (identity, cache) = (self.identity(id), Some(&self.cache));
         let opened = if self.sync_delay.is_zero() {
-            DiskDevice::open(&path, identity, options, clock, dice, cache)
+            DiskDevice::open(&path, identity, options, clock, rng, cache)
         } else {
             let slow = slow_disk(&path, self.sync_delay)?;
-            DiskDevice::open_on_disk(slow, &path, identity, options, clock, dice, cache)
+            DiskDevice::open_on_disk(slow, &path, identity, options, clock, rng, cache)
         };
         let (device, report) = opened?;
         Ok(Opened { device, report, folder })
@@ -124,7 +124,7 @@ impl Opener {
             let (opener, config) = (self.clone(), with(config, OnEmpty::Refuse));
             let building = threads::blocking(move || {
                 let identity = opener.identity(config.id);
-                DiskDevice::rebuild_index(&config.path, identity, config.options, opener.clock, opener.dice)
+                DiskDevice::rebuild_index(&config.path, identity, config.options, opener.clock, opener.rng)
             });
             match building.await.unwrap_or_else(|e| Err(DeviceError::Out(e.to_string()))) {
                 // The last user of the closed device has not let go of the index yet.

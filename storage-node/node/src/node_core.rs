@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use blobs::{DeviceError, DeviceSet};
 use client::{COMMANDS_LEVEL, ClientConfig, ClusterClient, LocalNode, NodeRecord};
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use futures::future::BoxFuture;
 use ids::{DeviceId, NodeId};
 use tokio::task::JoinHandle;
@@ -70,13 +70,13 @@ impl NodeCore {
         address: NodeAddress,
         links: Links,
         clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
         serve: Serve<'a>,
     ) -> BoxFuture<'a, Result<Self, StartError>> {
         Box::pin(async move {
             let noted = Noted::read(config).await;
-            let (shards, folder, is_missing) = open_shards(config, &noted, &links, &clock, &dice).await?;
-            let devices = OpenDevices::new(config, noted.mounted(), Arc::clone(&clock), Arc::clone(&dice));
+            let (shards, folder, is_missing) = open_shards(config, &noted, &links, &clock, &rng).await?;
+            let devices = OpenDevices::new(config, noted.mounted(), Arc::clone(&clock), Arc::clone(&rng));
             let note = Arc::new(NoteFile::new(config, noted));
             note.note_store(&shards).await;
             let service = Arc::new(NodeService {
@@ -98,7 +98,7 @@ impl NodeCore {
             if let Some(founders) = &config.founders {
                 bootstrap(&shards, founders).await?;
             }
-            let client = client(config, &service, links, Arc::clone(&clock), dice);
+            let client = client(config, &service, links, Arc::clone(&clock), rng);
             let holds = Arc::new(Holds::new(client.clone(), config.work.settings.reclaim_delay_s));
             service.holds.get_or_init(|| Arc::downgrade(&holds));
             let mut core = Self {
@@ -270,7 +270,7 @@ async fn open_shards(
     noted: &Noted,
     links: &Links,
     clock: &Arc<dyn WallClock>,
-    dice: &Arc<dyn Dice>,
+    rng: &Arc<dyn Rng>,
 ) -> Result<(Shards, StoreFolder, bool), StartError> {
     let expected = first_start::had_store(config, noted).await;
     let memory = RocksMemory {
@@ -293,7 +293,7 @@ async fn open_shards(
         folder: options.dir.clone(),
         on_own_disk: options.own_disk.is_some(),
     };
-    let shards = Shards::open(options, Arc::clone(&links.caller), Arc::clone(clock), Arc::clone(dice)).await?;
+    let shards = Shards::open(options, Arc::clone(&links.caller), Arc::clone(clock), Arc::clone(rng)).await?;
     let is_missing = had_one && shards.identity().is_none() && !folder.is_there().await;
     Ok((shards, folder, is_missing))
 }
@@ -304,7 +304,7 @@ fn client(
     service: &Arc<NodeService>,
     links: Links,
     clock: Arc<dyn WallClock>,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
 ) -> ClusterClient {
     let local = LocalNode {
         node: config.node,
@@ -318,7 +318,7 @@ fn client(
         key_shards: config.shards.key_shards,
         local: Some(local),
     };
-    ClusterClient::start_over(client, links.caller, links.blobs, clock, dice)
+    ClusterClient::start_over(client, links.caller, links.blobs, clock, rng)
 }
 
 /// A quarantined store is no reason not to start: its devices serve, and an operator has somebody to ask.

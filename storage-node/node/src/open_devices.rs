@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use blobs::{BlobKey, BlobStore, DeviceError, DeviceSet, DeviceState, Usage};
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use devices::{DiskDevice, OnEmpty, OpenReport};
 use ids::DeviceId;
 use parking_lot::Mutex;
@@ -84,7 +84,7 @@ impl OpenDevices {
         config: &NodeConfig,
         mounted: BTreeSet<DeviceId>,
         clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
     ) -> Arc<Self> {
         let slot = |config: &DeviceConfig| Slot {
             config: config.clone(),
@@ -98,7 +98,7 @@ impl OpenDevices {
         };
         Arc::new(Self {
             slots,
-            opener: Opener::new(config, clock, dice),
+            opener: Opener::new(config, clock, rng),
             set: DeviceSet::default(),
             state: Mutex::default(),
             progress: watch::Sender::new(progress),

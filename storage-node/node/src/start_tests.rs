@@ -9,7 +9,7 @@ use std::{fs, io};
 
 use blobs::{Blob, BlobHeader, BlobKey};
 use client::{NODES_TABLE, NodeRecord};
-use clock::{SystemClock, SystemDice, WallClock};
+use clock::{SystemClock, SystemRng, WallClock};
 use devices::DeviceOptions;
 use ids::{BlobId, BucketId, ClusterId, DeviceId, NodeId, ShardId, WriteId};
 use metadata::command::RecordCondition;
@@ -65,7 +65,7 @@ impl Home {
             options: DeviceOptions::default(),
         };
         config.devices = devices.iter().map(device).collect();
-        StorageNode::start(config, Arc::new(SystemClock), Arc::new(SystemDice))
+        StorageNode::start(config, Arc::new(SystemClock), Arc::new(SystemRng))
             .await
             .unwrap()
     }

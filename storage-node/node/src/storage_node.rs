@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use blobs::{DeviceError, DeviceSet};
 use client::ClusterClient;
-use clock::{Dice, WallClock, threads};
+use clock::{Rng, WallClock, threads};
 use futures::future::BoxFuture;
 use ids::{DeviceId, NodeId};
 use wire::blob_http::{BlobClient, BlobServer, BoundBlobs};
@@ -45,7 +45,7 @@ pub struct BoundNode {
     blobs: BoundBlobs,
     address: NodeAddress,
     clock: Arc<dyn WallClock>,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
 }
 
 /// A running storage node.
@@ -66,11 +66,11 @@ impl StorageNode {
     pub async fn bind(
         config: NodeConfig,
         clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
     ) -> Result<BoundNode, StartError> {
         let me = config.credentials();
-        let wire = BoundWire::bind(me.clone(), config.node, config.listen_wire, Arc::clone(&dice)).await?;
-        let blobs = BoundBlobs::bind(me, config.node, config.listen_blobs, Arc::clone(&dice)).await?;
+        let wire = BoundWire::bind(me.clone(), config.node, config.listen_wire, Arc::clone(&rng)).await?;
+        let blobs = BoundBlobs::bind(me, config.node, config.listen_blobs, Arc::clone(&rng)).await?;
         let own = NodeAddress {
             wire: wire.address().to_string(),
             blobs: blobs.address().to_string(),
@@ -83,7 +83,7 @@ impl StorageNode {
             blobs,
             address,
             clock,
-            dice,
+            rng,
         })
     }
 
@@ -95,9 +95,9 @@ impl StorageNode {
     pub fn start(
         config: NodeConfig,
         clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
-        Box::pin(async move { Self::bind(config, clock, dice).await?.start().await })
+        Box::pin(async move { Self::bind(config, clock, rng).await?.start().await })
     }
 
     /// This node's id.
@@ -195,10 +195,10 @@ impl BoundNode {
             blobs,
             address,
             clock,
-            dice,
+            rng,
         } = self;
-        let caller = TcpCaller::new(config.credentials(), config.book.clone(), Arc::clone(&dice));
-        let blob_client = BlobClient::new(config.credentials(), config.book.clone(), Arc::clone(&dice));
+        let caller = TcpCaller::new(config.credentials(), config.book.clone(), Arc::clone(&rng));
+        let blob_client = BlobClient::new(config.credentials(), config.book.clone(), Arc::clone(&rng));
         let process = caller.process();
         let links = Links {
             caller,
@@ -209,7 +209,7 @@ impl BoundNode {
         let serve = |service: Arc<dyn Service>, devices: DeviceSet| {
             servers = Some((wire.serve(service), blobs.serve(devices, config.admission)));
         };
-        let core = NodeCore::start(&config, address.clone(), links, clock, dice, Box::new(serve)).await?;
+        let core = NodeCore::start(&config, address.clone(), links, clock, rng, Box::new(serve)).await?;
         let (wire, blobs) = servers.expect("a core that started was served");
         let folders = folders(&config).await;
         Ok(StorageNode {

@@ -21,7 +21,7 @@
 use std::time::Duration;
 
 use bytes::{Buf, BufMut};
-use clock::Dice;
+use clock::Rng;
 use ids::{ClusterId, NodeId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -242,10 +242,10 @@ fn caller_proof(me: &Credentials, hello: &[u8], challenge: &[u8]) -> [u8; 32] {
 }
 
 /// The connecting side: proves itself to `wanted` and has the other side prove itself.
-pub(super) async fn greet(socket: &mut Socket, greeting: &Greeting<'_>, dice: &dyn Dice) -> Result<(), HandshakeError> {
+pub(super) async fn greet(socket: &mut Socket, greeting: &Greeting<'_>, rng: &dyn Rng) -> Result<(), HandshakeError> {
     let Greeting { me, wanted, .. } = *greeting;
     let mut nonce = [0; NONCE_BYTES];
-    dice.fill(&mut nonce);
+    rng.fill(&mut nonce);
     let hello = encode_hello(greeting, &nonce);
     send(socket, HELLO, &hello).await?;
     let answer = receive(socket, CHALLENGE).await?;
@@ -279,7 +279,7 @@ pub(super) async fn receive_caller(
     socket: &mut Socket,
     me: &Credentials,
     node: NodeId,
-    dice: &dyn Dice,
+    rng: &dyn Rng,
     certificate: Option<&PeerCertificate>,
 ) -> Result<(Peer, Channel), HandshakeError> {
     let hello_bytes = receive(socket, HELLO).await?;
@@ -292,7 +292,7 @@ pub(super) async fn receive_caller(
     challenge.put_u16_le(WIRE_VERSION);
     challenge.put_u64_le(node.0);
     let mut nonce = [0; NONCE_BYTES];
-    dice.fill(&mut nonce);
+    rng.fill(&mut nonce);
     challenge.put_slice(&nonce);
     let own_proof = service_proof(me, &hello_bytes, &challenge);
     send(socket, CHALLENGE, &[&challenge[..], &own_proof].concat()).await?;

@@ -15,10 +15,10 @@ mod credentials;
 mod frame;
 mod handshake;
 mod handshakes;
+mod log_limiter;
 #[cfg(any(test, feature = "testing"))]
 pub mod released;
 mod rights;
-mod seldom;
 mod server;
 mod session;
 mod socket;

@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use clock::Dice;
+use clock::Rng;
 use futures::StreamExt;
 use ids::NodeId;
 use tokio::io::{ReadHalf, WriteHalf};
@@ -23,8 +23,8 @@ use super::credentials::{CredentialError, Credentials};
 use super::frame::{ANSWER, BUSY, Frame, UNKNOWN, codec};
 use super::handshake::{HANDSHAKE_TIMEOUT, HandshakeError, Refusal, receive_caller, refuse};
 use super::handshakes::Handshakes;
+use super::log_limiter::LogLimiter;
 use super::rights::may_call;
-use super::seldom::Seldom;
 use super::session::{FRAMES_PER_WRITE, IN_FLIGHT_MAX, write_frames};
 use super::socket::{Socket, tune};
 use super::{CALL_BYTES_MAX, CallKind, Channel, Peer, Service};
@@ -71,7 +71,7 @@ pub struct BoundWire {
     address: SocketAddr,
     me: Credentials,
     node: NodeId,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
 }
 
 impl BoundWire {
@@ -83,7 +83,7 @@ impl BoundWire {
         me: Credentials,
         node: NodeId,
         address: SocketAddr,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
     ) -> Result<Self, ListenError> {
         let (listener, address) = listen(&me, address).await?;
         Ok(Self {
@@ -91,7 +91,7 @@ impl BoundWire {
             address,
             me,
             node,
-            dice,
+            rng,
         })
     }
 
@@ -108,11 +108,11 @@ impl BoundWire {
         let shared = Arc::new(Shared {
             me: self.me,
             node: self.node,
-            dice: self.dice,
+            rng: self.rng,
             service,
             connections: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
             handshakes: Handshakes::default(),
-            foreign: Seldom::default(),
+            foreign: LogLimiter::default(),
         });
         let server = WireServer {
             address: self.address,
@@ -155,12 +155,12 @@ impl WireServer {
 struct Shared {
     me: Credentials,
     node: NodeId,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
     service: Arc<dyn Service>,
     connections: Arc<Semaphore>,
     handshakes: Handshakes,
     /// Where processes of other clusters called from.
-    foreign: Seldom<IpAddr>,
+    foreign: LogLimiter<IpAddr>,
 }
 
 async fn accept(listener: TcpListener, shared: Arc<Shared>, tasks: TaskTracker, stop: CancellationToken) {
@@ -184,7 +184,7 @@ async fn connection(tcp: TcpStream, from: IpAddr, shared: Arc<Shared>) {
     let door = Door {
         me: &shared.me,
         node: shared.node,
-        dice: &*shared.dice,
+        rng: &*shared.rng,
         handshakes: &shared.handshakes,
         full: place.is_err(),
     };
@@ -213,7 +213,7 @@ async fn connection(tcp: TcpStream, from: IpAddr, shared: Arc<Shared>) {
 pub(crate) struct Door<'a> {
     pub(crate) me: &'a Credentials,
     pub(crate) node: NodeId,
-    pub(crate) dice: &'a dyn Dice,
+    pub(crate) rng: &'a dyn Rng,
     pub(crate) handshakes: &'a Handshakes,
     /// There is no room: the peer is told so and sent away.
     pub(crate) full: bool,
@@ -244,7 +244,7 @@ async fn greeted(tcp: TcpStream, door: &Door<'_>) -> Result<(Socket, Peer, Chann
     if door.full {
         return refuse(&mut socket, Refusal::Full).await;
     }
-    let (peer, channel) = receive_caller(&mut socket, door.me, door.node, door.dice, certificate.as_ref()).await?;
+    let (peer, channel) = receive_caller(&mut socket, door.me, door.node, door.rng, certificate.as_ref()).await?;
     Ok((socket, peer, channel))
 }
 

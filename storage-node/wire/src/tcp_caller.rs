@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use clock::Dice;
+use clock::Rng;
 use ids::NodeId;
 use parking_lot::Mutex;
 use tokio::net::{TcpStream, lookup_host};
@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use super::address_book::AddressBook;
 use super::credentials::{Credentials, Role};
 use super::handshake::{Greeting, HANDSHAKE_TIMEOUT, HandshakeError, greet};
-use super::seldom::Seldom;
+use super::log_limiter::LogLimiter;
 use super::session::{Outcome, Session};
 use super::socket::{Socket, tune};
 use super::{CALL_BYTES_MAX, CallKind, Caller, Channel, WireError, doors};
@@ -37,22 +37,22 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1);
 pub struct TcpCaller {
     me: Credentials,
     book: AddressBook,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
     process: u64,
     links: Mutex<HashMap<(NodeId, Channel), Arc<Link>>>,
     /// Whether it was said of late that this process has another cluster's secret.
-    foreign: Arc<Seldom<()>>,
+    foreign: Arc<LogLimiter<()>>,
 }
 
 impl TcpCaller {
     /// A caller that proves itself with `me` and finds nodes in `book`.
     #[must_use]
-    pub fn new(me: Credentials, book: AddressBook, dice: Arc<dyn Dice>) -> Arc<Self> {
-        let process = dice.u64();
+    pub fn new(me: Credentials, book: AddressBook, rng: Arc<dyn Rng>) -> Arc<Self> {
+        let process = rng.u64();
         Arc::new(Self {
             me,
             book,
-            dice,
+            rng,
             process,
             links: Mutex::default(),
             foreign: Arc::default(),
@@ -93,7 +93,7 @@ impl TcpCaller {
             Step::Wait(opening) => opening,
             Step::Open(done, opening) => {
                 let book = self.book.clone();
-                let (me, dice, process) = (self.me.clone(), Arc::clone(&self.dice), self.process);
+                let (me, rng, process) = (self.me.clone(), Arc::clone(&self.rng), self.process);
                 let foreign = Arc::clone(&self.foreign);
                 // A task of its own, because others wait for it when this caller gives up.
                 tokio::spawn(async move {
@@ -103,7 +103,7 @@ impl TcpCaller {
                         wanted: node,
                         channel,
                     };
-                    let opened = open(&greeting, &*dice, &book, &foreign).await;
+                    let opened = open(&greeting, &*rng, &book, &foreign).await;
                     link.opened(opened, done);
                 });
                 opening
@@ -268,12 +268,12 @@ fn backoff(failures: u32) -> Duration {
 }
 
 /// Tries every address. All failures are told, or the last that shows that the node is there.
-async fn open(greeting: &Greeting<'_>, dice: &dyn Dice, book: &AddressBook, foreign: &Seldom<()>) -> Opened {
+async fn open(greeting: &Greeting<'_>, rng: &dyn Rng, book: &AddressBook, foreign: &LogLimiter<()>) -> Opened {
     let addresses = book.get(greeting.wanted);
     let mut unopened = None::<Unopened>;
     for address in &addresses {
         let wire = &address.wire;
-        let error = match reach(greeting, dice, wire).await {
+        let error = match reach(greeting, rng, wire).await {
             Ok(socket) => {
                 book.reached(greeting.wanted, address);
                 return Ok(Session::start(socket));
@@ -300,17 +300,13 @@ async fn open(greeting: &Greeting<'_>, dice: &dyn Dice, book: &AddressBook, fore
 }
 
 /// Connects to a node and has both sides prove themselves; says in a sentence what went wrong.
-pub(crate) async fn connect_and_greet(
-    greeting: &Greeting<'_>,
-    dice: &dyn Dice,
-    address: &str,
-) -> Result<Socket, String> {
-    reach(greeting, dice, address).await.map_err(|e| e.to_string())
+pub(crate) async fn connect_and_greet(greeting: &Greeting<'_>, rng: &dyn Rng, address: &str) -> Result<Socket, String> {
+    reach(greeting, rng, address).await.map_err(|e| e.to_string())
 }
 
-async fn reach(greeting: &Greeting<'_>, dice: &dyn Dice, address: &str) -> Result<Socket, HandshakeError> {
+async fn reach(greeting: &Greeting<'_>, rng: &dyn Rng, address: &str) -> Result<Socket, HandshakeError> {
     let mut socket = connect(greeting.me, Role::Storage(greeting.wanted), address).await?;
-    let greeted = tokio::time::timeout(HANDSHAKE_TIMEOUT, greet(&mut socket, greeting, dice)).await;
+    let greeted = tokio::time::timeout(HANDSHAKE_TIMEOUT, greet(&mut socket, greeting, rng)).await;
     greeted.unwrap_or(Err(HandshakeError::Late))?;
     Ok(socket)
 }

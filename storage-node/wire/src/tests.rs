@@ -4,7 +4,7 @@ mod certificates;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use clock::SystemDice;
+use clock::SystemRng;
 use ids::ClusterId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -60,7 +60,7 @@ impl Service for Echo {
 
 async fn server(me: Credentials, service: Arc<Echo>) -> WireServer {
     let any_port = "127.0.0.1:0".parse().unwrap();
-    BoundWire::bind(me, NODE, any_port, Arc::new(SystemDice))
+    BoundWire::bind(me, NODE, any_port, Arc::new(SystemRng))
         .await
         .unwrap()
         .serve(service)
@@ -71,7 +71,7 @@ fn caller(me: Credentials, address: impl ToString) -> Arc<TcpCaller> {
         wire: address.to_string(),
         blobs: String::new(),
     };
-    TcpCaller::new(me, AddressBook::new([(NODE, address)]), Arc::new(SystemDice))
+    TcpCaller::new(me, AddressBook::new([(NODE, address)]), Arc::new(SystemRng))
 }
 
 async fn pair() -> (Arc<Echo>, WireServer, Arc<TcpCaller>) {
@@ -143,7 +143,7 @@ async fn sec_1_a_wrong_secret_another_cluster_and_another_node_are_refused() {
     let lost = TcpCaller::new(
         credentials(SECRET, Role::Proxy),
         AddressBook::new([(other, address)]),
-        Arc::new(SystemDice),
+        Arc::new(SystemRng),
     );
     let error = lost
         .call(other, Channel::Raft, CallKind::Propose, Bytes::new(), LONG)
@@ -169,8 +169,8 @@ async fn sec_1_both_sides_know_that_their_secrets_differ() {
         channel: Channel::Metadata,
     };
     let (refused, told) = tokio::join!(
-        handshake::greet(&mut caller, &greeting, &SystemDice),
-        handshake::receive_caller(&mut service, &node, NODE, &SystemDice, None),
+        handshake::greet(&mut caller, &greeting, &SystemRng),
+        handshake::receive_caller(&mut service, &node, NODE, &SystemRng, None),
     );
     let (refused, told) = (refused.unwrap_err(), told.unwrap_err());
     assert!(refused.is_foreign() && told.is_foreign(), "{refused}; {told}");
@@ -194,7 +194,7 @@ async fn sec_1_only_storage_nodes_speak_raft_and_everybody_may_ask_for_the_rest(
     };
     let any_port = "127.0.0.1:0".parse().unwrap();
     let me = credentials(SECRET, Role::Storage(NODE));
-    let bound = BoundWire::bind(me, NODE, any_port, Arc::new(SystemDice)).await;
+    let bound = BoundWire::bind(me, NODE, any_port, Arc::new(SystemRng)).await;
     let server = bound.unwrap().serve(Arc::new(Everything));
     let open = vec![RaftReadIndex, Propose, Query, WatchSystem, NodeStatus, Admin];
     let raft = [RaftAppend, RaftVote, RaftSnapshot, RaftUpkeep];
@@ -316,7 +316,7 @@ async fn an_oversized_frame_ends_the_connection_and_the_next_call_opens_another(
         wanted: NODE,
         channel: Channel::Raft,
     };
-    handshake::greet(&mut socket, &greeting, &SystemDice).await.unwrap();
+    handshake::greet(&mut socket, &greeting, &SystemRng).await.unwrap();
     socket.write_all(&u32::MAX.to_le_bytes()).await.unwrap();
     let mut rest = Vec::new();
     let _ = socket.read_to_end(&mut rest).await;
@@ -352,7 +352,7 @@ async fn a_restarted_server_is_found_again_after_the_backoff() {
         credentials(SECRET, Role::Storage(NODE)),
         NODE,
         address,
-        Arc::new(SystemDice),
+        Arc::new(SystemRng),
     )
     .await;
     let _server = bound.unwrap().serve(service);
@@ -420,7 +420,7 @@ async fn a_dropped_call_leaves_nothing_behind() {
 async fn sec_1_off_loopback_without_certificates_nothing_binds_or_connects() {
     let me = credentials(SECRET, Role::Storage(NODE));
     let everywhere = "0.0.0.0:0".parse().unwrap();
-    let error = BoundWire::bind(me, NODE, everywhere, Arc::new(SystemDice))
+    let error = BoundWire::bind(me, NODE, everywhere, Arc::new(SystemRng))
         .await
         .err()
         .unwrap();

@@ -63,7 +63,7 @@ async fn mem_1_a_thousand_bodies_at_once_are_all_taken_within_the_pools() {
     let held = cluster.data.in_flight_bytes_max() / 3;
     assert!(held <= 7 * MIB, "{held} bytes were on their way at once");
     cluster.settle().await;
-    assert_eq!(cluster.store.inner.seats.used_bytes(), 0);
+    assert_eq!(cluster.store.inner.buffers.used_bytes(), 0);
 }
 
 /// Who reads a byte a second holds its first piece for hours.

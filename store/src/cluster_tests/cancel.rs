@@ -57,7 +57,7 @@ async fn a_put_cut_at_any_await_is_whole_or_nothing() {
                 nothing += 1;
             }
         }
-        assert_eq!(cluster.store.inner.seats.used_bytes(), 0);
+        assert_eq!(cluster.store.inner.buffers.used_bytes(), 0);
         if ended.is_some() {
             break;
         }

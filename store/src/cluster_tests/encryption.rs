@@ -159,7 +159,7 @@ async fn every_size_and_range_reads_back() {
             cluster.check_ranges(&bucket, &bytes).await;
         }
         cluster.settle().await;
-        assert_eq!(store.inner.seats.used_bytes() + store.inner.read_pool.used_bytes(), 0);
+        assert_eq!(store.inner.buffers.used_bytes() + store.inner.read_pool.used_bytes(), 0);
     }
 }
 

@@ -69,7 +69,7 @@ async fn int_1_a_damaged_copy_is_never_served_and_is_told() {
 async fn heal_1_an_absent_copy_is_told_once_with_who_holds_the_chunk() {
     let mut told = 0;
     for lost in 0..3 {
-        // The same dice every time, so that the same device is asked first.
+        // The same RNG every time, so that the same device is asked first.
         let cluster = Cluster::with_chunks_of(CHUNK);
         let bucket = cluster.bucket("b").await;
         cluster.put(&bucket, "k", &pattern(100_000, 1)).await.unwrap();

@@ -13,8 +13,8 @@ use super::pattern;
 use crate::chain::Taps;
 use crate::cutter::{Cutter, Input};
 use crate::hashing::HashThreads;
-use crate::seats::Seats;
 use crate::testing::{CLUSTER, Cluster, body, body_in_pieces};
+use crate::upload_buffers::UploadBuffers;
 use crate::{Body, PutObject, StoreError, StoreOptions, Tap, Tapped};
 
 const MIB: usize = 1 << 20;
@@ -109,7 +109,7 @@ async fn every_tap_sees_the_same_bytes_once_and_in_order_before_the_last_word() 
         assert!(taps.iter().all(|tap| *tap.seen.lock() == bytes), "{len} bytes");
         assert_eq!(cluster.get(&bucket, "k").await.unwrap(), bytes);
         cluster.settle().await;
-        assert_eq!(cluster.store.inner.seats.used_bytes(), 0);
+        assert_eq!(cluster.store.inner.buffers.used_bytes(), 0);
     }
 }
 
@@ -136,7 +136,7 @@ async fn a_tap_ends_the_body_with_its_reason_and_nothing_stays() {
         assert_eq!(cluster.get(&bucket, "k").await, Err(StoreError::NoSuchKey));
         cluster.settle().await;
         assert_eq!(cluster.data.copies().await, 0);
-        assert_eq!(cluster.store.inner.seats.used_bytes(), 0);
+        assert_eq!(cluster.store.inner.buffers.used_bytes(), 0);
     }
 }
 
@@ -163,17 +163,17 @@ impl Tap for Waiting {
 #[tokio::test]
 async fn mem_1_what_a_tap_still_reads_is_paid_for() {
     const BYTES: usize = 65_536;
-    let seats = Seats::new(&StoreOptions::new(CLUSTER));
-    let seat = seats.take("p", Some(BYTES as u64), BYTES as u64, None).await.unwrap();
-    let memory = Arc::new(seat.chunk(BYTES).await);
+    let buffers = UploadBuffers::new(&StoreOptions::new(CLUSTER));
+    let buffer = buffers.take("p", Some(BYTES as u64), BYTES as u64, None).await.unwrap();
+    let memory = Arc::new(buffer.chunk(BYTES).await);
     let (go_on, told) = mpsc::channel();
     let mut taps = Taps::new(&HashThreads::new(), vec![Box::new(Waiting(told))]);
     let mut cutter = Cutter::new(Input::Client(body(&pattern(BYTES, 1))), None, u64::MAX).unwrap();
     let chunk = taps.chunk(&mut cutter, 2 * BYTES, &memory).await.unwrap();
     // It is on the devices before the tap is through.
-    drop((chunk, memory, seat));
-    assert_eq!(seats.used_bytes(), BYTES);
+    drop((chunk, memory, buffer));
+    assert_eq!(buffers.used_bytes(), BYTES);
     go_on.send(()).unwrap();
     taps.end().await.unwrap();
-    assert_eq!(seats.used_bytes(), 0);
+    assert_eq!(buffers.used_bytes(), 0);
 }

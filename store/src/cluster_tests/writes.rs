@@ -140,7 +140,7 @@ async fn a_hanging_node_delays_a_put_by_the_grace_only() {
     cluster.settle().await;
     assert_eq!(cluster.data.in_flight(), 0, "laggards are given up");
     assert_eq!(cluster.store.inner.laggard_pool.used_bytes(), 0);
-    assert_eq!(cluster.store.inner.seats.used_bytes(), 0);
+    assert_eq!(cluster.store.inner.buffers.used_bytes(), 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -380,7 +380,7 @@ async fn mem_1_many_puts_stay_within_the_pools() {
     assert!(held <= 14 * 64 * 1024, "{held} bytes were on their way at once");
     assert!(held > 4 * 64 * 1024, "the pool was used, else this test shows nothing");
     cluster.settle().await;
-    assert_eq!(cluster.store.inner.seats.used_bytes(), 0);
+    assert_eq!(cluster.store.inner.buffers.used_bytes(), 0);
     for (bytes, key) in bodies.iter().zip(&keys) {
         assert_eq!(cluster.get(&bucket, key).await.unwrap(), *bytes);
     }
@@ -392,15 +392,15 @@ async fn mem_1_a_put_that_finds_no_memory_is_told_to_slow_down() {
     shape.options.write_pool_bytes = 6 * 1024 * 1024;
     let cluster = Cluster::new(shape);
     let bucket = cluster.bucket("b").await;
-    let mut seats = Vec::new();
-    while let Ok(seat) = cluster.store.inner.seats.take("p", None, 1 << 30, None).await {
-        seats.push(seat);
+    let mut buffers = Vec::new();
+    while let Ok(buffer) = cluster.store.inner.buffers.take("p", None, 1 << 30, None).await {
+        buffers.push(buffer);
     }
     assert_eq!(
         cluster.put(&bucket, "k", &pattern(200_000, 1)).await,
         Err(StoreError::SlowDown)
     );
-    drop(seats);
+    drop(buffers);
     cluster.put(&bucket, "k", &pattern(200_000, 1)).await.unwrap();
 }
 
@@ -438,13 +438,13 @@ async fn mem_1_many_slow_senders_are_all_taken_and_delay_nobody() {
         sending(SENDERS, Duration::ZERO).await
     };
     let (slow, fast) = futures::join!(slow, fast);
-    let seat_wait = cluster.store.options().seat_wait;
-    let alone = Duration::from_secs(25) + seat_wait;
+    let buffer_wait = cluster.store.options().buffer_wait;
+    let alone = Duration::from_secs(25) + buffer_wait;
     let slack = Duration::from_millis(100);
     assert!(slow.iter().all(|time| *time < alone + slack), "{slow:?}");
-    assert!(fast < seat_wait + slack, "{fast:?}");
+    assert!(fast < buffer_wait + slack, "{fast:?}");
     cluster.settle().await;
-    assert_eq!(cluster.store.inner.seats.used_bytes(), 0);
+    assert_eq!(cluster.store.inner.buffers.used_bytes(), 0);
     for number in 0..=SENDERS {
         let read = cluster.get(&bucket, &number.to_string()).await.unwrap();
         assert!(read == pattern(100 * KIB, number as u64), "sender {number}");

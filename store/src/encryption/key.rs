@@ -10,7 +10,7 @@ use std::fmt;
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use bytes::Bytes;
-use clock::Dice;
+use clock::Rng;
 use zeroize::Zeroizing;
 
 const FORMAT: u8 = 1;
@@ -30,9 +30,9 @@ impl fmt::Debug for SecretKey {
 impl SecretKey {
     /// A new key.
     #[must_use]
-    pub fn random(dice: &dyn Dice) -> Self {
+    pub fn random(rng: &dyn Rng) -> Self {
         let mut key = Self(Zeroizing::default());
-        dice.fill(key.0.as_mut());
+        rng.fill(key.0.as_mut());
         key
     }
 
@@ -60,9 +60,9 @@ impl SecretKey {
 
     /// Encrypts `key`. Only the same `context` decrypts it.
     #[must_use]
-    pub fn wrap_key(&self, key: &Self, context: &[u8], dice: &dyn Dice) -> Bytes {
+    pub fn wrap_key(&self, key: &Self, context: &[u8], rng: &dyn Rng) -> Bytes {
         let (mut header, mut text) = ([FORMAT; HEADER_BYTES], *key.reveal());
-        dice.fill(&mut header[1..]);
+        rng.fill(&mut header[1..]);
         let nonce = Nonce::assume_unique_for_key([0; 12]);
         let tag = self
             .derive(&header)

@@ -127,10 +127,10 @@ impl Store {
         cx: &RequestContext,
         encrypt: &Encrypt,
     ) -> Result<(SecretKey, Bytes), StoreError> {
-        let dice = self.inner.dice.as_ref();
-        let key = SecretKey::random(dice);
+        let rng = self.inner.rng.as_ref();
+        let key = SecretKey::random(rng);
         let (label, wrapped) = match encrypt {
-            Encrypt::Customer(customer) => ("sse-c", customer.wrap_key(&key, CUSTOMER_CONTEXT, dice)),
+            Encrypt::Customer(customer) => ("sse-c", customer.wrap_key(&key, CUSTOMER_CONTEXT, rng)),
             Encrypt::Managed(method) => {
                 let wrapped = self.key_service()?.wrap_key(self, cx, method, &key).await;
                 (

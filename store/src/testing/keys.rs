@@ -29,7 +29,7 @@ impl KeyService for TestKeys {
         method: &EncryptionMethod,
         key: &SecretKey,
     ) -> Result<Bytes, StoreError> {
-        Ok(key_of(method, false)?.wrap_key(key, &[], store.inner.dice.as_ref()))
+        Ok(key_of(method, false)?.wrap_key(key, &[], store.inner.rng.as_ref()))
     }
 
     async fn unwrap_key(

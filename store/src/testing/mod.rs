@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::Planes;
-use clock::{Dice, ManualClock, SeededDice, WallClock};
+use clock::{ManualClock, Rng, SeededRng, WallClock};
 use ids::{ClusterId, DeviceId, NodeId, RequestId, ShardId, WriteId};
 use metadata::command::Command;
 
@@ -73,7 +73,7 @@ pub struct Cluster {
     pub data: Arc<MemoryData>,
     /// The wall clock of shards and store.
     pub clock: ManualClock,
-    dice: Arc<SeededDice>,
+    rng: Arc<SeededRng>,
 }
 
 impl Default for Cluster {
@@ -95,7 +95,7 @@ impl Cluster {
     #[must_use]
     pub fn new(shape: Shape) -> Self {
         let clock = ManualClock::at(START_MS);
-        let dice = Arc::new(SeededDice::new(1));
+        let rng = Arc::new(SeededRng::new(1));
         let metadata = Arc::new(MemoryMetadata::new(shape.key_shards, clock.clone()));
         let data = Arc::new(MemoryData::new(&shape));
         let planes = Planes {
@@ -103,13 +103,13 @@ impl Cluster {
             data: data.clone(),
         };
         let wall: Arc<dyn WallClock> = Arc::new(clock.clone());
-        let store = Store::new(planes, wall, dice.clone(), shape.options);
+        let store = Store::new(planes, wall, rng.clone(), shape.options);
         Self {
             store,
             metadata,
             data,
             clock,
-            dice,
+            rng,
         }
     }
 
@@ -122,14 +122,14 @@ impl Cluster {
     /// A new request of a project.
     #[must_use]
     pub fn request_of(&self, project: &str) -> RequestContext {
-        let request = RequestId::new(self.clock.now_ms(), self.dice.u128());
+        let request = RequestId::new(self.clock.now_ms(), self.rng.u128());
         RequestContext::new(request, project.to_owned(), Duration::from_secs(5))
     }
 
     /// Marks a bucket's shard as a restore does. Its rows stay as they are.
     pub async fn mark_restored(&self, project: &str, bucket: &str) {
         let mark = client::TimelineSwitch {
-            id: self.dice.u128(),
+            id: self.rng.u128(),
             ..client::TimelineSwitch::default()
         };
         let commands = |shard| [vec![mark.command(shard)], self.metadata.fence_removals(shard)].concat();
@@ -152,7 +152,7 @@ impl Cluster {
         let bucket = self.store.service_bucket(&cx, project, bucket).await;
         let shard = bucket.expect("the bucket exists").info.shard;
         for command in commands(shard) {
-            let request = RequestId::new(self.clock.now_ms(), self.dice.u128());
+            let request = RequestId::new(self.clock.now_ms(), self.rng.u128());
             let reply = self.metadata.execute(shard, request, command);
             reply.expect("the shard accepts the command");
         }

@@ -20,7 +20,7 @@ DOWNLOADS = 300
 #: One byte more than whole blocks of MD5.
 BODY = random.Random(1).randbytes((1 << 20) + 1)
 #: An upload stalls one byte behind whole chunks, which go through a lane of MD5. Only the first ones have longer chunks than the
-#: smallest (`store/src/seats.rs`).
+#: smallest (`store/src/upload_buffers.rs`).
 FIRST_UPLOADS = 32
 LARGEST_CHUNK_BYTES, SMALLEST_CHUNK_BYTES = 4 << 20, 128 << 10
 #: What the kernel may hold for one download: 128 KiB, a last write, and what is on its way.

@@ -22,9 +22,9 @@ use node::shard::{DiskSpace, FaultyStore, MemoryStore, OpenFailed, RowStore, Sto
 use parking_lot::Mutex;
 
 use crate::cached_index::CachedIndex;
-use crate::dice::SimDice;
 use crate::disk::{DiskFaults, SimDisk};
 use crate::restore::{RestoredStore, SYNCED_NOTE};
+use crate::rng::SimRng;
 
 /// The folder of the metadata.
 const METADATA: &str = "metadata";
@@ -42,7 +42,7 @@ pub(crate) enum Death {
 
 /// The disks of one node.
 pub(crate) struct NodeBackends {
-    dice: SimDice,
+    rng: SimRng,
     home: PathBuf,
     note: SimDisk,
     rows: Mutex<Arc<MemoryStore>>,
@@ -89,10 +89,10 @@ impl fmt::Debug for NodeBackends {
 }
 
 impl NodeBackends {
-    pub(crate) fn new(home: PathBuf, dice: SimDice, devices: &[DeviceId]) -> Self {
+    pub(crate) fn new(home: PathBuf, rng: SimRng, devices: &[DeviceId]) -> Self {
         let device = |id: &DeviceId| {
             let backends = DeviceBackend {
-                disk: SimDisk::new(dice.clone()),
+                disk: SimDisk::new(rng.clone()),
                 index: Mutex::default(),
                 mount: Mutex::new(Mount::FIRST),
             };
@@ -100,7 +100,7 @@ impl NodeBackends {
         };
         Self {
             home,
-            note: SimDisk::new(dice.clone()),
+            note: SimDisk::new(rng.clone()),
             rows: Mutex::new(Arc::new(MemoryStore::new())),
             rows_mount: Mutex::new(Mount::FIRST),
             row_faults: Mutex::default(),
@@ -108,7 +108,7 @@ impl NodeBackends {
             devices: devices.iter().map(device).collect(),
             member: Mutex::default(),
             begun_below: Mutex::default(),
-            dice,
+            rng,
         }
     }
 
@@ -138,7 +138,7 @@ impl NodeBackends {
         let mut faults = self.row_faults.lock();
         let kept = match death {
             Death::Kill => rows.unsynced(),
-            Death::PowerCut => self.dice.below(rows.unsynced() as u64 + 1) as usize,
+            Death::PowerCut => self.rng.below(rows.unsynced() as u64 + 1) as usize,
         };
         *rows = Arc::new(rows.crash(kept));
         *faults = Arc::default();
@@ -156,7 +156,7 @@ impl NodeBackends {
                 }
                 Death::PowerCut => {
                     device.disk.power_cut();
-                    self.dice.below(index.unsynced() as u64 + 1) as usize
+                    self.rng.below(index.unsynced() as u64 + 1) as usize
                 }
             };
             *index = Arc::new(index.after_power_cut(kept));
@@ -382,7 +382,7 @@ impl Backends for NodeBackends {
         }
         let index = CachedIndex {
             index: Arc::clone(&backends.index.lock()),
-            dice: self.dice.clone(),
+            rng: self.rng.clone(),
         };
         (Arc::new(backends.disk.clone()), Arc::new(index))
     }
@@ -395,7 +395,7 @@ mod tests {
     #[test]
     fn what_is_made_where_a_disk_is_missing_is_noticed_and_the_disk_comes_back_as_it_was() {
         let device = DeviceId(0);
-        let backends = NodeBackends::new("/simulated/1".into(), SimDice::new(1, "test"), &[device]);
+        let backends = NodeBackends::new("/simulated/1".into(), SimRng::new(1, "test"), &[device]);
         let folder = backends.device_folder(device);
         backends.device(device).0.create("1.seg").unwrap();
         backends.replace(&backends.member_file(), b"in use").unwrap();
@@ -417,7 +417,7 @@ mod tests {
 
     #[test]
     fn a_new_machine_misses_no_metadata_before_its_first_start() {
-        let backends = NodeBackends::new("/simulated/1".into(), SimDice::new(1, "test"), &[DeviceId(0)]);
+        let backends = NodeBackends::new("/simulated/1".into(), SimRng::new(1, "test"), &[DeviceId(0)]);
         backends.replace(&backends.member_file(), b"in use").unwrap();
         backends.unmount(true, true);
         backends.lose_everything();

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use blobs::BlobKey;
 use devices::{Entry, Index, IndexBatch, IndexError, Kill, MapIndex, SegmentRow};
 
-use crate::dice::SimDice;
 use crate::disk::CACHED_PERMILLE;
+use crate::rng::SimRng;
 
 pub(crate) struct CachedIndex {
     pub(crate) index: Arc<MapIndex>,
-    pub(crate) dice: SimDice,
+    pub(crate) rng: SimRng,
 }
 
 impl Index for CachedIndex {
@@ -21,7 +21,7 @@ impl Index for CachedIndex {
     }
 
     fn get_cached(&self, key: &BlobKey) -> Option<Entry> {
-        self.get(key).ok()?.filter(|_| self.dice.chance(CACHED_PERMILLE))
+        self.get(key).ok()?.filter(|_| self.rng.chance(CACHED_PERMILLE))
     }
 
     fn scan(

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use blobs::DeviceState;
 use client::{ClientConfig, ClusterClient, DataPlane, MetadataPlane, Policy, PolicyKind};
-use clock::Dice;
+use clock::Rng;
 use ids::{ClusterId, DeviceId, NodeId, PolicyId, ShardId};
 use metadata::query::{Found, Query};
 use node::backends::Backends;
@@ -21,12 +21,12 @@ use wire::status::ShardsStatus;
 use wire::{AddressBook, Credentials, NodeAddress, Peer, Role, Secret};
 
 use crate::backends::{Death, NodeBackends};
-use crate::dice::SimDice;
 use crate::history::Told;
 use crate::keeper::SERVICE;
 use crate::machine::{MachineClock, Process};
 use crate::net::{Endpoint, MachineId, Net, SimBlobs, SimCaller};
 use crate::plan::Plan;
+use crate::rng::SimRng;
 use crate::store_client::{BUCKET, Client, KEYS};
 use crate::volume::VOLUME;
 
@@ -103,7 +103,7 @@ impl Cluster {
         builder.ring().expect("a balanced ring")
     }
 
-    fn node_config(&self, node: MachineId, backends: Arc<NodeBackends>, dice: &SimDice) -> NodeConfig {
+    fn node_config(&self, node: MachineId, backends: Arc<NodeBackends>, rng: &SimRng) -> NodeConfig {
         let secret = Secret::new(SECRET).expect("long enough");
         let mut config = NodeConfig::new(CLUSTER, NodeId(node), backends.metadata_folder(), secret);
         config.note = Some(backends.member_file());
@@ -119,7 +119,7 @@ impl Cluster {
         let timers = &mut config.shards.timers;
         timers.heartbeat_ms = limits.heartbeat_ms;
         // openraft draws election timeouts by a system call of its own; from a range of one value it draws that.
-        timers.election_min_ms = dice.within(500..800) * limits.heartbeat_ms / 150;
+        timers.election_min_ms = rng.within(500..800) * limits.heartbeat_ms / 150;
         timers.election_max_ms = timers.election_min_ms + 1;
         let device = |id: DeviceId| DeviceConfig {
             id,
@@ -152,12 +152,12 @@ pub(crate) struct NodeMachine {
 
 impl NodeMachine {
     pub(crate) fn new(id: MachineId, cluster: Arc<Cluster>, clock: MachineClock) -> Self {
-        let dice = SimDice::new(cluster.seed, &format!("ground {id}"));
+        let rng = SimRng::new(cluster.seed, &format!("ground {id}"));
         let home = PathBuf::from(format!("node-{id}"));
         Self {
             id,
             clock,
-            backends: Arc::new(NodeBackends::new(home, dice, &cluster.devices_of(id))),
+            backends: Arc::new(NodeBackends::new(home, rng, &cluster.devices_of(id))),
             cluster,
             lives: 0,
             process: None,
@@ -170,10 +170,10 @@ impl NodeMachine {
         }
         self.lives += 1;
         let process = Process::start(now_ms);
-        let dice = SimDice::new(self.cluster.seed, &format!("node {} life {}", self.id, self.lives));
-        let config = self.cluster.node_config(self.id, Arc::clone(&self.backends), &dice);
+        let rng = SimRng::new(self.cluster.seed, &format!("node {} life {}", self.id, self.lives));
+        let config = self.cluster.node_config(self.id, Arc::clone(&self.backends), &rng);
         let (net, id) = (self.cluster.net.clone(), self.id);
-        let number = dice.next();
+        let number = rng.next();
         let caller = SimCaller {
             net: net.clone(),
             from: id,
@@ -209,7 +209,7 @@ impl NodeMachine {
                 Cluster::address(id),
                 links,
                 clock,
-                Arc::new(dice),
+                Arc::new(rng),
                 Box::new(serve),
             )
             .await;
@@ -313,7 +313,7 @@ pub(crate) struct ProxyMachine {
 pub(crate) struct Held {
     pub(crate) client: ClusterClient,
     pub(crate) store: Store,
-    dice: SimDice,
+    rng: SimRng,
 }
 
 impl ProxyMachine {
@@ -335,7 +335,7 @@ impl ProxyMachine {
         }
         self.lives += 1;
         let process = Process::start(now_ms);
-        let dice = SimDice::new(self.cluster.seed, &format!("proxy {} life {}", self.id, self.lives));
+        let rng = SimRng::new(self.cluster.seed, &format!("proxy {} life {}", self.id, self.lives));
         let (net, clock) = (self.cluster.net.clone(), Arc::new(self.clock.clone()));
         let config = ClientConfig {
             credentials: Credentials {
@@ -353,16 +353,16 @@ impl ProxyMachine {
             from: self.id,
             peer: Peer {
                 node: None,
-                process: dice.next(),
+                process: rng.next(),
             },
         };
         let blobs = Arc::new(SimBlobs { net, from: self.id });
         let inside = process.handle();
         let _inside = inside.enter();
-        let client = ClusterClient::start_over(config, Arc::new(caller), blobs, clock.clone(), Arc::new(dice.clone()));
+        let client = ClusterClient::start_over(config, Arc::new(caller), blobs, clock.clone(), Arc::new(rng.clone()));
         let options = self.cluster.plan.limits.store.clone();
-        let store = Store::new(client.planes(), clock, Arc::new(dice.clone()), options);
-        self.process = Some((process, Held { client, store, dice }));
+        let store = Store::new(client.planes(), clock, Arc::new(rng.clone()), options);
+        self.process = Some((process, Held { client, store, rng }));
         true
     }
 
@@ -472,7 +472,7 @@ impl Held {
     }
 
     pub(crate) fn cx(&self) -> RequestContext {
-        RequestContext::new(RequestId(Dice::u128(&self.dice)), "p".into(), DEADLINE)
+        RequestContext::new(RequestId(Rng::u128(&self.rng)), "p".into(), DEADLINE)
     }
 
     async fn every_copy(&self, cluster: &Cluster, rotting: MachineId) -> Vec<String> {

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use devices::{Disk, DiskFile};
 use parking_lot::Mutex;
 
-use crate::dice::SimDice;
+use crate::rng::SimRng;
 
 /// What a disk reads at once, and gives back at once.
 const BLOCK: usize = 4096;
@@ -24,7 +24,7 @@ pub(crate) const CACHED_PERMILLE: u64 = 800;
 #[derive(Clone)]
 pub(crate) struct SimDisk {
     state: Arc<Mutex<State>>,
-    dice: SimDice,
+    rng: SimRng,
 }
 
 impl fmt::Debug for SimDisk {
@@ -89,10 +89,10 @@ impl Change {
     }
 
     /// The change cut off at some byte.
-    fn torn(&self, dice: &SimDice) -> Self {
+    fn torn(&self, rng: &SimRng) -> Self {
         match self {
             Self::Write(offset, new) => {
-                let kept = dice.below(new.len() as u64 + 1) as usize;
+                let kept = rng.below(new.len() as u64 + 1) as usize;
                 Self::Write(*offset, new[..kept].to_vec())
             }
             Self::Length(length) => Self::Length(*length),
@@ -121,32 +121,32 @@ impl Content {
         pending.drain(..).for_each(|change| change.make(durable));
     }
 
-    fn fail_sync(&mut self, dice: &SimDice) {
+    fn fail_sync(&mut self, rng: &SimRng) {
         let Self { durable, pending, .. } = self;
-        let reached = pending.drain(..).filter(|_| dice.chance(500));
+        let reached = pending.drain(..).filter(|_| rng.chance(500));
         reached.for_each(|change| change.make(durable));
     }
 
-    fn power_cut(&mut self, dice: &SimDice) {
+    fn power_cut(&mut self, rng: &SimRng) {
         let pending = std::mem::take(&mut self.pending);
-        match dice.below(4) {
+        match rng.below(4) {
             0 => {}
             1 => pending.iter().for_each(|change| change.make(&mut self.durable)),
             2 => {
-                let whole = dice.below(pending.len() as u64 + 1) as usize;
+                let whole = rng.below(pending.len() as u64 + 1) as usize;
                 pending[..whole]
                     .iter()
                     .for_each(|change| change.make(&mut self.durable));
                 if let Some(last) = pending.get(whole) {
-                    last.torn(dice).make(&mut self.durable);
+                    last.torn(rng).make(&mut self.durable);
                 }
             }
             // In any order, each whole, torn or not at all.
             _ => {
                 for change in &pending {
-                    match dice.below(3) {
+                    match rng.below(3) {
                         0 => change.make(&mut self.durable),
-                        1 => change.torn(dice).make(&mut self.durable),
+                        1 => change.torn(rng).make(&mut self.durable),
                         _ => {}
                     }
                 }
@@ -175,10 +175,10 @@ fn failed() -> io::Error {
 }
 
 impl SimDisk {
-    pub(crate) fn new(dice: SimDice) -> Self {
+    pub(crate) fn new(rng: SimRng) -> Self {
         Self {
             state: Arc::default(),
-            dice,
+            rng,
         }
     }
 
@@ -199,8 +199,8 @@ impl SimDisk {
     pub(crate) fn power_cut(&self) {
         let mut state = self.state.lock();
         state.locked = false;
-        let dice = &self.dice;
-        let names = dice.below(3);
+        let rng = &self.rng;
+        let names = rng.below(3);
         let all: Vec<String> = state.files.keys().chain(state.durable.keys()).cloned().collect();
         let mut files = BTreeMap::new();
         for name in all {
@@ -209,13 +209,13 @@ impl SimDisk {
                 (Some(cell), Some(_), _) => Some(cell),
                 (_, durable, 0) => durable,
                 (now, _, 1) => now,
-                (now, durable, _) => now.or(durable).filter(|_| dice.chance(500)),
+                (now, durable, _) => now.or(durable).filter(|_| rng.chance(500)),
             };
             if let Some(cell) = kept {
                 files.insert(name, Arc::clone(cell));
             }
         }
-        files.values().for_each(|cell| cell.lock().power_cut(dice));
+        files.values().for_each(|cell| cell.lock().power_cut(rng));
         state.durable = files.clone();
         state.files = files;
     }
@@ -229,10 +229,10 @@ impl SimDisk {
     pub(crate) fn spoil_a_place(&self) -> Option<String> {
         let mut state = self.state.lock();
         let names: Vec<&String> = state.files.keys().collect();
-        let name = (*self.dice.pick(&names)?).clone();
+        let name = (*self.rng.pick(&names)?).clone();
         let cell = Arc::clone(state.files.get(&name)?);
         let sectors = cell.lock().durable.len().div_ceil(SECTOR);
-        let sector = self.dice.below(sectors as u64) as usize;
+        let sector = self.rng.below(sectors as u64) as usize;
         state.bad = Some((cell, sector));
         Some(format!("{name} sector {sector}"))
     }
@@ -253,10 +253,10 @@ impl SimDisk {
     pub(crate) fn flip_a_bit(&self) -> Option<String> {
         let state = self.state.lock();
         let names: Vec<&String> = state.files.keys().collect();
-        let name = (*self.dice.pick(&names)?).clone();
+        let name = (*self.rng.pick(&names)?).clone();
         let mut content = state.files.get(&name)?.lock();
-        let at = self.dice.below(content.durable.len() as u64) as usize;
-        let bit = 1 << self.dice.below(8);
+        let at = self.rng.below(content.durable.len() as u64) as usize;
+        let bit = 1 << self.rng.below(8);
         *content.durable.get_mut(at)? ^= bit;
         // Only what is clean in the cache would be read from the disk again; the rest is flipped when it is.
         if content.pending.is_empty() && at < content.now.len() {
@@ -374,7 +374,7 @@ impl DiskFile for SimFile {
 
     fn read_cached(&self, offset: u64, len: usize) -> Option<Bytes> {
         let bytes = self.read_at(offset, len).ok()?;
-        (bytes.len() == len && self.disk.dice.chance(CACHED_PERMILLE)).then(|| bytes.into())
+        (bytes.len() == len && self.disk.rng.chance(CACHED_PERMILLE)).then(|| bytes.into())
     }
 
     fn write_at(&self, offset: u64, slices: &[&[u8]]) -> io::Result<()> {
@@ -401,7 +401,7 @@ impl DiskFile for SimFile {
         let fails = self.disk.faults().fail_syncs;
         let mut content = self.cell.lock();
         if fails {
-            content.fail_sync(&self.disk.dice);
+            content.fail_sync(&self.disk.rng);
             return Err(failed());
         }
         content.sync();

@@ -53,14 +53,14 @@ impl Client {
             }
         };
         while !stop.load(Ordering::SeqCst) {
-            let name = *self.dice.pick(&IMAGES).expect("there are some");
-            match self.dice.below(100) {
+            let name = *self.rng.pick(&IMAGES).expect("there are some");
+            match self.rng.below(100) {
                 0..45 => self.save(&bucket, name).await,
                 45..65 => self.forget(&bucket, name).await,
                 65..80 => self.read(&bucket, name).await,
                 _ => drop(self.look_through(&bucket).await),
             }
-            tokio::time::sleep(self.dice.millis(5..400)).await;
+            tokio::time::sleep(self.rng.millis(5..400)).await;
         }
     }
 
@@ -83,7 +83,7 @@ impl Client {
         let Ok(known) = self.known(bucket, name).await else {
             return;
         };
-        let size = self.notebook.sizes.lock().draw(&self.dice);
+        let size = self.notebook.sizes.lock().draw(&self.rng);
         let (expect, given, old) = match known {
             None => (RecordCondition::Absent, Given::Absent, 0),
             Some((version, old)) => (RecordCondition::Version(version), Given::Is(old), old),

@@ -20,7 +20,7 @@ impl KeyService for FixedKey {
         _: &EncryptionMethod,
         key: &SecretKey,
     ) -> Result<Bytes, StoreError> {
-        Ok(root().wrap_key(key, &[], &clock::SeededDice::new(1)))
+        Ok(root().wrap_key(key, &[], &clock::SeededRng::new(1)))
     }
 
     async fn unwrap_key(

@@ -11,8 +11,8 @@ use node::{WorkOptions, WorkSettings};
 use store::StoreOptions;
 
 use crate::cluster::CLUSTER;
-use crate::dice::SimDice;
 use crate::keys::FixedKey;
+use crate::rng::SimRng;
 
 const KIB: u64 = 1024;
 /// How many thousandths of the seeds make a limit small.
@@ -53,14 +53,14 @@ impl Slow {
 }
 
 struct Draw {
-    dice: SimDice,
+    rng: SimRng,
     slow: Slow,
 }
 
 impl Limits {
     pub(crate) fn of(seed: u64, slow: Slow) -> Self {
-        let dice = SimDice::new(seed, "limits");
-        let draw = Draw { dice, slow };
+        let rng = SimRng::new(seed, "limits");
+        let draw = Draw { rng, slow };
         Self {
             shards: draw.shards(),
             log: draw.log(),
@@ -71,7 +71,7 @@ impl Limits {
                 settle: draw.time(Upkeep::default().settle, 1_000..5_000),
                 tick: draw.time(Upkeep::default().tick, 500..5_000),
             },
-            heartbeat_ms: draw.dice.within(120..240),
+            heartbeat_ms: draw.rng.within(120..240),
             device: draw.device(),
             work: draw.work(),
             store: draw.store(),
@@ -83,13 +83,13 @@ impl Draw {
     /// Each order of magnitude in `small` is about as likely as the others.
     fn small(&self, small: Range<u64>) -> u64 {
         let span = small.end - small.start;
-        let halvings = self.dice.below(u64::from((small.end / small.start.max(1)).ilog2()) + 1);
-        small.start + self.dice.below(span >> halvings)
+        let halvings = self.rng.below(u64::from((small.end / small.start.max(1)).ilog2()) + 1);
+        small.start + self.rng.below(span >> halvings)
     }
 
     fn number(&self, ordinary: u64, small: Range<u64>) -> u64 {
         let small = self.small(small);
-        if self.dice.chance(SMALL_PERMILLE) {
+        if self.rng.chance(SMALL_PERMILLE) {
             small
         } else {
             ordinary
@@ -146,7 +146,7 @@ impl Draw {
         let short = LogLimits {
             bytes_max,
             age_min: self.time(Duration::ZERO, 500..4_000),
-            bytes_hard_max: bytes_max * self.dice.within(1..8),
+            bytes_hard_max: bytes_max * self.rng.within(1..8),
             age_max: self.time(usual.age_max, 1_000..30_000),
         };
         // A slow link matters when much of the log is sent at once.
@@ -200,12 +200,12 @@ impl Draw {
         let orphan_grace_ms = self.number(4_000, 500..4_000);
         WorkOptions {
             settings: WorkSettings {
-                reclaim_delay_s: self.dice.within(1..7),
+                reclaim_delay_s: self.rng.within(1..7),
                 ..usual.settings
             },
             reclaim_blobs_at_once: self.size(usual.reclaim_blobs_at_once, 1..8),
             reclaim_patience_ms: self.number(60_000, 2_000..20_000),
-            volume_reclaim_delay: self.dice.millis(100..2_000),
+            volume_reclaim_delay: self.rng.millis(100..2_000),
             // A write that takes longer than the grace is refused.
             orphan_grace_ms: self.unless_slow(20_000, orphan_grace_ms),
             orphan_interval: self.time(Duration::from_secs(4), 1_000..4_000),

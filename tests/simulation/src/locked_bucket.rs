@@ -115,7 +115,7 @@ impl LockedBucket {
         if accepts_clock {
             retry!(self.client.store.accept_clock(&self.client.cx()));
         }
-        retry!(self.put(format!("{AGEING}{}", self.client.dice.next()).into_bytes()));
+        retry!(self.put(format!("{AGEING}{}", self.client.rng.next()).into_bytes()));
         let pass = tokio::spawn(expire(self.client.clone()));
         for _ in 0..COMMANDS_PER_ROUND {
             let outcome = self.command(true_ms).await;
@@ -173,41 +173,41 @@ impl LockedBucket {
     }
 
     async fn command(&mut self, true_ms: u64) -> Result<(), StoreError> {
-        let (store, dice, bucket) = (&self.client.store, &self.client.dice, &self.bucket);
-        let other = format!("key/{}", dice.below(3)).into_bytes();
+        let (store, rng, bucket) = (&self.client.store, &self.client.rng, &self.bucket);
+        let other = format!("key/{}", rng.below(3)).into_bytes();
         let targets: Vec<&Version> = self
             .versions
             .values()
             .filter(|one| !one.key.starts_with(AGEING.as_bytes()))
             .collect();
-        let Some((key, seq)) = dice.pick(&targets).map(|one| (one.key.clone(), one.object.seq)) else {
+        let Some((key, seq)) = rng.pick(&targets).map(|one| (one.key.clone(), one.object.seq)) else {
             return self.put(other).await;
         };
-        let (mut cx, kind) = (self.client.cx(), dice.below(21));
-        cx.bypass_governance = kind < 8 && dice.chance(300);
+        let (mut cx, kind) = (self.client.cx(), rng.below(21));
+        cx.bypass_governance = kind < 8 && rng.chance(300);
         self.bypassed.extend(cx.bypass_governance.then_some(seq));
         self.client
             .notebook
             .trace
             .event(&format!("op    {kind} on {seq:?}, bypass {}", cx.bypass_governance));
-        let pairs = vec![("note".to_owned(), dice.next().to_string())];
+        let pairs = vec![("note".to_owned(), rng.next().to_string())];
         match kind {
             0..4 => {
                 self.deleted.insert(seq);
                 store.delete_object(&cx, bucket, key, Id(seq), Always).await.map(drop)
             }
             4..8 => {
-                let mode = if dice.chance(600) {
+                let mode = if rng.chance(600) {
                     Mode::Compliance
                 } else {
                     Mode::Governance
                 };
-                let until_ms = true_ms + dice.below(4 * DAY_MS);
-                let change = LockChange::Retention(dice.chance(800).then_some(Retention { mode, until_ms }));
+                let until_ms = true_ms + rng.below(4 * DAY_MS);
+                let change = LockChange::Retention(rng.chance(800).then_some(Retention { mode, until_ms }));
                 store.change_lock(&cx, bucket, key, Id(seq), change).await
             }
             8 => {
-                let is_on = dice.chance(700);
+                let is_on = rng.chance(700);
                 self.released.extend((!is_on).then_some(seq));
                 store
                     .change_lock(&cx, bucket, key, Id(seq), LockChange::LegalHold(is_on))
@@ -217,7 +217,7 @@ impl LockedBucket {
             10 => store.set_tags(&cx, bucket, key, Id(seq), pairs).await,
             11 => store.post_object(&cx, bucket, key, Vec::new(), pairs, Vec::new()).await,
             12 => {
-                let mode = if dice.chance(500) {
+                let mode = if rng.chance(500) {
                     Mode::Compliance
                 } else {
                     Mode::Governance
@@ -251,16 +251,16 @@ impl LockedBucket {
     }
 
     fn storage(&self) -> Storage {
-        let dice = &self.client.dice;
+        let rng = &self.client.rng;
         Storage {
-            encrypt: dice.chance(750).then_some(Encrypt::Managed(EncryptionMethod::Cluster)),
-            class: if dice.chance(100) { StandardIa } else { Standard },
+            encrypt: rng.chance(750).then_some(Encrypt::Managed(EncryptionMethod::Cluster)),
+            class: if rng.chance(100) { StandardIa } else { Standard },
             hides_md5: false,
         }
     }
 
     async fn put(&self, key: Key) -> Result<(), StoreError> {
-        let (store, cx, size) = (&self.client.store, self.client.cx(), self.client.dice.within(1..10_000));
+        let (store, cx, size) = (&self.client.store, self.client.cx(), self.client.rng.within(1..10_000));
         let put = PutObject {
             length: Some(size),
             storage: self.storage(),
@@ -274,7 +274,7 @@ impl LockedBucket {
 
     async fn upload(&self, key: Key, completes: bool) -> Result<(), StoreError> {
         let (store, cx, bucket) = (&self.client.store, self.client.cx(), &self.bucket);
-        let (bytes, mut parts) = (bytes_of(self.client.dice.within(1..20_000)), Vec::new());
+        let (bytes, mut parts) = (bytes_of(self.client.rng.within(1..20_000)), Vec::new());
         let (id, _) = store
             .create_upload_with(&cx, bucket, key.clone(), NewUpload::default(), self.storage())
             .await?;
@@ -393,7 +393,7 @@ async fn expire(client: Client) {
     futures::future::join(one, store.run_lifecycle(&second, due, DEADLINE)).await;
     for shard in store.lifecycle_backlog(&first).await.moves.into_keys() {
         // The first worker may die in the middle of a move, which a later round finishes.
-        let life = Duration::from_millis(client.dice.within(1..1_000));
+        let life = Duration::from_millis(client.rng.within(1..1_000));
         let one = tokio::time::timeout(life, store.move_queued(&first, shard));
         drop(futures::future::join(one, store.move_queued(&second, shard)).await);
     }

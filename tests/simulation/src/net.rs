@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use wire::blob_http::{BlobClientError, Fault, ListAnswer, ListCall, RemoteBlobs};
 use wire::{CallKind, Caller, Channel, Peer, Service, WireError};
 
-use crate::dice::SimDice;
+use crate::rng::SimRng;
 use crate::trace::Trace;
 
 /// A machine: storage nodes have the number of their node, proxies numbers from [`PROXY`] on.
@@ -74,7 +74,7 @@ pub(crate) struct Net {
     inner: Arc<Mutex<Inner>>,
     /// A request takes a millisecond longer for so many bytes.
     bytes_per_ms: u64,
-    dice: SimDice,
+    rng: SimRng,
     trace: Trace,
 }
 
@@ -100,7 +100,7 @@ enum Lost {
 }
 
 impl Net {
-    pub(crate) fn new(bytes_per_ms: u64, dice: SimDice, trace: Trace) -> Self {
+    pub(crate) fn new(bytes_per_ms: u64, rng: SimRng, trace: Trace) -> Self {
         let inner = Inner {
             now_ms: 0,
             sent: 0,
@@ -112,7 +112,7 @@ impl Net {
         Self {
             inner: Arc::new(Mutex::new(inner)),
             bytes_per_ms,
-            dice,
+            rng,
             trace,
         }
     }
@@ -182,13 +182,13 @@ impl Net {
         let mut inner = self.inner.lock();
         let weather = inner.weather;
         let (least, most) = weather.delay_ms;
-        let mut delay = self.dice.within(least..most + 1) + bytes as u64 / self.bytes_per_ms;
-        if self.dice.chance(weather.slow_permille) {
-            delay += self.dice.below(weather.slow_ms + 1);
+        let mut delay = self.rng.within(least..most + 1) + bytes as u64 / self.bytes_per_ms;
+        if self.rng.chance(weather.slow_permille) {
+            delay += self.rng.below(weather.slow_ms + 1);
         }
         inner.sent += 1;
         let key = (inner.now_ms + delay.max(1), inner.sent);
-        if self.dice.chance(weather.loss_permille) {
+        if self.rng.chance(weather.loss_permille) {
             drop(inner);
             self.trace.event(&format!("lost  {from} -> {to} {what}"));
             std::mem::forget(arrive);
@@ -208,7 +208,7 @@ impl Net {
     ) -> Result<T, Lost> {
         let (answered, answer) = oneshot::channel();
         let answered = Arc::new(Mutex::new(Some(answered)));
-        let times = 1 + u64::from(self.dice.chance(self.inner.lock().weather.twice_permille));
+        let times = 1 + u64::from(self.rng.chance(self.inner.lock().weather.twice_permille));
         for _ in 0..times {
             let (net, work, answered, said) = (self.clone(), Arc::clone(&work), Arc::clone(&answered), what.to_owned());
             let arrive: Arrive = Box::new(move |endpoint| net.arrived(endpoint, from, to, said, &work, answered));

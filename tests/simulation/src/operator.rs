@@ -7,7 +7,7 @@ use client::{ApplyOptions, DataPlane, Phase};
 use ids::{DeviceId, PolicyId};
 
 use crate::cluster::{Held, ProxyMachine};
-use crate::dice::SimDice;
+use crate::rng::SimRng;
 
 /// How long one step may take.
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -25,14 +25,14 @@ pub(crate) enum Order {
 
 impl Order {
     /// The next one, for a cluster of `devices` devices.
-    pub(crate) fn draw(dice: &SimDice, devices: u64) -> Self {
+    pub(crate) fn draw(rng: &SimRng, devices: u64) -> Self {
         // Ids of a simulated cluster's devices count from 0.
-        let device = DeviceId(dice.below(devices) as u32);
-        match dice.below(10) {
-            0..6 => Self::Weigh(device, [0, 1, 2, 4, 8][dice.below(5) as usize]),
+        let device = DeviceId(rng.below(devices) as u32);
+        match rng.below(10) {
+            0..6 => Self::Weigh(device, [0, 1, 2, 4, 8][rng.below(5) as usize]),
             6 => Self::Abort,
-            7 => Self::Pause(dice.chance(500)),
-            _ => Self::Failed(device, dice.chance(600)),
+            7 => Self::Pause(rng.chance(500)),
+            _ => Self::Failed(device, rng.chance(600)),
         }
     }
 }

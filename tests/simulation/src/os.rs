@@ -29,7 +29,7 @@ pub(crate) fn seed_randomness(seed: u64) {
 #[unsafe(no_mangle)]
 pub(crate) unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, _flags: u32) -> isize {
     for at in 0..length {
-        let byte = (crate::dice::mix(STATE.fetch_add(1, Ordering::SeqCst)) & 0xff) as u8;
+        let byte = (crate::rng::mix(STATE.fetch_add(1, Ordering::SeqCst)) & 0xff) as u8;
         // SAFETY: the caller gives `length` writable bytes, and `at` is below that.
         unsafe { buffer.add(at).write(byte) };
     }

@@ -9,13 +9,13 @@ use std::time::Duration;
 use clock::threads::{BlockingWork, Pace};
 use parking_lot::Mutex;
 
-use crate::dice::SimDice;
 use crate::net::MachineId;
+use crate::rng::SimRng;
 
 /// Durations of what a server would do on threads; clones share it.
 #[derive(Clone)]
 pub(crate) struct SimPace {
-    dice: SimDice,
+    rng: SimRng,
     /// The longest that a sync takes on top, for the whole run.
     always_ms: u64,
     state: Arc<Mutex<State>>,
@@ -32,9 +32,9 @@ struct State {
 }
 
 impl SimPace {
-    pub(crate) fn new(dice: SimDice, always_ms: u64) -> Self {
+    pub(crate) fn new(rng: SimRng, always_ms: u64) -> Self {
         Self {
-            dice,
+            rng,
             always_ms,
             state: Arc::default(),
         }
@@ -64,7 +64,7 @@ impl SimPace {
 
     fn slowness_ms(&self) -> u64 {
         let ms = self.state.lock().slow_ms.max(self.always_ms);
-        self.dice.within(ms / 2..ms + 1)
+        self.rng.within(ms / 2..ms + 1)
     }
 
     fn hangs_for(&self) -> Duration {
@@ -76,14 +76,14 @@ impl SimPace {
 
 impl Pace for SimPace {
     fn takes(&self, work: BlockingWork) -> Duration {
-        let dice = &self.dice;
-        let tail = if dice.chance(10) { dice.below(60) } else { 0 };
+        let rng = &self.rng;
+        let tail = if rng.chance(10) { rng.below(60) } else { 0 };
         match work {
             BlockingWork::StoreSync => {
-                Duration::from_millis(1 + dice.below(5) + tail + self.slowness_ms()) + self.hangs_for()
+                Duration::from_millis(1 + rng.below(5) + tail + self.slowness_ms()) + self.hangs_for()
             }
-            BlockingWork::DeviceSync => Duration::from_millis(1 + dice.below(6) + tail + self.slowness_ms()),
-            BlockingWork::Job => Duration::from_millis(dice.below(2)),
+            BlockingWork::DeviceSync => Duration::from_millis(1 + rng.below(6) + tail + self.slowness_ms()),
+            BlockingWork::Job => Duration::from_millis(rng.below(2)),
         }
     }
 }

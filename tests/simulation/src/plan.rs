@@ -1,9 +1,9 @@
 //! The plan of one seed: the shape of its cluster, the kinds of faults that are enabled, and the next fault.
 
 use crate::backends::Death;
-use crate::dice::SimDice;
 use crate::limits::{Limits, Slow};
 use crate::net::{MachineId, PROXY, Weather};
+use crate::rng::SimRng;
 
 /// The shape of a cluster and the kinds of faults it meets; each seed leaves some out, so that the others get room.
 #[derive(Clone, Debug)]
@@ -104,37 +104,37 @@ pub(crate) enum BadDisk {
 
 impl Plan {
     pub(crate) fn of(seed: u64) -> Self {
-        let dice = SimDice::new(seed, "plan");
-        let kinds: Vec<Kind> = KINDS.into_iter().filter(|_| dice.chance(450)).collect();
-        let operator = dice.chance(600);
+        let rng = SimRng::new(seed, "plan");
+        let kinds: Vec<Kind> = KINDS.into_iter().filter(|_| rng.chance(450)).collect();
+        let operator = rng.chance(600);
         // With three nodes a ring can only be moved between the devices of each.
-        let nodes = if dice.chance(if operator { 700 } else { 300 }) {
+        let nodes = if rng.chance(if operator { 700 } else { 300 }) {
             4
         } else {
             3
         };
-        let slow = match dice.below(10) {
-            0 => Slow::Syncs(dice.within(100..SYNC_MS_MAX + 1)),
-            1..4 => Slow::Links(dice.within(80..160)),
+        let slow = match rng.below(10) {
+            0 => Slow::Syncs(rng.within(100..SYNC_MS_MAX + 1)),
+            1..4 => Slow::Links(rng.within(80..160)),
             _ => Slow::Nothing,
         };
         Self {
             nodes,
-            devices_per_node: if operator { 2 } else { 1 + dice.below(2) },
+            devices_per_node: if operator { 2 } else { 1 + rng.below(2) },
             proxies: 2,
-            clients_per_proxy: 2 + dice.below(2),
-            keys: 3 + dice.below(6) as usize,
+            clients_per_proxy: 2 + rng.below(2),
+            keys: 3 + rng.below(6) as usize,
             rounds: 2,
-            round_ms: dice.within(8_000..14_000),
+            round_ms: rng.within(8_000..14_000),
             limits: Limits::of(seed, slow),
             slow,
             backups: false,
-            pause_ms: dice.within(300..2_500),
+            pause_ms: rng.within(300..2_500),
             kinds: if kinds.is_empty() { vec![Kind::PowerCut] } else { kinds },
-            rotting: 1 + dice.below(nodes),
-            loses_metadata: dice.chance(250),
+            rotting: 1 + rng.below(nodes),
+            loses_metadata: rng.chance(250),
             operator,
-            device_patience_s: if dice.chance(400) { dice.within(2..6) } else { 0 },
+            device_patience_s: if rng.chance(400) { rng.within(2..6) } else { 0 },
         }
     }
 
@@ -144,15 +144,15 @@ impl Plan {
     }
 
     /// The next fault.
-    pub(crate) fn fault(&mut self, dice: &SimDice) -> Fault {
-        let node = 1 + dice.below(self.nodes);
-        let length = dice.within(200..6_000);
-        if self.loses_metadata && dice.chance(100) {
+    pub(crate) fn fault(&mut self, rng: &SimRng) -> Fault {
+        let node = 1 + rng.below(self.nodes);
+        let length = rng.within(200..6_000);
+        if self.loses_metadata && rng.chance(100) {
             self.loses_metadata = false;
-            return Fault::LoseMetadata(1 + dice.below(3), length);
+            return Fault::LoseMetadata(1 + rng.below(3), length);
         }
-        let kind = *dice.pick(&self.kinds).expect("a plan knows some fault");
-        let any = |dice: &SimDice| match dice.below(self.nodes + self.proxies) {
+        let kind = *rng.pick(&self.kinds).expect("a plan knows some fault");
+        let any = |rng: &SimRng| match rng.below(self.nodes + self.proxies) {
             n if n < self.nodes => n + 1,
             n => PROXY + n - self.nodes,
         };
@@ -160,30 +160,30 @@ impl Plan {
             Kind::Kill => Fault::Die(node, Death::Kill, length),
             Kind::PowerCut => Fault::Die(node, Death::PowerCut, length),
             Kind::PowerCutAll => Fault::DieAll(Death::PowerCut, length),
-            Kind::Freeze => Fault::Freeze(any(dice), length),
-            Kind::Cut => Fault::Cut(any(dice), any(dice), length),
-            Kind::Isolate => Fault::Isolate(any(dice), length),
+            Kind::Freeze => Fault::Freeze(any(rng), length),
+            Kind::Cut => Fault::Cut(any(rng), any(rng), length),
+            Kind::Isolate => Fault::Isolate(any(rng), length),
             Kind::Weather => Fault::Weather(
                 Weather {
-                    delay_ms: (1, dice.within(3..60)),
-                    slow_permille: dice.below(200),
-                    slow_ms: dice.within(50..2_500),
-                    loss_permille: dice.below(150),
-                    twice_permille: dice.below(300),
+                    delay_ms: (1, rng.within(3..60)),
+                    slow_permille: rng.below(200),
+                    slow_ms: rng.within(50..2_500),
+                    loss_permille: rng.below(150),
+                    twice_permille: rng.below(300),
                 },
                 length,
             ),
-            Kind::Clock => Fault::Clock(any(dice), dice.within(0..24_000).cast_signed() - 12_000),
+            Kind::Clock => Fault::Clock(any(rng), rng.within(0..24_000).cast_signed() - 12_000),
             Kind::Disk => {
                 let bad = [BadDisk::Writes, BadDisk::Syncs, BadDisk::Reads, BadDisk::Full];
-                let bad = *dice.pick(&bad).expect("four kinds");
-                Fault::Disk(node, dice.below(self.devices_per_node), bad, length)
+                let bad = *rng.pick(&bad).expect("four kinds");
+                Fault::Disk(node, rng.below(self.devices_per_node), bad, length)
             }
             Kind::Rows => Fault::RowSyncs(node),
-            Kind::Rot => Fault::Rot(self.rotting, dice.below(self.devices_per_node)),
-            Kind::LoseDisk => Fault::LoseDisk(self.rotting, dice.below(self.devices_per_node), length),
-            Kind::SlowSyncs => Fault::SlowSyncs(dice.within(50..SYNC_MS_MAX + 1), length),
-            Kind::KillProxy => Fault::Die(PROXY + dice.below(self.proxies), Death::Kill, length),
+            Kind::Rot => Fault::Rot(self.rotting, rng.below(self.devices_per_node)),
+            Kind::LoseDisk => Fault::LoseDisk(self.rotting, rng.below(self.devices_per_node), length),
+            Kind::SlowSyncs => Fault::SlowSyncs(rng.within(50..SYNC_MS_MAX + 1), length),
+            Kind::KillProxy => Fault::Die(PROXY + rng.below(self.proxies), Death::Kill, length),
         }
     }
 }

@@ -13,9 +13,9 @@ use node::work::restore_check;
 use store::StoreError;
 
 use crate::cluster::{CLUSTER, DEADLINE, Held, KEY_SHARDS};
-use crate::dice::SimDice;
 use crate::history::State;
 use crate::keeper::IMAGES;
+use crate::rng::SimRng;
 use crate::store_client::{BUCKET, Client, KEYS};
 use crate::volume::BLOCKS;
 
@@ -34,18 +34,18 @@ pub(crate) struct RestoredStore {
 }
 
 /// Runs the production restore, which writes a RocksDB, and copies the result into memory.
-pub(crate) fn restore(file: &Path, node: NodeId, nodes: &[NodeId], dice: &SimDice) -> Result<RestoredStore, Failure> {
+pub(crate) fn restore(file: &Path, node: NodeId, nodes: &[NodeId], rng: &SimRng) -> Result<RestoredStore, Failure> {
     let mut options = ShardOptions::new(CLUSTER, node, std::env::current_dir()?.join("restored"));
     options.key_shards = KEY_SHARDS;
     // A restore blocks, so it needs a thread that is not simulated. How much randomness its threads draw may vary.
     let restored = std::thread::scope(|scope| {
         let restoring = scope.spawn(|| {
-            node::shard::restore(&options, nodes, &mut BufReader::new(File::open(file)?), dice)?;
+            node::shard::restore(&options, nodes, &mut BufReader::new(File::open(file)?), rng)?;
             copy(&options)
         });
         restoring.join()
     });
-    crate::os::seed_randomness(dice.next());
+    crate::os::seed_randomness(rng.next());
     restored.map_err(|_| "the restore panicked")?
 }
 

@@ -3,9 +3,9 @@
 //!
 //! These faults have their own RNG stream and schedule, separate from the plan's, so they do not affect a seed's other faults.
 
-use crate::dice::SimDice;
 use crate::net::MachineId;
 use crate::plan::Plan;
+use crate::rng::SimRng;
 
 /// What kinds there are; a seed's choice among those before does not change when one is added at the end.
 const KINDS: [Kind; 8] = [
@@ -75,13 +75,13 @@ const MISSING: [Missing; 3] = [
 ];
 
 /// How far a wrong clock is off.
-pub(crate) fn clock_off_ms(dice: &SimDice) -> i64 {
-    dice.below(2 * CLOCK_OFF_MAX_MS).cast_signed() - CLOCK_OFF_MAX_MS.cast_signed()
+pub(crate) fn clock_off_ms(rng: &SimRng) -> i64 {
+    rng.below(2 * CLOCK_OFF_MAX_MS).cast_signed() - CLOCK_OFF_MAX_MS.cast_signed()
 }
 
 /// The site's faults of one seed.
 pub(crate) struct Site {
-    dice: SimDice,
+    rng: SimRng,
     kinds: Vec<Kind>,
     pause_ms: u64,
     nodes: u64,
@@ -92,18 +92,18 @@ pub(crate) struct Site {
 
 impl Site {
     pub(crate) fn of(seed: u64, plan: &Plan) -> Self {
-        let dice = SimDice::new(seed, "site");
+        let rng = SimRng::new(seed, "site");
         // Thrown for all, so that a kind that is borne one day changes no other.
-        let drawn = KINDS.into_iter().filter(|_| dice.chance(KNOWN_PERMILLE));
+        let drawn = KINDS.into_iter().filter(|_| rng.chance(KNOWN_PERMILLE));
         // Metadata lost on two nodes would be more than three voters promise to bear.
         let drawn = drawn.filter(|kind| *kind != Kind::NewMachine || !plan.loses_metadata);
         Self {
             kinds: drawn.collect(),
-            pause_ms: dice.within(2_000..8_000),
+            pause_ms: rng.within(2_000..8_000),
             nodes: plan.nodes,
             devices_per_node: plan.devices_per_node,
             rotting: plan.rotting,
-            dice,
+            rng,
         }
     }
 
@@ -114,29 +114,29 @@ impl Site {
 
     /// How long until the next fault; `None` in a seed that knows none.
     pub(crate) fn pause_ms(&self) -> Option<u64> {
-        (!self.kinds.is_empty()).then(|| self.dice.below(self.pause_ms * 2))
+        (!self.kinds.is_empty()).then(|| self.rng.below(self.pause_ms * 2))
     }
 
     /// The next faults, which begin together. `machines` are all that have a clock.
     pub(crate) fn faults(&mut self, machines: &[MachineId]) -> Vec<SiteFault> {
-        let dice = &self.dice;
-        let Some(kind) = dice.pick(&self.kinds).copied() else {
+        let rng = &self.rng;
+        let Some(kind) = rng.pick(&self.kinds).copied() else {
             return Vec::new();
         };
         if kind == Kind::NewMachine {
             // Once is enough, and the node needs its time to join again.
             self.kinds.retain(|known| *known != kind);
         }
-        let (one, length) = (1 + dice.below(self.nodes), dice.within(500..8_000));
-        let missing = *dice.pick(&MISSING).expect("there are some");
-        let unmounted = |node| SiteFault::Unmounted(node, missing, dice.within(200..2_000), dice.within(500..12_000));
+        let (one, length) = (1 + rng.below(self.nodes), rng.within(500..8_000));
+        let missing = *rng.pick(&MISSING).expect("there are some");
+        let unmounted = |node| SiteFault::Unmounted(node, missing, rng.within(200..2_000), rng.within(500..12_000));
         match kind {
             Kind::OneUnmounted => vec![unmounted(one)],
             Kind::AllUnmounted => (1..=self.nodes).map(unmounted).collect(),
             Kind::Hung => vec![SiteFault::Hung(one, length)],
-            Kind::BadPlace => vec![SiteFault::BadPlace(self.rotting, dice.below(self.devices_per_node))],
+            Kind::BadPlace => vec![SiteFault::BadPlace(self.rotting, rng.below(self.devices_per_node))],
             Kind::Clocks => {
-                let clocks = machines.iter().map(|machine| (*machine, clock_off_ms(dice)));
+                let clocks = machines.iter().map(|machine| (*machine, clock_off_ms(rng)));
                 vec![SiteFault::Clocks(clocks.collect(), length)]
             }
             Kind::Full => vec![SiteFault::Full(one, length)],

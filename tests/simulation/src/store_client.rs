@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use futures::TryStreamExt;
 use parking_lot::Mutex;
 use store::{
@@ -12,8 +12,8 @@ use store::{
     RequestId, Store, StoreError, VersionSelector,
 };
 
-use crate::dice::SimDice;
 use crate::history::{Asked, Given, History, State, Ticket, Told};
+use crate::rng::SimRng;
 use crate::trace::Trace;
 use crate::values::{Sizes, bytes_of};
 
@@ -48,7 +48,7 @@ pub(crate) struct Client {
     pub(crate) name: String,
     pub(crate) store: Store,
     pub(crate) clock: Arc<dyn WallClock>,
-    pub(crate) dice: SimDice,
+    pub(crate) rng: SimRng,
     pub(crate) notebook: Notebook,
     /// The longest that a sync takes while no fault is on.
     pub(crate) sync_ms: u64,
@@ -63,7 +63,7 @@ pub(crate) enum End {
 
 impl Client {
     fn request(&self, project: &str) -> RequestContext {
-        let id = RequestId::new(self.clock.now_ms(), Dice::u128(&self.dice));
+        let id = RequestId::new(self.clock.now_ms(), Rng::u128(&self.rng));
         let handover = Duration::from_millis(SYNCS_OF_HANDOVER * self.sync_ms);
         RequestContext::new(id, project.into(), ROUND + handover)
     }
@@ -88,14 +88,14 @@ impl Client {
         let mut seen = Vec::new();
         while !stop.load(Ordering::SeqCst) {
             self.operation(&bucket, &mut seen).await;
-            tokio::time::sleep(self.dice.millis(5..400)).await;
+            tokio::time::sleep(self.rng.millis(5..400)).await;
         }
     }
 
     async fn operation(&self, bucket: &Bucket, seen: &mut Vec<(usize, u64, ETag)>) {
-        let number = self.dice.below(self.notebook.keys as u64) as usize;
+        let number = self.rng.below(self.notebook.keys as u64) as usize;
         let key = KEYS[number];
-        match self.dice.below(100) {
+        match self.rng.below(100) {
             0..34 => {
                 self.put(bucket, number, seen).await;
             }
@@ -109,7 +109,7 @@ impl Client {
 
     /// A condition, as the store and as the history takes it.
     fn condition(&self, number: usize, seen: &[(usize, u64, ETag)]) -> (Condition, Given) {
-        match self.dice.below(10) {
+        match self.rng.below(10) {
             0 | 1 => (Condition::Absent, Given::Absent),
             2 => (Condition::Present, Given::Present),
             3..6 => match seen.iter().rev().find(|(key, ..)| *key == number) {
@@ -140,7 +140,7 @@ impl Client {
 
     /// True when the answer says what became of it.
     pub(crate) async fn put(&self, bucket: &Bucket, number: usize, seen: &mut Vec<(usize, u64, ETag)>) -> bool {
-        let size = self.notebook.sizes.lock().draw(&self.dice);
+        let size = self.notebook.sizes.lock().draw(&self.rng);
         let (condition, given) = self.condition(number, seen);
         let put = PutObject {
             condition,
@@ -267,7 +267,7 @@ impl Client {
 
     async fn multipart(&self, bucket: &Bucket, number: usize, seen: &mut Vec<(usize, u64, ETag)>) {
         let key = KEYS[number];
-        let (first, second) = (self.dice.within(5_000..40_000), self.dice.within(100..30_000));
+        let (first, second) = (self.rng.within(5_000..40_000), self.rng.within(100..30_000));
         let size = first + second;
         if !self.notebook.sizes.lock().take(size) {
             return;
@@ -302,7 +302,7 @@ impl Client {
         let Ok(Ok((upload, parts))) = tokio::time::timeout(PATIENCE, work).await else {
             return;
         };
-        if self.dice.chance(200) {
+        if self.rng.chance(200) {
             let cx = self.cx();
             let aborting = self.store.abort_upload(&cx, bucket, key.into(), upload);
             drop(tokio::time::timeout(PATIENCE, aborting).await);

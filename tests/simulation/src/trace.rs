@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::dice::mix;
+use crate::rng::mix;
 
 /// The record of one run; clones share it.
 #[derive(Clone, Default)]

@@ -7,7 +7,7 @@ use clock::WallClock;
 use node::health::{self, Status};
 
 use crate::cluster::{Held, ProxyMachine};
-use crate::dice::SimDice;
+use crate::rng::SimRng;
 use crate::store_client::{Client, KEYS, PATIENCE};
 
 /// How long a node may take to say something of itself.
@@ -56,10 +56,10 @@ pub(crate) struct Lasting {
 impl Lasting {
     /// That of a seed.
     pub(crate) fn of(seed: u64, nodes: u64) -> Self {
-        let dice = SimDice::new(seed, "lasting");
+        let rng = SimRng::new(seed, "lasting");
         Self {
-            ill: *dice.pick(&ILLS).expect("there are some"),
-            nodes: dice.within(1..nodes + 1),
+            ill: *rng.pick(&ILLS).expect("there are some"),
+            nodes: rng.within(1..nodes + 1),
         }
     }
 }

@@ -2,20 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use crate::dice::{SimDice, mix};
+use crate::rng::{SimRng, mix};
 
 /// Hands out sizes, each once.
 #[derive(Default)]
 pub(crate) struct Sizes(BTreeSet<u64>);
 
 impl Sizes {
-    pub(crate) fn draw(&mut self, dice: &SimDice) -> u64 {
+    pub(crate) fn draw(&mut self, rng: &SimRng) -> u64 {
         loop {
-            let size = match dice.below(10) {
+            let size = match rng.below(10) {
                 // Inline, one chunk, several chunks.
-                0..4 => dice.within(1..4_000),
-                4..8 => dice.within(4_200..16_000),
-                _ => dice.within(16_400..60_000),
+                0..4 => rng.within(1..4_000),
+                4..8 => rng.within(4_200..16_000),
+                _ => rng.within(16_400..60_000),
             };
             if self.0.insert(size) {
                 return size;

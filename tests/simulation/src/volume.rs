@@ -29,18 +29,18 @@ impl Client {
             }
         };
         while !stop.load(Ordering::SeqCst) {
-            let key = *self.dice.pick(&BLOCKS).expect("there are some");
-            if self.dice.chance(700) {
+            let key = *self.rng.pick(&BLOCKS).expect("there are some");
+            if self.rng.chance(700) {
                 self.overwrite(&bucket, key).await;
             } else {
                 self.read(&bucket, key).await;
             }
-            tokio::time::sleep(self.dice.millis(5..800)).await;
+            tokio::time::sleep(self.rng.millis(5..800)).await;
         }
     }
 
     async fn overwrite(&self, bucket: &Bucket, key: &str) {
-        let size = self.notebook.sizes.lock().draw(&self.dice);
+        let size = self.notebook.sizes.lock().draw(&self.rng);
         let ticket = self.begin(key, Asked::Write(Given::Always, Some(size)));
         let (cx, put) = (self.cx(), PutObject::plain());
         let asked = self.store.put_object(&cx, bucket, key.into(), put, body(size));

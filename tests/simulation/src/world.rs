@@ -15,7 +15,6 @@ use wire::status::ROWS_DIFFER;
 use crate::backends::Death;
 use crate::backup_folders::BackupFolders;
 use crate::cluster::{Cluster, NodeMachine, ProxyMachine};
-use crate::dice::SimDice;
 use crate::disk::DiskFaults;
 use crate::history::History;
 use crate::machine::MachineClock;
@@ -23,6 +22,7 @@ use crate::net::{MachineId, Net, PROXY, Weather};
 use crate::operator::Order;
 use crate::pace::SimPace;
 use crate::plan::{BadDisk, Fault, Plan};
+use crate::rng::SimRng;
 use crate::site::Site;
 use crate::store_client::{Client, Notebook};
 use crate::trace::Trace;
@@ -87,7 +87,7 @@ pub(crate) struct World {
     pace: SimPace,
     now_ms: u64,
     world_ms: Arc<AtomicU64>,
-    dice: SimDice,
+    rng: SimRng,
     pub(crate) trace: Trace,
     net: Net,
     nodes: BTreeMap<MachineId, NodeMachine>,
@@ -108,10 +108,10 @@ impl World {
 
     fn with_plan(seed: u64, plan: Plan, trace: Trace) -> Self {
         trace.event(&format!("plan  {plan:?}"));
-        let pace = SimPace::new(SimDice::new(seed, "pace"), plan.slow.sync_ms());
+        let pace = SimPace::new(SimRng::new(seed, "pace"), plan.slow.sync_ms());
         threads::simulate(Arc::new(pace.clone()));
         let world_ms = Arc::new(AtomicU64::new(0));
-        let net = Net::new(plan.slow.bytes_per_ms(), SimDice::new(seed, "net"), trace.clone());
+        let net = Net::new(plan.slow.bytes_per_ms(), SimRng::new(seed, "net"), trace.clone());
         let cluster = Arc::new(Cluster::new(seed, &plan, net.clone()));
         let clock = || MachineClock::new(Arc::clone(&world_ms));
         let nodes = (1..=plan.nodes).map(|id| (id, NodeMachine::new(id, Arc::clone(&cluster), clock())));
@@ -130,7 +130,7 @@ impl World {
             proxies: proxies.collect(),
             now_ms: 0,
             world_ms,
-            dice: SimDice::new(seed, "world"),
+            rng: SimRng::new(seed, "world"),
             trace,
             net,
             frozen: BTreeSet::new(),
@@ -183,9 +183,9 @@ impl World {
         self.trace.event("round");
         self.start_clients();
         self.faults_on = true;
-        self.schedule(self.dice.below(1000), Due::NextFault);
+        self.schedule(self.rng.below(1000), Due::NextFault);
         if self.plan.operator {
-            self.schedule(self.dice.below(1000), Due::NextOrder);
+            self.schedule(self.rng.below(1000), Due::NextOrder);
         }
         self.schedule_site_fault();
     }
@@ -305,15 +305,15 @@ impl World {
             Due::DiskGood(node, number) => self.set_disk(node, number, DiskFaults::default()),
             Due::Strike(fault) => self.strike(fault),
             Due::NextFault if self.faults_on => {
-                let fault = self.plan.fault(&self.dice);
+                let fault = self.plan.fault(&self.rng);
                 self.trace.event(&format!("fault {fault:?}"));
                 self.strike(fault);
-                let pause = self.dice.below(self.plan.pause_ms * 2);
+                let pause = self.rng.below(self.plan.pause_ms * 2);
                 self.schedule(pause, Due::NextFault);
             }
             Due::NextOrder if self.faults_on => {
-                self.order(Order::draw(&self.dice, self.plan.nodes * self.plan.devices_per_node));
-                let pause = self.dice.below(ORDER_PAUSE_MS * 2);
+                self.order(Order::draw(&self.rng, self.plan.nodes * self.plan.devices_per_node));
+                let pause = self.rng.below(ORDER_PAUSE_MS * 2);
                 self.schedule(pause, Due::NextOrder);
             }
             Due::NextFault | Due::NextOrder => {}
@@ -330,7 +330,7 @@ impl World {
             Fault::DieAll(death, ms) => {
                 for node in 1..=self.plan.nodes {
                     self.die(node, death);
-                    let late = self.dice.below(2_000);
+                    let late = self.rng.below(2_000);
                     self.schedule(ms + late, Due::Start(node));
                 }
             }
@@ -416,7 +416,7 @@ impl World {
         let Some(machine) = self.proxies.values().find(|machine| machine.store().is_some()) else {
             return;
         };
-        let (asked, trace) = (machine.obey(order, self.dice.next()), self.trace.clone());
+        let (asked, trace) = (machine.obey(order, self.rng.next()), self.trace.clone());
         machine.spawn(async move { trace.event(&format!("order {}", asked.await)) });
     }
 
@@ -496,7 +496,7 @@ impl World {
 
     fn client(&self, machine: &ProxyMachine, name: String) -> Option<Client> {
         Some(Client {
-            dice: SimDice::new(self.dice.next(), &name),
+            rng: SimRng::new(self.rng.next(), &name),
             name,
             store: machine.store()?,
             clock: Arc::new(machine.clock.clone()),

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use store::RecordCondition::{Absent, Any, Version};
 use store::{PolicyId, Record, RecordChange, RequestContext, RequestId, Store};
 
@@ -26,7 +26,7 @@ const CHAIN_MAX: usize = 64;
 pub struct Disks {
     pub(crate) store: Store,
     pub(crate) clock: Arc<dyn WallClock>,
-    pub(crate) dice: Arc<dyn Dice>,
+    pub(crate) rng: Arc<dyn Rng>,
     pub(crate) cache: Arc<Cache>,
     /// Identifies this process in a [`WorkRecord`].
     pub(crate) process: u64,
@@ -60,13 +60,13 @@ struct State {
 impl Disks {
     /// Does no I/O.
     #[must_use]
-    pub fn new(store: Store, clock: Arc<dyn WallClock>, dice: Arc<dyn Dice>) -> Self {
+    pub fn new(store: Store, clock: Arc<dyn WallClock>, rng: Arc<dyn Rng>) -> Self {
         Self {
-            process: dice.u64(),
+            process: rng.u64(),
             cache: Arc::new(Cache::new()),
             store,
             clock,
-            dice,
+            rng,
         }
     }
 
@@ -243,7 +243,7 @@ impl Disks {
     }
 
     pub(crate) fn context(&self) -> RequestContext {
-        let request = RequestId::new(self.clock.now_ms(), self.dice.u128());
+        let request = RequestId::new(self.clock.now_ms(), self.rng.u128());
         RequestContext::new(request, store::VOLUME_PROJECT.into(), DEADLINE)
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clock::{Dice, SeededDice};
+use clock::{Rng, SeededRng};
 use futures::future::try_join_all;
 use store::PolicyId;
 use store::testing::{Cluster, Health, Outage};
@@ -28,7 +28,7 @@ impl Fixture {
         let disks = Disks::new(
             cluster.store.clone(),
             Arc::new(cluster.clock.clone()),
-            Arc::new(SeededDice::new(7)),
+            Arc::new(SeededRng::new(7)),
         );
         disks.create(ID, SIZE, PolicyId(0)).await.unwrap();
         let disk = disks.open(ID, 0).await.unwrap();
@@ -76,7 +76,7 @@ fn extent(blocks: u64, data: bool) -> Extent {
 async fn dur_1_a_write_larger_than_a_batch_is_read_by_the_next_opening() {
     let f = Fixture::new().await;
     let mut data = vec![0; 5 << 20];
-    SeededDice::new(1).fill(&mut data);
+    SeededRng::new(1).fill(&mut data);
     f.disk.write(3 * BLOCK_BYTES, data.clone().into()).await.unwrap();
     for (block, blocks) in [(100, 2), (300, 50)] {
         write(&f.disk, block as u64 + 3, &vec![9; blocks]).await.unwrap();

@@ -80,7 +80,7 @@ impl OpenDisk {
         for _ in 0..ATTEMPTS_MAX {
             map.check_open()?;
             let current = map.pages(batch.pages()).await?;
-            let (record, object) = (map.record(), pool.disks.dice.u64());
+            let (record, object) = (map.record(), pool.disks.rng.u64());
             let Plan { mut changes, pages } = batch.plan(map.id, &record, object, zero, &current)?;
             changes.push(pool.disks.queue_work(map.id.family));
             let outcome = if batch.body.is_empty() {

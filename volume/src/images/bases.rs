@@ -148,7 +148,7 @@ impl ImageCopier {
         let base = Base {
             image,
             policy,
-            disk: DiskId::new(self.dice.u128()),
+            disk: DiskId::new(self.rng.u128()),
             state: State::Converting,
             changed_ms: 0,
             version: None,
@@ -269,7 +269,7 @@ impl ImageCopier {
     }
 
     fn request(&self) -> RequestContext {
-        let id = RequestId::new(self.clock.now_ms(), self.dice.u128());
+        let id = RequestId::new(self.clock.now_ms(), self.rng.u128());
         RequestContext::new(id, VOLUME_PROJECT.to_owned(), DEADLINE)
     }
 }

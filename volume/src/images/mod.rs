@@ -20,7 +20,7 @@ mod upload;
 
 use std::sync::Arc;
 
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use glance::Images;
 use openstack::Refusal;
 use store::{Bucket, Class, Store, StoreError};
@@ -52,7 +52,7 @@ pub struct ImageCopier {
     disks: Disks,
     images: Arc<Images>,
     clock: Arc<dyn WallClock>,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
     bucket: OnceCell<Bucket>,
     conversions: Slots,
     uploads: Slots,
@@ -61,19 +61,13 @@ pub struct ImageCopier {
 impl ImageCopier {
     /// [`Self::run`] must run in at least one process.
     #[must_use]
-    pub fn new(
-        store: Store,
-        disks: Disks,
-        images: Arc<Images>,
-        clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
-    ) -> Self {
+    pub fn new(store: Store, disks: Disks, images: Arc<Images>, clock: Arc<dyn WallClock>, rng: Arc<dyn Rng>) -> Self {
         Self {
             store,
             disks,
             images,
             clock,
-            dice,
+            rng,
             bucket: OnceCell::new(),
             conversions: Slots::new(),
             uploads: Slots::new(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt;
 use std::time::Duration;
 
-use clock::SeededDice;
+use clock::SeededRng;
 use futures::TryStreamExt;
 use identity::token::{DomainRef, ProjectRef, Scope, TokenContext};
 use identity::{Identity, IdentityOptions};
@@ -31,15 +31,15 @@ struct Fixture {
 impl Fixture {
     fn new() -> Self {
         let cluster = Cluster::with_chunks_of(1 << 20);
-        let (store, clock, dice) = (
+        let (store, clock, rng) = (
             cluster.store.clone(),
             Arc::new(cluster.clock.clone()),
-            Arc::new(SeededDice::new(5)),
+            Arc::new(SeededRng::new(5)),
         );
         let identity = Identity::new(
             store.clone(),
             clock.clone(),
-            dice.clone(),
+            rng.clone(),
             &[1; 32],
             IdentityOptions::default(),
         );
@@ -47,11 +47,11 @@ impl Fixture {
             store.clone(),
             identity.into(),
             clock.clone(),
-            dice.clone(),
+            rng.clone(),
             Default::default(),
         );
-        let disks = Disks::new(store.clone(), clock.clone(), dice.clone());
-        let copier = ImageCopier::new(store, disks, images.into(), clock, dice);
+        let disks = Disks::new(store.clone(), clock.clone(), rng.clone());
+        let copier = ImageCopier::new(store, disks, images.into(), clock, rng);
         Self {
             cluster,
             copier,
@@ -73,7 +73,7 @@ impl Fixture {
     }
 
     async fn image(&self, format: &str, data: &[u8]) -> Uuid {
-        let (id, images) = (Uuid::from_u128(self.copier.dice.u128()), &self.copier.images);
+        let (id, images) = (Uuid::from_u128(self.copier.rng.u128()), &self.copier.images);
         let fields = json!({"id": id, "name": "os", "disk_format": format, "container_format": "bare", "min_ram": 64});
         let properties = [("hw_firmware_type".into(), "uefi".into())].into();
         images.create_snapshot("shop", &fields, &properties).await.unwrap();
@@ -82,7 +82,7 @@ impl Fixture {
     }
 
     async fn volume(&self, image: Uuid) -> Result<DiskId, CopyError> {
-        let id = DiskId::new(self.copier.dice.u128());
+        let id = DiskId::new(self.copier.rng.u128());
         self.copier
             .create_disk("shop", image, id, 2 * GIB, POLICY)
             .await
@@ -109,7 +109,7 @@ impl Fixture {
     }
 
     async fn upload(&self, disk: DiskId, format: &str) -> Result<Vec<u8>, CopyError> {
-        let (image, copier) = (Uuid::from_u128(self.copier.dice.u128()), &self.copier);
+        let (image, copier) = (Uuid::from_u128(self.copier.rng.u128()), &self.copier);
         let request = json!({"image_name": "copy", "disk_format": format});
         copier
             .create_image(image, &member("shop"), &request, &BTreeMap::new())
@@ -139,7 +139,7 @@ fn member(project: &str) -> TokenContext {
 
 fn random(length: u64) -> Vec<u8> {
     let mut data = vec![0; length as usize];
-    SeededDice::new(length).fill(&mut data);
+    SeededRng::new(length).fill(&mut data);
     data
 }
 

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::body::{Body, to_bytes};
-use clock::SeededDice;
+use clock::SeededRng;
 use glance::{Images, ImagesOptions};
 use identity::registry::tables::{PROJECTS, SERVICES};
 use identity::token::TokenContext;
@@ -39,15 +39,15 @@ pub(crate) struct World {
 impl World {
     pub(crate) async fn new() -> Self {
         let cluster = Cluster::default();
-        let (store, clock, dice) = (
+        let (store, clock, rng) = (
             &cluster.store,
             Arc::new(cluster.clock.clone()),
-            Arc::new(SeededDice::new(7)),
+            Arc::new(SeededRng::new(7)),
         );
         let identity = Arc::new(Identity::new(
             store.clone(),
             clock.clone(),
-            dice.clone(),
+            rng.clone(),
             &[1; 32],
             IdentityOptions::default(),
         ));
@@ -58,7 +58,7 @@ impl World {
             store.clone(),
             identity.clone(),
             clock.clone(),
-            dice.clone(),
+            rng.clone(),
             ImagesOptions::default(),
         );
         let service = Arc::new(Volumes::new(
@@ -66,7 +66,7 @@ impl World {
             Arc::new(images),
             identity,
             clock,
-            dice.clone(),
+            rng.clone(),
         ));
         let admin = TokenContext {
             admin_project: true,
@@ -74,7 +74,7 @@ impl World {
         };
         let kit = openstack::Kit {
             tokens: Arc::new(callers().0.with("admin", admin)),
-            dice,
+            rng,
             public_url: Some("http://h".into()),
             https: false,
             running: tokio_util::task::TaskTracker::new(),

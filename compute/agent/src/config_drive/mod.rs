@@ -12,7 +12,7 @@
 
 mod iso9660;
 
-use clock::Dice;
+use clock::Rng;
 use compute_protocol::Machine;
 use compute_protocol::plan::Plan;
 
@@ -26,8 +26,8 @@ const EC2_VERSIONS: [&str; 2] = ["2009-04-04", "latest"];
 ///
 /// # Errors
 /// When the user data cannot be decoded.
-pub(crate) fn render(machine: &Machine, plan: &Plan, dice: &dyn Dice) -> Result<Vec<u8>, UserDataError> {
-    let documents = Documents::new(machine, plan, None, dice)?;
+pub(crate) fn render(machine: &Machine, plan: &Plan, rng: &dyn Rng) -> Result<Vec<u8>, UserDataError> {
+    let documents = Documents::new(machine, plan, None, rng)?;
     let ec2 = documents.ec2.to_string();
     let mut files = iso9660::Files::new();
     for version in OPENSTACK_VERSIONS {
@@ -52,7 +52,7 @@ pub(crate) fn render(machine: &Machine, plan: &Plan, dice: &dyn Dice) -> Result<
 mod tests {
     use base64::Engine;
     use base64::engine::general_purpose::STANDARD;
-    use clock::SystemDice;
+    use clock::SystemRng;
     use serde_json::Value;
 
     use super::iso9660::tests::isoinfo;
@@ -64,7 +64,7 @@ mod tests {
         let every: Vec<u8> = (0..=255).collect();
         let mut machine = machine(1);
         machine.user_data = Some(format!("{}\n", STANDARD.encode(&every)));
-        let disc = render(&machine, &Plan::default(), &SystemDice).expect("it is Base64");
+        let disc = render(&machine, &Plan::default(), &SystemRng).expect("it is Base64");
         for path in [
             "/openstack/latest/user_data",
             "/openstack/2012-08-10/user_data",
@@ -73,12 +73,12 @@ mod tests {
             assert_eq!(isoinfo(&disc, &["-J", "-x", path]), every, "{path}");
         }
         machine.user_data = Some("!".into());
-        assert_eq!(render(&machine, &Plan::default(), &SystemDice), Err(UserDataError));
+        assert_eq!(render(&machine, &Plan::default(), &SystemRng), Err(UserDataError));
     }
 
     #[test]
     fn each_version_has_the_files_that_nova_gives_it() {
-        let disc = render(&machine(1), &Plan::default(), &SystemDice).expect("it has no user data");
+        let disc = render(&machine(1), &Plan::default(), &SystemRng).expect("it has no user data");
         let listed = String::from_utf8(isoinfo(&disc, &["-J", "-f"])).expect("it is text");
         let all = "meta_data.json network_data.json vendor_data.json vendor_data2.json";
         for (folder, expected) in [

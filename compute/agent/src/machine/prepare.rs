@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use clock::SystemDice;
+use clock::SystemRng;
 use compute_protocol::plan::Plan;
 use compute_protocol::{DiskFormat, Image, Machine, StepKind};
 use serde_json::json;
@@ -188,7 +188,7 @@ impl Worker {
 }
 
 fn make_config_drive(host: &Host, folder: &MachineFolder, machine: &Machine, plan: &Plan) -> Result<(), Trouble> {
-    let image = config_drive::render(machine, plan, &SystemDice).map_err(|error| failed(error.to_string(), false))?;
+    let image = config_drive::render(machine, plan, &SystemRng).map_err(|error| failed(error.to_string(), false))?;
     let refused = |error: std::io::Error| host_failed(MAKE_DISKS, error);
     folder.make().map_err(refused)?;
     replace(&folder.config_drive(), &image, 0o600).map_err(refused)?;

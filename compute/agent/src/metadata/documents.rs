@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use clock::Dice;
+use clock::Rng;
 use compute_protocol::keys::unpack;
 use compute_protocol::plan::{Plan, Port};
 use compute_protocol::{Bus, Machine, TaggedDevice};
@@ -48,10 +48,10 @@ impl Documents {
         machine: &Machine,
         plan: &Plan,
         peer: Option<Ipv4Addr>,
-        dice: &dyn Dice,
+        rng: &dyn Rng,
     ) -> Result<Self, UserDataError> {
         Ok(Self {
-            meta_data: meta_data(machine, dice).to_string(),
+            meta_data: meta_data(machine, rng).to_string(),
             network_data: super::network_data(machine, plan).to_string(),
             ec2: ec2_meta_data(machine, plan, peer),
             user_data: machine.user_data.as_deref().map(decoded).transpose()?,
@@ -81,7 +81,7 @@ fn decoded(text: &str) -> Result<Vec<u8>, UserDataError> {
     STANDARD.decode(text).map_err(|_| UserDataError)
 }
 
-fn meta_data(machine: &Machine, dice: &dyn Dice) -> Value {
+fn meta_data(machine: &Machine, rng: &dyn Rng) -> Value {
     let keys = unpack(&machine.keys);
     let public_keys: Map<String, Value> = keys.iter().map(|key| (key.name.clone(), json!(key.public))).collect();
     let keys: Vec<Value> = keys
@@ -89,7 +89,7 @@ fn meta_data(machine: &Machine, dice: &dyn Dice) -> Value {
         .map(|key| json!({"name": key.name, "type": "ssh", "data": key.public}))
         .collect();
     let mut seed = [0; SEED_BYTES];
-    dice.fill(&mut seed);
+    rng.fill(&mut seed);
     let mut document = json!({
         "uuid": machine.id,
         "name": machine.name,
@@ -178,7 +178,7 @@ fn ec2_meta_data(machine: &Machine, plan: &Plan, peer: Option<Ipv4Addr>) -> Valu
 mod tests {
     use std::collections::BTreeMap;
 
-    use clock::SystemDice;
+    use clock::SystemRng;
     use compute_protocol::Key;
 
     use super::*;
@@ -196,7 +196,7 @@ mod tests {
             }],
             ..machine(1)
         };
-        let read: Value = serde_json::from_str(&meta_data(&machine, &SystemDice).to_string()).expect("it is JSON");
+        let read: Value = serde_json::from_str(&meta_data(&machine, &SystemRng).to_string()).expect("it is JSON");
         assert_eq!(read["name"], json!(every));
         assert_eq!(read["uuid"], json!(machine.id));
         assert_eq!(read["meta"][&every], json!("\"},\"uuid\":\"x"));
@@ -227,7 +227,7 @@ mod tests {
             }],
             ..machine(1)
         };
-        let about = meta_data(&machine, &SystemDice);
+        let about = meta_data(&machine, &SystemRng);
         assert_eq!(
             about["public_keys"],
             json!({"me": "ssh-ed25519 AAAA a@b", "me-2": "ssh-rsa BBBB"})

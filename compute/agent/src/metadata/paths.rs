@@ -110,7 +110,7 @@ mod tests {
     use crate::wishes::{machine, plan};
 
     fn get(vm: &Machine, path: &str) -> Option<String> {
-        let documents = Documents::new(vm, &plan([vm]), None, &clock::SystemDice).unwrap();
+        let documents = Documents::new(vm, &plan([vm]), None, &clock::SystemRng).unwrap();
         lookup(&documents, path).map(|body| String::from_utf8(body).unwrap())
     }
 

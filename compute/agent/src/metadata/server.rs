@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use clock::SystemDice;
+use clock::SystemRng;
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
@@ -196,7 +196,7 @@ impl Service {
             &machine,
             &self.host.networks.view().plan,
             Some(client.address),
-            &SystemDice,
+            &SystemRng,
         )
         .ok()
     }

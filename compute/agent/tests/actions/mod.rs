@@ -118,7 +118,7 @@ impl Site {
     }
 
     fn request(&self, kind: OperationKind, change: impl FnOnce(&mut Machine)) {
-        let id = Uuid::from_u128(clock::Dice::u128(&clock::SystemDice));
+        let id = Uuid::from_u128(clock::Rng::u128(&clock::SystemRng));
         self.service.rows().reports.clear();
         self.service.edit(ID, |row| {
             row.operation = Some(Operation {

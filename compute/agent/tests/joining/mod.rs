@@ -35,7 +35,7 @@ impl Site {
 }
 
 fn run(token: &Token, options: &Options) -> Result<(), String> {
-    tokio::task::block_in_place(|| join(token, options, &clock::SystemDice)).map_err(|error| format!("{error:#}"))
+    tokio::task::block_in_place(|| join(token, options, &clock::SystemRng)).map_err(|error| format!("{error:#}"))
 }
 
 #[tokio::test(flavor = "multi_thread")]

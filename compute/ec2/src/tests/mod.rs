@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use access_policy::{AccountNumber, IdentityKind, Policy, PolicyKind};
-use clock::SeededDice;
+use clock::SeededRng;
 use compute::{CatalogUnavailable, Compute, ImageCatalog, ImageFacts, ImageTicket, SnapshotImage};
 use iam::query::{QueryApi, Request, Response};
 use iam::{Iam, Principal};
@@ -166,15 +166,15 @@ impl World {
     /// With an external network, and a private image `$ami` of the project `p`.
     async fn new() -> Self {
         let cluster = Cluster::default();
-        let (store, clock, dice) = (
+        let (store, clock, rng) = (
             &cluster.store,
             Arc::new(cluster.clock.clone()),
-            Arc::new(SeededDice::new(7)),
+            Arc::new(SeededRng::new(7)),
         );
         let identity = Arc::new(Identity::new(
             store.clone(),
             clock.clone(),
-            dice.clone(),
+            rng.clone(),
             &[1; 32],
             IdentityOptions::default(),
         ));
@@ -182,7 +182,7 @@ impl World {
             store.clone(),
             identity.clone(),
             clock.clone(),
-            dice.clone(),
+            rng.clone(),
             Default::default(),
         ));
         let volumes = Arc::new(volume::Volumes::new(
@@ -190,14 +190,14 @@ impl World {
             images.clone(),
             identity.clone(),
             clock.clone(),
-            dice.clone(),
+            rng.clone(),
         ));
         let compute = Compute::new(
             store.clone(),
             Arc::new(AnyImage),
             identity.clone(),
             clock.clone(),
-            dice.clone(),
+            rng.clone(),
             Default::default(),
         );
         let compute = Arc::new(compute.with_volumes(volumes.clone()));
@@ -226,7 +226,7 @@ impl World {
             volumes,
             images,
             clock,
-            dice,
+            rng,
         });
         let world = Self {
             ec2,

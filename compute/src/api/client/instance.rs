@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use crate::rows::{Ec2Settings, MappingState, Server, Wish};
+use crate::rows::{DesiredState, Ec2Settings, MappingState, Server};
 use crate::state::{PowerState, TaskState, VmState};
 
 /// EC2's states, with their codes.
@@ -86,12 +86,14 @@ fn phase(server: &Server) -> Phase {
     let is_on = server.power == PowerState::Running;
     match (server.wish, server.state, server.task) {
         _ if server.deleted_ms.is_some() => Phase::Terminated,
-        (Wish::Delete, ..) => Phase::ShuttingDown,
+        (DesiredState::Delete, ..) => Phase::ShuttingDown,
         (_, VmState::Error, None) if !is_on => Phase::Stopped,
-        (Wish::Run, VmState::Building, _) | (Wish::Run, _, Some(TaskState::PoweringOn)) => Phase::Pending,
-        (Wish::Run, VmState::Stopped | VmState::Paused | VmState::Suspended, _) => Phase::Pending,
-        (Wish::Run, VmState::Error, Some(_)) => Phase::Pending,
-        (Wish::Run, ..) => Phase::Running,
+        (DesiredState::Run, VmState::Building, _) | (DesiredState::Run, _, Some(TaskState::PoweringOn)) => {
+            Phase::Pending
+        }
+        (DesiredState::Run, VmState::Stopped | VmState::Paused | VmState::Suspended, _) => Phase::Pending,
+        (DesiredState::Run, VmState::Error, Some(_)) => Phase::Pending,
+        (DesiredState::Run, ..) => Phase::Running,
         (_, _, Some(TaskState::PoweringOff | TaskState::Pausing | TaskState::Suspending)) => Phase::Stopping,
         _ => Phase::Stopped,
     }

@@ -71,7 +71,7 @@ fn records<'a>(parts: &'a AdminParts, cx: &'a RequestContext) -> Records<'a> {
         store: &parts.store,
         cx,
         clock: parts.clock.as_ref(),
-        dice: parts.dice.as_ref(),
+        rng: parts.rng.as_ref(),
     }
 }
 

@@ -59,7 +59,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use audit::AuditLog;
 use client::ClusterClient;
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use halo_cli::secret::Secret;
 use http::StatusCode;
 use identity::token::TokenSource;
@@ -173,7 +173,7 @@ pub struct AdminParts {
     /// The time.
     pub clock: Arc<dyn WallClock>,
     /// Request ids.
-    pub dice: Arc<dyn Dice>,
+    pub rng: Arc<dyn Rng>,
 }
 
 /// The client of all nodes.

@@ -36,7 +36,7 @@ impl<'a> Apis<'a> {
         let (Some(compute), Some(volumes)) = (&self.parts.compute, &self.parts.volumes) else {
             return Err(Refusal::Unavailable);
         };
-        let request_id = format!("req-{}", uuid::Uuid::from_u128(self.parts.dice.u128()));
+        let request_id = format!("req-{}", uuid::Uuid::from_u128(self.parts.rng.u128()));
         match request.route.split('/').nth(1) {
             Some("v2") => {
                 compute

@@ -69,7 +69,7 @@ impl NetworkApi {
         let operator = TokenContext::vouched(OPERATOR, Scope::System, &[ROLE_ADMIN, ROLE_MEMBER, ROLE_READER]);
         let kit = openstack::Kit {
             tokens: Arc::new(StaticTokens::default().with(OPERATOR, operator)),
-            dice: parts.dice.clone(),
+            rng: parts.rng.clone(),
             public_url: Some("http://localhost".to_owned()),
             https: false,
             running: TaskTracker::new(),

@@ -144,7 +144,7 @@ pub(super) async fn join_token(
     let tokens = JoinTokens {
         metadata: parts.planes.metadata.clone(),
         clock: parts.clock.clone(),
-        dice: parts.dice.clone(),
+        rng: parts.rng.clone(),
     };
     let issued = tokens.issue(Duration::from_secs(wanted.valid_s)).await;
     let failed = |error: anyhow::Error| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, format!("{error:#}"));

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use blobs::{Blob, BlobHeader, BlobKey, BlobSlice};
 use client::{BlobError, DataPlane, MetadataPlane, PlaneError};
-use clock::{ManualClock, SeededDice};
+use clock::{ManualClock, SeededRng};
 use halo_cli::admin_client::{AdminClient, AdminError};
 use halo_cli::connection::{Connection, Keep};
 use halo_cli::payload::Payload;
@@ -171,19 +171,19 @@ pub(super) fn parts() -> AdminParts {
         data: Arc::new(Silent),
     };
     let clock: Arc<dyn WallClock> = Arc::new(ManualClock::at(5));
-    let dice: Arc<dyn Dice> = Arc::new(SeededDice::new(1));
+    let rng: Arc<dyn Rng> = Arc::new(SeededRng::new(1));
     let cluster = ClusterId(1);
-    let store = Store::new(planes.clone(), clock.clone(), dice.clone(), StoreOptions::new(cluster));
+    let store = Store::new(planes.clone(), clock.clone(), rng.clone(), StoreOptions::new(cluster));
     AdminParts {
         cluster,
         process: "node 1".into(),
         token: Secret::new(TOKEN.into()),
         planes,
-        directory: Arc::new(Directory::new(store.clone(), clock.clone(), dice.clone(), &[7; 32])),
+        directory: Arc::new(Directory::new(store.clone(), clock.clone(), rng.clone(), &[7; 32])),
         identity: Arc::new(identity::Identity::new(
             store.clone(),
             clock.clone(),
-            dice.clone(),
+            rng.clone(),
             &[7; 32],
             identity::IdentityOptions::default(),
         )),
@@ -198,7 +198,7 @@ pub(super) fn parts() -> AdminParts {
         reload_certificates: Arc::new(|| Err("the certificate stays what it was".to_owned())),
         audit: AuditLog::default(),
         clock,
-        dice,
+        rng,
     }
 }
 

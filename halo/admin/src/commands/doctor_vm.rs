@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use anyhow::ensure;
-use clock::{Dice, SystemDice};
+use clock::{Rng, SystemRng};
 use halo_cli::admin_client::AdminClient;
 use halo_cli::admin_documents::HostView;
 use halo_deploy::doctor::{DoctorArgs, Finding};
@@ -44,7 +44,7 @@ pub async fn check_vm(args: &DoctorArgs) -> anyhow::Result<Vec<Finding>> {
         return Ok(vec![Finding::bad(SUBJECT, "there is no such VM host", remedy)]);
     }
     let wanted = NewTestVm {
-        project: format!("{PROJECT_PREFIX}{:016x}", SystemDice.u64()),
+        project: format!("{PROJECT_PREFIX}{:016x}", SystemRng.u64()),
         image: args.image.clone(),
         host,
     };

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use clap::Subcommand;
-use clock::SystemDice;
+use clock::SystemRng;
 use halo_cli::admin_client::AdminClient;
 use halo_cli::secret::write_private;
 use halo_cli::terminal;
@@ -206,7 +206,7 @@ async fn add_root(client: &AdminClient, reach: &Reach) -> anyhow::Result<DoneLin
         read => read.with_context(|| path.display().to_string())?,
     };
     check_complete(client, &file, &path).await?;
-    let id = file.add(&SystemDice)?;
+    let id = file.add(&SystemRng)?;
     write_private(&path, file.reveal().as_bytes())?;
     let done = format!(
         "added the root key {id} to {}; copy the file to proxies on other computers, then run `halo admin keys backup --to FILE`{}",

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use clap::Subcommand;
-use clock::{SystemClock, SystemDice, WallClock};
+use clock::{SystemClock, SystemRng, WallClock};
 use halo_cli::admin_client::AdminClient;
 use halo_cli::secret::write_private;
 use halo_cli::terminal;
@@ -220,7 +220,7 @@ pub(super) fn restored(from: &Path, config: &Path) -> anyhow::Result<DoneLine> {
         .with_context(|| format!("cannot read {} (delete it if it is damaged)", addresses.display()))?;
     let mut nodes: Vec<NodeId> = config.cluster.nodes.iter().map(|node| NodeId(node.id)).collect();
     nodes.extend(note.iter().flat_map(|note| &note.nodes).map(|node| NodeId(node.id)));
-    let restored = restore(&options, &nodes, &mut BufReader::new(file), &SystemDice)
+    let restored = restore(&options, &nodes, &mut BufReader::new(file), &SystemRng)
         .with_context(|| format!("{} was not restored", from.display()))?;
     Ok(DoneLine {
         done: format!(

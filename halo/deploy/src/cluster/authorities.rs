@@ -140,7 +140,7 @@ impl Held {
         let (certified, certificate) = match known.zip(inputs.kept.get(&certificate_file(number))) {
             Some((known, kept)) => (known.clone(), kept.clone()),
             None => {
-                let (certified, made) = authority.own_certificate(inputs.now_ms, inputs.dice.u64() >> 1)?;
+                let (certified, made) = authority.own_certificate(inputs.now_ms, inputs.rng.u64() >> 1)?;
                 (certified, made.into_bytes())
             }
         };

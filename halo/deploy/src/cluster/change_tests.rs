@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use clock::SeededDice;
+use clock::SeededRng;
 
 use super::ca_change::CaChange;
 use super::difference::Difference;
@@ -29,7 +29,7 @@ impl PlannedFolder {
     }
 
     pub(super) fn with_ca(mut plan: PlannedCluster, kept: Files, now_ms: u64, ca: CaChange) -> anyhow::Result<Self> {
-        let dice = SeededDice::new(7);
+        let rng = SeededRng::new(7);
         let inputs = Inputs {
             new_root_key: false,
             folder: Path::new("/plans/cluster"),
@@ -38,7 +38,7 @@ impl PlannedFolder {
             renew: false,
             ca,
             now_ms,
-            dice: &dice,
+            rng: &rng,
         };
         let files = files::make(&mut plan, &inputs)?;
         Ok(Self { plan, files })
@@ -370,7 +370,7 @@ fn a_new_root_key_follows_the_earlier_ones_and_a_lost_one_is_not_replaced() {
         renew: false,
         ca: CaChange::None,
         now_ms: NOW_MS,
-        dice: &SeededDice::new(8),
+        rng: &SeededRng::new(8),
     };
     let mut plan = before.plan.clone();
     let files = files::make(&mut plan, &inputs).expect("made");

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context, anyhow, bail};
-use clock::Dice;
+use clock::Rng;
 use halo_config::Role;
 use ids::DeviceId;
 use kms::KeyFile;
@@ -56,7 +56,7 @@ pub struct Inputs<'a> {
     /// What becomes of the CA.
     pub ca: CaChange,
     pub now_ms: u64,
-    pub dice: &'a dyn Dice,
+    pub rng: &'a dyn Rng,
 }
 
 /// The files of a machine lie under this path.
@@ -79,10 +79,10 @@ pub fn make(plan: &mut PlannedCluster, inputs: &Inputs) -> anyhow::Result<Files>
         files: Files::new(),
     };
     for secret in SHARED_SECRETS {
-        draft.drawn(secret, || Ok(draw_secret(inputs.dice).reveal().as_bytes().to_vec()))?;
+        draft.drawn(secret, || Ok(draw_secret(inputs.rng).reveal().as_bytes().to_vec()))?;
     }
     let credentials = draft.drawn(CREDENTIALS, || {
-        Ok(serde_json::to_vec_pretty(&Credentials::draw(inputs.dice))?)
+        Ok(serde_json::to_vec_pretty(&Credentials::draw(inputs.rng))?)
     })?;
     let credentials = Credentials::parse(&credentials).map_err(|reason| anyhow!("{CREDENTIALS}: {reason}"))?;
     draft.ring(plan)?;
@@ -175,7 +175,7 @@ impl Draft<'_> {
             file = std::cmp::max_by_key(file, kept.context(path.clone())?, |file| file.ids().len());
         }
         if self.is_new || self.inputs.new_root_key {
-            file.add(self.inputs.dice)?;
+            file.add(self.inputs.rng)?;
         }
         let (count, bytes) = (file.ids().len(), file.reveal().as_bytes().to_vec());
         if count == 0 {
@@ -194,7 +194,7 @@ impl Draft<'_> {
         const BUILDER: &str = "ring.builder";
         let mut made = None;
         if self.is_new {
-            let (now_ms, seed) = (self.inputs.now_ms, self.inputs.dice.u64());
+            let (now_ms, seed) = (self.inputs.now_ms, self.inputs.rng.u64());
             let builder = first_ring(
                 devices(plan),
                 plan.hosts.copies,

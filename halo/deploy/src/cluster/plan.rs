@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use clap::Args;
-use clock::{Dice, SystemClock, SystemDice, WallClock};
+use clock::{Rng, SystemClock, SystemRng, WallClock};
 use halo_cli::terminal::{self, pasted};
 use http_server::Tls;
 use serde::Serialize;
@@ -128,7 +128,7 @@ pub fn run(args: &PlanArgs) -> anyhow::Result<()> {
         new_root_key: args.new_root_key,
         ca: args.ca(),
         now_ms: SystemClock.now_ms(),
-        dice: &SystemDice,
+        rng: &SystemRng,
     };
     let files = files::make(&mut plan, &inputs)?;
     let mut report = report(before.as_ref(), &plan, args.ca(), &spoiled, &shown);
@@ -185,7 +185,7 @@ fn first(hosts: Hosts, args: &PlanArgs, shown: &Path) -> anyhow::Result<PlannedC
     if let Some(option) = replaced.or(args.ca().option()) {
         bail!("{option} needs an existing plan, and {} contains none", shown.display());
     }
-    Ok(PlannedCluster::first(format!("{:032x}", SystemDice.u128()), hosts))
+    Ok(PlannedCluster::first(format!("{:032x}", SystemRng.u128()), hosts))
 }
 
 /// The plan after this run.

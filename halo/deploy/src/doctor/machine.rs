@@ -7,7 +7,7 @@ use std::process::Command;
 use halo_cli::terminal;
 
 use super::Finding;
-use crate::up::plan::{FromBase, PlannedProcess, Shape, Wish, plan};
+use crate::up::plan::{FromBase, Layout, PlannedProcess, Shape, plan};
 
 const CLOCK: &str = "clock";
 /// Files and sockets a node may need: segments, RocksDB's tables, connections.
@@ -135,14 +135,14 @@ pub(super) fn ports(base: u16, cluster_exists: bool) -> Finding {
         Ok(shape) => shape,
         Err(error) => return Finding::bad("environment", error.to_string(), "unset HALO_UP_PROXY"),
     };
-    let wish = Wish {
+    let layout = Layout {
         nodes: 3,
         devices_per_node: 1,
         shape,
         tls: false,
         region: String::new(),
     };
-    let Some(planned) = plan(String::new(), &wish, &mut FromBase(base)) else {
+    let Some(planned) = plan(String::new(), &layout, &mut FromBase(base)) else {
         return Finding::bad(
             SUBJECT,
             format!("there are not enough ports above {base}"),

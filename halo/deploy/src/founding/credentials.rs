@@ -1,6 +1,6 @@
 //! The credentials that are generated once per cluster: the secrets of its processes, and those of its first administrator.
 
-use clock::Dice;
+use clock::Rng;
 use halo_cli::secret::Secret;
 use serde::{Deserialize, Serialize};
 
@@ -29,13 +29,13 @@ pub struct Credentials {
 impl Credentials {
     /// Draws an access key and secret of the lengths AWS uses (20 and 40 characters), which some clients check.
     #[must_use]
-    pub fn draw(dice: &dyn Dice) -> Self {
-        let access = Secret::draw(dice, 8);
+    pub fn draw(rng: &dyn Rng) -> Self {
+        let access = Secret::draw(rng, 8);
         Self {
             project: PROJECT.to_owned(),
             access_key: format!("HALO{}", access.reveal().to_uppercase()),
-            secret_key: Secret::draw(dice, 20).reveal().to_owned(),
-            admin_password: Secret::draw(dice, 12).reveal().to_owned(),
+            secret_key: Secret::draw(rng, 20).reveal().to_owned(),
+            admin_password: Secret::draw(rng, 12).reveal().to_owned(),
             salt: None,
         }
     }
@@ -67,8 +67,8 @@ impl Credentials {
 
 /// Draws a secret that processes share.
 #[must_use]
-pub fn draw_secret(dice: &dyn Dice) -> Secret {
-    Secret::draw(dice, SECRET_BYTES)
+pub fn draw_secret(rng: &dyn Rng) -> Secret {
+    Secret::draw(rng, SECRET_BYTES)
 }
 
 #[cfg(test)]

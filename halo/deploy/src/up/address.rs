@@ -217,10 +217,10 @@ pub(super) fn finish_change(folder: &Folder, plan: &mut ClusterFile) -> anyhow::
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::up::plan::{FromBase, Shape, Wish, plan};
+    use crate::up::plan::{FromBase, Layout, Shape, plan};
 
     fn planned(listen: &str, public_host: Option<&str>, tls: bool) -> ClusterFile {
-        let wish = Wish {
+        let layout = Layout {
             nodes: 3,
             devices_per_node: 1,
             shape: Shape::Peers,
@@ -231,7 +231,7 @@ mod tests {
             listen: Some(parse_listen(listen).unwrap()),
             public_host: public_host.map(|host| parse_host(host).unwrap()),
         };
-        args.apply(plan("id".into(), &wish, &mut FromBase(9000)).unwrap())
+        args.apply(plan("id".into(), &layout, &mut FromBase(9000)).unwrap())
     }
 
     #[test]

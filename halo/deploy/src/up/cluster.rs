@@ -91,7 +91,7 @@ impl Cluster {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::up::plan::{FromBase, Shape, Wish, plan};
+    use crate::up::plan::{FromBase, Layout, Shape, plan};
 
     /// Anybody may open the port between a look and a connection, and would get the token.
     #[tokio::test]
@@ -100,14 +100,14 @@ mod tests {
         let folder = Folder::at(dir.path()).expect("absolute");
         std::fs::create_dir_all(folder.admin_token().parent().expect("a folder")).expect("made");
         std::fs::write(folder.admin_token(), "token").expect("written");
-        let wish = Wish {
+        let layout = Layout {
             nodes: 1,
             devices_per_node: 1,
             shape: Shape::Peers,
             tls: false,
             region: String::new(),
         };
-        let mut plan = plan(String::new(), &wish, &mut FromBase(9000)).expect("ports");
+        let mut plan = plan(String::new(), &layout, &mut FromBase(9000)).expect("ports");
         // It keeps the port from other tests, and does not listen.
         let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
         socket.bind(([127, 0, 0, 1], 0).into()).expect("port 0 is free");

@@ -72,19 +72,19 @@ impl From<WrittenCluster> for ClusterFile {
 
 #[cfg(test)]
 mod tests {
-    use super::super::plan::{FromBase, Wish, plan};
+    use super::super::plan::{FromBase, Layout, plan};
     use super::*;
 
     #[test]
     fn release_0_1_finds_only_processes_that_it_can_start() {
-        let wish = Wish {
+        let layout = Layout {
             nodes: 2,
             devices_per_node: 1,
             shape: Shape::Separate,
             tls: false,
             region: "us-east-1".into(),
         };
-        let cluster = plan("id".into(), &wish, &mut FromBase(9000)).expect("ports");
+        let cluster = plan("id".into(), &layout, &mut FromBase(9000)).expect("ports");
         let written = serde_json::to_value(&cluster).expect("JSON");
         let names = |key: &str| -> Vec<&str> {
             let processes = written[key].as_array().expect("a list");

@@ -9,7 +9,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use clock::SystemDice;
+use clock::SystemRng;
 use halo_cli::secret::write_private;
 use halo_cli::terminal::{self, pasted};
 use halo_config::Role;
@@ -165,7 +165,7 @@ fn listen_ip(s3: IpAddr, may_be_public: bool) -> IpAddr {
 
 /// The wanted port, or another if that is taken. `reserved` has the ports of stopped processes, which only look free.
 fn free_port(wanted: SocketAddr, reserved: &BTreeSet<u16>) -> Option<u16> {
-    let mut source = FreePorts::new(&SystemDice);
+    let mut source = FreePorts::new(&SystemRng);
     let others = (0..=reserved.len()).filter_map(|_| source.port(S3_KIND, 0));
     let first = (!is_taken(wanted)).then_some(wanted.port());
     first.into_iter().chain(others).find(|port| !reserved.contains(port))
@@ -242,19 +242,19 @@ mod tests {
 
     use super::*;
     use crate::up::create::{create_for_test, write_config};
-    use crate::up::plan::{Shape, Wish, plan};
+    use crate::up::plan::{Layout, Shape, plan};
 
     fn created(shape: Shape, tls: bool, ip: Ipv4Addr) -> (tempfile::TempDir, Cluster) {
         let dir = tempfile::tempdir().unwrap();
         let folder = Folder::at(dir.path()).unwrap();
-        let wish = Wish {
+        let layout = Layout {
             nodes: 3,
             devices_per_node: 1,
             shape,
             tls,
             region: "r".into(),
         };
-        let mut plan = plan("0f".repeat(16), &wish, &mut FreePorts::new(&SystemDice)).unwrap();
+        let mut plan = plan("0f".repeat(16), &layout, &mut FreePorts::new(&SystemRng)).unwrap();
         for s3 in plan.processes.iter_mut().filter_map(|process| process.s3.as_mut()) {
             s3.set_ip(ip.into());
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use compute::ComputeOptions;
 use glance::ImageSettings;
 use halo_cli::secret::{SecretError, write_private};
@@ -122,14 +122,14 @@ pub fn create(
     plan: &ClusterFile,
     credentials: &Credentials,
     clock: &dyn WallClock,
-    dice: &dyn Dice,
+    rng: &dyn Rng,
 ) -> Result<(), CreateError> {
     make_folder(folder.path())?;
     for inner in ["secrets", "run"] {
         make_folder(&folder.path().join(inner))?;
     }
     for path in [folder.cluster_secret(), folder.at_rest_key(), folder.admin_token()] {
-        write_private(&path, draw_secret(dice).reveal().as_bytes())?;
+        write_private(&path, draw_secret(rng).reveal().as_bytes())?;
     }
     write_json(&folder.credentials_file(), credentials)?;
     for (path, text) in openstack_clients::files(folder, plan, credentials) {
@@ -139,7 +139,7 @@ pub fn create(
         make_folder(&folder.path().join("tls"))?;
         write_certificate(folder, plan)?;
     }
-    write_ring(folder, plan, clock, dice)?;
+    write_ring(folder, plan, clock, rng)?;
     for process in &plan.processes {
         make_folder(&folder.process(&process.name))?;
         write_config(folder, plan, process)?;
@@ -187,7 +187,7 @@ pub(super) fn ring_device(node: u64, blobs: SocketAddr, index: usize) -> Device 
 }
 
 /// One ring of all devices.
-fn write_ring(folder: &Folder, plan: &ClusterFile, clock: &dyn WallClock, dice: &dyn Dice) -> Result<(), CreateError> {
+fn write_ring(folder: &Folder, plan: &ClusterFile, clock: &dyn WallClock, rng: &dyn Rng) -> Result<(), CreateError> {
     let mut devices = Vec::new();
     for process in plan.nodes() {
         let (Some(node), Some(blobs)) = (process.node, process.blobs) else {
@@ -201,7 +201,7 @@ fn write_ring(folder: &Folder, plan: &ClusterFile, clock: &dyn WallClock, dice: 
         }
     }
     let copies = usize::try_from(plan.replicas()).expect("at most three");
-    let builder = first_ring(devices, copies, 0, MIN_PART_HOURS, clock.now_ms(), dice.u64())?;
+    let builder = first_ring(devices, copies, 0, MIN_PART_HOURS, clock.now_ms(), rng.u64())?;
     write_private(&folder.builder_file(), &builder.to_bytes())?;
     Ok(write_private(&folder.ring_file(), &builder.ring()?.to_bytes())?)
 }
@@ -359,8 +359,8 @@ pub fn config_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) 
 
 #[cfg(test)]
 pub(super) fn create_for_test(folder: &Folder, plan: &ClusterFile) {
-    let (clock, dice) = (clock::ManualClock::at(3_600_000), clock::SeededDice::new(1));
-    create(folder, plan, &Credentials::draw(&dice), &clock, &dice).expect("created");
+    let (clock, rng) = (clock::ManualClock::at(3_600_000), clock::SeededRng::new(1));
+    create(folder, plan, &Credentials::draw(&rng), &clock, &rng).expect("created");
 }
 
 #[cfg(test)]
@@ -370,19 +370,19 @@ mod tests {
     use halo_cli::secret::Secret;
 
     use super::*;
-    use crate::up::plan::{FromBase, Wish, plan};
+    use crate::up::plan::{FromBase, Layout, plan};
 
     fn created(shape: Shape, nodes: u64) -> (tempfile::TempDir, Folder, ClusterFile) {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let folder = Folder::at(&dir.path().join("data")).expect("absolute");
-        let wish = Wish {
+        let layout = Layout {
             nodes,
             devices_per_node: 2,
             shape,
             tls: true,
             region: "eu-north-1".into(),
         };
-        let file = plan("0f".repeat(16), &wish, &mut FromBase(9000)).expect("ports");
+        let file = plan("0f".repeat(16), &layout, &mut FromBase(9000)).expect("ports");
         create_for_test(&folder, &file);
         (dir, folder, file)
     }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, anyhow, bail, ensure};
-use clock::Dice;
+use clock::Rng;
 use halo_cli::secret::Secret;
 use halo_cli::terminal::pasted;
 
@@ -94,15 +94,15 @@ impl FixedCredentials {
     }
 
     /// The credentials of a new cluster. Those that were not given are generated.
-    pub(super) fn or_generated(&self, dice: &dyn Dice) -> Credentials {
-        let generated = Credentials::draw(dice);
+    pub(super) fn or_generated(&self, rng: &dyn Rng) -> Credentials {
+        let generated = Credentials::draw(rng);
         let or = |given: &Option<Given>, other| given.as_ref().map_or(other, |given| given.value.reveal().to_owned());
         let all_given = self.secret_key.is_some() && self.admin_password.is_some();
         Credentials {
             access_key: or(&self.access_key, generated.access_key),
             secret_key: or(&self.secret_key, generated.secret_key),
             admin_password: or(&self.admin_password, generated.admin_password),
-            salt: all_given.then(|| draw_secret(dice).reveal().to_owned()),
+            salt: all_given.then(|| draw_secret(rng).reveal().to_owned()),
             project: generated.project,
         }
     }
@@ -141,7 +141,7 @@ impl FixedCredentials {
 
 #[cfg(test)]
 mod tests {
-    use clock::SeededDice;
+    use clock::SeededRng;
 
     use super::*;
 
@@ -183,7 +183,7 @@ mod tests {
             ("HALO_UP_SECRET_KEY_FILE", file.path().to_str().unwrap()),
         ])
         .unwrap();
-        let credentials = fixed.or_generated(&SeededDice::new(1));
+        let credentials = fixed.or_generated(&SeededRng::new(1));
         assert_eq!(credentials.secret_key, "it's-$ecret");
         let settings = fixed.hide_in(crate::founding::aws_lines("http://s3", None, "r", &credentials, None));
         assert!(!settings.contains("ecret"), "{settings}");

@@ -5,7 +5,7 @@
 
 use std::net::SocketAddr;
 
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use halo_cli::secret::write_private;
 use ids::DeviceId;
 use ring::{Builder, Device, Ring};
@@ -70,7 +70,7 @@ pub fn grow(
     wanted: u64,
     ports: &mut dyn PortSource,
     clock: &dyn WallClock,
-    dice: &dyn Dice,
+    rng: &dyn Rng,
 ) -> Result<ClusterFile, GrowError> {
     let has = plan.nodes().count() as u64;
     if wanted < has {
@@ -89,7 +89,7 @@ pub fn grow(
         plan.processes.insert(at, process);
     }
     let hours = u32::try_from(clock.now_ms() / 3_600_000).unwrap_or(u32::MAX);
-    builder.rebalance(hours, dice.u64()).map_err(CreateError::from)?;
+    builder.rebalance(hours, rng.u64()).map_err(CreateError::from)?;
     for process in plan.nodes().skip(usize::try_from(has).unwrap_or(usize::MAX)) {
         make_folder(&folder.process(&process.name))?;
         write_settings(folder, process, &settings_of(folder, &plan, process)?)?;
@@ -229,21 +229,21 @@ fn add_devices(builder: &mut Builder, plan: &ClusterFile, process: &mut PlannedP
 mod tests {
     use super::*;
     use crate::up::create::{create_for_test, read};
-    use crate::up::plan::{FromBase, Wish, plan};
+    use crate::up::plan::{FromBase, Layout, plan};
     use crate::up::shrink::forget;
-    use clock::{ManualClock, SeededDice};
+    use clock::{ManualClock, SeededRng};
 
     fn created(nodes: u64, shape: Shape) -> (tempfile::TempDir, Folder, ClusterFile) {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let folder = Folder::at(&dir.path().join("data")).expect("absolute");
-        let wish = Wish {
+        let layout = Layout {
             nodes,
             devices_per_node: 2,
             shape,
             tls: false,
             region: "r".into(),
         };
-        let file = plan("0f".repeat(16), &wish, &mut FromBase(9000)).expect("ports");
+        let file = plan("0f".repeat(16), &layout, &mut FromBase(9000)).expect("ports");
         create_for_test(&folder, &file);
         (dir, folder, file)
     }
@@ -251,8 +251,8 @@ mod tests {
     #[test]
     fn a_fourth_node_gets_its_own_folder_devices_and_place_in_the_ring() {
         let (_dir, folder, file) = created(3, Shape::Separate);
-        let (clock, dice) = (ManualClock::at(7_200_000), SeededDice::new(2));
-        let grown = grow(&folder, file.clone(), 4, &mut FromBase(20_000), &clock, &dice).expect("grown");
+        let (clock, rng) = (ManualClock::at(7_200_000), SeededRng::new(2));
+        let grown = grow(&folder, file.clone(), 4, &mut FromBase(20_000), &clock, &rng).expect("grown");
         assert_eq!(read(&folder).expect("readable"), Some(grown.clone()));
         assert_eq!(grown.nodes().count(), 4);
         assert_eq!(grown.processes.len(), file.processes.len() + 1);
@@ -275,10 +275,10 @@ mod tests {
 
     #[test]
     fn after_the_last_node_was_removed_the_next_one_is_new_to_the_cluster() {
-        let (clock, dice) = (ManualClock::at(7_200_000), SeededDice::new(2));
+        let (clock, rng) = (ManualClock::at(7_200_000), SeededRng::new(2));
         for is_folder_left in [false, true] {
             let (_dir, folder, file) = created(3, Shape::Separate);
-            let grown = grow(&folder, file, 4, &mut FromBase(20_000), &clock, &dice).expect("grown");
+            let grown = grow(&folder, file, 4, &mut FromBase(20_000), &clock, &rng).expect("grown");
             let mut builder = read_builder(&folder).expect("a builder");
             for device in [6, 7] {
                 builder.remove(DeviceId(device)).expect("removed");
@@ -298,7 +298,7 @@ mod tests {
                 std::fs::remove_dir_all(folder.process("node-4")).expect("removed");
             }
 
-            let again = grow(&folder, left, 4, &mut FromBase(20_000), &clock, &dice).expect("grown");
+            let again = grow(&folder, left, 4, &mut FromBase(20_000), &clock, &rng).expect("grown");
             let newest = again.nodes().last().expect("four");
             assert_eq!((newest.name.as_str(), newest.node), ("node-5", Some(5)));
             let ring = ring::Ring::from_bytes(&std::fs::read(folder.ring_file()).expect("read")).expect("a ring");
@@ -313,13 +313,13 @@ mod tests {
 
     #[test]
     fn dur_5_configurations_name_the_founders_once_one_of_them_was_removed() {
-        let (clock, dice) = (ManualClock::at(7_200_000), SeededDice::new(2));
+        let (clock, rng) = (ManualClock::at(7_200_000), SeededRng::new(2));
         let (_dir, folder, file) = created(3, Shape::Separate);
         let named = |name: &str| {
             let loaded = halo_config::load::load(&folder.process_config(name), std::iter::empty());
             loaded.expect("valid").config.cluster.first_nodes.map(Vec::from_iter)
         };
-        let grown = grow(&folder, file, 4, &mut FromBase(20_000), &clock, &dice).expect("grown");
+        let grown = grow(&folder, file, 4, &mut FromBase(20_000), &clock, &rng).expect("grown");
         assert_eq!(named("node-4"), None);
         let cluster = Cluster {
             folder: folder.clone(),
@@ -327,7 +327,7 @@ mod tests {
         };
         forget(&cluster, 1).expect("forgotten");
         let left = read(&folder).expect("readable").expect("a cluster");
-        grow(&folder, left, 4, &mut FromBase(21_000), &clock, &dice).expect("grown");
+        grow(&folder, left, 4, &mut FromBase(21_000), &clock, &rng).expect("grown");
         for name in ["node-2", "node-3", "node-4", "node-5"] {
             assert_eq!(named(name), Some(vec![1, 2, 3]), "{name}");
         }
@@ -335,7 +335,7 @@ mod tests {
 
     #[test]
     fn a_growth_that_was_cut_gives_no_device_number_twice() {
-        let (clock, dice) = (ManualClock::at(7_200_000), SeededDice::new(2));
+        let (clock, rng) = (ManualClock::at(7_200_000), SeededRng::new(2));
         // The files that are as before the growth, and the nodes of the devices from number 6 on after the next one.
         let cuts = [
             (vec!["builder"], vec![(6_u32, 4_u64), (7, 4), (8, 5), (9, 5)]),
@@ -351,12 +351,12 @@ mod tests {
                 ("plan", folder.cluster_file()),
             ];
             let before = files.map(|(name, path)| (name, std::fs::read(&path).expect("read"), path));
-            grow(&folder, file, 4, &mut FromBase(20_000), &clock, &dice).expect("grown");
+            grow(&folder, file, 4, &mut FromBase(20_000), &clock, &rng).expect("grown");
             for (_, bytes, path) in before.iter().filter(|(name, ..)| unwritten.contains(name)) {
                 write_private(path, bytes).expect("written");
             }
             let left = read(&folder).expect("readable").expect("a cluster");
-            let again = grow(&folder, left, 5, &mut FromBase(21_000), &clock, &dice).expect("grown");
+            let again = grow(&folder, left, 5, &mut FromBase(21_000), &clock, &rng).expect("grown");
             assert_eq!(again.nodes().last().expect("five").devices, [8, 9], "{unwritten:?}");
             let builder = read_builder(&folder).expect("a builder");
             let added = builder.devices().skip(6).map(|device| (device.id.0, device.node));
@@ -366,7 +366,7 @@ mod tests {
 
     #[test]
     fn a_further_node_serves_clients_where_its_peers_do_or_at_addresses_of_its_own() {
-        let (clock, dice) = (ManualClock::at(7_200_000), SeededDice::new(2));
+        let (clock, rng) = (ManualClock::at(7_200_000), SeededRng::new(2));
         for (shape, endpoints) in [(Shape::Peers, 1), (Shape::AllRoles, 4)] {
             let (_dir, folder, file) = created(3, shape);
             let first = folder.process_config("node-1");
@@ -374,7 +374,7 @@ mod tests {
             let changed = text.replace("domains = []", "domains = [\"s3.example.org\"]");
             assert_ne!(text, changed);
             std::fs::write(&first, changed).expect("written");
-            let grown = grow(&folder, file, 4, &mut FromBase(20_000), &clock, &dice).expect("grown");
+            let grown = grow(&folder, file, 4, &mut FromBase(20_000), &clock, &rng).expect("grown");
             let fourth = grown.nodes().last().expect("four");
             assert_eq!(fourth.role_name(), grown.processes[0].role_name());
             assert_eq!(grown.s3_endpoints().len(), endpoints, "{shape:?}");
@@ -395,8 +395,8 @@ mod tests {
         let text = std::fs::read_to_string(&first).expect("written");
         let changed = text.replace("[proxy.swift]\n", "[proxy.swift]\nv1_users_file = \"users\"\n");
         std::fs::write(&first, changed).expect("written");
-        let (clock, dice) = (ManualClock::at(7_200_000), SeededDice::new(2));
-        grow(&folder, file, 4, &mut FromBase(20_000), &clock, &dice).expect("grown");
+        let (clock, rng) = (ManualClock::at(7_200_000), SeededRng::new(2));
+        grow(&folder, file, 4, &mut FromBase(20_000), &clock, &rng).expect("grown");
         let text = std::fs::read_to_string(folder.process_config("node-4")).expect("written");
         assert!(text.contains("v1_users_file = \"../node-1/users\""), "{text}");
     }
@@ -404,11 +404,11 @@ mod tests {
     #[test]
     fn what_cannot_grow_says_why() {
         let (_dir, folder, file) = created(3, Shape::Separate);
-        let (clock, dice) = (ManualClock::at(7_200_000), SeededDice::new(2));
-        let smaller = grow(&folder, file, 2, &mut FromBase(20_000), &clock, &dice);
+        let (clock, rng) = (ManualClock::at(7_200_000), SeededRng::new(2));
+        let smaller = grow(&folder, file, 2, &mut FromBase(20_000), &clock, &rng);
         assert!(matches!(smaller, Err(GrowError::Smaller { has: 3, wanted: 2 })));
         let (_dir, folder, file) = created(1, Shape::Separate);
-        let few = grow(&folder, file, 4, &mut FromBase(20_000), &clock, &dice);
+        let few = grow(&folder, file, 4, &mut FromBase(20_000), &clock, &rng);
         assert!(matches!(few, Err(GrowError::FewCopies { has: 1 })));
     }
 }

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use clock::Dice;
+use clock::Rng;
 use compute_protocol::join::URLS_MAX;
 use halo_cli::admin_client::{AdminClient, AdminError};
 use halo_cli::admin_documents::{DoneLine, HostView, NewHost};
@@ -156,12 +156,12 @@ fn ask_root() -> Result<(), HostError> {
 ///
 /// # Errors
 /// [`HostError`]; nothing of the cluster is touched then.
-pub async fn start(cluster: &Cluster, dice: &dyn Dice, say: &dyn Fn(String)) -> Result<Option<String>, HostError> {
+pub async fn start(cluster: &Cluster, rng: &dyn Rng, say: &dyn Fn(String)) -> Result<Option<String>, HostError> {
     let program = agent_program().ok_or(HostError::NoAgent)?;
     let client = cluster.compute_admin_client()?;
     let folder = cluster.folder.process(AGENT_NAME);
     make_folder(&folder)?;
-    let key = key(&folder.join("key"), dice)?;
+    let key = key(&folder.join("key"), rng)?;
     let settings = settings(&cluster.folder);
     let mut agent: DocumentMut = if settings.exists() {
         settings_file::read(&settings)?
@@ -309,11 +309,11 @@ fn as_root(program: &Path, settings: &Path, word: &str) -> Command {
 }
 
 /// The host's key: drawn once, kept in its file.
-fn key(path: &Path, dice: &dyn Dice) -> Result<Secret, SecretError> {
+fn key(path: &Path, rng: &dyn Rng) -> Result<Secret, SecretError> {
     if path.exists() {
         return Secret::read(path);
     }
-    let key = Secret::draw(dice, KEY_BYTES);
+    let key = Secret::draw(rng, KEY_BYTES);
     write_private(path, key.reveal().as_bytes())?;
     Ok(key)
 }
@@ -359,12 +359,12 @@ mod tests {
 
     use super::*;
     use crate::up::folder::Folder;
-    use crate::up::plan::{FromBase, Shape, Wish, plan};
+    use crate::up::plan::{FromBase, Layout, Shape, plan};
 
     #[test]
     fn a_host_keeps_the_name_that_its_machines_know_and_its_users_settings() {
         let place = tempfile::tempdir().expect("a temporary folder");
-        let wish = Wish {
+        let layout = Layout {
             nodes: 1,
             devices_per_node: 1,
             shape: Shape::Separate,
@@ -373,7 +373,7 @@ mod tests {
         };
         let cluster = Cluster {
             folder: Folder::at(place.path()).expect("absolute"),
-            plan: plan("id".into(), &wish, &mut FromBase(9000)).expect("ports"),
+            plan: plan("id".into(), &layout, &mut FromBase(9000)).expect("ports"),
         };
         let mut agent: DocumentMut = NEW_SETTINGS.parse().expect("TOML");
         assert_eq!(kept_name(&agent), None);

@@ -37,7 +37,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Args;
-use clock::{Dice, SystemClock, SystemDice};
+use clock::{Rng, SystemClock, SystemRng};
 use halo_cli::terminal;
 use proxy::s3::S3Options;
 use serde_json::json;
@@ -48,7 +48,7 @@ use self::fixed_credentials::FixedCredentials;
 use self::folder::Folder;
 use self::host::HostError;
 use self::lock::FolderLock;
-use self::plan::{DEVICES_MAX, FromBase, NODES_MAX, PORT_BASE_DEFAULT, Shape, Wish};
+use self::plan::{DEVICES_MAX, FromBase, Layout, NODES_MAX, PORT_BASE_DEFAULT, Shape};
 use self::ports::{FreePorts, check_free};
 use self::processes::Processes;
 use self::signals::EndSignals;
@@ -242,7 +242,7 @@ async fn begin(
     }
     let mut cluster = find_or_create(folder, args, fixed)?;
     address::update_files(folder, &cluster.plan)?;
-    root_key::ensure(&cluster, &SystemDice)?;
+    root_key::ensure(&cluster, &SystemRng)?;
     start::wait_for_ports(&cluster).await?;
     console::wait_for_ports(&cluster).await?;
     if let Err(error) = console::configure(&cluster, args.console_allow_http) {
@@ -267,7 +267,7 @@ async fn begin(
     }
     address::finish_change(folder, &mut cluster.plan)?;
     let hosted = match asked {
-        Ok(()) if cluster.plan.compute_host => host::start(&cluster, &SystemDice, &|text| progress.say(text)).await,
+        Ok(()) if cluster.plan.compute_host => host::start(&cluster, &SystemRng, &|text| progress.say(text)).await,
         asked => asked.map(|()| None),
     };
     drop(progress);
@@ -346,9 +346,9 @@ fn find_or_create(folder: &Folder, args: &UpArgs, fixed: &FixedCredentials) -> a
             Some(wanted) if wanted != plan.nodes().count() as u64 => grown(folder, plan, wanted)?,
             _ => plan,
         };
-        let plan = services::complete(folder, plan, &mut FreePorts::new(&SystemDice))?;
+        let plan = services::complete(folder, plan, &mut FreePorts::new(&SystemRng))?;
         let mut plan = plan.context("no free ports were found for the image and compute services")?;
-        services::add_apis(folder, &mut plan, &mut FreePorts::new(&SystemDice))?;
+        services::add_apis(folder, &mut plan, &mut FreePorts::new(&SystemRng))?;
         let plan = args.address.save(folder, with_host(folder, plan, args.compute)?)?;
         return Ok(Cluster {
             folder: folder.clone(),
@@ -358,19 +358,19 @@ fn find_or_create(folder: &Folder, args: &UpArgs, fixed: &FixedCredentials) -> a
     if let Some(region) = &args.region {
         crate::cluster::hosts_check::check_name("--region", region).map_err(anyhow::Error::msg)?;
     }
-    let wish = Wish {
+    let layout = Layout {
         nodes: args.nodes.unwrap_or(NODES_DEFAULT),
         devices_per_node: args.devices.unwrap_or(1),
         shape: args.shape().map_or_else(Shape::usual, Ok)?,
         tls: args.tls,
         region: args.region.clone().unwrap_or_else(|| S3Options::default().region),
     };
-    let id = format!("{:032x}", SystemDice.u128());
+    let id = format!("{:032x}", SystemRng.u128());
     let plan = match args.port_base {
-        Some(0) => plan::plan(id, &wish, &mut FreePorts::new(&SystemDice)).context("no free ports were found")?,
+        Some(0) => plan::plan(id, &layout, &mut FreePorts::new(&SystemRng)).context("no free ports were found")?,
         base => {
             let base = base.unwrap_or(PORT_BASE_DEFAULT);
-            let plan = plan::plan(id, &wish, &mut FromBase(base));
+            let plan = plan::plan(id, &layout, &mut FromBase(base));
             plan.with_context(|| format!("--port-base {base} is too high: there are not enough ports above it"))?
         }
     };
@@ -380,13 +380,7 @@ fn find_or_create(folder: &Folder, args: &UpArgs, fixed: &FixedCredentials) -> a
     };
     let mut processes = plan.processes.iter();
     processes.try_for_each(|process| check_free(process, false, &BTreeSet::new()))?;
-    create::create(
-        folder,
-        &plan,
-        &fixed.or_generated(&SystemDice),
-        &SystemClock,
-        &SystemDice,
-    )?;
+    create::create(folder, &plan, &fixed.or_generated(&SystemRng), &SystemClock, &SystemRng)?;
     Ok(Cluster {
         folder: folder.clone(),
         plan,
@@ -400,9 +394,9 @@ fn grown(folder: &Folder, plan: plan::ClusterFile, wanted: u64) -> anyhow::Resul
         folder,
         plan,
         wanted,
-        &mut FreePorts::new(&SystemDice),
+        &mut FreePorts::new(&SystemRng),
         &SystemClock,
-        &SystemDice,
+        &SystemRng,
     )?;
     let names: Vec<&str> = plan.nodes().skip(before).map(|process| process.name.as_str()).collect();
     terminal::note(format!(
@@ -609,14 +603,14 @@ mod tests {
     fn a_refused_start_has_not_grown_the_cluster() {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let folder = Folder::at(&dir.path().join("data")).expect("absolute");
-        let wish = Wish {
+        let layout = Layout {
             nodes: 3,
             devices_per_node: 1,
             shape: Shape::Separate,
             tls: false,
             region: "r".into(),
         };
-        let plan = plan::plan("0f".repeat(16), &wish, &mut FromBase(9000)).expect("ports");
+        let plan = plan::plan("0f".repeat(16), &layout, &mut FromBase(9000)).expect("ports");
         create::create_for_test(&folder, &plan);
         let asked = Asked::parse_from(["up", "--nodes", "6", "--proxy=false"]);
         let refused = find_or_create(&folder, &asked.up, &FixedCredentials::default()).expect_err("another shape");

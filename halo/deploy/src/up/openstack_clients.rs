@@ -60,18 +60,18 @@ fn endpoints(plan: &ClusterFile) -> Endpoints {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::up::plan::{FromBase, Shape, Wish, plan};
+    use crate::up::plan::{FromBase, Layout, Shape, plan};
 
     #[test]
     fn the_files_name_the_service_and_the_user() {
-        let wish = Wish {
+        let layout = Layout {
             nodes: 1,
             devices_per_node: 1,
             shape: Shape::Separate,
             tls: true,
             region: "eu-north-1".into(),
         };
-        let plan = plan("id".into(), &wish, &mut FromBase(9000)).expect("ports");
+        let plan = plan("id".into(), &layout, &mut FromBase(9000)).expect("ports");
         let folder = Folder::at(std::path::Path::new("/srv/halo")).expect("absolute");
         let credentials = Credentials::sample();
         let files = files(&folder, &plan, &credentials);

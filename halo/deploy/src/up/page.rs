@@ -190,17 +190,17 @@ impl Trust {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::up::plan::{FromBase, Shape, Wish, plan};
+    use crate::up::plan::{FromBase, Layout, Shape, plan};
 
     fn planned(nodes: u64, tls: bool) -> ClusterFile {
-        let wish = Wish {
+        let layout = Layout {
             nodes,
             devices_per_node: 1,
             shape: Shape::Separate,
             tls,
             region: "us-east-1".into(),
         };
-        plan("id".into(), &wish, &mut FromBase(9000)).expect("ports")
+        plan("id".into(), &layout, &mut FromBase(9000)).expect("ports")
     }
 
     fn printed(nodes: u64, tls: bool) -> String {

@@ -226,7 +226,7 @@ impl PlannedProcess {
 
 /// What is asked of a new cluster.
 #[derive(Clone, Debug)]
-pub struct Wish {
+pub struct Layout {
     /// Node processes.
     pub nodes: u64,
     /// Data folders of each.
@@ -337,8 +337,8 @@ impl Served {
 }
 
 /// Lays out a new cluster; `None` when the ports run out.
-pub fn plan(id: String, wish: &Wish, ports: &mut dyn PortSource) -> Option<ClusterFile> {
-    let by_all = match wish.shape {
+pub fn plan(id: String, layout: &Layout, ports: &mut dyn PortSource) -> Option<ClusterFile> {
+    let by_all = match layout.shape {
         Shape::Peers => {
             let Served {
                 image,
@@ -361,18 +361,18 @@ pub fn plan(id: String, wish: &Wish, ports: &mut dyn PortSource) -> Option<Clust
     };
     let mut processes = Vec::new();
     let mut next_device = 0;
-    for index in 0..wish.nodes {
+    for index in 0..layout.nodes {
         let slot = u16::try_from(index).ok()?;
-        let devices: Vec<u32> = (next_device..next_device + wish.devices_per_node).collect();
-        next_device += wish.devices_per_node;
-        let served = match wish.shape {
+        let devices: Vec<u32> = (next_device..next_device + layout.devices_per_node).collect();
+        next_device += layout.devices_per_node;
+        let served = match layout.shape {
             Shape::AllRoles => Served::storage(slot, ports)?,
             Shape::Peers | Shape::Separate => by_all,
         };
         processes.push(PlannedProcess {
             node: Some(index + 1),
             devices,
-            agents: match wish.shape {
+            agents: match layout.shape {
                 Shape::Peers => Some(loopback(ports.port(AGENTS_KIND, slot)?)),
                 Shape::AllRoles | Shape::Separate => None,
             },
@@ -381,23 +381,23 @@ pub fn plan(id: String, wish: &Wish, ports: &mut dyn PortSource) -> Option<Clust
             ..served.by(&format!("node-{}", index + 1), loopback(ports.port(ADMIN_KIND, slot)?))
         });
     }
-    if wish.shape == Shape::Separate {
-        let slot = u16::try_from(wish.nodes).ok()?;
+    if layout.shape == Shape::Separate {
+        let slot = u16::try_from(layout.nodes).ok()?;
         let admin = loopback(ports.port(ADMIN_KIND, slot)?);
         processes.push(Served::storage(0, ports)?.by(PROXY_NAME, admin));
     }
-    if wish.shape != Shape::Peers {
+    if layout.shape != Shape::Peers {
         let slot = u16::try_from(processes.len()).ok()?;
         processes.push(services(slot, ports)?);
     }
     Some(ClusterFile {
-        version: wish.shape.version(),
+        version: layout.shape.version(),
         id,
-        region: wish.region.clone(),
-        shape: wish.shape,
-        tls: wish.tls,
+        region: layout.region.clone(),
+        shape: layout.shape,
+        tls: layout.tls,
         processes,
-        last_node: wish.nodes,
+        last_node: layout.nodes,
         compute_host: false,
         public_host: None,
         former_hosts: Vec::new(),
@@ -557,8 +557,8 @@ fn loopback(port: u16) -> SocketAddr {
 mod tests {
     use super::*;
 
-    fn wish(nodes: u64, shape: Shape) -> Wish {
-        Wish {
+    fn layout(nodes: u64, shape: Shape) -> Layout {
+        Layout {
             nodes,
             devices_per_node: 1,
             shape,
@@ -569,7 +569,7 @@ mod tests {
 
     #[test]
     fn separate_roles_put_the_proxy_alone_on_the_base_port() {
-        let file = plan("id".into(), &wish(3, Shape::Separate), &mut FromBase(9000)).expect("ports");
+        let file = plan("id".into(), &layout(3, Shape::Separate), &mut FromBase(9000)).expect("ports");
         let names: Vec<_> = file
             .processes
             .iter()
@@ -605,7 +605,7 @@ mod tests {
 
     #[test]
     fn all_roles_serve_s3_everywhere() {
-        let file = plan("id".into(), &wish(3, Shape::AllRoles), &mut FromBase(9000)).expect("ports");
+        let file = plan("id".into(), &layout(3, Shape::AllRoles), &mut FromBase(9000)).expect("ports");
         let roles: Vec<_> = file.processes.iter().map(PlannedProcess::role_name).collect();
         assert_eq!(
             roles,
@@ -616,7 +616,7 @@ mod tests {
 
     #[test]
     fn peers_do_everything_at_one_address_for_each_api() {
-        let file = plan("id".into(), &wish(3, Shape::Peers), &mut FromBase(9000)).expect("ports");
+        let file = plan("id".into(), &layout(3, Shape::Peers), &mut FromBase(9000)).expect("ports");
         let roles: Vec<_> = file.processes.iter().map(PlannedProcess::role_name).collect();
         assert_eq!(roles, ["storage+proxy+image+compute"; 3]);
         assert_eq!(file.s3_endpoints(), ["http://127.0.0.1:9000"]);
@@ -637,11 +637,11 @@ mod tests {
     #[test]
     fn no_address_is_given_twice_and_devices_are_numbered_through() {
         for shape in [Shape::Separate, Shape::AllRoles] {
-            let wish = Wish {
+            let layout = Layout {
                 devices_per_node: 3,
-                ..wish(NODES_MAX, shape)
+                ..layout(NODES_MAX, shape)
             };
-            let file = plan("id".into(), &wish, &mut FromBase(9000)).expect("ports");
+            let file = plan("id".into(), &layout, &mut FromBase(9000)).expect("ports");
             let mut addresses: Vec<_> = file.processes.iter().flat_map(PlannedProcess::addresses).collect();
             let all = addresses.len();
             addresses.sort_by_key(|(_, address)| *address);
@@ -658,7 +658,7 @@ mod tests {
     #[test]
     fn fewer_nodes_keep_fewer_copies() {
         let copies = |nodes| {
-            plan("id".into(), &wish(nodes, Shape::Separate), &mut FromBase(9000))
+            plan("id".into(), &layout(nodes, Shape::Separate), &mut FromBase(9000))
                 .expect("ports")
                 .replicas()
         };
@@ -668,7 +668,7 @@ mod tests {
     #[test]
     fn a_base_too_high_is_refused() {
         assert_eq!(
-            plan("id".into(), &wish(3, Shape::Separate), &mut FromBase(65_500)),
+            plan("id".into(), &layout(3, Shape::Separate), &mut FromBase(65_500)),
             None
         );
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
-use clock::Dice;
+use clock::Rng;
 
 use super::plan::{PlannedProcess, PortSource};
 
@@ -75,15 +75,15 @@ pub fn check_free(
 
 /// Chooses free ports and keeps them until it is dropped, so that none is given twice.
 pub struct FreePorts<'a> {
-    dice: &'a dyn Dice,
+    rng: &'a dyn Rng,
     held: Vec<TcpListener>,
 }
 
 impl<'a> FreePorts<'a> {
-    /// Draws with `dice`.
+    /// Draws with `rng`.
     #[must_use]
-    pub fn new(dice: &'a dyn Dice) -> Self {
-        Self { dice, held: Vec::new() }
+    pub fn new(rng: &'a dyn Rng) -> Self {
+        Self { rng, held: Vec::new() }
     }
 }
 
@@ -91,7 +91,7 @@ impl PortSource for FreePorts<'_> {
     fn port(&mut self, _kind: u16, _index: u16) -> Option<u16> {
         let width = u64::from(CHOSEN.end - CHOSEN.start);
         for _ in 0..TRIES_MAX {
-            let port = CHOSEN.start + u16::try_from(self.dice.u64() % width).expect("the range is 16 bits wide");
+            let port = CHOSEN.start + u16::try_from(self.rng.u64() % width).expect("the range is 16 bits wide");
             if let Ok(listener) = TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
                 self.held.push(listener);
                 return Some(port);
@@ -104,13 +104,13 @@ impl PortSource for FreePorts<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::up::plan::{FromBase, Shape, Wish, plan};
-    use clock::SystemDice;
+    use crate::up::plan::{FromBase, Layout, Shape, plan};
+    use clock::SystemRng;
 
     const NONE: BTreeSet<SocketAddr> = BTreeSet::new();
 
-    fn wish() -> Wish {
-        Wish {
+    fn layout() -> Layout {
+        Layout {
             nodes: 3,
             devices_per_node: 1,
             shape: Shape::Separate,
@@ -121,8 +121,8 @@ mod tests {
 
     #[test]
     fn chosen_ports_differ_and_are_free() {
-        let mut source = FreePorts::new(&SystemDice);
-        let file = plan("id".into(), &wish(), &mut source).expect("ports");
+        let mut source = FreePorts::new(&SystemRng);
+        let file = plan("id".into(), &layout(), &mut source).expect("ports");
         drop(source);
         let mut ports: Vec<_> = file
             .processes
@@ -146,7 +146,7 @@ mod tests {
     fn a_taken_port_is_named_with_a_way_out() {
         let holder = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
         let taken = holder.local_addr().expect("bound");
-        let mut file = plan("id".into(), &wish(), &mut FromBase(9000)).expect("ports");
+        let mut file = plan("id".into(), &layout(), &mut FromBase(9000)).expect("ports");
         file.processes[3].s3 = Some(taken);
         let message = check_free(&file.processes[3], false, &NONE)
             .expect_err("taken")

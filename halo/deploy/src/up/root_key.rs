@@ -1,7 +1,7 @@
 //! Creates a folder's first root key, also in folders from earlier releases. A marker file distinguishes a lost key from one
 //! that never existed.
 
-use clock::Dice;
+use clock::Rng;
 use halo_cli::secret::write_private;
 use halo_cli::terminal;
 use halo_config::Role;
@@ -13,7 +13,7 @@ use super::cluster::Cluster;
 const MARKER: &str = "encryption-keys.created";
 const MARKER_TEXT: &str = "While this file exists, `halo up` does not replace a missing key file.\n";
 
-pub(super) fn ensure(Cluster { folder, plan }: &Cluster, dice: &dyn Dice) -> anyhow::Result<()> {
+pub(super) fn ensure(Cluster { folder, plan }: &Cluster, rng: &dyn Rng) -> anyhow::Result<()> {
     let (path, marker) = (folder.key_file(), folder.path().join(MARKER));
     let uses_default = plan.processes.iter().any(|process| {
         load(&folder.process_config(&process.name), std::env::vars()).is_ok_and(|loaded| {
@@ -39,7 +39,7 @@ pub(super) fn ensure(Cluster { folder, plan }: &Cluster, dice: &dyn Dice) -> any
     }
     if !exists {
         let mut file = KeyFile::new(plan.id.parse()?);
-        file.add(dice)?;
+        file.add(rng)?;
         write_private(&path, file.reveal().as_bytes())?;
     }
     Ok(write_private(&marker, MARKER_TEXT.as_bytes())?)

@@ -145,14 +145,14 @@ fn free_address(cluster: &ClusterFile, kind: u16, others: &mut dyn PortSource) -
 mod tests {
     use super::*;
     use crate::up::create::{create_for_test, read};
-    use crate::up::plan::{Shape, Wish};
+    use crate::up::plan::{Layout, Shape};
 
     #[test]
     fn a_folder_of_0_2_gets_one_free_port_per_api_also_after_an_interruption() {
         let dir = tempfile::tempdir().unwrap();
         let folder = Folder::at(dir.path()).unwrap();
         let taken = TcpListener::bind("127.0.0.1:0").unwrap();
-        let wish = Wish {
+        let layout = Layout {
             nodes: 3,
             devices_per_node: 1,
             shape: Shape::Peers,
@@ -160,7 +160,7 @@ mod tests {
             region: "r".into(),
         };
         let base = taken.local_addr().unwrap().port() - 696;
-        let mut old = plan::plan("0f".repeat(16), &wish, &mut FromBase(base)).unwrap();
+        let mut old = plan::plan("0f".repeat(16), &layout, &mut FromBase(base)).unwrap();
         for process in &mut old.processes {
             (process.network, process.volume, process.ec2) = (None, None, None);
         }
@@ -185,14 +185,14 @@ mod tests {
         for is_upgraded in [false, true] {
             let dir = tempfile::tempdir().unwrap();
             let folder = Folder::at(dir.path()).unwrap();
-            let wish = Wish {
+            let layout = Layout {
                 nodes: 1,
                 devices_per_node: 1,
                 shape: Shape::Separate,
                 tls: false,
                 region: "eu-north-1".into(),
             };
-            let mut cluster = plan::plan("0f".repeat(16), &wish, &mut FromBase(9000)).unwrap();
+            let mut cluster = plan::plan("0f".repeat(16), &layout, &mut FromBase(9000)).unwrap();
             cluster.processes.last_mut().unwrap().ec2.take_if(|_| is_upgraded);
             create_for_test(&folder, &cluster);
             add_apis(&folder, &mut cluster, &mut FromBase(10_000)).unwrap();

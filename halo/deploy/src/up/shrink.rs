@@ -62,20 +62,20 @@ mod tests {
     use super::*;
     use crate::up::create::{create_for_test, read};
     use crate::up::folder::Folder;
-    use crate::up::plan::{FromBase, Shape, Wish, plan};
+    use crate::up::plan::{FromBase, Layout, Shape, plan};
 
     #[test]
     fn a_removed_node_is_not_started_again_and_nobody_is_configured_to_know_it() {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let folder = Folder::at(&dir.path().join("data")).expect("absolute");
-        let wish = Wish {
+        let layout = Layout {
             nodes: 4,
             devices_per_node: 1,
             shape: Shape::Separate,
             tls: false,
             region: "r".into(),
         };
-        let plan = plan("0f".repeat(16), &wish, &mut FromBase(9000)).expect("ports");
+        let plan = plan("0f".repeat(16), &layout, &mut FromBase(9000)).expect("ports");
         create_for_test(&folder, &plan);
         let cluster = Cluster {
             folder: folder.clone(),

@@ -376,7 +376,7 @@ mod tests {
     use super::*;
     use crate::up::create::create_for_test;
     use crate::up::folder::Folder;
-    use crate::up::plan::{FromBase, Shape, Wish, plan};
+    use crate::up::plan::{FromBase, Layout, Shape, plan};
 
     /// A process that is ready and has no majority: its address, and what is notified when it says the latter.
     async fn without_majority() -> (std::net::SocketAddr, Arc<Notify>) {
@@ -396,7 +396,7 @@ mod tests {
     #[tokio::test]
     async fn a_process_that_dies_after_it_was_ready_ends_the_wait() {
         let place = tempfile::tempdir().expect("a temporary folder");
-        let wish = Wish {
+        let layout = Layout {
             nodes: 1,
             devices_per_node: 1,
             shape: Shape::AllRoles,
@@ -404,7 +404,7 @@ mod tests {
             region: "r".into(),
         };
         let (address, refused) = without_majority().await;
-        let mut plan = plan("id".into(), &wish, &mut FromBase(9000)).expect("ports");
+        let mut plan = plan("id".into(), &layout, &mut FromBase(9000)).expect("ports");
         let mut record = Processes::default();
         let mut sleeping = Vec::new();
         for process in &mut plan.processes {

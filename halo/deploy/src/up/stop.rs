@@ -119,11 +119,11 @@ async fn wait_ended(mut group: Vec<StartedProcess>, longest: Duration) -> Vec<St
 mod tests {
     use std::io::{BufRead, BufReader};
 
-    use clock::SystemDice;
+    use clock::SystemRng;
 
     use super::*;
     use crate::up::create::create_for_test;
-    use crate::up::plan::{FromBase, Shape, Wish, plan};
+    use crate::up::plan::{FromBase, Layout, Shape, plan};
     use crate::up::ports::FreePorts;
 
     #[tokio::test]
@@ -131,14 +131,14 @@ mod tests {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let folder = Folder::at(dir.path()).expect("absolute");
         std::fs::create_dir(dir.path().join("run")).expect("created");
-        let wish = Wish {
+        let layout = Layout {
             nodes: 1,
             devices_per_node: 1,
             shape: Shape::Separate,
             tls: false,
             region: "r".into(),
         };
-        let plan = plan("id".into(), &wish, &mut FromBase(9000)).expect("ports");
+        let plan = plan("id".into(), &layout, &mut FromBase(9000)).expect("ports");
         let mut child = std::process::Command::new("sleep")
             .arg("600")
             .spawn()
@@ -178,14 +178,14 @@ mod tests {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let folder = Folder::at(dir.path()).expect("absolute");
         std::fs::create_dir(dir.path().join("run")).expect("created");
-        let wish = Wish {
+        let layout = Layout {
             nodes: 1,
             devices_per_node: 1,
             shape,
             tls: false,
             region: "r".into(),
         };
-        let plan = plan("id".into(), &wish, &mut FreePorts::new(&SystemDice)).expect("ports");
+        let plan = plan("id".into(), &layout, &mut FreePorts::new(&SystemRng)).expect("ports");
         let mut child = std::process::Command::new("sh")
             .arg("-c")
             .arg(format!(
@@ -219,14 +219,14 @@ mod tests {
     fn requests_get_the_time_that_their_setting_says() {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let folder = Folder::at(&dir.path().join("data")).expect("absolute");
-        let wish = Wish {
+        let layout = Layout {
             nodes: 1,
             devices_per_node: 1,
             shape: Shape::AllRoles,
             tls: false,
             region: "r".into(),
         };
-        let plan = plan("0f".repeat(16), &wish, &mut FromBase(9000)).expect("ports");
+        let plan = plan("0f".repeat(16), &layout, &mut FromBase(9000)).expect("ports");
         create_for_test(&folder, &plan);
         let process = plan.processes.iter().find(|process| process.image.is_some());
         let process = &process.expect("images are served").name;

@@ -6,7 +6,7 @@ mod permissions;
 use std::sync::Arc;
 
 use access_policy::{Controls, Resource, S3Action, authorize};
-use clock::SeededDice;
+use clock::SeededRng;
 use iam::query::{QueryApi, Request, Response};
 use iam::{Iam, Principal};
 use identity::Directory;
@@ -32,8 +32,8 @@ impl World {
     async fn start() -> Self {
         let cluster = Cluster::default();
         let process = |seed| {
-            let (clock, dice) = (Arc::new(cluster.clock.clone()), Arc::new(SeededDice::new(seed)));
-            Iam::new(Arc::new(Directory::new(cluster.store.clone(), clock, dice, &[1; 32])))
+            let (clock, rng) = (Arc::new(cluster.clock.clone()), Arc::new(SeededRng::new(seed)));
+            Iam::new(Arc::new(Directory::new(cluster.store.clone(), clock, rng, &[1; 32])))
         };
         let mut world = Self {
             api: IamApi::new(Arc::new(process(1)), Sts::default()),

@@ -1,12 +1,12 @@
-use clock::SeededDice;
+use clock::SeededRng;
 use store::testing::Cluster;
 
 use super::*;
 
 fn start() -> (Cluster, Iam, Entities) {
     let cluster = Cluster::default();
-    let (clock, dice) = (Arc::new(cluster.clock.clone()), Arc::new(SeededDice::new(1)));
-    let iam = Iam::new(Arc::new(Directory::new(cluster.store.clone(), clock, dice, &[1; 32])));
+    let (clock, rng) = (Arc::new(cluster.clock.clone()), Arc::new(SeededRng::new(1)));
+    let iam = Iam::new(Arc::new(Directory::new(cluster.store.clone(), clock, rng, &[1; 32])));
     let table = iam.entities("p");
     (cluster, iam, table)
 }

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Body;
-use clock::{ManualClock, SeededDice};
+use clock::{ManualClock, SeededRng};
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::BodyExt;
 use identity::{CatalogEntry, HashCost, Identity, IdentityOptions, Seed};
@@ -75,12 +75,12 @@ impl Service {
     async fn hashing(options: IdentityOptions) -> Self {
         let cluster = Cluster::default();
         let clock = ManualClock::at(START_MS);
-        let dice = Arc::new(SeededDice::new(5));
+        let rng = Arc::new(SeededRng::new(5));
         let (store, time) = (cluster.store.clone(), Arc::new(clock.clone()));
-        let identity = Arc::new(Identity::new(store, time, dice.clone(), &[1; 32], options));
+        let identity = Arc::new(Identity::new(store, time, rng.clone(), &[1; 32], options));
         let kit = Kit {
             tokens: identity.clone(),
-            dice,
+            rng,
             public_url: None,
             https: false,
             running: TaskTracker::new(),

@@ -156,7 +156,7 @@ impl Errand {
     fn authorize(&self, method: Method, path: &str, at_ms: u64, headers: &mut HeaderMap) -> Result<(), Failure> {
         let timestamp = seconds(at_ms);
         if let Some(realm) = &self.destination.realm {
-            let nonce = hex::encode(self.swift.dice.u128().to_be_bytes());
+            let nonce = hex::encode(self.swift.rng.u128().to_be_bytes());
             let request = Signed {
                 method: method.as_str(),
                 path,

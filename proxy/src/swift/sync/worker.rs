@@ -47,7 +47,7 @@ fn is_ahead(moment_ms: u64, longest_ms: u64, now_ms: u64) -> bool {
 
 /// Works on what waits, again and again.
 pub(crate) async fn run_forever(swift: Swift) {
-    let holder = format!("{:032x}", swift.dice.u128());
+    let holder = format!("{:032x}", swift.rng.u128());
     loop {
         tokio::time::sleep(Duration::from_secs(swift.options.sync.interval_s.max(1))).await;
         if let Err(error) = round(&swift, &holder).await {
@@ -57,7 +57,7 @@ pub(crate) async fn run_forever(swift: Swift) {
 }
 
 fn context(swift: &Swift, project: &str) -> RequestContext {
-    let id = RequestId::new(swift.clock.now_ms(), swift.dice.u128());
+    let id = RequestId::new(swift.clock.now_ms(), swift.rng.u128());
     RequestContext::new(id, project.to_owned(), swift.options.deadline)
 }
 
@@ -332,7 +332,7 @@ impl<'a> Work<'a> {
                 }
                 self.synced.failures = self.synced.failures.saturating_add(1);
                 // Not all at once after an outage: up to a quarter more.
-                let more = u64::try_from(self.swift.dice.u128() % 64).unwrap_or(0) * pause / 256;
+                let more = u64::try_from(self.swift.rng.u128() % 64).unwrap_or(0) * pause / 256;
                 self.synced.retry_ms = self.now_ms() + pause + more;
                 self.synced.problem = Some(why);
             }

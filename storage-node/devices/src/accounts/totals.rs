@@ -142,7 +142,7 @@ impl Accounts {
 
 #[cfg(test)]
 mod tests {
-    use clock::{Dice, SeededDice};
+    use clock::{Rng, SeededRng};
 
     use super::*;
 
@@ -164,8 +164,8 @@ mod tests {
     #[test]
     fn the_totals_always_equal_the_recount() {
         for seed in 0..200 {
-            let dice = SeededDice::new(seed);
-            let below = |n: u64| dice.u64() % n;
+            let rng = SeededRng::new(seed);
+            let below = |n: u64| rng.u64() % n;
             let mut books = Accounts::default();
             for step in 0..300 {
                 let segment = below(12);

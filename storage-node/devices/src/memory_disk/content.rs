@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use clock::Dice;
+use clock::Rng;
 
 const PAGE: usize = 4096;
 /// What lies within one sector when it begins at a multiple of its length.
@@ -98,9 +98,9 @@ impl Content {
     }
 
     /// Some pages reach the disk; all of them count as clean.
-    pub(super) fn fail_sync(&mut self, dice: &dyn Dice) {
+    pub(super) fn fail_sync(&mut self, rng: &dyn Rng) {
         let now = self.now().clone();
-        let durable = self.after_cut(dice);
+        let durable = self.after_cut(rng);
         let differs = |page: &usize| durable.chunks(PAGE).nth(*page) != now.chunks(PAGE).nth(*page);
         let lost = (0..now.len().div_ceil(PAGE)).filter(differs).collect();
         *self = Self {
@@ -113,8 +113,8 @@ impl Content {
     }
 
     /// The file as the next process finds it.
-    pub(super) fn left_by_power_cut(&self, dice: &dyn Dice) -> Self {
-        let durable = self.after_cut(dice);
+    pub(super) fn left_by_power_cut(&self, rng: &dyn Rng) -> Self {
+        let durable = self.after_cut(rng);
         let is_hole = |page: &usize| {
             let bytes = durable.get(page * PAGE..(page + 1) * PAGE);
             bytes.is_some_and(|bytes| bytes.iter().all(|byte| *byte == 0))
@@ -139,19 +139,19 @@ impl Content {
     }
 
     /// What the disk may hold after a power cut.
-    fn after_cut(&self, dice: &dyn Dice) -> Vec<u8> {
+    fn after_cut(&self, rng: &dyn Rng) -> Vec<u8> {
         let last = self.since.len();
         if last == 0 {
             return self.durable.clone();
         }
-        let image = match dice.u64() % 4 {
+        let image = match rng.u64() % 4 {
             0 => self.durable.clone(),
             1 => self.now().clone(),
             2 => {
-                let n = draw(dice, last);
-                torn(self.image(n), self.image(n + 1), dice)
+                let n = draw(rng, last);
+                torn(self.image(n), self.image(n + 1), rng)
             }
-            _ => self.pages_at_random(dice),
+            _ => self.pages_at_random(rng),
         };
         self.without_lost(image)
     }
@@ -161,13 +161,13 @@ impl Content {
         if n == 0 { &self.durable } else { &self.since[n - 1] }
     }
 
-    fn pages_at_random(&self, dice: &dyn Dice) -> Vec<u8> {
-        let len = self.image(draw(dice, self.since.len() + 1)).len();
+    fn pages_at_random(&self, rng: &dyn Rng) -> Vec<u8> {
+        let len = self.image(draw(rng, self.since.len() + 1)).len();
         let mut result = vec![0; len];
         for (n, page) in result.chunks_mut(PAGE).enumerate() {
-            let old = draw(dice, self.since.len() + 1);
-            let new = (old + draw(dice, 2)).min(self.since.len());
-            let tear = whole(self.image(old), n * PAGE + draw(dice, page.len() + 1));
+            let old = draw(rng, self.since.len() + 1);
+            let new = (old + draw(rng, 2)).min(self.since.len());
+            let tear = whole(self.image(old), n * PAGE + draw(rng, page.len() + 1));
             for (at, byte) in page.iter_mut().enumerate() {
                 let at = n * PAGE + at;
                 let image = self.image(if at < tear { new } else { old });
@@ -185,9 +185,9 @@ fn resize(image: &mut Vec<u8>, len: usize) {
 }
 
 /// `new` up to a random byte among those that differ, `old` behind it.
-fn torn(old: &[u8], new: &[u8], dice: &dyn Dice) -> Vec<u8> {
+fn torn(old: &[u8], new: &[u8], rng: &dyn Rng) -> Vec<u8> {
     let same = old.iter().zip(new).take_while(|(a, b)| a == b).count();
-    let cut = whole(old, same + draw(dice, new.len().max(same) - same + 1));
+    let cut = whole(old, same + draw(rng, new.len().max(same) - same + 1));
     let mut result = new[..cut.min(new.len())].to_vec();
     if let Some(rest) = old.get(cut..) {
         result.extend_from_slice(rest);
@@ -207,6 +207,6 @@ fn whole(old: &[u8], tear: usize) -> usize {
     }
 }
 
-fn draw(dice: &dyn Dice, below: usize) -> usize {
-    (dice.u64() % below.max(1) as u64) as usize
+fn draw(rng: &dyn Rng, below: usize) -> usize {
+    (rng.u64() % below.max(1) as u64) as usize
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use blobs::conformance::sample_blob;
 use blobs::{Blob, BlobStore, DeviceError, Purpose};
-use clock::{ManualClock, SeededDice};
+use clock::{ManualClock, SeededRng};
 use rustix::fs::Advice;
 use tempfile::TempDir;
 
@@ -26,7 +26,7 @@ fn parts(faults: &Arc<DiskFaults>) -> (TempDir, Parts) {
         disk: Arc::new(FaultyDisk::new(disk, Arc::clone(faults))),
         index: Arc::new(RocksIndex::open(&dir.path().join("index"), CLUSTER, None).unwrap()),
         clock: Arc::new(ManualClock::at(1)),
-        dice: Arc::new(SeededDice::new(1)),
+        rng: Arc::new(SeededRng::new(1)),
     };
     (dir, parts)
 }

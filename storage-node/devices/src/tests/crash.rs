@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use clock::{Dice, SeededDice};
+use clock::{Rng, SeededRng};
 
 use super::kit::{Model, Step, World, audit, is_ok};
 use crate::writer::Writer;
@@ -12,8 +12,8 @@ const KEYS: u64 = 20;
 const STEPS: usize = 24;
 
 fn steps(seed: u64) -> Vec<Step> {
-    let dice = SeededDice::new(seed ^ 0x57e9);
-    (0..STEPS).map(|_| Step::random(&dice, KEYS)).collect()
+    let rng = SeededRng::new(seed ^ 0x57e9);
+    (0..STEPS).map(|_| Step::random(&rng, KEYS)).collect()
 }
 
 fn live(writer: &mut Writer, steps: &[Step], model: &mut Model) {
@@ -85,8 +85,8 @@ fn dur4_a_power_cut_at_any_operation_loses_nothing_acknowledged() {
 fn dur4_a_power_cut_during_recovery_loses_nothing_acknowledged() {
     for seed in 0..60 {
         let world = World::new(seed);
-        let dice = SeededDice::new(seed);
-        world.disk.cut_power_at(1 + dice.u64() % ops_of(seed));
+        let rng = SeededRng::new(seed);
+        world.disk.cut_power_at(1 + rng.u64() % ops_of(seed));
         let mut model = Model::default();
         if let Ok((mut writer, _)) = world.open() {
             live(&mut writer, &steps(seed), &mut model);
@@ -105,13 +105,13 @@ fn dur4_a_power_cut_during_recovery_loses_nothing_acknowledged() {
 fn dur4_a_killed_process_promises_nothing_that_a_later_power_cut_takes() {
     for seed in 0..300 {
         let world = World::new(seed);
-        let dice = SeededDice::new(seed);
+        let rng = SeededRng::new(seed);
         let mut model = Model::default();
         let (mut writer, _) = world.open().unwrap();
         live(&mut writer, &steps(seed)[..12], &mut model);
         drop(writer);
         // Killed between write and sync: the bytes are in the page cache only.
-        world.disk.cut_power_at(world.disk.ops() + 1 + dice.u64() % 12);
+        world.disk.cut_power_at(world.disk.ops() + 1 + rng.u64() % 12);
         if let Ok((mut writer, _)) = world.open() {
             live(&mut writer, &steps(seed)[12..], &mut model);
         }
@@ -134,10 +134,10 @@ fn dur4_after_a_failed_sync_nothing_is_written_and_nothing_acknowledged_lost() {
     for seed in 0..80 {
         let context = format!("seed {seed}");
         let world = World::new(seed);
-        let dice = SeededDice::new(seed);
+        let rng = SeededRng::new(seed);
         let mut model = Model::default();
         let (mut writer, _) = world.open().unwrap();
-        let good = (dice.u64() % STEPS as u64) as usize;
+        let good = (rng.u64() % STEPS as u64) as usize;
         live(&mut writer, &steps(seed)[..good], &mut model);
         world.disk.fail_syncs(1);
         live(&mut writer, &steps(seed)[good..], &mut model);
@@ -190,14 +190,14 @@ fn dur2_a_full_disk_in_the_middle_changes_nothing() {
     for seed in 0..40 {
         let context = format!("seed {seed}");
         let world = World::new(seed);
-        let dice = SeededDice::new(seed);
+        let rng = SeededRng::new(seed);
         let mut model = Model::default();
         let (mut writer, _) = world.open().unwrap();
         live(&mut writer, &steps(seed)[..8], &mut model);
         let used: usize = world.disk.lengths().values().sum();
         for step in &steps(seed)[8..] {
             // Sometimes a little room, never much; the checks of fill do not see it coming.
-            world.disk.set_capacity(used as u64 + dice.u64() % 20_000);
+            world.disk.set_capacity(used as u64 + rng.u64() % 20_000);
             step.run(&mut writer, &mut model);
             // A repeat must be believed even if what failed before it left something behind.
             check(&world.after_power_cut(), &mut model.clone(), &format!("{context}, cut"));

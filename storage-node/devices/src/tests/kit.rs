@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use blobs::conformance::sample_blob;
 use blobs::{ALIGNED_BYTES_MIN, Blob, BlobKey, DeviceError, DeviceState};
-use clock::{Dice, ManualClock, SeededDice};
+use clock::{ManualClock, Rng, SeededRng};
 use ids::{ClusterId, DeviceId};
 
 use crate::core::Core;
@@ -79,7 +79,7 @@ impl Hand for DirectHand<'_> {
 pub(super) struct World {
     pub(super) disk: MemoryDisk,
     pub(super) index: Arc<MapIndex>,
-    pub(super) dice: Arc<SeededDice>,
+    pub(super) rng: Arc<SeededRng>,
     pub(super) clock: ManualClock,
     pub(super) options: DeviceOptions,
 }
@@ -90,7 +90,7 @@ impl World {
         Self {
             disk,
             index: Arc::default(),
-            dice: Arc::new(SeededDice::new(seed)),
+            rng: Arc::new(SeededRng::new(seed)),
             clock: ManualClock::at(1),
             options: options(),
         }
@@ -114,7 +114,7 @@ impl World {
             disk,
             index,
             clock: Arc::new(self.clock.clone()),
-            dice: Arc::clone(&self.dice) as Arc<dyn Dice>,
+            rng: Arc::clone(&self.rng) as Arc<dyn Rng>,
         }
     }
 
@@ -122,9 +122,9 @@ impl World {
     pub(super) fn after_power_cut(&self) -> Self {
         let kept = self.draw(self.index.unsynced() + 1);
         Self {
-            disk: self.disk.after_power_cut(&*self.dice),
+            disk: self.disk.after_power_cut(&*self.rng),
             index: Arc::new(self.index.after_power_cut(kept)),
-            dice: Arc::clone(&self.dice),
+            rng: Arc::clone(&self.rng),
             clock: self.clock.clone(),
             options: self.options,
         }
@@ -135,14 +135,14 @@ impl World {
         Self {
             disk: self.disk.clone(),
             index: Arc::default(),
-            dice: Arc::clone(&self.dice),
+            rng: Arc::clone(&self.rng),
             clock: self.clock.clone(),
             options: self.options,
         }
     }
 
     pub(super) fn draw(&self, below: usize) -> usize {
-        (self.dice.u64() % below.max(1) as u64) as usize
+        (self.rng.u64() % below.max(1) as u64) as usize
     }
 }
 
@@ -219,14 +219,14 @@ pub(super) enum Step {
 
 impl Step {
     /// A group of puts and removes over `keys` keys, or a reclaim of either kind.
-    pub(super) fn random(dice: &dyn Dice, keys: u64) -> Self {
-        match dice.u64() % 12 {
+    pub(super) fn random(rng: &dyn Rng, keys: u64) -> Self {
+        match rng.u64() % 12 {
             0 | 1 => return Self::Reclaim,
-            2 | 3 => return Self::GiveBack(dice.u64()),
+            2 | 3 => return Self::GiveBack(rng.u64()),
             _ => {}
         }
-        let count = 1 + dice.u64() % 5;
-        Self::Group((0..count).map(|_| (dice.u64() % keys, dice.u64() % 5 < 3)).collect())
+        let count = 1 + rng.u64() % 5;
+        Self::Group((0..count).map(|_| (rng.u64() % keys, rng.u64() % 5 < 3)).collect())
     }
 
     pub(super) fn run(&self, writer: &mut Writer, model: &mut Model) {

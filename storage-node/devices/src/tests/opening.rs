@@ -14,7 +14,7 @@ fn open_as(world: &World, identity: Identity) -> Result<(), DeviceError> {
         disk: Arc::new(world.disk.clone()),
         index: Arc::clone(&world.index) as Arc<dyn Index>,
         clock: Arc::new(clock::ManualClock::at(1)),
-        dice: Arc::clone(&world.dice) as Arc<dyn clock::Dice>,
+        rng: Arc::clone(&world.rng) as Arc<dyn clock::Rng>,
     };
     recovery::open(parts, identity, world.options).map(|_| ())
 }

@@ -1,7 +1,7 @@
 //! Tests that bit flips in synced data are counted, are never served, and do not affect other blobs (INT-1).
 
 use blobs::{DeviceError, Purpose};
-use clock::{Dice, SeededDice};
+use clock::{Rng, SeededRng};
 
 use super::kit::{Known, Model, Step, World, audit, blob, key, put};
 use crate::record::file_name;
@@ -11,32 +11,32 @@ use crate::writer::{Op, Writer};
 /// A device with a past, cleanly stopped.
 fn aged(seed: u64) -> (World, Model) {
     let world = World::new(seed);
-    let dice = SeededDice::new(seed);
+    let rng = SeededRng::new(seed);
     let mut model = Model::default();
     let (mut writer, _) = world.open().unwrap();
     for _ in 0..20 {
-        Step::random(&dice, 20).run(&mut writer, &mut model);
+        Step::random(&rng, 20).run(&mut writer, &mut model);
     }
     writer.close().unwrap();
     (world, model)
 }
 
 /// Flips one bit; says in which file and where.
-fn flip_one(world: &World, dice: &dyn Dice) -> (String, usize) {
+fn flip_one(world: &World, rng: &dyn Rng) -> (String, usize) {
     let files: Vec<(String, usize)> = world
         .disk
         .lengths()
         .into_iter()
         .filter(|(_, len)| *len > 8192)
         .collect();
-    let (name, len) = files[dice.u64() as usize % files.len()].clone();
+    let (name, len) = files[rng.u64() as usize % files.len()].clone();
     // Headers seldom, records mostly.
-    let at = if dice.u64().is_multiple_of(8) {
-        dice.u64() as usize % 8192
+    let at = if rng.u64().is_multiple_of(8) {
+        rng.u64() as usize % 8192
     } else {
-        8192 + dice.u64() as usize % (len - 8192)
+        8192 + rng.u64() as usize % (len - 8192)
     };
-    let bit = 1 << (dice.u64() % 8);
+    let bit = 1 << (rng.u64() % 8);
     world.disk.rot(&name, |bytes| bytes[at] ^= bit);
     (name, at)
 }
@@ -68,8 +68,8 @@ fn unreadable(writer: &Writer, model: &Model, context: &str) -> Vec<u64> {
 fn int1_one_flipped_bit_costs_at_most_one_blob_and_is_counted() {
     for seed in 0..400 {
         let (world, mut model) = aged(seed % 20);
-        let dice = SeededDice::new(seed);
-        let (file, at) = flip_one(&world, &dice);
+        let rng = SeededRng::new(seed);
+        let (file, at) = flip_one(&world, &rng);
         let with_index = seed % 2 == 0;
         let world = if with_index { world } else { world.without_index() };
         let context = format!("seed {seed}: bit in {file} at {at}");

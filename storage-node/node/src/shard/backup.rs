@@ -160,7 +160,7 @@ impl Shards {
         let nodes: Vec<NodeId> = [identity.node].into_iter().chain(others.iter().copied()).collect();
         let mut attempts = 1;
         loop {
-            let (taken_ms, id) = (self.inner.clock.now_ms(), self.inner.dice.u128());
+            let (taken_ms, id) = (self.inner.clock.now_ms(), self.inner.rng.u128());
             let head = Frame::Head {
                 cluster: identity.cluster,
                 node: identity.node,

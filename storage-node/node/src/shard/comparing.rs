@@ -255,7 +255,7 @@ impl ShardGroup {
     async fn send_rows(&self, to: NodeId) -> Result<(), String> {
         // Raft installs only what ends behind all that the receiver knows to be committed: one more entry does.
         let tick = Envelope {
-            request: RequestId::new(self.node.clock.now_ms(), self.node.dice.u128()),
+            request: RequestId::new(self.node.clock.now_ms(), self.node.rng.u128()),
             command: Command::Tick,
         };
         self.propose(vec![tick]).await.map_err(|e| e.to_string())?;

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use clock::{SeededDice, SystemClock};
+use clock::{SeededRng, SystemClock};
 use ids::{ClusterId, NodeId, RequestId, ShardId};
 use metadata::codec::encode_batch;
 use metadata::command::{Batch, Command, Envelope, RecordCondition};
@@ -50,8 +50,8 @@ impl Receiver {
         let mut options = ShardOptions::new(ClusterId(1), NodeId(1), dir.path().to_path_buf());
         options.key_shards = 0;
         options.faults = Some(Arc::clone(&faults));
-        let dice = Arc::new(SeededDice::new(3));
-        let shards = Shards::open(options, Arc::new(Nobody), Arc::new(SystemClock), dice)
+        let rng = Arc::new(SeededRng::new(3));
+        let shards = Shards::open(options, Arc::new(Nobody), Arc::new(SystemClock), rng)
             .await
             .unwrap();
         Self {

@@ -302,7 +302,7 @@ impl Link {
 
     /// Sends the parts of one transfer until the peer has it all, or has seen a higher vote.
     async fn send_parts(&self, vote: Vote) -> Result<SnapshotResponse<u64>, SnapshotError> {
-        let transfer = self.network.node.dice.u128();
+        let transfer = self.network.node.rng.u128();
         let (parts, mut read) = mpsc::channel(threads::queue_bound(PARTS_AHEAD));
         let state = Arc::clone(&self.network.state);
         let reader = self.network.node.pools.bulk.clone();

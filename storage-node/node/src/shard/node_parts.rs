@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clock::{Dice, WallClock};
+use clock::{Rng, WallClock};
 use ids::{NodeId, ShardId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -43,7 +43,7 @@ pub(crate) struct Node {
     pub(crate) departures: Departures,
     pub(crate) rooms: Rooms,
     pub(crate) clock: Arc<dyn WallClock>,
-    pub(crate) dice: Arc<dyn Dice>,
+    pub(crate) rng: Arc<dyn Rng>,
     pub(crate) caller: SharedCaller,
     /// One snapshot is sent at a time.
     pub(crate) sending: Semaphore,

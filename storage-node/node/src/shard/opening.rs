@@ -11,7 +11,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use clock::Dice;
+use clock::Rng;
 use devices::{Disk, RealDisk, lacks_room};
 
 use super::faulty::{FaultyStore, StoreFaults};
@@ -83,7 +83,7 @@ pub(crate) enum Opened {
 ///
 /// # Errors
 /// [`OpenError`].
-pub(crate) fn open(options: &ShardOptions, dice: &dyn Dice) -> Result<Opened, OpenError> {
+pub(crate) fn open(options: &ShardOptions, rng: &dyn Rng) -> Result<Opened, OpenError> {
     let dir = options.dir.as_path();
     if let Some(reason) = missing(options) {
         // Nothing is made where a disk belongs that is not mounted.
@@ -107,7 +107,7 @@ pub(crate) fn open(options: &ShardOptions, dice: &dyn Dice) -> Result<Opened, Op
     let wanted = StoreIdentity {
         cluster: options.cluster,
         node: options.node,
-        incarnation: dice.u128(),
+        incarnation: rng.u128(),
     };
     let verdict = judge(&found, wanted);
     if options.damage == Damage::Examine {

@@ -372,7 +372,7 @@ fn sole_voter(node: &Node, planned: &ShardRecovery, loaded: Option<Loaded>) -> R
         )
     };
     let mark = TimelineSwitch {
-        id: node.dice.u128(),
+        id: node.rng.u128(),
         at_ms: node.clock.now_ms(),
         as_of_ms: planned.as_of_ms,
         from_backup: planned.backup.is_some(),

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use client::TimelineSwitch;
-use clock::Dice;
+use clock::Rng;
 use devices::RealDisk;
 use ids::{ClusterId, NodeId, ShardId};
 use metadata::command::{Command, RecordCondition};
@@ -62,7 +62,7 @@ pub struct Restored {
 ///
 /// # Errors
 /// When there is a store already, the backup is damaged or of another cluster, or the disk fails.
-pub fn restore(options: &ShardOptions, nodes: &[NodeId], from: &mut dyn Read, dice: &dyn Dice) -> io::Result<Restored> {
+pub fn restore(options: &ShardOptions, nodes: &[NodeId], from: &mut dyn Read, rng: &dyn Rng) -> io::Result<Restored> {
     let (place, building) = (options.dir.join("db"), options.dir.join("restoring"));
     if place.exists() || options.dir.join("synced").exists() {
         return Err(io::Error::new(
@@ -81,7 +81,7 @@ pub fn restore(options: &ShardOptions, nodes: &[NodeId], from: &mut dyn Read, di
     let identity = StoreIdentity {
         cluster: options.cluster,
         node: options.node,
-        incarnation: dice.u128(),
+        incarnation: rng.u128(),
     };
     let store: Arc<dyn RowStore> = Arc::new(RocksStore::open(&building, options.memory).map_err(io::Error::other)?);
     // Before the shards' rows, which may raise its version.
@@ -94,7 +94,7 @@ pub fn restore(options: &ShardOptions, nodes: &[NodeId], from: &mut dyn Read, di
         nodes,
         store: Arc::clone(&store),
         writer,
-        dice,
+        rng,
     };
     let restored = futures::executor::block_on(restoring.all(from));
     drop(restoring);
@@ -129,7 +129,7 @@ struct Restoring<'a> {
     nodes: &'a [NodeId],
     store: Arc<dyn RowStore>,
     writer: Writer,
-    dice: &'a dyn Dice,
+    rng: &'a dyn Rng,
 }
 
 impl Restoring<'_> {
@@ -144,7 +144,7 @@ impl Restoring<'_> {
                 last: found.last,
                 digest: found.applied.digest,
                 mark: TimelineSwitch {
-                    id: self.dice.u128(),
+                    id: self.rng.u128(),
                     // The clock of the computer that restores may be wrong.
                     at_ms: taken_ms,
                     as_of_ms: taken_ms,

@@ -2,7 +2,7 @@ use std::cell::Cell;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use clock::{Dice, SeededDice};
+use clock::{Rng, SeededRng};
 
 use super::*;
 use crate::shard::rocks::{RocksMemory, RocksStore};
@@ -37,16 +37,16 @@ fn key(number: u64) -> Vec<u8> {
 }
 
 /// A body that no compression makes smaller, of 2 to 4 KiB.
-fn body(dice: &SeededDice, number: u64) -> Vec<u8> {
+fn body(rng: &SeededRng, number: u64) -> Vec<u8> {
     let words = 128 + number % 128;
-    (0..words).flat_map(|_| dice.u128().to_le_bytes()).collect()
+    (0..words).flat_map(|_| rng.u128().to_le_bytes()).collect()
 }
 
 /// Log entries and small objects, as applied commands leave them.
 fn fill(store: &RocksStore) {
-    let dice = SeededDice::new(1);
+    let rng = SeededRng::new(1);
     for number in 0..OBJECTS {
-        let body = body(&dice, number);
+        let body = body(&rng, number);
         let mut set = WriteSet::new();
         set.put(Space::Log, number.to_be_bytes().to_vec(), body.clone());
         set.put(Space::Inline, key(number), body);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use clock::{Dice, WallClock, threads};
+use clock::{Rng, WallClock, threads};
 use futures::future::BoxFuture;
 use ids::{NodeId, ShardId};
 use metadata::command::Envelope;
@@ -73,7 +73,7 @@ pub(super) struct Inner {
     pub(super) options: ShardOptions,
     caller: SharedCaller,
     pub(super) clock: Arc<dyn WallClock>,
-    pub(super) dice: Arc<dyn Dice>,
+    pub(super) rng: Arc<dyn Rng>,
     /// One renewal at a time.
     pub(super) renewing: tokio::sync::Mutex<()>,
     pub(super) reopening: Reopening,
@@ -111,7 +111,7 @@ impl Shards {
         options: ShardOptions,
         caller: SharedCaller,
         clock: Arc<dyn WallClock>,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
     ) -> BoxFuture<'static, Result<Self, OpenError>> {
         Box::pin(async move {
             let inner = Inner {
@@ -119,7 +119,7 @@ impl Shards {
                 options: options.clone(),
                 caller,
                 clock,
-                dice,
+                rng,
                 renewing: tokio::sync::Mutex::default(),
                 reopening: Reopening::default(),
                 was_open: Mutex::default(),
@@ -163,7 +163,7 @@ impl Shards {
             dir: dir.clone(),
             reason,
         };
-        let (to_open, to_draw) = (options.clone(), Arc::clone(&self.inner.dice));
+        let (to_open, to_draw) = (options.clone(), Arc::clone(&self.inner.rng));
         let opened = threads::blocking(move || {
             let before = late_store::folder(&to_open);
             let opened = open(&to_open, to_draw.as_ref());
@@ -206,7 +206,7 @@ impl Shards {
             writer,
             pools,
             clock: Arc::clone(&self.inner.clock),
-            dice: Arc::clone(&self.inner.dice),
+            rng: Arc::clone(&self.inner.rng),
             caller: Arc::clone(&self.inner.caller),
             sending: Semaphore::new(1),
             quarantine: watch::Sender::new(doubt),

@@ -1,4 +1,4 @@
-use clock::{Dice, SeededDice};
+use clock::{Rng, SeededRng};
 
 use super::*;
 
@@ -132,8 +132,8 @@ fn the_first_entry_of_a_shard_has_a_date_at_any_rate() {
 #[test]
 fn shard_time_never_goes_back_and_comes_to_the_clocks_of_most() {
     for seed in 0..300 {
-        let dice = SeededDice::new(seed);
-        let below = |bound: u64| dice.u64() % bound;
+        let rng = SeededRng::new(seed);
+        let below = |bound: u64| rng.u64() % bound;
         let begun = Instant::now();
         let mut standing = KnownTime::found(at(NOW), begun);
         let (mut offsets, mut last) = ([HOUR; 3], at(NOW));

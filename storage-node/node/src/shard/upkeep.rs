@@ -42,7 +42,7 @@ impl ShardGroup {
     }
 
     async fn tick(&self) {
-        let request = RequestId::new(self.node.clock.now_ms(), self.node.dice.u128());
+        let request = RequestId::new(self.node.clock.now_ms(), self.node.rng.u128());
         // A tick that fails is made up for by the next.
         let _ = self
             .propose(vec![Envelope {

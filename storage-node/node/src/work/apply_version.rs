@@ -204,7 +204,7 @@ mod tests {
     use std::path::Path;
     use std::sync::Arc;
 
-    use clock::{ManualClock, SystemClock, SystemDice};
+    use clock::{ManualClock, SystemClock, SystemRng};
     use ids::ClusterId;
     use metadata::query::{Found, Query};
     use wire::calls::ReadFrom;
@@ -282,7 +282,7 @@ mod tests {
     async fn a_new_cluster_has_the_newest_outcomes_at_once() {
         let dir = tempfile::tempdir().unwrap();
         let config = alone(dir.path());
-        let node = StorageNode::start(config, Arc::new(SystemClock), Arc::new(SystemDice));
+        let node = StorageNode::start(config, Arc::new(SystemClock), Arc::new(SystemRng));
         let node = node.await.unwrap();
         let shards = node.shards();
         for shard in [ShardId::SYSTEM, ShardId(1)] {
@@ -299,17 +299,17 @@ mod tests {
     /// The release before could not be started again, because a clock had jumped for a moment.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_clock_that_jumps_two_days_does_not_end_the_wait() {
-        let (dir, dice) = (tempfile::tempdir().unwrap(), Arc::new(SystemDice));
+        let (dir, rng) = (tempfile::tempdir().unwrap(), Arc::new(SystemRng));
         let clock = Arc::new(ManualClock::at(1_700_000_000_000));
         let config = alone(dir.path());
-        let node = StorageNode::start(config.clone(), clock.clone(), dice.clone())
+        let node = StorageNode::start(config.clone(), clock.clone(), rng.clone())
             .await
             .unwrap();
         let context = WorkContext {
             node: node.node(),
             client: node.client().clone(),
             shards: node.shards().clone(),
-            devices: OpenDevices::new(&config, BTreeSet::new(), clock.clone(), dice),
+            devices: OpenDevices::new(&config, BTreeSet::new(), clock.clone(), rng),
             board: WorkBoard::default(),
             approvals: Approvals::default(),
             holds: Arc::new(crate::backups::Holds::new(node.client().clone(), 0)),

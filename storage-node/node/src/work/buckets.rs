@@ -95,7 +95,7 @@ async fn tell(client: &ClusterClient, shard: ShardId, command: Command) -> Resul
 mod tests {
     use std::sync::Arc;
 
-    use clock::{SystemClock, SystemDice};
+    use clock::{SystemClock, SystemRng};
     use ids::{ClusterId, NodeId};
     use metadata::reply::Done;
     use wire::Secret;
@@ -111,7 +111,7 @@ mod tests {
         let mut config = NodeConfig::new(ClusterId(0xc1), NodeId(1), dir.path().join("metadata"), secret);
         config.founders = Some([NodeId(1)].into());
         config.shards.key_shards = 1;
-        let node = StorageNode::start(config, Arc::new(SystemClock), Arc::new(SystemDice));
+        let node = StorageNode::start(config, Arc::new(SystemClock), Arc::new(SystemRng));
         let node = node.await.unwrap();
         let client = node.client();
         let create = Command::CreateBucket {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{DataPlane, MetadataPlane, ReportedBy, TimelineSwitch};
-use clock::{Dice, SystemDice, WallClock};
+use clock::{Rng, SystemRng, WallClock};
 use futures::StreamExt;
 use ids::{DeviceId, PolicyId, ShardId, WriteId};
 use metadata::command::{Command, Condition, RecordCondition};
@@ -61,7 +61,7 @@ impl Bench {
     /// Writes what a recovery writes into a shard.
     async fn recover(&self, shard: ShardId, from_backup: bool) {
         let mark = TimelineSwitch {
-            id: SystemDice.u128(),
+            id: SystemRng.u128(),
             at_ms: self.clock.now_ms() + 1,
             as_of_ms: 77,
             from_backup,

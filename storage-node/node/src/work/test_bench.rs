@@ -9,7 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use blobs::{Blob, BlobHeader, BlobKey, BlobSlice, BlobStore, DeviceError, Digest, MemoryDevice, Usage};
 use client::{ClusterClient, DataPlane, MetadataPlane, chunk_key};
-use clock::{Dice, ManualClock, SystemDice, WallClock};
+use clock::{ManualClock, Rng, SystemRng, WallClock};
 use devices::DeviceOptions;
 use ids::{ClusterId, DeviceId, NodeId, PolicyId, ShardId, WriteId};
 use metadata::command::{Command, Condition, NewBody, NewObject};
@@ -188,7 +188,7 @@ impl Bench {
         config.devices = (0..DEVICES).map(device).collect();
         config.work = work;
         configure(&mut config);
-        let node = StorageNode::start(config, Arc::new(clock.clone()), Arc::new(SystemDice)).await;
+        let node = StorageNode::start(config, Arc::new(clock.clone()), Arc::new(SystemRng)).await;
         let node = node.unwrap();
         until("all devices are open", async || {
             node.devices().all().len() == DEVICES as usize
@@ -266,7 +266,7 @@ impl Bench {
     pub(super) fn stream_of(&self, policy: PolicyId) -> (Stream, Vec<DeviceId>) {
         let live = self.client().rings(policy).unwrap();
         let stream = Stream {
-            write: WriteId::new(self.clock.now_ms(), SystemDice.u128()),
+            write: WriteId::new(self.clock.now_ms(), SystemRng.u128()),
             size: CHUNK.into(),
             chunk_bytes: CHUNK,
             policy,

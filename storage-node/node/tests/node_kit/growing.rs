@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use client::{ApplyOptions, ClusterClient, DataPlane, MetadataPlane, Phase, RingState, chunk_key};
-use clock::{Dice, SystemDice};
+use clock::{Rng, SystemRng};
 use ids::{DeviceId, NodeId, PolicyId, WriteId};
 use metadata::command::{Command, Condition, NewObject};
 use metadata::model::{ETag, Stored, Stream};
@@ -78,7 +78,7 @@ impl Cluster {
         let mut config = config(dir, number, self.each, self.work, book);
         config.founders = None;
         let clock = Arc::new(self.clock.clone());
-        let node = StorageNode::start(config, clock, Arc::new(SystemDice)).await.unwrap();
+        let node = StorageNode::start(config, clock, Arc::new(SystemRng)).await.unwrap();
         self.addresses.push(node.address().clone());
         self.nodes.push(Some(node));
         let id = NodeId(number as u64 + 1);
@@ -122,7 +122,7 @@ impl Cluster {
     pub async fn write_under(&self, policy: PolicyId, size: u64) -> Stored {
         let live = self.client.rings(policy).unwrap();
         let stream = Stream {
-            write: WriteId::new(metadata_now(self), SystemDice.u128()),
+            write: WriteId::new(metadata_now(self), SystemRng.u128()),
             size,
             chunk_bytes: CHUNK,
             policy,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use blobs::{Blob, BlobHeader};
 use bytes::Bytes;
 use client::{BlobError, ClientConfig, ClusterClient, DataPlane, MetadataPlane, chunk_key, chunk_len};
-use clock::{Dice, ManualClock, SystemDice, WallClock};
+use clock::{ManualClock, Rng, SystemRng, WallClock};
 use devices::DeviceOptions;
 use ids::{BucketId, ClusterId, DeviceId, NodeId, PolicyId, RequestId, ShardId, WriteId};
 use metadata::command::{Command, Condition, NewBody, NewObject};
@@ -81,7 +81,7 @@ impl Cluster {
             );
             config.shards.faults = Some(Arc::clone(faults));
             bound.push(
-                StorageNode::bind(config, Arc::new(clock.clone()), Arc::new(SystemDice))
+                StorageNode::bind(config, Arc::new(clock.clone()), Arc::new(SystemRng))
                     .await
                     .unwrap(),
             );
@@ -168,7 +168,7 @@ impl Cluster {
         // The store's lock is free a moment after the last task of the stopped node has gone.
         self.nodes[number] = loop {
             tries += 1;
-            let started = StorageNode::start(config.clone(), Arc::new(self.clock.clone()), Arc::new(SystemDice)).await;
+            let started = StorageNode::start(config.clone(), Arc::new(self.clock.clone()), Arc::new(SystemRng)).await;
             match started {
                 Ok(node) => break Some(node),
                 Err(e) if tries > 200 => panic!("{e}"),
@@ -197,7 +197,7 @@ impl Cluster {
 
     /// Stores a stream's chunks on all devices that take them; tells which did.
     pub async fn store(&self, size: u64) -> Stored {
-        let write = WriteId::new(self.clock.now_ms(), SystemDice.u128());
+        let write = WriteId::new(self.clock.now_ms(), SystemRng.u128());
         let stream = Stream {
             write,
             size,
@@ -433,14 +433,14 @@ fn client(addresses: &[NodeAddress], clock: &ManualClock) -> ClusterClient {
         secret,
         tls: None,
     };
-    let caller = TcpCaller::new(credentials.clone(), book.clone(), Arc::new(SystemDice));
+    let caller = TcpCaller::new(credentials.clone(), book.clone(), Arc::new(SystemRng));
     let config = ClientConfig {
         credentials,
         book,
         key_shards: 2,
         local: None,
     };
-    ClusterClient::start(config, caller, Arc::new(clock.clone()), Arc::new(SystemDice))
+    ClusterClient::start(config, caller, Arc::new(clock.clone()), Arc::new(SystemRng))
 }
 
 /// Devices 0, 1, 2 and so on, `each` on nodes 1, 2, 3; three copies.

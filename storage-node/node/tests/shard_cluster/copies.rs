@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 
 use bytes::Bytes;
-use clock::SeededDice;
+use clock::SeededRng;
 use ids::{ClusterId, NodeId};
 use node::shard::{ShardOptions, Shards, restore};
 use wire::calls::{WatchCall, WatchFrom};
@@ -109,7 +109,7 @@ async fn con_2_a_copy_from_before_a_restore_is_made_anew() {
     let mut options = ShardOptions::new(ClusterId(7), node, cluster.dir(node));
     options.key_shards = 0;
     let mut bytes = std::fs::File::open(&backup.file).unwrap();
-    restore(&options, &[], &mut bytes, &SeededDice::new(9)).unwrap();
+    restore(&options, &[], &mut bytes, &SeededRng::new(9)).unwrap();
     let shards = cluster.open(node).await;
     write(&cluster, "after the restore").await;
     assert!(copy.is_right(&shards).await);

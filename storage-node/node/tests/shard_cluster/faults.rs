@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use clock::{Dice, SeededDice};
+use clock::{Rng, SeededRng};
 use ids::NodeId;
 use metadata::command::{Envelope, RecordCondition};
 use metadata::query::Query;
@@ -336,9 +336,9 @@ async fn a_follower_catches_up_although_large_appends_time_out() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_shard_with_a_long_log_serves_again_after_all_nodes_stopped_during_a_write() {
     let mut cluster = Cluster::start(3, |_| {}).await;
-    let dice = SeededDice::new(1);
+    let rng = SeededRng::new(1);
     for _ in 0..64 {
-        let incompressible: String = (0..16 * 1024).map(|_| format!("{:032x}", dice.u128())).collect();
+        let incompressible: String = (0..16 * 1024).map(|_| format!("{:032x}", rng.u128())).collect();
         cluster.put("key", &incompressible).await;
     }
     let leader = cluster.leader(SYSTEM).await;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use clock::{SeededDice, SystemClock, WallClock};
+use clock::{SeededRng, SystemClock, WallClock};
 use ids::{ClusterId, NodeId, RequestId, ShardId};
 use metadata::command::{Command, Envelope, RecordCondition};
 use metadata::query::{Found, Query};
@@ -195,11 +195,11 @@ impl Cluster {
             from: node,
         });
         let seed = u64::from_le_bytes(uuid_bytes());
-        let dice = Arc::new(SeededDice::new(seed));
+        let rng = Arc::new(SeededRng::new(seed));
         let began = Instant::now();
         let shards = loop {
             // The store's lock is free only once the last thread of the node's former life has let go.
-            match Shards::open(options.clone(), caller.clone(), Arc::clone(&clock), dice.clone()).await {
+            match Shards::open(options.clone(), caller.clone(), Arc::clone(&clock), rng.clone()).await {
                 Ok(shards) => break shards,
                 Err(e) => assert!(began.elapsed() < PATIENCE, "node {node} does not open: {e}"),
             }
@@ -433,7 +433,7 @@ pub(crate) fn copy_folder(from: &std::path::Path, to: &std::path::Path) {
     }
 }
 
-/// Dice of two nodes must differ; a test needs no more.
+/// The RNGs of two nodes must differ; a test needs no more.
 fn uuid_bytes() -> [u8; 8] {
     use std::hash::{BuildHasher, Hasher};
     std::collections::hash_map::RandomState::new()

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use clock::SeededDice;
+use clock::SeededRng;
 use ids::{ClusterId, NodeId};
 use node::shard::{Newcomer, NoPlan, ShardOptions, Shards, restore};
 use wire::calls::{ReadFrom, ShardFault};
@@ -279,22 +279,22 @@ async fn a_store_is_made_from_a_backup() {
     let node = NodeId(1);
     let mut options = ShardOptions::new(ClusterId(7), node, cluster.dir(node));
     options.key_shards = 0;
-    let dice = SeededDice::new(9);
-    let refused = restore(&options, &[], &mut bytes.as_slice(), &dice);
+    let rng = SeededRng::new(9);
+    let refused = restore(&options, &[], &mut bytes.as_slice(), &rng);
     assert!(refused.is_err(), "a store that is there is not overwritten");
     std::fs::remove_dir_all(cluster.dir(node).join("db")).unwrap();
     std::fs::remove_file(cluster.dir(node).join("synced")).unwrap();
     for broken in [&bytes[..bytes.len() - 1], &bytes[..bytes.len() / 2], &[]] {
-        let refused = restore(&options, &[], &mut &*broken, &dice);
+        let refused = restore(&options, &[], &mut &*broken, &rng);
         assert!(refused.is_err(), "an incomplete backup is refused");
     }
     let mut flipped = bytes.clone();
     flipped[bytes.len() / 2] ^= 1;
-    assert!(restore(&options, &[], &mut flipped.as_slice(), &dice).is_err());
+    assert!(restore(&options, &[], &mut flipped.as_slice(), &rng).is_err());
     options.cluster = ClusterId(8);
-    assert!(restore(&options, &[], &mut bytes.as_slice(), &dice).is_err());
+    assert!(restore(&options, &[], &mut bytes.as_slice(), &rng).is_err());
     options.cluster = ClusterId(7);
-    restore(&options, &[], &mut bytes.as_slice(), &dice).unwrap();
+    restore(&options, &[], &mut bytes.as_slice(), &rng).unwrap();
     let shards = cluster.open(node).await;
     cluster.put("key-1", "after the restore").await;
     let shown = get_from(&shards, "key-0", ReadFrom::AnyReplica).await.unwrap();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use blobs::Blob;
 use client::{DataPlane, Phase, Policy, PolicyError, PolicyKind, chunk_key};
-use clock::{Dice, SystemDice, WallClock};
+use clock::{Rng, SystemRng, WallClock};
 use ids::{DeviceId, NodeId, PolicyId, WriteId};
 use metadata::model::{ShortChunks, Stored, Stream};
 use node::WorkOptions;
@@ -61,7 +61,7 @@ async fn write(
 ) -> Stored {
     let live = cluster.client.rings(policy).unwrap();
     let stream = Stream {
-        write: WriteId::new(cluster.clock.now_ms(), SystemDice.u128()),
+        write: WriteId::new(cluster.clock.now_ms(), SystemRng.u128()),
         size,
         chunk_bytes: CHUNK,
         policy,

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use clock::SystemDice;
+use clock::SystemRng;
 use ids::{NodeId, ShardId};
 use node::shard::{Newcomer, RESTORED_KEY, RESTORED_TABLE, ShardOptions, restore};
 use wire::admin::AdminCall;
@@ -74,7 +74,7 @@ async fn metadata_that_turns_up_after_a_restore_stays_until_the_restore_is_accep
     fs::rename(&folders[0], folders[0].with_extension("lost")).unwrap();
     let mut options = ShardOptions::new(CLUSTER, NodeId(1), folders[0].clone());
     options.key_shards = 2;
-    restore(&options, &[], &mut fs::File::open(&backup.file).unwrap(), &SystemDice).unwrap();
+    restore(&options, &[], &mut fs::File::open(&backup.file).unwrap(), &SystemRng).unwrap();
     for number in 0..3 {
         cluster.restart(number).await;
     }

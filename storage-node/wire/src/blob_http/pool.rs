@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use blobs::Pieces;
 use bytes::Bytes;
-use clock::Dice;
+use clock::Rng;
 use http::{Request, Response};
 use ids::NodeId;
 use parking_lot::Mutex;
@@ -29,7 +29,7 @@ pub(super) const SWEEP_EVERY: Duration = Duration::from_secs(10);
 pub(super) struct Pool {
     me: Credentials,
     book: AddressBook,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
     process: u64,
     nodes: Mutex<HashMap<NodeId, Arc<Node>>>,
     swept: Mutex<Instant>,
@@ -41,12 +41,12 @@ struct Node {
 }
 
 impl Pool {
-    pub(super) fn new(me: Credentials, book: AddressBook, dice: Arc<dyn Dice>) -> Self {
-        let process = dice.u64();
+    pub(super) fn new(me: Credentials, book: AddressBook, rng: Arc<dyn Rng>) -> Self {
+        let process = rng.u64();
         Self {
             me,
             book,
-            dice,
+            rng,
             process,
             nodes: Mutex::default(),
             swept: Mutex::new(Instant::now()),
@@ -130,7 +130,7 @@ impl Pool {
             wanted: id,
             channel: Channel::Blobs,
         };
-        let socket = connect_and_greet(&greeting, &*self.dice, address).await?;
+        let socket = connect_and_greet(&greeting, &*self.rng, address).await?;
         Ok(Connection::new(socket))
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use blobs::{BLOB_BYTES_MAX, Blob, BlobHeader, BlobKey, BlobSlice, Digest, Pieces, Purpose, REMOVE_BATCH};
 use bytes::Bytes;
-use clock::Dice;
+use clock::Rng;
 use http::{Method, Request, Response, StatusCode, header};
 use ids::{DeviceId, NodeId, PolicyId};
 
@@ -101,8 +101,8 @@ pub struct BlobClient {
 impl BlobClient {
     /// A client that proves itself with `me` and finds nodes in `book`.
     #[must_use]
-    pub fn new(me: Credentials, book: AddressBook, dice: Arc<dyn Dice>) -> Self {
-        let pool = Pool::new(me, book, dice);
+    pub fn new(me: Credentials, book: AddressBook, rng: Arc<dyn Rng>) -> Self {
+        let pool = Pool::new(me, book, rng);
         Self { pool }
     }
 }

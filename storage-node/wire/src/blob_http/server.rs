@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use blobs::DeviceSet;
-use clock::Dice;
+use clock::Rng;
 use http::Request;
 use ids::NodeId;
 use tokio::net::{TcpListener, TcpStream};
@@ -66,7 +66,7 @@ pub struct BoundBlobs {
     address: SocketAddr,
     me: Credentials,
     node: NodeId,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
 }
 
 impl BoundBlobs {
@@ -78,7 +78,7 @@ impl BoundBlobs {
         me: Credentials,
         node: NodeId,
         address: SocketAddr,
-        dice: Arc<dyn Dice>,
+        rng: Arc<dyn Rng>,
     ) -> Result<Self, ListenError> {
         let (listener, address) = listen(&me, address).await?;
         Ok(Self {
@@ -86,7 +86,7 @@ impl BoundBlobs {
             address,
             me,
             node,
-            dice,
+            rng,
         })
     }
 
@@ -108,7 +108,7 @@ impl BoundBlobs {
         let server = Arc::new(Server {
             me: self.me,
             node: self.node,
-            dice: self.dice,
+            rng: self.rng,
             handlers: Handlers::new(devices, admission),
             handshakes: Handshakes::default(),
             places: Semaphore::new(CONNECTIONS_MAX),
@@ -147,7 +147,7 @@ impl BlobServer {
 struct Server {
     me: Credentials,
     node: NodeId,
-    dice: Arc<dyn Dice>,
+    rng: Arc<dyn Rng>,
     handlers: Handlers,
     handshakes: Handshakes,
     places: Semaphore,
@@ -171,7 +171,7 @@ async fn connection(tcp: TcpStream, server: Arc<Server>, stop: CancellationToken
     let door = Door {
         me: &server.me,
         node: server.node,
-        dice: &*server.dice,
+        rng: &*server.rng,
         handshakes: &server.handshakes,
         full: false,
     };

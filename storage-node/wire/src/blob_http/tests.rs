@@ -7,7 +7,7 @@ use blobs::{
     BLOB_BYTES_MAX, Blob, BlobHeader, BlobKey, BlobStore, DeviceSet, FRAME_BYTES, MemoryDevice, Pieces, Purpose,
 };
 use bytes::Bytes;
-use clock::SystemDice;
+use clock::SystemRng;
 use ids::{BlobId, BucketId, ClusterId, DeviceId, NodeId, PolicyId, ShardId, WriteId};
 use proptest::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -47,14 +47,14 @@ fn client(secret: &[u8], server: &BlobServer) -> BlobClient {
     BlobClient::new(
         credentials(secret),
         AddressBook::new([(NODE, address)]),
-        Arc::new(SystemDice),
+        Arc::new(SystemRng),
     )
 }
 
 const SECRET: &[u8] = b"a secret of at least sixteen bytes";
 
 async fn bind(address: std::net::SocketAddr) -> BoundBlobs {
-    BoundBlobs::bind(credentials(SECRET), NODE, address, Arc::new(SystemDice))
+    BoundBlobs::bind(credentials(SECRET), NODE, address, Arc::new(SystemRng))
         .await
         .unwrap()
 }
@@ -68,7 +68,7 @@ async fn raw(server: &BlobServer) -> Socket {
         wanted: NODE,
         channel: Channel::Blobs,
     };
-    connect_and_greet(&greeting, &SystemDice, &server.address().to_string())
+    connect_and_greet(&greeting, &SystemRng, &server.address().to_string())
         .await
         .unwrap()
 }
@@ -236,7 +236,7 @@ async fn sec_1_a_wrong_secret_plain_http_and_another_channel_do_nothing() {
         wanted: NODE,
         channel: Channel::Metadata,
     };
-    let wrong = connect_and_greet(&greeting, &SystemDice, &server.address().to_string()).await;
+    let wrong = connect_and_greet(&greeting, &SystemRng, &server.address().to_string()).await;
     for mut connection in [
         wrong.unwrap(),
         Socket::new(TcpStream::connect(server.address()).await.unwrap()),

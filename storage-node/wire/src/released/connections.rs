@@ -1,7 +1,7 @@
 //! Handshake messages and call frames, for the compatibility tests in [`crate::released`].
 
 use bytes::{Buf, Bytes, BytesMut};
-use clock::Dice;
+use clock::Rng;
 use futures::executor::block_on;
 use ids::{ClusterId, NodeId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
@@ -87,7 +87,7 @@ fn read(bytes: &[u8]) -> Frame {
 /// Both sides throw the same, so that a handshake repeats.
 struct Sevens;
 
-impl Dice for Sevens {
+impl Rng for Sevens {
     fn fill(&self, bytes: &mut [u8]) {
         bytes.fill(7);
     }

@@ -79,8 +79,8 @@ impl World {
     /// Mostly the backups fail from some moment on, and a cluster without other faults overwrites what the last one names.
     fn work_until_the_loss(&mut self) -> std::io::Result<()> {
         self.start_round();
-        self.run_for(self.dice.within(2_000..self.plan.round_ms));
-        if self.dice.chance(750) {
+        self.run_for(self.rng.within(2_000..self.plan.round_ms));
+        if self.rng.chance(750) {
             self.trace.event("fault all backups fail");
             self.look_at_backups();
             self.folders().take_away()?;
@@ -101,10 +101,10 @@ impl World {
         self.nodes.values().for_each(|node| node.backends.lose_metadata());
         self.look_at_backups();
         let backup = self.folders().newest().ok_or("all backups were deleted")?;
-        let node = 1 + self.dice.below(self.plan.nodes);
+        let node = 1 + self.rng.below(self.plan.nodes);
         self.trace.event(&format!("restore {backup:?} on node {node}"));
         let nodes: Vec<NodeId> = self.nodes.keys().copied().map(NodeId).collect();
-        let restored = restore(&backup.file, NodeId(node), &nodes, &self.dice);
+        let restored = restore(&backup.file, NodeId(node), &nodes, &self.rng);
         let put = restored.and_then(|restored| Ok(self.nodes[&node].backends.put_metadata(restored)?));
         put.map_err(|error| format!("DUR-5: {} is not restored: {error}", backup.file.display()))?;
         self.all_up();

@@ -43,18 +43,18 @@ impl World {
         let (shard, mut passed_ms, mut furthest_ms) = (bucket.shard(), 0, 0);
         for round in 0..ROUNDS {
             // Shards believe a step of less than a day, so wrong clocks go further than that beyond shard time.
-            let is_wrong = round == ROUNDS / 2 || (round > 0 && self.dice.chance(150));
+            let is_wrong = round == ROUNDS / 2 || (round > 0 && self.rng.chance(150));
             passed_ms += if is_wrong { 0 } else { ROUND_MS };
             let shown_ms = if is_wrong { furthest_ms + 4 * DAY_MS } else { passed_ms };
             furthest_ms = shown_ms.max(furthest_ms);
             let true_ms = self.set_clocks(shown_ms) - shown_ms + passed_ms;
-            if self.dice.chance(400)
+            if self.rng.chance(400)
                 && let Some(leader) = self.led(shard).and_then(|line| line.leader)
             {
-                let fault = Fault::Die(leader.0, Death::PowerCut, self.dice.within(200..1_500));
-                self.schedule(self.dice.below(400), super::Due::Strike(fault));
+                let fault = Fault::Die(leader.0, Death::PowerCut, self.rng.within(200..1_500));
+                self.schedule(self.rng.below(400), super::Due::Strike(fault));
             }
-            let accepts = !is_wrong && self.dice.chance(600);
+            let accepts = !is_wrong && self.rng.chance(600);
             let worked = self.on_proxy(SETTLE_MS, |_| bucket.round(true_ms, accepts));
             bucket = worked.ok_or("versions cannot be listed or read")?;
         }

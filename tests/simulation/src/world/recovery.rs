@@ -46,7 +46,7 @@ impl World {
         for ledger in &ledgers {
             proxy.spawn(ledger.clone().write(proxy.held()));
         }
-        for _ in 0..=u64::from(self.dice.chance(250)) {
+        for _ in 0..=u64::from(self.rng.chance(250)) {
             if !self.recovery_round(&ledgers)? {
                 break;
             }
@@ -109,10 +109,10 @@ impl World {
     /// Changes voters while nodes restart or are cut off. The last change may still be under way.
     fn change_members(&mut self) -> Slot<()> {
         let mut change = Arc::new(Mutex::new(Some(())));
-        for _ in 0..self.dice.within(2..7) {
-            self.run_for(self.dice.within(500..4_000));
-            let (node, ms) = (1 + self.dice.below(self.plan.nodes), self.dice.within(200..6_000));
-            let fault = match self.dice.below(5) {
+        for _ in 0..self.rng.within(2..7) {
+            self.run_for(self.rng.within(500..4_000));
+            let (node, ms) = (1 + self.rng.below(self.plan.nodes), self.rng.within(200..6_000));
+            let fault = match self.rng.below(5) {
                 0 => Some(Fault::Isolate(node, ms)),
                 1 => Some(Fault::Die(node, Death::PowerCut, ms)),
                 _ => None,
@@ -121,30 +121,30 @@ impl World {
                 self.trace.event(&format!("fault {fault:?}"));
                 self.strike(fault);
             }
-            let shard = ShardId(self.dice.below(KEY_SHARDS + 1));
+            let shard = ShardId(self.rng.below(KEY_SHARDS + 1));
             let Some(leader) = self.led(shard).and_then(|line| line.leader) else {
                 continue;
             };
-            let shrinks = self.dice.chance(if self.plan.nodes == 3 { 600 } else { 100 });
+            let shrinks = self.rng.chance(if self.plan.nodes == 3 { 600 } else { 100 });
             let voters = ids(&self.draw_nodes(VOTERS_WANTED as u64 - u64::from(shrinks)));
             let (held, trace) = (self.proxies[&PROXY].held(), self.trace.clone());
             change = self.start_on(PROXY, async move {
                 trace.event(&format!("order {}", held.change_voters(leader, shard, voters).await));
             });
         }
-        let longest_ms = if self.dice.chance(300) { 150 } else { 6_000 };
-        self.run_for(self.dice.below(longest_ms));
+        let longest_ms = if self.rng.chance(300) { 150 } else { 6_000 };
+        self.run_for(self.rng.below(longest_ms));
         change
     }
 
     /// Mostly nodes that take some shard's majority and leave each shard a voter.
     fn draw_lost(&self, voters: &BTreeMap<ShardId, Nodes>) -> Nodes {
-        let draw = || self.draw_nodes(self.dice.within(1..self.plan.nodes));
+        let draw = || self.draw_nodes(self.rng.within(1..self.plan.nodes));
         let is_recoverable = |lost: &Nodes| {
             let left = |voters: &Nodes| voters.difference(lost).count();
             voters.values().all(|all| left(all) > 0) && voters.values().any(|all| left(all) * 2 <= all.len())
         };
-        let draws = if self.dice.chance(100) { 0 } else { DRAWS_MAX };
+        let draws = if self.rng.chance(100) { 0 } else { DRAWS_MAX };
         (0..draws).map(|_| draw()).find(is_recoverable).unwrap_or_else(draw)
     }
 
@@ -190,15 +190,15 @@ impl World {
     /// Each lost store is destroyed or only away. A power cut may leave survivors with entries that are only in their logs.
     fn after_the_loss(&mut self, lost: &Nodes, survivors: &Nodes) {
         for node in lost {
-            if self.dice.chance(650) {
+            if self.rng.chance(650) {
                 self.nodes[node].backends.lose_metadata();
-                if self.dice.chance(600) {
+                if self.rng.chance(600) {
                     self.start(*node);
                 }
             }
         }
         for node in survivors {
-            if self.dice.chance(300) {
+            if self.rng.chance(300) {
                 self.strike(Fault::Die(*node, Death::PowerCut, 200));
             }
         }
@@ -206,23 +206,23 @@ impl World {
 
     /// Has one operator recover, or two at once; a source or the coordinator may die in the middle.
     fn recover(&mut self, plan: &RecoveryPlan, lost: &Nodes, survivors: &Nodes) -> Result<(), String> {
-        let operators = PROXY..=PROXY + self.dice.below(2);
+        let operators = PROXY..=PROXY + self.rng.below(2);
         let start = |proxy| {
             let (held, via) = (self.proxies[&proxy].held(), NodeId(self.one_of(survivors)));
             self.start_on(proxy, held.recover(via, ids(lost)))
         };
         let results: Vec<_> = operators.map(start).collect();
         let have_ended = || results.iter().all(|result| result.lock().is_some());
-        if !plan.shards.is_empty() && self.dice.chance(600) {
+        if !plan.shards.is_empty() && self.rng.chance(600) {
             let source = self.one_of(&plan.shards.iter().map(|one| one.source.0).collect());
             self.wait("a source to stop its shards", |world| {
                 let status = world.nodes[&source].shards_status();
                 have_ended() || status.is_some_and(|status| status.quarantine.is_some())
             })?;
-            self.run_for(self.dice.below(60));
+            self.run_for(self.rng.below(60));
             let coordinator = self.nodes.iter().find(|(_, node)| node.is_up()).map(|(id, _)| *id);
-            let victim = coordinator.filter(|_| self.dice.chance(400)).unwrap_or(source);
-            let fault = Fault::Die(victim, Death::PowerCut, self.dice.within(200..3_000));
+            let victim = coordinator.filter(|_| self.rng.chance(400)).unwrap_or(source);
+            let fault = Fault::Die(victim, Death::PowerCut, self.rng.within(200..3_000));
             self.trace.event(&format!("fault {fault:?} in the recovery"));
             self.strike(fault);
         }
@@ -287,7 +287,7 @@ impl World {
 
     fn one_of(&self, nodes: &Nodes) -> MachineId {
         let nodes: Vec<_> = nodes.iter().copied().collect();
-        *self.dice.pick(&nodes).expect("some node")
+        *self.rng.pick(&nodes).expect("some node")
     }
 
     fn start_on<T: Send + 'static>(&self, id: MachineId, work: impl Future<Output = T> + Send + 'static) -> Slot<T> {

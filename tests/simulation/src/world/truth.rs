@@ -53,11 +53,11 @@ impl World {
             }),
             Ill::Unmounted => self.start_without(node, true),
             Ill::DevicesUnmounted => self.start_without(node, false),
-            Ill::BadPlace => self.spoil_a_place(node, self.dice.below(self.plan.devices_per_node)),
+            Ill::BadPlace => self.spoil_a_place(node, self.rng.below(self.plan.devices_per_node)),
             // Who asks has no better clock.
             Ill::Clocks => {
                 for machine in self.proxies.keys().chain([&node]) {
-                    self.set_clock(*machine, clock_off_ms(&self.dice));
+                    self.set_clock(*machine, clock_off_ms(&self.rng));
                 }
             }
         }

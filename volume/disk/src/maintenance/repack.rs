@@ -43,8 +43,8 @@ impl Pass {
                 pages.extend(&object.record.value.pages);
             }
         }
-        let (pages, dice) = (Vec::from_iter(pages), self.pool.disks.dice.clone());
-        self.edit_pages(&pages, |family, pages| plan(family, pages, &sources, dice.u64()))
+        let (pages, rng) = (Vec::from_iter(pages), self.pool.disks.rng.clone());
+        self.edit_pages(&pages, |family, pages| plan(family, pages, &sources, rng.u64()))
             .await
     }
 

@@ -89,9 +89,9 @@ fn start_process(world: &World) -> (Disks, Arc<Network>) {
         metadata: network.clone(),
         data: world.cluster.data.clone(),
     };
-    let Disks { clock, dice, store, .. } = world.disks.clone();
-    let store = Store::new(planes, clock.clone(), dice.clone(), store.options().clone());
-    (Disks::new(store, clock, dice), network)
+    let Disks { clock, rng, store, .. } = world.disks.clone();
+    let store = Store::new(planes, clock.clone(), rng.clone(), store.options().clone());
+    (Disks::new(store, clock, rng), network)
 }
 
 impl Simulation {

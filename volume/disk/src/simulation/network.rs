@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use client::{MetadataPlane, PlaneError};
-use clock::{Dice, SeededDice};
+use clock::{Rng, SeededRng};
 use metadata::command::Command;
 use metadata::query::{Answer, Query};
 use metadata::reply::Reply;
@@ -19,7 +19,7 @@ use crate::names;
 pub(super) const LATE_MS_MAX: u64 = 400;
 
 #[derive(Clone)]
-pub(super) struct Random(pub(super) Arc<SeededDice>);
+pub(super) struct Random(pub(super) Arc<SeededRng>);
 
 impl Random {
     pub(super) fn below(&self, bound: u64) -> u64 {

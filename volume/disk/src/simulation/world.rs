@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clock::threads::{BlockingWork, Pace};
-use clock::{Dice, SeededDice};
+use clock::{Rng, SeededRng};
 use metadata::command::Command;
 use metadata::query::{Found, Query};
 use store::testing::{Cluster, Shape};
@@ -59,7 +59,7 @@ impl World {
             key_shards: 1,
             ..Shape::default()
         });
-        let random = Random(Arc::new(SeededDice::new(seed << 8)));
+        let random = Random(Arc::new(SeededRng::new(seed << 8)));
         let disks = Disks::new(cluster.store.clone(), Arc::new(cluster.clock.clone()), random.0.clone());
         Self { cluster, disks, random }
     }

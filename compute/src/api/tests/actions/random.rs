@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clock::{Dice, SeededDice};
+use clock::{Rng, SeededRng};
 use compute_protocol::{OperationKind, Reboots, StopCause, VolumeState, Wanted};
 
 use super::*;
@@ -76,7 +76,7 @@ impl Vm {
 
 struct Run {
     cloud: Cloud,
-    dice: SeededDice,
+    rng: SeededRng,
     vms: BTreeMap<(usize, Uuid), Vm>,
     sent: Vec<(usize, Machine, Event)>,
     accepted: Vec<(Uuid, &'static str)>,
@@ -88,7 +88,7 @@ impl Run {
     async fn new(seed: u64) -> Self {
         let mut run = Self {
             cloud: Cloud::new(Quota::default(), 6).await,
-            dice: SeededDice::new(seed),
+            rng: SeededRng::new(seed),
             vms: BTreeMap::new(),
             sent: Vec::new(),
             accepted: Vec::new(),
@@ -101,7 +101,7 @@ impl Run {
     }
 
     fn below(&self, bound: usize) -> usize {
-        usize::try_from(self.dice.u64() % bound.max(1) as u64).unwrap()
+        usize::try_from(self.rng.u64() % bound.max(1) as u64).unwrap()
     }
 
     /// Two requests at once.

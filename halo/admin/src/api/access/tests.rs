@@ -32,11 +32,11 @@ impl World {
         let (cluster, mut parts) = (Cluster::new(Shape::default()), parts());
         parts.store = cluster.store.clone();
         parts.clock = Arc::new(cluster.clock.clone());
-        parts.dice = Arc::new(clock::SeededDice::new(2));
+        parts.rng = Arc::new(clock::SeededRng::new(2));
         parts.directory = Arc::new(Directory::new(
             parts.store.clone(),
             parts.clock.clone(),
-            parts.dice.clone(),
+            parts.rng.clone(),
             &[7; 32],
         ));
         parts

@@ -7,7 +7,7 @@ mod web;
 use std::sync::Arc;
 
 use access_policy::{Action, Controls, Resource, authorize};
-use clock::SystemDice;
+use clock::SystemRng;
 use iam::query::{QueryApi, Request, Response};
 use iam::session::SessionError;
 use iam::{Iam, Principal};
@@ -41,7 +41,7 @@ impl World {
         let directory = Directory::new(
             cluster.store.clone(),
             Arc::new(cluster.clock.clone()),
-            Arc::new(SystemDice),
+            Arc::new(SystemRng),
             &[1; 32],
         );
         for account in [OWN, OTHER] {

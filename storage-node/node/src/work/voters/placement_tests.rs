@@ -1,6 +1,6 @@
 //! Tests of voter placement, in fixed clusters and in seeded random ones.
 
-use clock::{Dice, SeededDice};
+use clock::{Rng, SeededRng};
 use ids::DeviceId;
 
 use super::*;
@@ -92,19 +92,19 @@ fn settle(view: &mut View) -> usize {
     count
 }
 
-fn below(dice: &SeededDice, end: u64) -> u64 {
-    dice.u64() % end
+fn below(rng: &SeededRng, end: u64) -> u64 {
+    rng.u64() % end
 }
 
 /// Up to three regions of four zones, some nodes drained, and shards with one to four voters anywhere.
-fn random(dice: &SeededDice) -> View {
-    let (count, regions, zones) = (1 + below(dice, 12), 1 + below(dice, 3), 1 + below(dice, 4));
-    let zone = |_| u32::try_from(100 * below(dice, regions) + below(dice, zones)).expect("small");
+fn random(rng: &SeededRng) -> View {
+    let (count, regions, zones) = (1 + below(rng, 12), 1 + below(rng, 3), 1 + below(rng, 4));
+    let zone = |_| u32::try_from(100 * below(rng, regions) + below(rng, zones)).expect("small");
     let zones: Vec<u32> = (0..count).map(zone).collect();
-    let voters = |_| (0..=below(dice, 4)).map(|_| 1 + below(dice, count)).collect();
-    let shards: Vec<Vec<u64>> = (0..=below(dice, 20)).map(voters).collect();
+    let voters = |_| (0..=below(rng, 4)).map(|_| 1 + below(rng, count)).collect();
+    let shards: Vec<Vec<u64>> = (0..=below(rng, 20)).map(voters).collect();
     let mut view = view(&zones, &shards.iter().map(Vec::as_slice).collect::<Vec<_>>());
-    for node in (1..=count).filter(|_| below(dice, 6) == 0) {
+    for node in (1..=count).filter(|_| below(rng, 6) == 0) {
         drain(&mut view, node);
     }
     view
@@ -138,7 +138,7 @@ fn assert_is_best(view: &View) {
 #[test]
 fn any_cluster_reaches_the_widest_spread_and_is_balanced_within_each_zone() {
     for seed in 0..SEEDS {
-        let mut view = random(&SeededDice::new(seed));
+        let mut view = random(&SeededRng::new(seed));
         settle(&mut view);
         assert_is_best(&view);
     }
@@ -147,10 +147,10 @@ fn any_cluster_reaches_the_widest_spread_and_is_balanced_within_each_zone() {
 #[test]
 fn nodes_that_come_and_go_neither_undo_moves_nor_cause_any_afterwards() {
     for seed in 0..SEEDS {
-        let dice = SeededDice::new(seed);
-        let mut view = random(&dice);
+        let rng = SeededRng::new(seed);
+        let mut view = random(&rng);
         let all = view.up.clone();
-        let some = || all.iter().copied().filter(|_| below(&dice, 4) > 0).collect();
+        let some = || all.iter().copied().filter(|_| below(&rng, 4) > 0).collect();
         let mut seen = vec![view.shards.clone()];
         for _ in 0..30 {
             view.up = some();

@@ -161,7 +161,7 @@ async fn hasty_node(answer: String) -> (BlobClient, JoinHandle<Socket>) {
         let door = Door {
             me: &credentials(SECRET),
             node: NODE,
-            dice: &SystemDice,
+            rng: &SystemRng,
             handshakes: &Handshakes::default(),
             full: false,
         };
@@ -174,7 +174,7 @@ async fn hasty_node(answer: String) -> (BlobClient, JoinHandle<Socket>) {
         socket
     });
     let book = AddressBook::new([(NODE, address)]);
-    (BlobClient::new(credentials(SECRET), book, Arc::new(SystemDice)), node)
+    (BlobClient::new(credentials(SECRET), book, Arc::new(SystemRng)), node)
 }
 
 /// The same, which closes the connection at once.

@@ -119,7 +119,7 @@ async fn reciter(exchanges: Vec<(Said, Said)>) -> (BlobClient, tokio::task::Join
             let door = Door {
                 me: &me,
                 node: NODE,
-                dice: &SystemDice,
+                rng: &SystemRng,
                 handshakes: &Handshakes::default(),
                 full: false,
             };
@@ -132,7 +132,7 @@ async fn reciter(exchanges: Vec<(Said, Said)>) -> (BlobClient, tokio::task::Join
         }
     });
     let book = AddressBook::new([(NODE, address)]);
-    let client = BlobClient::new(credentials(SECRET), book, Arc::new(SystemDice));
+    let client = BlobClient::new(credentials(SECRET), book, Arc::new(SystemRng));
     (client, reciting)
 }
 

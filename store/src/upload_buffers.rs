@@ -1,6 +1,6 @@
 //! Upload buffers: the memory for incoming bodies (MEM-1).
 //!
-//! Before its first byte is read, an upload takes a buffer for one chunk (a *seat* in the code) and keeps it until it finishes.
+//! Before its first byte is read, an upload takes a buffer for one chunk and keeps it until it finishes.
 //! So an upload that has started never waits for another, however slow the other's client is.
 //!
 //! ```text
@@ -26,32 +26,32 @@ use crate::error::StoreError;
 use crate::options::StoreOptions;
 use crate::pool::{BytePool, Share};
 
-/// Medium seats take one in so many bytes of the small ones' memory: the rest still seats 500 slow senders of whole copies.
+/// Medium buffers take one in so many bytes of the small ones' memory: the rest still serves 500 slow senders of whole copies.
 const MEDIUM_PART: usize = 6;
 
-/// All seats.
+/// All buffers.
 #[derive(Debug)]
-pub(crate) struct Seats {
+pub(crate) struct UploadBuffers {
     large: Row,
     small: Row,
     medium_chunk_bytes: u32,
-    /// No medium seat is given that would fill the small seats' memory beyond this.
+    /// No medium buffer is given that would fill the small buffers' memory beyond this.
     medium_until_bytes: usize,
     rest: BytePool,
-    seat_wait: Duration,
+    buffer_wait: Duration,
     pool_wait: Duration,
 }
 
-/// Seats of one size.
+/// Buffers of one size.
 #[derive(Debug)]
 struct Row {
     chunk_bytes: u32,
     pool: BytePool,
 }
 
-/// A body's seat.
+/// A body's buffer.
 #[derive(Debug)]
-pub(crate) struct Seat {
+pub(crate) struct UploadBuffer {
     /// Bytes of each of its chunks but the last.
     pub(crate) chunk_bytes: u32,
     code: Option<Code>,
@@ -63,7 +63,7 @@ pub(crate) struct Seat {
 /// The memory of one body.
 #[derive(Debug)]
 struct Held {
-    seat: Share,
+    buffer: Share,
     chunks: Mutex<Chunks>,
     given_back: Notify,
 }
@@ -71,7 +71,7 @@ struct Held {
 #[derive(Debug, Default)]
 struct Chunks {
     count: usize,
-    /// What they hold beside the seat: one share less than there are chunks.
+    /// What they hold beside the buffer: one share less than there are chunks.
     beside: Vec<Share>,
 }
 
@@ -79,7 +79,7 @@ struct Chunks {
 #[derive(Debug)]
 pub(crate) struct ChunkMemory(Arc<Held>);
 
-impl Seats {
+impl UploadBuffers {
     pub(crate) fn new(options: &StoreOptions) -> Self {
         let sixth = options.write_pool_bytes / 6;
         Self {
@@ -94,35 +94,35 @@ impl Seats {
             medium_chunk_bytes: options.medium_chunk_bytes,
             medium_until_bytes: 3 * sixth / MEDIUM_PART,
             rest: BytePool::new("next_chunks", sixth),
-            seat_wait: options.seat_wait,
+            buffer_wait: options.buffer_wait,
             pool_wait: options.pool_wait,
         }
     }
 
-    /// A seat for a body of a project: of `length` bytes if that is known, else of `bytes_max` at most; its chunks are coded
+    /// A buffer for a body of a project: of `length` bytes if that is known, else of `bytes_max` at most; its chunks are coded
     /// by `code`.
     ///
     /// # Errors
-    /// [`StoreError::SlowDown`] when all seats stay taken.
+    /// [`StoreError::SlowDown`] when all buffers stay taken.
     pub(crate) async fn take(
         &self,
         project: &str,
         length: Option<u64>,
         bytes_max: u64,
         code: Option<Code>,
-    ) -> Result<Seat, StoreError> {
+    ) -> Result<UploadBuffer, StoreError> {
         let mut chunk_bytes = self.small_chunk_bytes(length.unwrap_or(bytes_max));
         if length.is_none_or(|length| length > u64::from(self.small.chunk_bytes)) {
-            let seat = self.take_in(
+            let buffer = self.take_in(
                 &self.large,
                 self.large.chunk_bytes,
-                self.seat_wait,
+                self.buffer_wait,
                 project,
                 length,
                 code,
             );
-            if let Ok(seat) = seat.await {
-                return Ok(seat);
+            if let Ok(buffer) = buffer.await {
+                return Ok(buffer);
             }
             if self.has_medium_seat(code) {
                 chunk_bytes = chunk_bytes.max(self.medium_chunk_bytes);
@@ -152,15 +152,15 @@ impl Seats {
         project: &str,
         length: Option<u64>,
         code: Option<Code>,
-    ) -> Result<Seat, StoreError> {
+    ) -> Result<UploadBuffer, StoreError> {
         let whole = chunk_bytes as usize;
         let longest = length.map_or(whole, |length| usize::try_from(length).unwrap_or(usize::MAX).min(whole));
-        let seat = row.pool.acquire(project, with_parity(code, longest), wait).await?;
-        Ok(Seat {
+        let buffer = row.pool.acquire(project, with_parity(code, longest), wait).await?;
+        Ok(UploadBuffer {
             chunk_bytes,
             code,
             held: Arc::new(Held {
-                seat,
+                buffer,
                 chunks: Mutex::default(),
                 given_back: Notify::new(),
             }),
@@ -175,8 +175,8 @@ impl Seats {
     }
 }
 
-impl Seat {
-    /// Memory for the next chunk, of at most `bytes`. While the seat's own is on its way to the devices it is other memory,
+impl UploadBuffer {
+    /// Memory for the next chunk, of at most `bytes`. While the buffer's own is on its way to the devices it is other memory,
     /// if some is free; else the body waits for its own.
     pub(crate) async fn chunk(&self, bytes: usize) -> ChunkMemory {
         loop {
@@ -193,7 +193,7 @@ impl Seat {
         let mut chunks = self.held.chunks.lock();
         if chunks.count > 0 {
             let bytes = with_parity(self.code, bytes);
-            let project = self.held.seat.project();
+            let project = self.held.buffer.project();
             let share = self
                 .elsewhere
                 .iter()
@@ -208,12 +208,12 @@ impl Seat {
 impl ChunkMemory {
     /// Whose body it is.
     pub(crate) fn project(&self) -> &str {
-        self.0.seat.project()
+        self.0.buffer.project()
     }
 }
 
 impl Drop for ChunkMemory {
-    /// The seat is what a body gives back last: a slow sender holds other memory no longer than its chunks are written.
+    /// The buffer is what a body gives back last: a slow sender holds other memory no longer than its chunks are written.
     fn drop(&mut self) {
         let mut chunks = self.0.chunks.lock();
         chunks.count -= 1;
@@ -232,5 +232,5 @@ fn with_parity(code: Option<Code>, bytes: usize) -> usize {
 }
 
 #[cfg(test)]
-#[path = "seats_tests.rs"]
+#[path = "upload_buffers_tests.rs"]
 mod tests;

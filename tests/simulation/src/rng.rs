@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clock::Dice;
+use clock::Rng;
 use parking_lot::Mutex;
 
 /// Scrambles a number so that neighbours have nothing in common (the finalizer of SplitMix64).
@@ -18,9 +18,9 @@ pub(crate) fn mix(n: u64) -> u64 {
 
 /// A stream of random numbers; clones share it.
 #[derive(Clone, Debug)]
-pub(crate) struct SimDice(Arc<Mutex<u64>>);
+pub(crate) struct SimRng(Arc<Mutex<u64>>);
 
-impl SimDice {
+impl SimRng {
     pub(crate) fn new(seed: u64, purpose: &str) -> Self {
         let start = purpose.bytes().fold(mix(seed), |n, byte| mix(n ^ u64::from(byte)));
         Self(Arc::new(Mutex::new(start)))
@@ -55,7 +55,7 @@ impl SimDice {
     }
 }
 
-impl Dice for SimDice {
+impl Rng for SimRng {
     fn fill(&self, bytes: &mut [u8]) {
         for chunk in bytes.chunks_mut(8) {
             let drawn = self.next().to_le_bytes();

@@ -12,15 +12,15 @@ const PAUSE: Duration = Duration::from_secs(60);
 const KEPT_MAX: usize = 16;
 
 /// Whom something was said of, and when.
-pub(super) struct Seldom<W>(Mutex<BTreeMap<W, Instant>>);
+pub(super) struct LogLimiter<W>(Mutex<BTreeMap<W, Instant>>);
 
-impl<W> Default for Seldom<W> {
+impl<W> Default for LogLimiter<W> {
     fn default() -> Self {
         Self(Mutex::default())
     }
 }
 
-impl<W: Ord> Seldom<W> {
+impl<W: Ord> LogLimiter<W> {
     /// True when it is time to say it of `who`; that counts as said.
     pub(super) fn is_due(&self, who: W) -> bool {
         let mut said = self.0.lock();
@@ -39,13 +39,13 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn mem_1_the_same_is_said_once_a_minute_and_of_a_bounded_number() {
-        let seldom = Seldom::default();
-        assert!(seldom.is_due(0) && !seldom.is_due(0) && seldom.is_due(1));
+        let limiter = LogLimiter::default();
+        assert!(limiter.is_due(0) && !limiter.is_due(0) && limiter.is_due(1));
         tokio::time::advance(PAUSE - Duration::from_millis(1)).await;
-        assert!(!seldom.is_due(0));
-        let strangers = (10..10_000).filter(|who| seldom.is_due(*who)).count();
+        assert!(!limiter.is_due(0));
+        let strangers = (10..10_000).filter(|who| limiter.is_due(*who)).count();
         assert_eq!(strangers, KEPT_MAX - 2);
         tokio::time::advance(Duration::from_millis(1)).await;
-        assert!(seldom.is_due(0), "a flood of others does not silence it for ever");
+        assert!(limiter.is_due(0), "a flood of others does not silence it for ever");
     }
 }

@@ -23,35 +23,38 @@ fn options(large_chunks: usize) -> StoreOptions {
     }
 }
 
-fn seats(large_chunks: usize) -> Seats {
-    Seats::new(&options(large_chunks))
+fn buffers(large_chunks: usize) -> UploadBuffers {
+    UploadBuffers::new(&options(large_chunks))
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_body_is_cut_small_only_when_it_is_short_or_no_large_seat_comes_free() {
-    let seats = seats(1);
-    let short = seats.take("p", Some(100), LONGEST, None).await.unwrap();
-    let first = seats.take("p", None, LONGEST, None).await.unwrap();
+    let buffers = buffers(1);
+    let short = buffers.take("p", Some(100), LONGEST, None).await.unwrap();
+    let first = buffers.take("p", None, LONGEST, None).await.unwrap();
     assert_eq!((short.chunk_bytes, first.chunk_bytes), (SMALL, LARGE));
     let begun = Instant::now();
-    assert_eq!(seats.take("p", None, LONGEST, None).await.unwrap().chunk_bytes, SMALL);
+    assert_eq!(buffers.take("p", None, LONGEST, None).await.unwrap().chunk_bytes, SMALL);
     assert_eq!(begun.elapsed().as_secs(), 1);
     let leaving = async {
         sleep(Duration::from_millis(500)).await;
         drop(first);
     };
-    let (next, ()) = tokio::join!(seats.take("p", None, LONGEST, None), leaving);
+    let (next, ()) = tokio::join!(buffers.take("p", None, LONGEST, None), leaving);
     assert_eq!(next.unwrap().chunk_bytes, LARGE);
 }
 
 #[tokio::test(start_paused = true)]
 async fn with_the_usual_memory_500_slow_senders_are_seated_and_the_first_ones_well() {
-    let seats = Seats::new(&StoreOptions {
+    let buffers = UploadBuffers::new(&StoreOptions {
         write_pool_bytes: (384 << 20) / 9 * 4,
         ..StoreOptions::new(ClusterId(1))
     });
-    let seated = join_all((0..500).map(|_| seats.take("p", Some(8 << 20), LONGEST, None))).await;
-    let sizes: Vec<u32> = seated.iter().map(|seat| seat.as_ref().unwrap().chunk_bytes).collect();
+    let seated = join_all((0..500).map(|_| buffers.take("p", Some(8 << 20), LONGEST, None))).await;
+    let sizes: Vec<u32> = seated
+        .iter()
+        .map(|buffer| buffer.as_ref().unwrap().chunk_bytes)
+        .collect();
     let count = |kib: u32| sizes.iter().filter(|bytes| **bytes == kib << 10).count();
     assert_eq!([4096, 1024, 128].map(count), [12, 14, 474]);
 }
@@ -60,32 +63,32 @@ async fn with_the_usual_memory_500_slow_senders_are_seated_and_the_first_ones_we
 #[tokio::test(start_paused = true)]
 async fn small_chunks_are_large_enough_for_all_bytes_of_a_body() {
     let most = u64::from(SMALL) << 20;
-    let seats = seats(1);
-    let _first = seats.take("p", None, LONGEST, None).await.unwrap();
+    let buffers = buffers(1);
+    let _first = buffers.take("p", None, LONGEST, None).await.unwrap();
     for (length, bytes_max, chunk_bytes) in [
         (Some(most), 9 * most, SMALL),
         (Some(most + 1), 9 * most, 2 * SMALL),
         (None, 3 * most, 4 * SMALL),
         (None, u64::MAX, LARGE),
     ] {
-        let seat = seats.take("p", length, bytes_max, None).await.unwrap();
-        assert_eq!(seat.chunk_bytes, chunk_bytes, "{length:?} of {bytes_max}");
+        let buffer = buffers.take("p", length, bytes_max, None).await.unwrap();
+        assert_eq!(buffer.chunk_bytes, chunk_bytes, "{length:?} of {bytes_max}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_sender_keeps_its_seat_and_no_other_memory() {
-    let seats = seats(2);
-    let seat = seats.take("p", None, LONGEST, None).await.unwrap();
-    let first = seat.chunk(LARGE as usize).await;
-    let second = seat.chunk(LARGE as usize).await;
-    assert_eq!(seats.used_bytes(), 2 * LARGE as usize);
+    let buffers = buffers(2);
+    let buffer = buffers.take("p", None, LONGEST, None).await.unwrap();
+    let first = buffer.chunk(LARGE as usize).await;
+    let second = buffer.chunk(LARGE as usize).await;
+    assert_eq!(buffers.used_bytes(), 2 * LARGE as usize);
     drop(first);
-    assert_eq!(seats.used_bytes(), LARGE as usize);
-    drop(seat);
-    assert_eq!(seats.used_bytes(), LARGE as usize, "the chunk is still there");
+    assert_eq!(buffers.used_bytes(), LARGE as usize);
+    drop(buffer);
+    assert_eq!(buffers.used_bytes(), LARGE as usize, "the chunk is still there");
     drop(second);
-    assert_eq!(seats.used_bytes(), 0);
+    assert_eq!(buffers.used_bytes(), 0);
 }
 
 /// A client: how many bytes it sends, and how long it takes for each chunk.
@@ -105,16 +108,16 @@ fn senders() -> impl Strategy<Value = Vec<Sender>> {
 }
 
 /// Sends a body once it has a seat, each chunk written beside the next one. Answers how long that took and how long it may.
-async fn send(seats: &Seats, sender: Sender, held: &Arc<AtomicUsize>) -> Option<(Duration, Duration)> {
-    let seat = seats.take("p", Some(sender.bytes as u64), LONGEST, None).await.ok()?;
+async fn send(buffers: &UploadBuffers, sender: Sender, held: &Arc<AtomicUsize>) -> Option<(Duration, Duration)> {
+    let buffer = buffers.take("p", Some(sender.bytes as u64), LONGEST, None).await.ok()?;
     let begun = Instant::now();
     let (mut left, mut chunks) = (sender.bytes, 0);
     while left > 0 {
-        let bytes = left.min(seat.chunk_bytes as usize);
-        let memory = seat.chunk(bytes).await;
+        let bytes = left.min(buffer.chunk_bytes as usize);
+        let memory = buffer.chunk(bytes).await;
         held.fetch_add(bytes, Ordering::Relaxed);
         assert!(
-            held.load(Ordering::Relaxed) <= seats.used_bytes(),
+            held.load(Ordering::Relaxed) <= buffers.used_bytes(),
             "MEM-1: every byte has its memory"
         );
         sleep(sender.chunk_time).await;
@@ -137,14 +140,14 @@ proptest! {
     fn mem_1_a_body_that_has_begun_waits_for_no_other_one(senders in senders(), large_chunks in 2..6_usize) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         runtime.block_on(async {
-            let (seats, held) = (seats(large_chunks), Arc::default());
-            let sent = join_all(senders.iter().map(|sender| send(&seats, *sender, &held))).await;
+            let (buffers, held) = (buffers(large_chunks), Arc::default());
+            let sent = join_all(senders.iter().map(|sender| send(&buffers, *sender, &held))).await;
             for (took, may_take) in sent.into_iter().flatten() {
                 // The clock of tests counts whole milliseconds.
                 assert!(took <= may_take + Duration::from_millis(100), "{took:?} instead of {may_take:?}");
             }
             sleep(WRITTEN * 2).await;
-            assert_eq!(seats.used_bytes(), 0);
+            assert_eq!(buffers.used_bytes(), 0);
         });
     }
 }
