@@ -130,7 +130,8 @@ impl Remote {
         let first = self.preferred.load(Ordering::Relaxed);
         for index in (first..first + self.urls.len()).map(|index| index % self.urls.len()) {
             let url = &self.urls[index];
-            let connection = match self.connect(url).await {
+            let connected = timeout(CONNECT_TIMEOUT, self.connect(url)).await;
+            let connection = match connected.unwrap_or_else(|elapsed| Err(elapsed.into())) {
                 Ok(connection) => connection,
                 Err(cause) => {
                     tracing::warn!(service, %url, %cause, "the console cannot connect to a service");
@@ -159,8 +160,7 @@ impl Remote {
         if let (Some(trust), Some(path)) = (&mut trust, self.ca_file.clone()) {
             *trust = clock::threads::blocking(move || Trust::load(Some(&path))).await??;
         }
-        let server = Server::new(url.authority(), trust)?;
-        Ok(server.with_connect_timeout(CONNECT_TIMEOUT).connect().await?)
+        Ok(Server::new(url.authority(), trust)?.connect().await?)
     }
 }
 

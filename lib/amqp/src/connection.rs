@@ -14,6 +14,8 @@ use zeroize::Zeroizing;
 use crate::decode::{Decoder, Received};
 use crate::{Delivery, Frames};
 
+/// Log filters written for release 0.3 use this name.
+const LOG_TARGET: &str = "broker::connection";
 const HEARTBEAT_SECONDS: u16 = 10;
 const SEND_EVERY: Duration = Duration::from_secs(HEARTBEAT_SECONDS as u64 / 2);
 const SILENCE_MAX: Duration = Duration::from_secs(HEARTBEAT_SECONDS as u64 * 2);
@@ -54,7 +56,7 @@ impl Broker {
             }
             let Err(error) = match in_time(self.connect(user, &listen())).await {
                 Ok(stream) => {
-                    tracing::info!(broker, user, "connected to RabbitMQ");
+                    tracing::info!(target: LOG_TARGET, broker, user, "connected to RabbitMQ");
                     (pause, logged) = (RETRY_MIN, String::new());
                     report(Event::Connected(true));
                     let (reader, writer) = tokio::io::split(stream);
@@ -68,7 +70,10 @@ impl Broker {
             report(Event::Connected(false));
             if logged != error.to_string() {
                 logged = error.to_string();
-                tracing::warn!(broker, user, %error, "RabbitMQ is unavailable; using long polls until it is back");
+                tracing::warn!(
+                    target: LOG_TARGET, broker, user, %error,
+                    "RabbitMQ is unavailable; using long polls until it is back"
+                );
             }
             sleep(pause).await;
             pause = (pause * 2).min(RETRY_MAX);

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use http_client::Trust;
+use rustls::pki_types::ServerName;
 use serde::{Deserialize, Serialize};
 use url::Url;
 use zeroize::Zeroizing;
@@ -43,11 +44,8 @@ impl<P: AsRef<Path>> Settings<P> {
                 "url must not contain credentials: the user's name is fixed, and password_file has the password".into(),
             );
         }
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
         let host = url.host_str().ok_or(form)?.trim_matches(['[', ']']);
-        if host.parse::<IpAddr>().is_err() && !host.bytes().all(is_plain) {
-            return Err(form.into());
-        }
+        ServerName::try_from(host).map_err(|_| form)?;
         let is_loopback = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         let (tls, usual_port) = match (url.scheme(), &self.ca_file) {
             ("amqps", Some(path)) => (Some(trust(path.as_ref())?), 5671),
@@ -55,6 +53,7 @@ impl<P: AsRef<Path>> Settings<P> {
             ("amqp", None) if is_loopback => (None, 5672),
             _ => return Err("url must use amqps; amqp is for loopback only, without ca_file".into()),
         };
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
         let virtual_host = match url.path().trim_start_matches('/') {
             "" | "%2f" | "%2F" => "/",
             name if name.len() <= 255 && name.bytes().all(is_plain) => name,
@@ -124,6 +123,7 @@ mod tests {
             ("amqps://localhost", "secret", "needs ca_file"),
             ("amqp://me:secret@localhost", "secret", "credentials"),
             ("amqp://localhost?password=secret", "secret", "the form"),
+            ("amqps://mq..example", "secret", "the form"),
             ("amqp://localhost/a/b", "secret", "virtual host"),
             ("amqp://localhost", "me\nsecret", "one line"),
         ] {

@@ -1,7 +1,7 @@
 //! Fetches a JSON document from an issuer. Redirects are not followed: they could lead to a host that the operator did not allow.
 
 use http::{Request, StatusCode, header};
-use http_client::{Server, Trust};
+use http_client::{Server, Trust, read_body};
 use serde::de::DeserializeOwned;
 use url::{Position, Url};
 
@@ -27,9 +27,10 @@ pub(super) async fn json<T: DeserializeOwned>(url: &Url, trust: Option<&Trust>) 
         .header(header::USER_AGENT, "Halo")
         .body(String::new())?;
     let server = Server::new(url.authority(), trust.cloned())?;
-    let response = server.fetch(request, DOCUMENT_BYTES_MAX).await?;
+    let response = server.connect().await?.send(request).await?;
     if response.status() != StatusCode::OK {
         return Err(format!("{url} responded with {}", response.status()).into());
     }
-    Ok(serde_json::from_slice(response.body())?)
+    let body = read_body(response.into_body(), DOCUMENT_BYTES_MAX).await?;
+    Ok(serde_json::from_slice(&body)?)
 }
