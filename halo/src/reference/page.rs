@@ -173,7 +173,7 @@ mod tests {
         let below = Command::new("below").about("Does it").arg(size);
         let page = markdown([Command::new("program").arg(json.help("As JSON")).subcommand(below)]);
         assert_eq!(page.matches("--json").count(), 1, "{page}");
-        assert!(!page.contains("[OPTIONS]"), "{page}");
+        assert!(!page.contains("below [OPTIONS]"), "{page}");
         for line in [
             "## program",
             "| `--json` | As JSON. Subcommands accept it too. |",

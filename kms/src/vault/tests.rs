@@ -78,7 +78,7 @@ async fn bad_names_and_responses_are_errors() {
     }
     assert_eq!(paths.lock().len(), 1);
     for (id, reason) in [
-        ("huge", "limit"),
+        ("huge", "longer than 16384 bytes"),
         ("garbage", "no valid key"),
         ("write-only", "denied decrypt"),
     ] {
