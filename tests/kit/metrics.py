@@ -5,10 +5,16 @@ import urllib.request
 from kit.cluster import COMMAND_SECONDS_MAX, Cluster
 
 
-def values(cluster: Cluster, series: str) -> list[float]:
-    """The values, from all processes, of the series that begin with this text."""
-    lines = []
+def scrapes(cluster: Cluster) -> list[dict[str, float]]:
+    """For each process, the value of each series."""
+    found = []
     for endpoint in cluster.info["admin"]["endpoints"]:
         with urllib.request.urlopen(f"{endpoint}/metrics", timeout=COMMAND_SECONDS_MAX) as response:
-            lines += response.read().decode().splitlines()
-    return [float(line.split()[-1]) for line in lines if line.startswith(series)]
+            lines = [line.rsplit(" ", 1) for line in response.read().decode().splitlines() if line and not line.startswith("#")]
+        found.append({series: float(value) for series, value in lines})
+    return found
+
+
+def values(cluster: Cluster, series: str) -> list[float]:
+    """The values, from all processes, of the series that begin with this text."""
+    return [value for scrape in scrapes(cluster) for name, value in scrape.items() if name.startswith(series)]

@@ -12,12 +12,12 @@ POLL_SECONDS = 0.2
 KILL_SECONDS_MAX = 10
 
 
-def wait_for(condition: Callable[[], object], seconds: float, what: str, seen: Callable[[], object] = lambda: "") -> None:
-    """Polls a condition until it holds or the time is up."""
+def wait_for(condition: Callable[[], object], seconds: float, what: str, seen: Callable[[], object] = lambda: "") -> object:
+    """Polls a condition until it holds or the time is up, and returns its value."""
     end = time.monotonic() + seconds
     while time.monotonic() < end:
-        if condition():
-            return
+        if value := condition():
+            return value
         time.sleep(POLL_SECONDS)
     raise TimeoutError(f"waited {seconds} s for {what}; last seen: {seen()}")
 

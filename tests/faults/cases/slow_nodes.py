@@ -111,18 +111,27 @@ def log_of(cluster, node):
 
 
 def keeps_leaders(world, cluster):
-    def terms():
-        return sum(max(metrics.values(cluster, f'halo_shard_term{{shard="{shard}"}}')) for shard in range(len(leaders(cluster))))
+    shards = [f'{{shard="{shard}"}}' for shard in range(len(leaders(cluster)))]
 
-    def handovers():
+    def terms():
+        """The sum of the leaders' terms. A voter that has missed its removal raises its own term, and disturbs nobody."""
+        scrapes = metrics.scrapes(cluster)
+        led = [[one[f"halo_shard_term{shard}"] for one in scrapes if one.get(f"halo_shard_leads{shard}")] for shard in shards]
+        return all(led) and sum(map(max, led))
+
+    def logged(text):
+        return sum(log_of(cluster, node).count(text) for node in cluster.storage_nodes())
+
+    def elections():
         """A cluster of more than three nodes spreads its voters, and a leader that is to leave hands over first."""
-        return sum(log_of(cluster, node).count("transferred leadership") for node in cluster.storage_nodes())
+        return wait_for(terms, SECONDS_MAX, "every shard to have a leader", cluster.problems) - logged("transferred leadership")
 
     with Load(cluster, world.folder, rclone=False) as load:
-        wait_for(lambda: None not in leaders(cluster), SECONDS_MAX, "every shard to have a leader", cluster.problems)
-        planned, before = handovers(), terms()
+        before = elections()
         load.run(LOAD_SECONDS)
-        assert terms() - before <= handovers() - planned, "there was an election"
+        # A handover is logged some syncs after its term began.
+        wait_for(lambda: elections() <= before, LOAD_SECONDS, "every new term to turn out to be a handover")
+    assert logged("transferred leadership") <= logged(" leaves reason="), "a shard went from one slow node to another"
     assert any(worker.put_at for worker in load.workers), "no PUT was acknowledged"
     return load.verify()
 

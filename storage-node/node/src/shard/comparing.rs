@@ -18,8 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ids::{NodeId, RequestId};
-use metadata::command::{Command, Envelope};
+use ids::NodeId;
 use openraft::ServerState;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -254,11 +253,7 @@ impl ShardGroup {
 
     async fn send_rows(&self, to: NodeId) -> Result<(), String> {
         // Raft installs only what ends behind all that the receiver knows to be committed: one more entry does.
-        let tick = Envelope {
-            request: RequestId::new(self.node.clock.now_ms(), self.node.rng.u128()),
-            command: Command::Tick,
-        };
-        self.propose(vec![tick]).await.map_err(|e| e.to_string())?;
+        self.tick().await.map_err(|e| e.to_string())?;
         let network = ShardNetwork::new(&self.node, &self.state, &self.contacts, &self.log);
         let vote = self.raft.metrics().borrow().vote;
         network.send_rows(to, vote).await.map_err(|e| e.to_string())

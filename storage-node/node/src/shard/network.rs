@@ -64,6 +64,8 @@ pub(crate) struct Contacts {
     followed: Mutex<BTreeMap<NodeId, (Vote, Instant)>>,
     /// The last entry that each peer has confirmed.
     confirmed: Mutex<BTreeMap<NodeId, (Witness, Option<LogId>)>>,
+    /// The newest entry of a leader's own term that was sent to each peer.
+    sent: Mutex<BTreeMap<NodeId, LogId>>,
     transfers: Mutex<Vec<u64>>,
     pub(super) elections: Elections,
     /// Ends the calls in progress, so that they do not keep a stopped replica open.
@@ -101,6 +103,16 @@ impl Contacts {
 
     fn note_confirmed(&self, node: NodeId, witness: Witness, last: Option<LogId>) {
         self.confirmed.lock().insert(node, (witness, last));
+    }
+
+    /// Notes an append whose entries end with `last`. True if the peer cannot have that entry yet, and so must sync.
+    fn note_sent(&self, node: NodeId, vote: Vote, last: LogId) -> bool {
+        let mut sent = self.sent.lock();
+        let is_new = last.leader_id == *vote.leader_id() && sent.get(&node).is_none_or(|before| *before < last);
+        if is_new {
+            sent.insert(node, last);
+        }
+        is_new
     }
 
     fn has_confirmed(&self, node: NodeId, witness: Witness, entry: LogId) -> bool {
@@ -265,13 +277,16 @@ impl Link {
         call.await
     }
 
-    /// Notes how long the peer took for an append with entries, or that it refused them.
-    fn note_outcome(&mut self, sent: Instant, outcome: &Result<AppendEntriesResponse<u64>, PeerFault>) {
-        let since = self.unanswered_since.take().unwrap_or(sent);
-        let node = &self.network.node;
+    /// Notes how long the peer took for an append with entries, or that it refused them. Entries that are not new to it need no
+    /// sync, so a quick response to them says nothing about its disk.
+    fn note_outcome(&mut self, sent: Instant, is_new: bool, outcome: &Result<AppendEntriesResponse<u64>, PeerFault>) {
+        let waited = self.unanswered_since.take();
+        let (node, since) = (&self.network.node, waited.unwrap_or(sent));
         match outcome {
             Ok(AppendEntriesResponse::Success) => {
-                node.peer_syncs.note(self.target, since.elapsed());
+                if is_new || waited.is_some() {
+                    node.peer_syncs.note(self.target, since.elapsed());
+                }
                 node.refusals.accepted(self.target, self.shard());
             }
             Err(PeerFault::Wire(WireError::NoAnswer { .. })) => self.unanswered_since = Some(since),
@@ -377,6 +392,7 @@ impl RaftNetwork<ShardTypes> for Link {
         request.entries.truncate(limit);
         let (vote, sent, before) = (request.vote, Instant::now(), request.prev_log_id);
         let last = request.entries.last().map(|entry| entry.log_id).or(before);
+        let is_new = offered > 0 && last.is_some_and(|last| self.network.contacts.note_sent(self.target, vote, last));
         let message = AppendMessage {
             digest: self.network.state.last_digest(),
             request,
@@ -387,7 +403,7 @@ impl RaftNetwork<ShardTypes> for Link {
                 Err(PeerFault::Wire(WireError::NoAnswer { .. })) => offered.min(limit).div_ceil(2),
                 _ => limit.saturating_mul(2),
             };
-            self.note_outcome(sent, &answered);
+            self.note_outcome(sent, is_new, &answered);
         }
         let response = answered.map_err(call_error)?;
         let contacts = &self.network.contacts;
@@ -469,6 +485,19 @@ mod tests {
     use openraft::CommittedLeaderId;
 
     use super::*;
+
+    #[test]
+    fn only_an_entry_of_this_leader_that_was_never_sent_is_new_to_a_peer() {
+        let (contacts, vote) = (Contacts::default(), Vote::new_committed(2, 1));
+        let send = |peer, term, index| {
+            let last = LogId::new(CommittedLeaderId::new(term, 1), index);
+            contacts.note_sent(NodeId(peer), vote, last)
+        };
+        assert!(!send(2, 1, 7), "the previous leader may have sent it");
+        assert!(send(2, 2, 9) && send(3, 2, 9));
+        assert!(!send(2, 2, 8) && !send(2, 2, 9));
+        assert!(send(2, 2, 10));
+    }
 
     #[test]
     fn dur_5_what_a_peer_has_confirmed_counts_for_one_leader_and_one_store() {

@@ -40,6 +40,10 @@ impl SyncTimes {
         self.typical().is_some_and(|typical| typical >= SLOW_SYNC)
     }
 
+    pub(crate) fn was_last_slow(&self) -> bool {
+        self.0.back().is_some_and(|last| *last >= SLOW_SYNC)
+    }
+
     pub(crate) fn is_fast(&self) -> bool {
         self.typical().is_some_and(|typical| typical < FAST_SYNC)
     }

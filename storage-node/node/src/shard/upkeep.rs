@@ -8,7 +8,7 @@ use metadata::command::{Command, Envelope};
 use metadata::query::{Found, Query};
 use openraft::ServerState;
 use tokio::time::Instant;
-use wire::calls::ReadFrom;
+use wire::calls::{ReadFrom, ShardFault};
 
 use super::balance::{Disks, Led};
 use super::freshness::followed_since;
@@ -37,32 +37,35 @@ impl ShardGroup {
         self.raft.runtime_config().heartbeat(!self.handover.is_quiet());
         let idle = self.proposed.lock().elapsed() >= self.node.options.upkeep.tick;
         if idle && leads {
-            self.tick().await;
+            // A tick that fails is made up for by the next.
+            let _ = self.tick().await;
         }
     }
 
-    async fn tick(&self) {
-        let request = RequestId::new(self.node.clock.now_ms(), self.node.rng.u128());
-        // A tick that fails is made up for by the next.
-        let _ = self
-            .propose(vec![Envelope {
-                request,
-                command: Command::Tick,
-            }])
-            .await;
+    /// Commits an entry that only advances the shard's time.
+    pub(super) async fn tick(&self) -> Result<(), ShardFault> {
+        let tick = Envelope {
+            request: RequestId::new(self.node.clock.now_ms(), self.node.rng.u128()),
+            command: Command::Tick,
+        };
+        self.propose(vec![tick]).await.map(|_| ())
     }
 
     /// Whether `target` stores a new entry without a slow sync. The times that an idle leader knows may be from before the
     /// target's disk became slow.
     pub(crate) async fn syncs_in_time(&self, target: NodeId) -> bool {
-        self.tick().await;
+        if self.tick().await.is_err() {
+            return false;
+        }
         let last = self.state.applied().last;
         let has_it = |metrics: &RaftMetrics| {
             let matched = metrics.replication.as_ref().and_then(|all| all.get(&target.0));
             matched.is_some_and(|matched| *matched >= last)
         };
         let waiting = self.raft.wait(Some(SLOW_SYNC));
+        // If the commit itself was slow, a slow target has the entry by now too.
         waiting.metrics(has_it, "the target has the entry").await.is_ok()
+            && !self.node.peer_syncs.of(target).was_last_slow()
     }
 
     async fn purge_log(&self, metrics: &RaftMetrics) {

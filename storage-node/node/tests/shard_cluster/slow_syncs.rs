@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ids::NodeId;
+use wire::status::ShardRole;
 
 use crate::kit::{Cluster, SYSTEM};
 
@@ -33,4 +34,32 @@ async fn a_slow_replica_with_the_longer_log_is_elected_by_a_fast_one() {
     cluster.stop(old).await;
     cluster.open(fast).await;
     assert_eq!(cluster.get("key").await, Some("missed".into()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_whose_own_sync_is_slow_does_not_transfer_to_a_home_that_just_became_slow() {
+    let (home, hour_ms) = (NodeId(1), 3_600_000);
+    let cluster = Cluster::start(3, |options| {
+        options.upkeep.interval = Duration::from_millis(50);
+        options.upkeep.settle = Duration::from_millis(200);
+    })
+    .await;
+    // A wrong clock keeps the shard away from its home, while the leader measures a fast disk there.
+    cluster.set_clock(home, hour_ms);
+    let leads = |node: NodeId| cluster.node(node).status().shards[0].role == ShardRole::Leader;
+    let other = || [NodeId(2), NodeId(3)].into_iter().find(|node| leads(*node));
+    let leader = cluster.until("another node leads", other).await;
+    let mut index = 0;
+    for _ in 0..10 {
+        cluster.put("key", "value").await;
+        index = cluster.applied_index(leader, SYSTEM).unwrap();
+        cluster.applied(home, SYSTEM, index).await;
+    }
+    for node in [home, leader] {
+        cluster.faults[&node].set_sync_delay(SYNC / 2);
+    }
+    cluster.set_clock(home, 0);
+    // Each attempt to transfer begins with one entry.
+    cluster.applied(home, SYSTEM, index + 3).await;
+    assert!(!leads(home));
 }
