@@ -167,7 +167,6 @@ impl Remote {
 async fn exchange(mut connection: Connection<Body>, mut request: Request) -> Result<Response, BoxError> {
     let client = client_address(request.extensions());
     let headers = request.headers_mut();
-    headers.remove(header::HOST);
     if let Some(client) = client {
         let node = if client.is_ipv6() {
             format!("\"[{client}]\"")

@@ -14,7 +14,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use compute_protocol::bounds::{FEATURE_BYTES_MAX, FEATURES_MAX};
@@ -305,12 +305,8 @@ pub fn may_dial(uri: &Uri) -> Result<(), &'static str> {
     let host = uri.host().ok_or("the URL has no host")?;
     match uri.scheme_str() {
         Some("https") => Ok(()),
-        Some("http") => {
-            let address: Result<IpAddr, _> = host.trim_matches(['[', ']']).parse();
-            let here = host == "localhost" || address.is_ok_and(|address| address.is_loopback());
-            here.then_some(())
-                .ok_or("plain http is allowed only on loopback; use https")
-        }
+        Some("http") if http_client::is_loopback(host) => Ok(()),
+        Some("http") => Err("plain http is allowed only on loopback; use https"),
         _ => Err("the scheme must be http or https"),
     }
 }

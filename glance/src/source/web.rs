@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use http::header::{ACCEPT, ACCEPT_ENCODING, CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH, HOST, LOCATION, USER_AGENT};
+use http::header::{ACCEPT, ACCEPT_ENCODING, CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH, LOCATION, USER_AGENT};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Empty};
 use http_client::{Server, Trust};
@@ -234,8 +234,6 @@ fn place(url: &Url) -> Result<(Host<&str>, u16), Unfetched> {
 fn request(url: &Url, forwarding: Option<&Proxy>) -> Result<Request<Empty<Bytes>>, http::Error> {
     let start = forwarding.map_or(Position::BeforePath, |_| Position::BeforeScheme);
     let mut request = Request::get(&url[start..Position::AfterQuery])
-        // First, where web servers and their filters expect it.
-        .header(HOST, url.authority())
         .header(USER_AGENT, concat!("halo-glance/", env!("CARGO_PKG_VERSION")))
         .header(ACCEPT, "*/*")
         .header(ACCEPT_ENCODING, "identity")

@@ -230,14 +230,10 @@ async fn connection(kind: Kind, target: Server, number: usize, course: Arc<Cours
 }
 
 async fn plain(path: &str, target: Server, course: &Course) -> Tally {
-    let authority = target.authority().to_owned();
     let mut connection = Connection::to(target);
     let mut tally = Tally::default();
     while let Some(counts) = course.admit(Instant::now()) {
-        let request = Request::builder()
-            .uri(path)
-            .header("host", &authority)
-            .body(Payload::empty());
+        let request = Request::builder().uri(path).body(Payload::empty());
         let request = request.expect("the URL was parsed");
         let begun = Instant::now();
         let answer = connection.send(request, Keep::Nothing).await;

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, StatusCode};
-use http_client::Server;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use url::Url;
@@ -154,7 +153,7 @@ impl AdminClient {
         let (mut tried, mut taken) = (Vec::new(), None);
         for (number, Endpoint { url: endpoint, port }) in self.endpoints.iter().enumerate() {
             let target = server_of(endpoint, None)?;
-            let request = self.request(&target, &method, path, body.clone())?;
+            let request = self.request(&method, path, body.clone())?;
             match port.map_or(Holder::Trusted, NodePort::holder) {
                 Holder::Trusted => {}
                 Holder::Nobody => {
@@ -185,23 +184,16 @@ impl AdminClient {
 
     async fn hangs(&self, endpoint: &Url) -> Result<bool, AdminError> {
         let target = server_of(endpoint, None)?;
-        let request = self.request(&target, &Method::GET, "/healthz", Bytes::new())?;
+        let request = self.request(&Method::GET, "/healthz", Bytes::new())?;
         let answer = tokio::time::timeout(ALIVE_MAX, Connection::to(target).send(request, Keep::Everything)).await;
         Ok(answer.is_err())
     }
 
-    fn request(
-        &self,
-        target: &Server,
-        method: &Method,
-        path: &str,
-        body: Bytes,
-    ) -> Result<Request<Payload>, AdminError> {
+    fn request(&self, method: &Method, path: &str, body: Bytes) -> Result<Request<Payload>, AdminError> {
         let bearer = HeaderValue::try_from(format!("Bearer {}", self.token.reveal()));
         let request = Request::builder()
             .method(method)
             .uri(path)
-            .header("host", target.authority())
             .header("authorization", bearer.map_err(|_| AdminError::NoToken)?)
             .header("content-type", "application/json")
             .body(Payload::of(body))

@@ -8,13 +8,15 @@ use std::path::Path;
 use bytes::Bytes;
 use http::{Request, Response, StatusCode};
 use http_body_util::BodyExt;
-use http_client::{Error, Server, Trust, TrustError};
+use http_client::{Error, Server, Trust, TrustError, read_body};
 use hyper::body::Incoming;
 
 use super::payload::Payload;
 
 /// How much of an error's body is kept to say what went wrong.
 const ERROR_BYTES_MAX: usize = 64 * 1024;
+/// The longest body that is kept whole.
+const BODY_BYTES_MAX: usize = 1 << 30;
 
 /// A base URL that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -43,7 +45,7 @@ pub struct Answer {
 pub enum Keep {
     /// It is counted and dropped.
     Nothing,
-    /// It is kept.
+    /// It is kept, and may have up to 1 GiB.
     Everything,
 }
 
@@ -92,11 +94,12 @@ impl Connection {
 
 async fn read(response: Response<Incoming>, keep: Keep) -> Result<Answer, Error> {
     let status = response.status();
-    let kept_max = match keep {
-        Keep::Everything => usize::MAX,
-        Keep::Nothing if status.is_success() => 0,
-        Keep::Nothing => ERROR_BYTES_MAX,
-    };
+    if keep == Keep::Everything {
+        let body = Vec::from(read_body(response.into_body(), BODY_BYTES_MAX).await?);
+        let bytes = body.len() as u64;
+        return Ok(Answer { status, bytes, body });
+    }
+    let kept_max = if status.is_success() { 0 } else { ERROR_BYTES_MAX };
     let mut body = response.into_body();
     let (mut bytes, mut kept) = (0, Vec::new());
     while let Some(frame) = body.frame().await {

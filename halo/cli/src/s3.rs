@@ -5,11 +5,11 @@ use std::sync::Arc;
 use clock::WallClock;
 use http::Request;
 use http_client::Server;
+use http_client::sigv4::{Signer, Slash, UNSIGNED, Unsigned, amz_time, encode, query_text};
 use zeroize::Zeroizing;
 
 use crate::connection::{Answer, Connection, Keep};
 use crate::payload::Payload;
-use http_client::sigv4::{Signer, Slash, UNSIGNED, Unsigned, amz_time, encode, query_text};
 
 /// A client with one connection.
 pub struct S3Client {

@@ -2,7 +2,6 @@
 
 use std::fs::File;
 use std::io::Read;
-use std::net::IpAddr;
 use std::path::Path;
 
 use http_client::Trust;
@@ -46,11 +45,10 @@ impl<P: AsRef<Path>> Settings<P> {
         }
         let host = url.host_str().ok_or(form)?.trim_matches(['[', ']']);
         ServerName::try_from(host).map_err(|_| form)?;
-        let is_loopback = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         let (tls, usual_port) = match (url.scheme(), &self.ca_file) {
             ("amqps", Some(path)) => (Some(trust(path.as_ref())?), 5671),
             ("amqps", None) => return Err("amqps needs ca_file, the CA of the broker's certificate".into()),
-            ("amqp", None) if is_loopback => (None, 5672),
+            ("amqp", None) if http_client::is_loopback(host) => (None, 5672),
             _ => return Err("url must use amqps; amqp is for loopback only, without ca_file".into()),
         };
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);

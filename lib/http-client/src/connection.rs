@@ -1,7 +1,7 @@
 //! Requests on one open connection.
 
 use bytes::Bytes;
-use http::{HeaderValue, Request, Response, header};
+use http::{HeaderMap, HeaderValue, Request, Response, header};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1::{Builder, SendRequest};
@@ -43,13 +43,16 @@ where
         self.sender.ready().await.is_ok()
     }
 
-    /// Sets `Host` unless the request has it, and returns the response's head. An earlier response must have been read.
+    /// Sets `Host`, and returns the response's head. An earlier response must have been read.
     ///
     /// # Errors
     /// [`Error::Broken`].
     pub async fn send(&mut self, mut request: Request<B>) -> Result<Response<Incoming>, Error> {
-        let host = request.headers_mut().entry(header::HOST);
-        host.or_insert_with(|| self.host.clone());
+        // It comes first, where web servers and their filters expect it.
+        let headers = request.headers_mut();
+        let mut others = std::mem::replace(headers, HeaderMap::from_iter([(header::HOST, self.host.clone())]));
+        others.remove(header::HOST);
+        headers.extend(others);
         self.sender.ready().await.map_err(Error::Broken)?;
         self.sender.send_request(request).await.map_err(Error::Broken)
     }

@@ -17,7 +17,7 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub use connection::{Connection, read_body};
-pub use server::Server;
+pub use server::{Server, is_loopback};
 pub use trust::{Trust, TrustError};
 
 /// A stream of bytes in both directions.

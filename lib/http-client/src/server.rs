@@ -18,6 +18,16 @@ use crate::{Connection, Error, Socket, Trust, read_body};
 const KEEPALIVE: Duration = Duration::from_secs(30);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Whether a URL's host is this computer.
+#[must_use]
+pub fn is_loopback(host: &str) -> bool {
+    host == "localhost"
+        || host
+            .trim_matches(['[', ']'])
+            .parse()
+            .is_ok_and(|ip: IpAddr| ip.is_loopback())
+}
+
 /// A host and port, with or without TLS.
 #[derive(Clone)]
 pub struct Server {
@@ -66,7 +76,7 @@ impl Server {
     /// Whether the traffic is encrypted or stays on this computer.
     #[must_use]
     pub fn is_private(&self) -> bool {
-        self.trust.is_some() || self.host == "localhost" || self.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+        self.trust.is_some() || is_loopback(&self.host)
     }
 
     /// Opens a connection.

@@ -22,17 +22,14 @@ async fn server(response: &'static str) -> (Server, JoinHandle<String>) {
 const HELLO: &str = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n3\r\nhel\r\n2\r\nlo\r\n0\r\n\r\n";
 
 #[tokio::test]
-async fn a_request_names_its_host_without_credentials() {
+async fn a_request_names_its_host_first_and_without_credentials() {
     let (server, serving) = server(HELLO).await;
-    let response = server.fetch(Request::default(), 5).await.unwrap();
+    let request = Request::get("/").header("accept", "*/*").header("host", "other");
+    let response = server.fetch(request.body(String::new()).unwrap(), 5).await.unwrap();
     assert_eq!(response.body(), "hello");
     assert!(server.authority().starts_with("127.0.0.1:"));
-    assert!(
-        serving
-            .await
-            .unwrap()
-            .contains(&format!("host: {}\r\n", server.authority()))
-    );
+    let expected = format!("GET / HTTP/1.1\r\nhost: {}\r\naccept: */*\r\n\r\n", server.authority());
+    assert_eq!(serving.await.unwrap(), expected);
 }
 
 #[tokio::test]

@@ -44,7 +44,8 @@ impl Trust {
         let Some(path) = ca_file else {
             return Self::of(rustls_native_certs::load_native_certs().certs).ok_or(TrustError::NoneInstalled);
         };
-        Self::from_pem(&std::fs::read(path).map_err(|error| TrustError::Unreadable(path.to_owned(), error))?)
+        let unreadable = |error| TrustError::Unreadable(path.to_owned(), error);
+        Self::from_pem(&std::fs::read(path).map_err(unreadable)?).map_err(|empty| unreadable(io::Error::other(empty)))
     }
 
     /// The CAs in a PEM text.

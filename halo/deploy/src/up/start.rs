@@ -248,13 +248,10 @@ async fn wait_ready(cluster: &Cluster, process: &PlannedProcess, ends: Instant) 
 /// # Errors
 /// With what it lacks, in its own words, or why it does not answer.
 pub async fn ask_ready(admin: SocketAddr) -> Result<(), String> {
-    let authority = admin.to_string();
-    let target = Server::new(&authority, None).map_err(|error| error.to_string())?;
-    let request = Request::builder()
-        .uri("/readyz")
-        .header("host", authority)
-        .body(Payload::empty());
-    let request = request.expect("an address is a header value");
+    let target = Server::new(&admin.to_string(), None).map_err(|error| error.to_string())?;
+    let request = Request::get("/readyz")
+        .body(Payload::empty())
+        .expect("the path is valid");
     let answer = tokio::time::timeout(ASK_MAX, Connection::to(target).send(request, Keep::Everything)).await;
     match answer {
         Ok(Ok(answer)) if answer.status == StatusCode::OK => Ok(()),
