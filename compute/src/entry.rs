@@ -218,14 +218,14 @@ impl Entry {
             ..assignment
         };
         self.put(names::assignment(host, server), RecordCondition::Any, &left);
-        self.notify(host);
+        self.touch(names::news(host));
     }
 
     fn assign(&mut self, server: &Server) {
         if let (Some(placement), Some(assignment)) = (&server.placement, Assignment::of(server)) {
             let name = names::assignment(&placement.host, server.id);
             self.put(name, RecordCondition::Any, &assignment);
-            self.notify(&placement.host);
+            self.touch(names::news(&placement.host));
         }
     }
 

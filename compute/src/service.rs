@@ -73,7 +73,7 @@ impl Compute {
         rng: Arc<dyn Rng>,
         options: ComputeOptions,
     ) -> Self {
-        let ledger = Arc::new(Ledger::new(store, clock, rng));
+        let ledger = Arc::new(Ledger::new(store, clock, rng, network::shared::BUCKET));
         Self {
             network: Arc::new(Networking::new(ledger.clone(), identity.clone())),
             queue: Queue::following(&ledger),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use compute_protocol::POLL_WAIT_SECONDS;
 use compute_protocol::plan::{Applied, FEATURE, Request, Response, Segment};
 use futures::future::{Either, maybe_done, select};
-use ledger::{LedgerError, names};
+use ledger::LedgerError;
 use serde::Deserialize;
 use tokio::time::{Instant, timeout, timeout_at};
 use uuid::Uuid;
@@ -17,6 +17,7 @@ use crate::draft::Draft;
 use crate::errors::{self, conflict};
 use crate::rows::{Base, FloatingIp, Host, HostStatus, Key, Network, Port, Progress, Resource, Row, derived_id};
 use crate::service::Networking;
+use crate::shared;
 use crate::state::State;
 
 const REPORT_WAIT_MAX: Duration = Duration::from_millis(500);
@@ -165,7 +166,7 @@ struct AgentFeatures {
 impl Networking {
     pub(crate) async fn check_hosts(&self, draft: &Draft) -> errors::Result {
         let needs = draft.needs();
-        let names: Vec<_> = needs.keys().map(|host| names::host(host)).collect();
+        let names: Vec<_> = needs.keys().map(|host| shared::host(host)).collect();
         let rows = self.ledger.get_all::<AgentFeatures>(&names).await?;
         for ((host, needs), row) in needs.into_iter().zip(rows) {
             let mut features = draft.host_features(&host);

@@ -14,7 +14,7 @@
 use std::net::Ipv4Addr;
 
 use compute_protocol::Mac;
-use ledger::{Changes, Ledger, LedgerError, Stored, names};
+use ledger::{Changes, Ledger, LedgerError, Stored};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -24,6 +24,7 @@ use uuid::Uuid;
 use crate::draft::Draft;
 use crate::journal::{self, HEAD, Head, Phase};
 use crate::rows::{Base, Binding, Device, FixedIp, Network, Port, Progress, Resource, Row, derived_id};
+use crate::shared;
 use crate::state::State;
 
 const PREFIXES: [&str; 7] = ["network/", "subnet/", "port/", "of/", "auto/", "address/", "mac/"];
@@ -97,7 +98,7 @@ async fn rows<T: DeserializeOwned>(ledger: &Ledger, prefix: &[u8]) -> Result<Vec
 /// Changes whenever a host's VMs do.
 pub(crate) async fn state_id(ledger: &Ledger) -> Result<Uuid, LedgerError> {
     let mut versions = Vec::new();
-    for prefix in [names::NEWS, names::ROOMS] {
+    for prefix in [shared::NEWS, shared::ROOMS] {
         versions.extend(
             ledger
                 .all(prefix, RECORDS_MAX)
@@ -116,7 +117,7 @@ pub(crate) async fn load(ledger: &Ledger, known: State) -> Result<State, LedgerE
         return Ok(known);
     }
     // Servers first: their networks are older, and never deleted.
-    let servers = rows::<OldServer>(ledger, names::SERVERS).await?;
+    let servers = rows::<OldServer>(ledger, shared::SERVERS).await?;
     let mut draft = Draft::new(State::default(), 0, ledger.rng.clone());
     (draft.after.id, draft.after.legacy) = (id, true);
     for Stored { row: subnet, .. } in rows::<OldSubnet>(ledger, b"subnet/").await? {
@@ -236,7 +237,7 @@ pub(crate) async fn migrate(ledger: &Ledger, head: Option<Stored<Head>>) -> Resu
     let (phase, entries) = match head.as_ref().map(|head| head.row.phase) {
         None => (Phase::Copying, Vec::new()),
         Some(Phase::Copying) => {
-            for (name, record) in ledger.all(names::HOSTS, RECORDS_MAX).await? {
+            for (name, record) in ledger.all(shared::HOSTS, RECORDS_MAX).await? {
                 let (mut changes, hidden) = (Changes::default(), ledger::hide_from_0_2(&record.value));
                 let is_hidden = hidden == record.value;
                 changes.put_bytes(name, RecordCondition::Version(record.version), hidden);

@@ -27,6 +27,7 @@ mod resources;
 pub mod rows;
 mod servers;
 mod service;
+pub mod shared;
 mod state;
 #[cfg(test)]
 mod tests;

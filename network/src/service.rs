@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use identity::Identity;
-use ledger::{Changes, Ledger, LedgerError, Uncommitted, names};
+use ledger::{Changes, Ledger, LedgerError, Uncommitted};
 use openstack::Refusal;
 use store::{RecordCondition, StoreError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::draft::Draft;
 use crate::journal::{self, Phase};
 use crate::rows::{Host, Key, Port, Resource, Row};
+use crate::shared;
 use crate::state::State;
 use crate::{errors, legacy, quota};
 
@@ -187,12 +188,12 @@ impl Networking {
             );
         }
         for (host, server) in servers {
-            let name = names::assignment(&host, server);
+            let name = shared::assignment(&host, server);
             if !changes.names(&name)
                 && let Some(record) = self.ledger.record(&name).await?
             {
                 changes.put_bytes(name, RecordCondition::Version(record.version), record.value);
-                changes.notify(&host);
+                changes.touch(shared::news(&host));
             }
         }
         Ok(())
@@ -243,7 +244,7 @@ impl Networking {
             true => changes.check(journal::HEAD.to_vec(), RecordCondition::Absent),
             false => value = ledger::hide_from_0_2(&value),
         }
-        changes.put_bytes(names::host(host), expect, value);
+        changes.put_bytes(shared::host(host), expect, value);
         Ok(())
     }
 

@@ -72,7 +72,7 @@ impl Volumes {
         let disks = Disks::new(store.clone(), clock.clone(), rng.clone());
         Self {
             images: ImageCopier::new(store.clone(), disks.clone(), images, clock.clone(), rng.clone()),
-            ledger: Ledger::new(store.clone(), clock, rng).in_bucket(":volume", "volumes"),
+            ledger: Ledger::new(store.clone(), clock, rng, (":volume", "volumes")).created_by_commit(),
             store,
             disks,
             identity,

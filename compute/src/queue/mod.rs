@@ -51,7 +51,11 @@ impl Queue {
     pub(crate) fn following(ledger: &Ledger) -> Arc<Self> {
         let queue = Arc::new(Self::default());
         let sender = queue.clone();
-        ledger.on_news(move |host, revision| sender.cast(host, revision));
+        ledger.on_touch(move |name, revision| {
+            if let Some(Ok(host)) = name.strip_prefix(crate::rows::names::NEWS).map(str::from_utf8) {
+                sender.cast(host, revision);
+            }
+        });
         queue
     }
 

@@ -98,10 +98,15 @@ async fn delay(agent: &mut Agent, send: impl Future) -> Duration {
 async fn casts_and_fanouts_end_a_poll_and_a_lost_cast_costs_seconds() {
     let (world, mut agent) = with_broker().await;
     let (own, cluster) = (&world.compute.ledger, &world.cluster);
-    let other = Ledger::new(cluster.store.clone(), Arc::new(cluster.clock.clone()), own.rng.clone());
+    let other = Ledger::new(
+        cluster.store.clone(),
+        Arc::new(cluster.clock.clone()),
+        own.rng.clone(),
+        network::shared::BUCKET,
+    );
     let change = async |ledger: &Ledger| {
         let mut changes = ledger::Changes::default();
-        changes.notify("a");
+        changes.touch(network::shared::news("a"));
         ledger.commit(changes).await.unwrap();
     };
     assert_eq!(delay(&mut agent, change(own)).await, Duration::ZERO);

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-pub(crate) use ledger::names::{HOSTS, ROOMS, assignment, host, news};
+pub(crate) use network::shared::{HOSTS, NEWS, ROOMS, assignment, host, news};
 use uuid::Uuid;
 
 use super::Server;

@@ -6,6 +6,7 @@ use http::StatusCode;
 use identity::policy::Action;
 use identity::token::TokenError;
 use identity::{IdentityError, LoginError};
+use ledger::{Contended, LedgerError};
 use store::{Class, StoreError};
 
 /// The answer instead of the one asked for.
@@ -173,6 +174,21 @@ impl From<LoginError> for Refusal {
 }
 
 /// What a service did not explain itself: whether a repeat helps, and whose fault it is.
+impl From<LedgerError> for Refusal {
+    fn from(error: LedgerError) -> Self {
+        match error {
+            LedgerError::Store(error) => error.into(),
+            LedgerError::Unreadable(_) => Self::internal(error),
+        }
+    }
+}
+
+impl From<Contended> for Refusal {
+    fn from(_: Contended) -> Self {
+        Self::Unavailable
+    }
+}
+
 impl From<StoreError> for Refusal {
     fn from(error: StoreError) -> Self {
         match error {

@@ -27,7 +27,7 @@ impl Host {
         let name = format!("h{number}");
         let (mut transaction, mut changes) = (client.service.begin().await.unwrap(), Changes::default());
         changes.put(
-            ledger::names::host(&name),
+            crate::shared::host(&name),
             RecordCondition::Any,
             &json!({ "features": [FEATURE] }),
         );

@@ -39,7 +39,7 @@ impl Client {
             &[1; 32],
             IdentityOptions::default(),
         );
-        let ledger = Ledger::new(cluster.store.clone(), clock, rng.clone());
+        let ledger = Ledger::new(cluster.store.clone(), clock, rng.clone(), crate::shared::BUCKET);
         let service = Arc::new(Networking::new(Arc::new(ledger), Arc::new(identity)));
         let admin = TokenContext {
             admin_project: true,

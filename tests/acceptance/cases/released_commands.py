@@ -21,7 +21,7 @@ FILES = (
     "storage-node/node/src/released/messages-{}.txt",
     "storage-node/metadata/src/apply/tests/release_log/outcomes-{}-keys.txt",
     "storage-node/metadata/src/apply/tests/release_log/outcomes-{}-system.txt",
-    "compute/protocol/src/released/messages-{}.txt",
+    "lib/compute-protocol/src/released/messages-{}.txt",
 )
 
 

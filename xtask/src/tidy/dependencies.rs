@@ -49,16 +49,17 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "client",
         ],
     ),
-    ("kms", &["http-client", "clock", "text", "store"]),
+    ("ledger", &["clock", "store"]),
+    ("kms", &["http-client", "clock", "text", "store", "ledger"]),
     ("audit", &["clock", "tasks"]),
     (
         "identity",
-        &["clock", "tasks", "text", "store", "audit", "access-policy"],
+        &["clock", "tasks", "text", "store", "ledger", "audit", "access-policy"],
     ),
     ("http-server", &["clock", "text", "audit"]),
     (
         "openstack",
-        &["clock", "text", "store", "audit", "identity", "http-server"],
+        &["clock", "text", "store", "ledger", "audit", "identity", "http-server"],
     ),
     ("access-policy", &[]),
     ("iam", &["clock", "store", "audit", "identity", "access-policy"]),
@@ -67,6 +68,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "proxy",
         &[
+            "ledger",
             "http-client",
             "clock",
             "text",
@@ -83,6 +85,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "glance",
         &[
+            "ledger",
             "http-client",
             "clock",
             "store",
@@ -238,14 +241,13 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("compute-protocol", &[]),
     ("amqp", &["text", "http-client"]),
     ("broker", &["amqp", "compute-protocol"]),
-    ("ledger", &["clock", "store", "openstack"]),
     (
         "network",
         &["clock", "store", "identity", "openstack", "compute-protocol", "ledger"],
     ),
     ("datapath", &["compute-protocol"]),
     ("nbd", &[]),
-    ("volume-disk", &["clock", "store"]),
+    ("volume-disk", &["clock", "store", "ledger"]),
     (
         "volume",
         &[

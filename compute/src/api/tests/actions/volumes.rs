@@ -514,8 +514,12 @@ async fn a_server_that_waits_for_lost_data_names_the_damaged_volume() {
     let (machine, reason) = (cloud.desired(0, id).await, Some("requests fail".into()));
     cloud.hosts[0].report(&machine, Event::Waiting { reason }).await;
     let (cluster, rng) = (&cloud.world.cluster, std::sync::Arc::new(clock::SeededRng::new(99)));
-    let records = ledger::Ledger::new(cluster.store.clone(), std::sync::Arc::new(cluster.clock.clone()), rng)
-        .in_bucket(":volume", "volumes");
+    let records = ledger::Ledger::new(
+        cluster.store.clone(),
+        std::sync::Arc::new(cluster.clock.clone()),
+        rng,
+        (":volume", "volumes"),
+    );
     for (damaged, expected) in [
         (false, "requests fail".into()),
         (true, format!("volume {volume} is damaged")),

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use store::{RecordChange, RecordCondition};
 
-use crate::{encode, names};
+use crate::encode;
 
 /// Changes that are made together or not at all.
 #[derive(Debug, Default)]
@@ -14,25 +14,35 @@ pub struct Changes {
     changes: Vec<RecordChange>,
     /// What is added to each counter, and its limit.
     counts: BTreeMap<Vec<u8>, (i64, Option<u64>)>,
-    hosts: BTreeSet<String>,
+    touched: BTreeSet<Vec<u8>>,
 }
 
 impl Changes {
     /// Counters come first, because an exceeded limit is the reason that a client should get.
-    pub(crate) fn into_parts(self) -> (Vec<RecordChange>, BTreeSet<String>) {
+    pub(crate) fn into_parts(self) -> (Vec<RecordChange>, BTreeSet<Vec<u8>>) {
         let counts = self.counts.into_iter().filter(|(_, (by, _))| *by != 0);
         let counts = counts.map(|(name, (by, most))| RecordChange::Count { name, by, most });
-        let news = self.hosts.iter().map(|host| RecordChange::Put {
-            name: names::news(host),
+        let touches = self.touched.iter().map(|name| RecordChange::Put {
+            name: name.clone(),
             expect: RecordCondition::Any,
             value: Bytes::new(),
         });
-        (counts.chain(self.changes).chain(news).collect(), self.hosts)
+        (counts.chain(self.changes).chain(touches).collect(), self.touched)
     }
 
-    /// Raises a host's revision.
-    pub fn notify(&mut self, host: &str) {
-        self.hosts.insert(host.to_owned());
+    /// Gives an empty record a new version, once however often it is called. See [`Ledger::on_touch`](crate::Ledger::on_touch).
+    pub fn touch(&mut self, name: Vec<u8>) {
+        self.touched.insert(name);
+    }
+
+    /// Replaces the index records that were derived from a row by those of its successor. Each new one gets `value`.
+    pub fn reindex(&mut self, before: &BTreeSet<Vec<u8>>, after: &BTreeSet<Vec<u8>>, value: &Bytes) {
+        for name in before.difference(after) {
+            self.remove(name.clone(), RecordCondition::Any);
+        }
+        for name in after.difference(before) {
+            self.put_bytes(name.clone(), RecordCondition::Any, value.clone());
+        }
     }
 
     /// Whether a change names this record.

@@ -1,16 +1,17 @@
-//! The encoding of rows.
+//! Rows with their versions, and the format of a [`Ledger`](crate::Ledger)'s rows.
 //!
 //! ```text
 //! value = format | JSON      format `1`, or `2` for the same JSON in a row that release 0.2 must not use
 //! ```
-//! A new field has a default. A changed meaning needs the next format, and a reader for the earlier ones.
 
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use store::{Record, RecordCondition};
 
-const FORMAT: u8 = b'1';
+use crate::{Format, UnreadableRow};
+
+const FORMAT: Format = Format::Json(b'1');
 const HIDDEN_FORMAT: u8 = b'2';
 
 /// A row and the version that its next change is made against; 0 before there is one.
@@ -32,16 +33,9 @@ impl<T> Stored<T> {
     }
 }
 
-/// A record that this release cannot read.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a record cannot be read: {0}")]
-pub struct UnreadableRow(String);
-
 /// A row as a record's value.
 pub fn encode<T: Serialize>(row: &T) -> Bytes {
-    let mut bytes = vec![FORMAT];
-    serde_json::to_writer(&mut bytes, row).expect("rows have text for keys, and a vector takes every byte");
-    bytes.into()
+    FORMAT.encode(row)
 }
 
 /// The same value in a format that release 0.2 refuses.
@@ -51,14 +45,9 @@ pub fn hide_from_0_2(value: &[u8]) -> Bytes {
 
 /// A record's value as a row.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, UnreadableRow> {
-    match bytes.split_first() {
-        Some((&(FORMAT | HIDDEN_FORMAT), json)) => {
-            serde_json::from_slice(json).map_err(|error| UnreadableRow(error.to_string()))
-        }
-        Some((format, _)) => Err(UnreadableRow(format!(
-            "a newer release of Halo wrote it, in format {format}"
-        ))),
-        None => Err(UnreadableRow("it is empty".to_owned())),
+    match bytes.first() {
+        Some(&HIDDEN_FORMAT) => Format::Json(HIDDEN_FORMAT).decode(bytes),
+        _ => FORMAT.decode(bytes),
     }
 }
 

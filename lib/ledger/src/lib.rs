@@ -1,13 +1,15 @@
-//! The records of the compute and network services. They share one bucket, so one log entry can change both. The volume service
-//! stores its records in the same way, in a bucket of its own.
+//! The services' records in the metadata: versioned rows, atomic changes, indexes, retries after conflicts, and leases.
 //!
-//! Knows: the bucket, the encoding of rows, a log entry's limits, and which hosts an entry affects.
-//! Must not know: what the rows mean.
+//! Knows: the encoding of rows, a log entry's limits, and when a lease has expired. Must not know: any service, or what a row
+//! means.
 //!
-//! Every read fails with a [`LedgerError`] when the shard is not available or a row cannot be decoded.
+//! A [`Ledger`] is one bucket of records, which change together. Its reads fail with a [`LedgerError`] when the shard is not
+//! available or a row cannot be decoded.
 
 mod changes;
-pub mod names;
+mod format;
+mod lease;
+mod retry;
 mod row;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,20 +17,18 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clock::{Rng, WallClock};
-use openstack::Refusal;
 use serde::de::DeserializeOwned;
 use store::{Bucket, PAGE_MAX, RECORD_CHANGES_MAX, Record, RecordChange, RequestContext, RequestId, Store, StoreError};
 use tokio::sync::OnceCell;
 use uuid::Uuid;
 
 pub use changes::Changes;
-pub use row::{Stored, UnreadableRow, decode, encode, hide_from_0_2, stored, stored_rows};
+pub use format::{Format, UnreadableRow};
+pub use lease::LeaseWatch;
+pub use retry::{ATTEMPTS_MAX, Contended, retry};
+pub use row::{Stored, decode, encode, hide_from_0_2, stored, stored_rows};
 
-/// The project that the records belong to.
-const PROJECT: &str = ":compute";
-/// Their bucket.
-const BUCKET: &str = "machines";
-/// How long their shard may take to answer.
+/// How long the shard may take to respond.
 const DEADLINE: Duration = Duration::from_secs(10);
 /// Names and values that one entry holds, in bytes. The shard's own limit is a little higher.
 const ENTRY_BYTES_MAX: usize = 1_000_000;
@@ -36,7 +36,7 @@ const ENTRY_BYTES_MAX: usize = 1_000_000;
 /// A page of records, and whether there are more.
 pub type Page = (Vec<(Vec<u8>, Record)>, bool);
 
-type NewsListener = Box<dyn Fn(&str, u64) + Send + Sync>;
+type TouchListener = Box<dyn Fn(&[u8], u64) + Send + Sync>;
 
 /// Reads records as rows, and commits changes.
 pub struct Ledger {
@@ -44,11 +44,12 @@ pub struct Ledger {
     clock: Arc<dyn WallClock>,
     /// The source of random numbers.
     pub rng: Arc<dyn Rng>,
-    /// Project and name of a bucket other than the compute service's.
-    own_bucket: Option<(&'static str, &'static str)>,
+    project: &'static str,
+    name: &'static str,
+    reads_create_bucket: bool,
     bucket: OnceCell<Bucket>,
     records_read: AtomicUsize,
-    on_news: OnceLock<NewsListener>,
+    on_touch: OnceLock<TouchListener>,
 }
 
 /// Records cannot be read or changed now.
@@ -58,8 +59,8 @@ pub enum LedgerError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// A row cannot be decoded.
-    #[error(transparent)]
-    Unreadable(#[from] UnreadableRow),
+    #[error("a record cannot be read: {0}")]
+    Unreadable(UnreadableRow),
 }
 
 /// Why a commit failed.
@@ -76,44 +77,54 @@ pub enum Uncommitted {
     Failed(#[from] LedgerError),
 }
 
-impl From<LedgerError> for Refusal {
-    fn from(error: LedgerError) -> Self {
-        match error {
-            LedgerError::Store(error) => error.into(),
-            LedgerError::Unreadable(error) => Self::internal(error),
-        }
+impl From<UnreadableRow> for LedgerError {
+    fn from(error: UnreadableRow) -> Self {
+        Self::Unreadable(error)
+    }
+}
+
+impl From<Contended> for LedgerError {
+    fn from(error: Contended) -> Self {
+        Self::Store(error.into())
     }
 }
 
 impl Ledger {
-    /// The bucket is created at its first use.
-    pub fn new(store: Store, clock: Arc<dyn WallClock>, rng: Arc<dyn Rng>) -> Self {
+    /// The records in a project's bucket, which is created at its first use.
+    pub fn new(
+        store: Store,
+        clock: Arc<dyn WallClock>,
+        rng: Arc<dyn Rng>,
+        (project, name): (&'static str, &'static str),
+    ) -> Self {
         Self {
             store,
             clock,
             rng,
-            own_bucket: None,
+            project,
+            name,
+            reads_create_bucket: true,
             bucket: OnceCell::new(),
             records_read: AtomicUsize::new(0),
-            on_news: OnceLock::new(),
+            on_touch: OnceLock::new(),
         }
     }
 
-    /// Uses another service's bucket. The first commit creates it; until then reads find nothing.
+    /// Leaves the bucket's creation to the first commit. Until then reads find nothing.
     #[must_use]
-    pub fn in_bucket(mut self, project: &'static str, name: &'static str) -> Self {
-        self.own_bucket = Some((project, name));
+    pub fn created_by_commit(mut self) -> Self {
+        self.reads_create_bucket = false;
         self
     }
 
-    /// Whether the bucket given to [`Self::in_bucket`] has not been created yet.
+    /// Whether a bucket that is [`Self::created_by_commit`] does not exist yet.
     pub async fn is_unused(&self) -> Result<bool, LedgerError> {
-        let Some((project, name)) = self.own_bucket.filter(|_| !self.bucket.initialized()) else {
+        if self.reads_create_bucket || self.bucket.initialized() {
             return Ok(false);
-        };
-        match self.store.bucket(&self.context(), name).await {
+        }
+        match self.store.bucket(&self.context(), self.name).await {
             // A name that the project does not have may be a user's global one.
-            Ok(bucket) => Ok(bucket.info.project != project),
+            Ok(bucket) => Ok(bucket.info.project != self.project),
             Err(StoreError::NoSuchBucket) => Ok(true),
             Err(error) => Err(error.into()),
         }
@@ -134,9 +145,9 @@ impl Ledger {
         random_id(self.rng.as_ref())
     }
 
-    /// Sets, once, what is called with a host and its new revision after each commit that concerns the host.
-    pub fn on_news(&self, listener: impl Fn(&str, u64) + Send + Sync + 'static) {
-        self.on_news.get_or_init(|| Box::new(listener));
+    /// Sets, once, what is called with the name and new version of each record that a commit has [touched](Changes::touch).
+    pub fn on_touch(&self, listener: impl Fn(&[u8], u64) + Send + Sync + 'static) {
+        self.on_touch.get_or_init(|| Box::new(listener));
     }
 
     /// Whether the cluster can no longer go back to release 0.2. With `wait`, a new cluster gets the seconds that it needs.
@@ -151,13 +162,11 @@ impl Ledger {
 
     fn context(&self) -> RequestContext {
         let request = RequestId::new(self.clock.now_ms(), self.rng.u128());
-        let project = self.own_bucket.map_or(PROJECT, |(project, _)| project);
-        RequestContext::new(request, project.to_owned(), DEADLINE)
+        RequestContext::new(request, self.project.to_owned(), DEADLINE)
     }
 
     async fn bucket(&self, cx: &RequestContext) -> Result<&Bucket, StoreError> {
-        let (project, name) = self.own_bucket.unwrap_or((PROJECT, BUCKET));
-        let find = || self.store.service_bucket(cx, project, name);
+        let find = || self.store.service_bucket(cx, self.project, self.name);
         self.bucket.get_or_try_init(find).await
     }
 
@@ -231,9 +240,14 @@ impl Ledger {
         }
     }
 
-    /// Makes all changes or none, and wakes the hosts that they concern.
+    /// Makes all changes or none.
     pub async fn commit(&self, changes: Changes) -> Result<(), Uncommitted> {
-        let (changes, hosts) = changes.into_parts();
+        self.commit_for_version(changes).await.map(drop)
+    }
+
+    /// As [`Self::commit`], and returns the new version of the records that it wrote.
+    pub async fn commit_for_version(&self, changes: Changes) -> Result<u64, Uncommitted> {
+        let (changes, touched) = changes.into_parts();
         if changes.len() > RECORD_CHANGES_MAX
             || changes.iter().map(RecordChange::bytes).sum::<usize>() > ENTRY_BYTES_MAX
         {
@@ -243,10 +257,10 @@ impl Ledger {
         let bucket = self.bucket(&cx).await.map_err(LedgerError::from)?;
         match self.store.change_records(&cx, bucket, changes, None).await {
             Ok(changed) => {
-                if let Some(listener) = self.on_news.get() {
-                    hosts.iter().for_each(|host| listener(host, changed.version));
+                if let Some(listener) = self.on_touch.get() {
+                    touched.iter().for_each(|name| listener(name, changed.version));
                 }
-                Ok(())
+                Ok(changed.version)
             }
             Err(StoreError::RecordRefused { name, .. }) => Err(Uncommitted::Conflict(name)),
             Err(error) => Err(LedgerError::from(error).into()),

@@ -1,6 +1,10 @@
-//! The names of the compute service's records that the network service uses too.
+//! The bucket that the network and compute services share, so that one log entry can change both, and the names of the compute
+//! service's records that both use.
 
 use uuid::Uuid;
+
+/// The bucket's project and name.
+pub const BUCKET: (&str, &str) = (":compute", "machines");
 
 /// The prefix of all servers.
 pub const SERVERS: &[u8] = b"server/";

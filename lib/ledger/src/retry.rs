@@ -1,0 +1,49 @@
+//! Repeats a change until no other request has changed its records first.
+
+use store::StoreError;
+
+/// How often a change is tried. Each conflict means that another request succeeded.
+pub const ATTEMPTS_MAX: usize = 64;
+
+/// Every attempt met a conflict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Contended;
+
+impl From<Contended> for StoreError {
+    fn from(_: Contended) -> Self {
+        Self::SlowDown
+    }
+}
+
+/// Runs `attempt` until it has a result. It reads its records, commits on the condition that they are unchanged, and returns
+/// `None` if they were not.
+pub async fn retry<T, E, F>(mut attempt: impl FnMut() -> F) -> Result<T, E>
+where
+    E: From<Contended>,
+    F: Future<Output = Result<Option<T>, E>>,
+{
+    for _ in 0..ATTEMPTS_MAX {
+        if let Some(done) = attempt().await? {
+            return Ok(done);
+        }
+    }
+    Err(Contended.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_conflicts_are_repeated_and_not_for_ever() {
+        let after = async |conflicts, last| {
+            let mut outcomes = std::iter::repeat_n(Ok(None), conflicts).chain([last, Ok(Some("too late"))]);
+            retry(|| ready(outcomes.next().unwrap())).await
+        };
+        assert_eq!(after(ATTEMPTS_MAX - 1, Ok(Some("done"))).await, Ok("done"));
+        assert_eq!(after(ATTEMPTS_MAX, Ok(Some("done"))).await, Err(Contended));
+        assert_eq!(after(1, Err(Contended)).await, Err(Contended));
+    }
+}
