@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use http::StatusCode;
+use ledger::retry;
 use openstack::{Answer, Refusal, Target};
 use serde_json::{Value, json};
 use store::RecordCondition;
@@ -14,7 +15,6 @@ use super::{Call, known_parameters, next_page, older, show, version_of};
 use crate::entry::{Entry, Obstacle, Uncommitted};
 use crate::rows::names::{self, Resource};
 use crate::rows::{KeyKind, Keypair, Stored, stored_rows};
-use crate::servers::ATTEMPTS_MAX;
 use crate::{authorized_keys, ssh_key};
 
 /// From here on: the kind is shown, and what was made or deleted says so.
@@ -219,7 +219,7 @@ pub(super) async fn add(call: &Call, keypair: &Keypair) -> Result<(), Refusal> {
 pub(super) async fn delete(call: Arc<Call>) -> Result<Answer, Refusal> {
     known_parameters(&call, STRICT, &["user_id"])?;
     let user = owner(&call, call.filter("user_id"))?;
-    for _ in 0..ATTEMPTS_MAX {
+    retry(|| async {
         let keypair = named(&call, &user).await?;
         let mut entry = Entry::default();
         entry.remove(names::key(&user, &keypair.row.name), keypair.unchanged());
@@ -230,8 +230,9 @@ pub(super) async fn delete(call: Arc<Call>) -> Result<Answer, Refusal> {
             } else {
                 StatusCode::ACCEPTED
             };
-            return Ok(Answer::empty(said));
+            return Ok(Some(Answer::empty(said)));
         }
-    }
-    Err(Refusal::Unavailable)
+        Ok(None)
+    })
+    .await
 }

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ledger::LedgerError;
+use ledger::{LedgerError, retry};
 use openstack::Refusal;
 use serde::{Deserialize, Serialize};
 use store::RecordCondition;
@@ -18,7 +18,6 @@ use super::{FLAVORS, Flavor};
 use crate::Compute;
 use crate::entry::Entry;
 use crate::rows::stored_rows;
-use crate::servers::ATTEMPTS_MAX;
 
 pub(crate) const FLAVORS_MAX: usize = 1000;
 const ROWS: &[u8] = b"flavor/";
@@ -102,7 +101,7 @@ impl Compute {
         change: impl Fn(&mut Catalog) -> Result<T, Refusal>,
     ) -> Result<T, Refusal> {
         self.require_upgraded().await?;
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let (before, revision) = self.flavors().await?;
             let mut after = before.clone();
             let result = change(&mut after)?;
@@ -116,10 +115,8 @@ impl Compute {
             for (id, row) in after.iter().filter(|(id, row)| stored.get(*id) != Some(row)) {
                 entry.put(record_name(id), RecordCondition::Any, row);
             }
-            if self.committed(entry).await? {
-                return Ok(result);
-            }
-        }
-        Err(Refusal::Unavailable)
+            Ok(self.committed(entry).await?.then_some(result))
+        })
+        .await
     }
 }

@@ -2,7 +2,7 @@
 
 use compute_protocol::{Room, is_host_name, plan};
 use futures::future::BoxFuture;
-use ledger::LedgerError;
+use ledger::{Contended, LedgerError, retry};
 use network::HostStatus;
 use openstack::Refusal;
 use store::RecordCondition;
@@ -18,8 +18,6 @@ use crate::service::Compute;
 /// The vCPU counter of a removed host. Only a counter at 0 can take this much, and no VM fits afterwards, so of a removal and
 /// a concurrent placement exactly one succeeds, even if a process of release 0.2 places the VM.
 const REMOVED: i64 = 1 << 62;
-/// Attempts at a change that races with others.
-pub(super) const TRIES_MAX: usize = 8;
 /// Leftover records that one entry deletes.
 pub(super) const LEFTOVERS_MAX: usize = 2000;
 
@@ -98,8 +96,10 @@ pub(super) fn check_name(name: &str) -> Result<(), HostError> {
     is_host_name(name).then_some(()).ok_or(HostError::BadName)
 }
 
-pub(super) fn contended() -> HostError {
-    HostError::Unavailable("other requests keep changing them".to_owned())
+impl From<Contended> for HostError {
+    fn from(_: Contended) -> Self {
+        Self::Unavailable("other requests keep changing them".to_owned())
+    }
 }
 
 impl Compute {
@@ -109,12 +109,11 @@ impl Compute {
     /// [`HostError`]
     pub fn add_host<'a>(&'a self, name: &'a str, key_sha256: &'a str) -> BoxFuture<'a, Result<(), HostError>> {
         Box::pin(async move {
-            for _ in 0..TRIES_MAX {
-                if self.committed(self.registration(name, key_sha256).await?).await? {
-                    return Ok(());
-                }
-            }
-            Err(contended())
+            retry(|| async {
+                let entry = self.registration(name, key_sha256).await?;
+                Ok(self.committed(entry).await?.then_some(()))
+            })
+            .await
         })
     }
 
@@ -154,12 +153,13 @@ impl Compute {
     pub fn remove_host<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), HostError>> {
         Box::pin(async move {
             check_name(name)?;
-            for _ in 0..TRIES_MAX {
+            retry(|| async {
                 if self.committed(self.removal(name).await?).await? {
-                    return Ok(self.network.remove_host(name).await?);
+                    return Ok(Some(self.network.remove_host(name).await?));
                 }
-            }
-            Err(contended())
+                Ok(None)
+            })
+            .await
         })
     }
 
@@ -246,17 +246,15 @@ impl Compute {
 
     pub(crate) async fn update_host(&self, name: &str, change: impl Fn(&mut Host)) -> Result<(), Refusal> {
         self.require_upgraded().await?;
-        for _ in 0..TRIES_MAX {
+        retry(|| async {
             let host = self.ledger.get::<Host>(&names::host(name)).await?;
             let mut host = host.ok_or_else(|| Refusal::no_such("host", name))?;
             change(&mut host.row);
             let mut entry = Entry::default();
             self.put_host(&mut entry, host.unchanged(), &host.row).await?;
-            if self.committed(entry).await? {
-                return Ok(());
-            }
-        }
-        Err(Refusal::Unavailable)
+            Ok(self.committed(entry).await?.then_some(()))
+        })
+        .await
     }
 }
 

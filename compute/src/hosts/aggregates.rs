@@ -5,6 +5,7 @@
 //! aggregate-ids    counter     the highest id so far
 //! ```
 
+use ledger::retry;
 use openstack::Refusal;
 use store::RecordCondition;
 
@@ -12,7 +13,6 @@ use super::Inventory;
 use crate::entry::Entry;
 use crate::rows::names::{self, Part};
 use crate::rows::{Aggregate, DEFAULT_ZONE};
-use crate::servers::ATTEMPTS_MAX;
 use crate::service::Compute;
 
 pub(super) const AGGREGATES: &[u8] = b"aggregate/";
@@ -98,7 +98,7 @@ impl Compute {
         change: impl Fn(&mut Aggregate) -> Result<(), Refusal>,
     ) -> Result<Aggregate, Refusal> {
         self.require_upgraded().await?;
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let (inventory, mut entry) = (self.inventory().await?, Entry::default());
             let before = match id {
                 Some(id) => inventory.aggregate(id)?.clone(),
@@ -117,11 +117,9 @@ impl Compute {
             }
             entry.put(record_name(after.id), RecordCondition::Any, &after);
             self.stamp_inventory(&mut entry, Some(&inventory));
-            if self.committed(entry).await? {
-                return Ok(after);
-            }
-        }
-        Err(Refusal::Unavailable)
+            Ok(self.committed(entry).await?.then_some(after))
+        })
+        .await
     }
 
     async fn new_aggregate(&self, inventory: &Inventory, entry: &mut Entry) -> Result<Aggregate, Refusal> {
@@ -142,7 +140,7 @@ impl Compute {
     /// Returns its name.
     pub(crate) async fn delete_aggregate(&self, id: u64) -> Result<String, Refusal> {
         self.require_upgraded().await?;
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let (inventory, mut entry) = (self.inventory().await?, Entry::default());
             let Aggregate { name, hosts, .. } = inventory.aggregate(id)?;
             if !hosts.is_empty() {
@@ -153,9 +151,10 @@ impl Compute {
             entry.remove(record_name(id), RecordCondition::Any);
             self.stamp_inventory(&mut entry, Some(&inventory));
             if self.committed(entry).await? {
-                return Ok(name.clone());
+                return Ok(Some(name.clone()));
             }
-        }
-        Err(Refusal::Unavailable)
+            Ok(None)
+        })
+        .await
     }
 }

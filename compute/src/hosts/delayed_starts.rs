@@ -5,14 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use ledger::LedgerError;
+use ledger::{LedgerError, retry};
 use serde::{Deserialize, Serialize};
-use store::StoreError;
 use uuid::Uuid;
 
 use crate::entry::Entry;
 use crate::rows::{Fault, Stored, Surveyed};
-use crate::servers::ATTEMPTS_MAX;
 use crate::service::Compute;
 use crate::volumes::host::wait;
 
@@ -130,20 +128,18 @@ impl Compute {
     }
 
     pub(super) async fn confirm(&self, confirmed: Confirmed) -> Result<bool, LedgerError> {
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let timeline = self.ledger.timeline().await?;
             if timeline == 0 {
-                return Ok(false);
+                return Ok(Some(false));
             }
             let (mut stored, mut entry) = (self.confirmation(timeline).await?, Entry::default());
             stored.row.confirmed = stored.row.confirmed.max(confirmed);
             // The host of a VM that must still wait asks again.
             stored.row.waiting.clear();
             entry.put(CONFIRMATION.to_vec(), stored.unchanged(), &stored.row);
-            if self.committed(entry).await? {
-                return Ok(true);
-            }
-        }
-        Err(StoreError::SlowDown.into())
+            Ok(self.committed(entry).await?.then_some(true))
+        })
+        .await
     }
 }

@@ -15,14 +15,14 @@ use axum::routing::post;
 use compute_protocol::join;
 use futures::future::BoxFuture;
 use http::StatusCode;
-use ledger::LedgerError;
+use ledger::{LedgerError, retry};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use store::RecordCondition;
 use subtle::ConstantTimeEq;
 use tokio::sync::Semaphore;
 
-use super::admin::{HostError, Invitation, LEFTOVERS_MAX, TRIES_MAX, check_name, contended};
+use super::admin::{HostError, Invitation, LEFTOVERS_MAX, check_name};
 use crate::entry::Entry;
 use crate::rows::{Host, names, stored};
 use crate::service::Compute;
@@ -70,14 +70,13 @@ impl Compute {
                 secret_sha256: sha256(&secret),
                 expires_ms,
             };
-            for _ in 0..TRIES_MAX {
+            retry(|| async {
                 let mut entry = self.expired_invitations().await?;
                 entry.put(invitation_name(name), RecordCondition::Any, &row);
-                if self.committed(entry).await? {
-                    return Ok(Invitation { secret, expires_ms });
-                }
-            }
-            Err(contended())
+                Ok(self.committed(entry).await?.then_some(()))
+            })
+            .await
+            .map(|()| Invitation { secret, expires_ms })
         })
     }
 
@@ -96,20 +95,18 @@ impl Compute {
         check_name(&request.host)?;
         let (name, shown) = (invitation_name(&request.host), sha256(&request.secret));
         let is_valid = |row: &InvitationRow| same(&row.secret_sha256, &shown) && self.ledger.now_ms() < row.expires_ms;
-        for _ in 0..TRIES_MAX {
+        retry(|| async {
             let invitation = self.ledger.get::<InvitationRow>(&name).await?;
             let Some(invitation) = invitation.filter(|invitation| is_valid(&invitation.row)) else {
                 let host = self.ledger.get::<Host>(&names::host(&request.host)).await?;
                 let is_retry = host.is_some_and(|host| same(&host.row.key_sha256, &request.key_sha256));
-                return is_retry.then_some(()).ok_or(HostError::BadToken);
+                return is_retry.then_some(Some(())).ok_or(HostError::BadToken);
             };
             let mut entry = self.registration(&request.host, &request.key_sha256).await?;
             entry.remove(name.clone(), invitation.unchanged());
-            if self.committed(entry).await? {
-                return Ok(());
-            }
-        }
-        Err(contended())
+            Ok(self.committed(entry).await?.then_some(()))
+        })
+        .await
     }
 }
 

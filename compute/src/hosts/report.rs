@@ -1,13 +1,12 @@
 //! Handles a host's report about one VM, and responds only after the change is committed.
 
 use compute_protocol::{Event, Report, Verdict, plan};
-use ledger::LedgerError;
+use ledger::{ATTEMPTS_MAX, LedgerError};
 use uuid::Uuid;
 
 use crate::entry::Entry;
 use crate::report::{Outcome, reported, unsupported};
 use crate::rows::{Assignment, Server, Stored, names};
-use crate::servers::ATTEMPTS_MAX;
 use crate::servers::{Destination, Relocation};
 use crate::service::Compute;
 use crate::volumes::host::failed_request;

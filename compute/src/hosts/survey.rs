@@ -15,15 +15,13 @@
 //! and failed starts increase it during the survey.
 
 use compute_protocol::{Observed, Power};
-use ledger::LedgerError;
-use store::StoreError;
+use ledger::{LedgerError, retry};
 
 use crate::entry::Entry;
 use crate::operations::{finish, move_to};
 use crate::report::mark_running;
 use crate::rows::{Assignment, DesiredState, Host, Server, Stored, Surveyed, names};
 use crate::schedule::Amount;
-use crate::servers::ATTEMPTS_MAX;
 use crate::service::Compute;
 use crate::state::PowerState;
 
@@ -125,25 +123,26 @@ impl Compute {
         // A host that has never polled has no VMs.
         let is_known =
             |host: &Host| host.surveyed_in == timeline || host.is_declared_off(timeline) || host.room.is_none();
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let surveyed: Stored<u64> = self.ledger.get(SURVEYED).await?.unwrap_or_default();
             if surveyed.row == timeline {
-                return Ok(Vec::new());
+                return Ok(Some(Vec::new()));
             }
             let (inventory, mut entry) = (self.inventory().await?, Entry::default());
             let hosts = inventory.hosts.values().filter(|(host, _)| !is_known(host));
             let hosts: Vec<_> = hosts.map(|(host, _)| host.name.clone()).collect();
             if !hosts.is_empty() {
-                return Ok(hosts);
+                return Ok(Some(hosts));
             }
             inventory.guard(&mut entry);
             entry.put(SURVEYED.to_vec(), surveyed.unchanged(), &timeline);
             if self.committed(entry).await? {
                 tracing::info!("all hosts have reported their VMs since the restore, so VMs can start");
-                return Ok(Vec::new());
+                return Ok(Some(Vec::new()));
             }
-        }
-        Err(StoreError::SlowDown.into())
+            Ok(None)
+        })
+        .await
     }
 
     /// Compares a host's VMs with the rows.
@@ -154,9 +153,9 @@ impl Compute {
                 is_settled &= self.compare(host, vm, timeline).await?;
             }
         }
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let Some(before) = self.ledger.get::<Host>(&names::host(&host.name)).await? else {
-                return Ok(());
+                return Ok(Some(()));
             };
             let (mut after, mut entry) = (before.row.clone(), Entry::default());
             after.reported_in = timeline;
@@ -165,30 +164,31 @@ impl Compute {
             }
             self.put_host(&mut entry, before.unchanged(), &after).await?;
             if after == before.row || self.committed(entry).await? {
-                return self.unsurveyed_hosts().await.map(drop);
+                return self.unsurveyed_hosts().await.map(|_| Some(()));
             }
-        }
-        Err(StoreError::SlowDown.into())
+            Ok(None)
+        })
+        .await
     }
 
     /// Returns false while the VM's host is undecided, or it runs here as a copy.
     async fn compare(&self, host: &Host, vm: &Observed, timeline: u64) -> Result<bool, LedgerError> {
         let name = host.name.as_str();
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let server = self.server(vm.id).await?;
             let Some(mut server) = server.filter(|server| server.row.placement.is_some()) else {
-                return Ok(true);
+                return Ok(Some(true));
             };
             let (mut entry, mut is_settled) = (Entry::default(), true);
             if server.row.is_on(name) {
                 let after = caught_up(&server.row, vm, timeline);
                 if after == server.row {
-                    return Ok(true);
+                    return Ok(Some(true));
                 }
                 entry.change_server(&server, &after);
             } else {
                 match self.judge(&mut entry, &server.row, host, vm, timeline).await? {
-                    Claim::Waits => return Ok(false),
+                    Claim::Waits => return Ok(Some(false)),
                     Claim::Wins => {
                         // Otherwise the host would be told to delete its copy.
                         server.row.copies.retain(|copy| copy != name);
@@ -198,18 +198,16 @@ impl Compute {
                         is_settled = !is_on(vm);
                         let after = with_copy(&server.row, name, vm);
                         if after == server.row {
-                            return Ok(is_settled);
+                            return Ok(Some(is_settled));
                         }
                         entry.change_server(&server, &after);
                         entry.keep_copy(name, &after);
                     }
                 }
             }
-            if self.committed(entry).await? {
-                return Ok(is_settled);
-            }
-        }
-        Err(StoreError::SlowDown.into())
+            Ok(self.committed(entry).await?.then_some(is_settled))
+        })
+        .await
     }
 
     /// The entry then only commits while no VM may start.

@@ -9,13 +9,14 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use compute_protocol::Reboots;
+use ledger::ATTEMPTS_MAX;
 use network::{Nic, PortOptions};
 use openstack::Refusal;
 use store::RecordCondition;
 use uuid::Uuid;
 
+use super::Origin;
 use super::interfaces::for_nova;
-use super::{ATTEMPTS_MAX, Origin};
 use crate::entry::{Entry, Obstacle, Uncommitted};
 use crate::flavor::Flavor;
 use crate::history;

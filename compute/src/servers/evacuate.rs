@@ -1,11 +1,11 @@
 //! Rebuilds a server of a forced-down host on another host, and keeps track of the copy that stays behind.
 
 use futures::future::BoxFuture;
-use ledger::LedgerError;
+use ledger::{LedgerError, retry};
 use openstack::Refusal;
 use uuid::Uuid;
 
-use super::{ATTEMPTS_MAX, Origin, Relocation, no_such};
+use super::{Origin, Relocation, no_such};
 use crate::entry::Entry;
 use crate::hosts::HostError;
 use crate::operations::{Request, begin, check};
@@ -40,7 +40,7 @@ pub struct EvacuatedCopy {
 impl Compute {
     pub(crate) async fn evacuate(&self, id: Uuid, evacuation: &Evacuation, origin: &Origin) -> Result<(), Refusal> {
         self.require_upgraded().await?;
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let server = self.server(id).await?.ok_or_else(|| no_such(id))?;
             if self
                 .committed(self.evacuation(&server, evacuation, origin).await?)
@@ -49,10 +49,11 @@ impl Compute {
                 if !server.row.volumes.is_empty() {
                     retried_later(self.sync_volumes(id).await);
                 }
-                return Ok(());
+                return Ok(Some(()));
             }
-        }
-        Err(Refusal::Unavailable)
+            Ok(None)
+        })
+        .await
     }
 
     async fn evacuation(
@@ -172,18 +173,16 @@ impl Compute {
     }
 
     pub(crate) async fn drop_copy(&self, host: &str, id: Uuid) -> Result<bool, LedgerError> {
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let server = self.server(id).await?;
             let Some(server) = server.filter(|server| server.row.copies.iter().any(|copy| copy == host)) else {
-                return Ok(false);
+                return Ok(Some(false));
             };
             let (mut after, mut entry) = (server.row.clone(), Entry::default());
             after.copies.retain(|copy| copy != host);
             entry.change_server(&server, &after);
-            if self.committed(entry).await? {
-                return Ok(true);
-            }
-        }
-        Err(store::StoreError::SlowDown.into())
+            Ok(self.committed(entry).await?.then_some(true))
+        })
+        .await
     }
 }

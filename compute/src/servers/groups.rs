@@ -10,12 +10,11 @@
 //! concurrent placements, one is repeated and sees the other.
 
 use bytes::Bytes;
-use ledger::LedgerError;
+use ledger::{LedgerError, retry};
 use openstack::Refusal;
 use store::RecordCondition;
 use uuid::Uuid;
 
-use super::ATTEMPTS_MAX;
 use crate::entry::Entry;
 use crate::rows::names::{self, Resource};
 use crate::rows::{Server, ServerGroup, Stored};
@@ -137,18 +136,16 @@ impl Compute {
 
     /// Its members stay where they are.
     pub(crate) async fn delete_group(&self, id: Uuid) -> Result<(), Refusal> {
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let Some(group) = self.group(Some(id)).await? else {
-                return Ok(());
+                return Ok(Some(()));
             };
             let mut entry = Entry::default();
             entry.count(names::used(&group.row.project, Resource::ServerGroups), -1, None);
             entry.remove(group_name(id), group.unchanged());
             entry.remove(listed_name(&group.row), RecordCondition::Any);
-            if self.committed(entry).await? {
-                return Ok(());
-            }
-        }
-        Err(Refusal::Unavailable)
+            Ok(self.committed(entry).await?.then_some(()))
+        })
+        .await
     }
 }

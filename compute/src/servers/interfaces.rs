@@ -1,10 +1,11 @@
 //! Attaches ports to an existing VM, and detaches them.
 
+use ledger::retry;
 use network::Draft;
 use openstack::Refusal;
 use uuid::Uuid;
 
-use super::{ATTEMPTS_MAX, Origin, no_such};
+use super::{Origin, no_such};
 use crate::entry::Entry;
 use crate::rows::{Action, Actions, Server, Stored, Verb, names};
 use crate::service::Compute;
@@ -40,7 +41,7 @@ impl Compute {
         origin: &Origin,
         change: impl Fn(&mut Draft, &mut Server, &str) -> Result<T, Refusal>,
     ) -> Result<T, Refusal> {
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let mut transaction = self.network.begin().await?;
             transaction.draft.require_upgraded()?;
             let server = self.server(id).await?.ok_or_else(|| no_such(id))?;
@@ -67,10 +68,8 @@ impl Compute {
             };
             entry.put_actions(id, &actions);
             entry.change_server(&server, &after);
-            if self.committed(entry).await? {
-                return Ok(outcome);
-            }
-        }
-        Err(Refusal::Unavailable)
+            Ok(self.committed(entry).await?.then_some(outcome))
+        })
+        .await
     }
 }

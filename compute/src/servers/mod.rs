@@ -30,9 +30,6 @@ use openstack::Refusal;
 
 use crate::rows::{Action, Verb};
 
-/// How often an operation looks again because others were faster. Each time, one of them got on.
-pub(crate) const ATTEMPTS_MAX: usize = 64;
-
 /// Who asked, in which request.
 #[derive(Clone, Debug)]
 pub(crate) struct Origin {

@@ -1,9 +1,10 @@
 //! The loop that changes one server: read the row, decide, commit, and retry on a conflict with another request.
 
+use ledger::retry;
 use openstack::Refusal;
 use uuid::Uuid;
 
-use super::{ATTEMPTS_MAX, Origin, no_such};
+use super::{Origin, no_such};
 use crate::entry::{Entry, Obstacle, Uncommitted};
 use crate::flavor::Flavor;
 use crate::rows::names::{self, Part, Resource};
@@ -45,7 +46,7 @@ impl Compute {
         verb: Option<Verb>,
         change: impl Fn(&Server, &mut Entry) -> Result<Server, Refusal>,
     ) -> Result<Server, Refusal> {
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let server = self.server(id).await?.ok_or_else(|| no_such(id))?;
             let (before, mut entry) = (&server.row, Entry::default());
             origin.check_lock(before)?;
@@ -68,7 +69,7 @@ impl Compute {
                 transaction.draft.rename_server(id, &after.hostname);
             }
             let obstacle = match self.commit(entry).await {
-                Ok(()) => return Ok(after),
+                Ok(()) => return Ok(Some(after)),
                 Err(Uncommitted::Obstacle(obstacle)) => obstacle,
                 Err(Uncommitted::Failed(error)) => return Err(error.into()),
                 Err(Uncommitted::TooLarge) => {
@@ -92,8 +93,9 @@ impl Compute {
                 }
                 _ => {}
             }
-        }
-        Err(Refusal::Unavailable)
+            Ok(None)
+        })
+        .await
     }
 
     /// 403 if a server that grows to `after` would exceed its project's quota for cores or memory.

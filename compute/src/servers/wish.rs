@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use ledger::ATTEMPTS_MAX;
 use openstack::Refusal;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use uuid::Uuid;
 
-use super::{ATTEMPTS_MAX, Origin, no_such};
+use super::{Origin, no_such};
 use crate::entry::Entry;
 use crate::rows::{DesiredState, Server, Stored, Verb};
 use crate::service::Compute;

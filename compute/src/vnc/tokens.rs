@@ -5,6 +5,7 @@
 //! vnc/SERVER    a row: { tokens: [{ sha256, expires_ms }] }; deleted with its last token or with the server
 //! ```
 
+use ledger::retry;
 use openstack::Refusal;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -20,7 +21,6 @@ use crate::service::Compute;
 const VALID_MS: u64 = 600_000;
 /// Unused tokens of one server. One more revokes the oldest.
 pub(super) const TOKENS_MAX: usize = 16;
-const TRIES_MAX: usize = 2 * TOKENS_MAX;
 
 #[derive(Default, Serialize, Deserialize)]
 struct TokensRow {
@@ -46,7 +46,7 @@ impl Compute {
         let mut secret = [0; 32];
         self.ledger.rng.fill(&mut secret);
         let token = format!("{server}.{}", hex::encode(secret));
-        for _ in 0..TRIES_MAX {
+        retry(|| async {
             let stored = self.server(server).await?.ok_or_else(|| no_such(server))?;
             let (expect, mut row) = self.valid_tokens(server).await?;
             row.tokens.truncate(TOKENS_MAX - 1);
@@ -56,11 +56,9 @@ impl Compute {
             // Nothing would remove the record of a server that was deleted meanwhile.
             entry.check(names::server(server), stored.unchanged());
             entry.put(record_name(server), expect, &row);
-            if self.committed(entry).await? {
-                return Ok(token);
-            }
-        }
-        Err(Refusal::Unavailable)
+            Ok(self.committed(entry).await?.then(|| token.clone()))
+        })
+        .await
     }
 
     /// Uses up a token, and returns its server's id.
@@ -68,7 +66,7 @@ impl Compute {
         let server = token.split_once('.').and_then(|(id, _)| id.parse().ok());
         let (server, sha256) = (server.ok_or_else(invalid)?, hex::encode(Sha256::digest(token)));
         let is_same = |token: &Token| token.sha256.as_bytes().ct_eq(sha256.as_bytes()).into();
-        for _ in 0..TRIES_MAX {
+        retry(|| async {
             let (expect, mut row) = self.valid_tokens(server).await?;
             let index = row.tokens.iter().position(is_same).ok_or_else(invalid)?;
             row.tokens.remove(index);
@@ -78,11 +76,9 @@ impl Compute {
             } else {
                 entry.put(record_name(server), expect, &row);
             }
-            if self.committed(entry).await? {
-                return Ok(server);
-            }
-        }
-        Err(Refusal::Unavailable)
+            Ok(self.committed(entry).await?.then_some(server))
+        })
+        .await
     }
 
     async fn valid_tokens(&self, server: Uuid) -> Result<(RecordCondition, TokensRow), Refusal> {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use compute_protocol::{DEVICES_FEATURE, GuestName, VOLUMES_FEATURE};
+use ledger::ATTEMPTS_MAX;
 use openstack::Refusal;
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
@@ -12,7 +13,7 @@ use super::release::Release;
 use super::{check_volumes, for_nova, free_device, need_devices_feature, retried_later, same_device};
 use crate::entry::Entry;
 use crate::rows::{Actions, Mapping, MappingState, Placement, Server, Stored, Verb, names};
-use crate::servers::{ATTEMPTS_MAX, Order, Origin, old_agent};
+use crate::servers::{Order, Origin, old_agent};
 use crate::service::Compute;
 use crate::state::VmState::{Active, Error, Paused, Resized, Stopped};
 use crate::wishes::{require_host, require_idle};

@@ -3,13 +3,16 @@
 //! Only one such request can commit anyway, but their combined volumes, or those of a killed request, could exhaust the quota.
 //!
 //! ```text
-//! volumes/claim/SERVER    time    expiry of the lease that the request keeps renewing; SERVER is its first server
+//! volumes/claim/SERVER    time    a lease that the request keeps renewing; SERVER is its first server
 //! ```
+//! The time is when release 0.3 takes the lease as expired.
 
 use std::time::Duration;
 
+use ledger::LeaseWatch;
 use openstack::Refusal;
 use store::RecordCondition;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::retried_later;
@@ -49,13 +52,10 @@ impl Compute {
 
     /// Returns whether an earlier request left its claim behind.
     async fn claim(&self, name: &[u8]) -> Result<bool, Refusal> {
+        let mut watch = LeaseWatch::new(Duration::from_millis(LEASE_MS));
         for _ in 0..POLLS_MAX {
             let held: Stored<u64> = self.ledger.get(name).await?.unwrap_or_default();
-            // Far in the future, it was written before a clock was set back.
-            let is_free = held
-                .row
-                .checked_sub(self.ledger.now_ms())
-                .is_none_or(|left| left > 2 * LEASE_MS);
+            let is_free = held.version == 0 || watch.has_expired((), held.version, Instant::now());
             if is_free && self.write_claim(name, held.unchanged()).await? {
                 return Ok(held.version != 0);
             }

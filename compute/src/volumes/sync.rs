@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use compute_protocol::Power;
+use ledger::retry;
 use openstack::Refusal;
 use store::RecordCondition;
 use uuid::Uuid;
@@ -12,7 +13,6 @@ use crate::entry::Entry;
 use crate::operations::finish;
 use crate::report::fail;
 use crate::rows::{Action, Event, Mapping, MappingState, Placement, Server, Stored, Verb, names};
-use crate::servers::ATTEMPTS_MAX;
 use crate::service::Compute;
 
 const PREFIX: &str = "volumes/sync/";
@@ -87,26 +87,24 @@ impl Compute {
 
     /// It only ends on a row that is still current, so a slow process corrects what it did for an older one.
     pub(crate) async fn sync_volumes(&self, id: Uuid) -> Result<(), Refusal> {
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let (server, mut entry) = (self.server(id).await?, Entry::default());
             if let Some(server) = &server {
                 if let Some(step) = self.next_step(server).await? {
                     self.committed(step).await?;
-                    continue;
+                    return Ok(None);
                 }
                 if is_waiting(&server.row) {
-                    return Ok(());
+                    return Ok(Some(()));
                 }
                 entry.check(names::server(id), server.unchanged());
             } else {
                 entry.check(names::server(id), RecordCondition::Absent);
             }
             entry.remove(record_name(id), RecordCondition::Any);
-            if self.committed(entry).await? {
-                return Ok(());
-            }
-        }
-        Err(Refusal::Unavailable)
+            Ok(self.committed(entry).await?.then_some(()))
+        })
+        .await
     }
 
     async fn next_step(&self, server: &Stored<Server>) -> Result<Option<Entry>, Refusal> {

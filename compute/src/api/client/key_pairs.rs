@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ledger::retry;
 use openstack::{Refusal, Target};
 use serde_json::json;
 use zeroize::Zeroizing;
@@ -11,7 +12,6 @@ use crate::api::version::Version;
 use crate::api::{Call, keypairs};
 use crate::entry::Entry;
 use crate::rows::{Keypair, names, stored_rows};
-use crate::servers::ATTEMPTS_MAX;
 
 type Tags = BTreeMap<String, String>;
 
@@ -108,16 +108,14 @@ impl Client {
         edit: impl Fn(&mut Tags) -> Result<(), Refusal> + Sync,
     ) -> Result<(), Refusal> {
         let (call, user) = self.own_keys("POST")?;
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let found = keypairs::find(&call, user, name).await?;
             let mut stored = found.ok_or_else(|| Refusal::no_such("key pair", name))?;
             edit(&mut stored.row.tags)?;
             let mut entry = Entry::default();
             entry.put(names::key(user, name), stored.unchanged(), &stored.row);
-            if call.service.committed(entry).await? {
-                return Ok(());
-            }
-        }
-        Err(Refusal::Unavailable)
+            Ok(call.service.committed(entry).await?.then_some(()))
+        })
+        .await
     }
 }

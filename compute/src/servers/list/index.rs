@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use ledger::LedgerError;
+use ledger::{ATTEMPTS_MAX, LedgerError};
 use store::RecordCondition;
 use uuid::Uuid;
 
@@ -17,7 +17,6 @@ use super::Sort;
 use crate::entry::Entry;
 use crate::history::ALL_PROJECTS;
 use crate::rows::{Server, names};
-use crate::servers::ATTEMPTS_MAX;
 use crate::service::Compute;
 
 const SORT: &str = "sort/";
@@ -41,12 +40,7 @@ pub(crate) fn sort_records(server: &Server) -> BTreeSet<Vec<u8>> {
 impl Entry {
     pub(crate) fn index_server(&mut self, before: Option<&Server>, after: Option<&Server>) {
         let [before, after] = [before, after].map(|server| server.map(sort_records).unwrap_or_default());
-        for name in before.difference(&after) {
-            self.remove(name.clone(), RecordCondition::Any);
-        }
-        for name in after.difference(&before) {
-            self.put_bytes(name.clone(), RecordCondition::Any, Bytes::new());
-        }
+        self.reindex(&before, &after, &Bytes::new());
     }
 }
 
