@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use identity::Identity;
-use ledger::{Changes, Ledger, LedgerError, Uncommitted};
+use ledger::{ATTEMPTS_MAX, Changes, Ledger, LedgerError, Uncommitted, retry};
 use openstack::Refusal;
 use store::{RecordCondition, StoreError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -23,8 +23,6 @@ use crate::{errors, legacy, quota};
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);
 /// How long an operation waits for those before it.
 const QUEUE_WAIT_MAX: Duration = Duration::from_secs(20);
-/// How often an operation starts again because another process committed first.
-const ATTEMPTS_MAX: usize = 64;
 /// A busy process commits again before another has caught up. So it pauses after one in this many commits.
 const PAUSE_ONE_IN: u64 = 4;
 const PAUSE_MAX: Duration = Duration::from_millis(200);
@@ -201,34 +199,36 @@ impl Networking {
 
     /// Runs a user's operation until it is committed or refused.
     pub async fn change<T>(&self, operation: impl Fn(&mut Draft) -> Result<T, Refusal>) -> Result<T, Refusal> {
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let mut transaction = self.begin().await?;
             transaction.draft.require_upgraded()?;
             let outcome = operation(&mut transaction.draft)?;
             self.check(&transaction.draft).await?;
             match self.commit(transaction, Changes::default()).await {
-                Ok(()) => return Ok(outcome),
+                Ok(()) => return Ok(Some(outcome)),
                 Err(Uncommitted::Conflict(_)) => {}
                 Err(Uncommitted::TooLarge) => return Err(errors::too_large()),
                 Err(Uncommitted::Failed(error)) => return Err(error.into()),
             }
-        }
-        Err(Refusal::Unavailable)
+            Ok(None)
+        })
+        .await
     }
 
     /// Repeats a step of the service's own until it changes nothing. It writes nothing before the migration.
     pub(crate) async fn settle(&self, step: impl Fn(&mut Draft)) -> Result<(), LedgerError> {
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let mut trial = Draft::new(self.current().await?, 0, self.ledger.rng.clone());
             step(&mut trial);
             if trial.legacy || trial.changes().next().is_none() {
-                return Ok(());
+                return Ok(Some(()));
             }
             let mut transaction = self.begin().await?;
             step(&mut transaction.draft);
             ledger::won(self.commit(transaction, Changes::default()).await)?;
-        }
-        Err(StoreError::SlowDown.into())
+            Ok(None)
+        })
+        .await
     }
 
     /// Adds a host's row to an entry. Once the migration has begun, release 0.2 must not be able to read it.
