@@ -2,7 +2,7 @@
 
 use identity::policy::allowed;
 use identity::token::TokenContext;
-use ledger::Changes;
+use ledger::{Changes, retry};
 use openstack::{Action, Refusal, Target};
 use store::{PolicyId, RecordCondition};
 use uuid::Uuid;
@@ -10,7 +10,7 @@ use volume_disk::{DISK_BYTES_MAX, DiskId};
 
 use crate::jobs::Job;
 use crate::records::GIB;
-use crate::table::{ATTEMPTS_MAX, Row, not_found, replace};
+use crate::table::{Row, not_found, replace};
 use crate::types::DEFAULT_TYPE;
 use crate::{Metadata, Snapshot, Source, State, Volume, Volumes, names};
 
@@ -233,16 +233,16 @@ impl Volumes {
 
     /// With the digest of its request, the volume is not created if it has a [receipt](Self::receipt) either.
     pub async fn create_volume_once(&self, volume: &Volume, digest: Option<&str>) -> Result<(), Refusal> {
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             // Read in this order, a repeated request is not refused for the quota that the first one took.
             let changes = self.creation(volume).await;
             match self.volume(volume.id).await? {
-                Some(found) if found.project == volume.project => return Ok(()),
+                Some(found) if found.project == volume.project => return Ok(Some(())),
                 Some(_) => return Err(Refusal::Conflict(format!("The volume id {} is taken.", volume.id))),
                 None => {}
             }
             if digest.is_some() && self.receipt(volume.id).await?.is_some() {
-                return Ok(());
+                return Ok(Some(()));
             }
             let mut changes = changes?;
             if let Some(digest) = digest {
@@ -256,10 +256,11 @@ impl Volumes {
                 if digest.is_some() {
                     let _left_to_the_next = self.check_receipts().await;
                 }
-                return Ok(());
+                return Ok(Some(()));
             }
-        }
-        Err(Refusal::Unavailable)
+            Ok(None)
+        })
+        .await
     }
 
     fn with_state(&self, volume: &Volume, state: State) -> Volume {
@@ -275,7 +276,7 @@ impl Volumes {
     /// Makes a volume larger; an attached one only with `in_use`.
     pub async fn extend_volume(&self, id: Uuid, size_gib: u64, in_use: bool) -> Result<(), Refusal> {
         check_size(size_gib)?;
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let before = self.get::<Volume>(id).await?;
             let volume = &before.row;
             volume.require_available_or("API version 3.42", in_use, "be extended")?;
@@ -290,15 +291,16 @@ impl Volumes {
             changes.check(names::copies(id), RecordCondition::Absent);
             if self.commit(changes).await? {
                 self.run_now(Job::Volume(id)).await;
-                return Ok(());
+                return Ok(Some(()));
             }
-        }
-        Err(Refusal::Unavailable)
+            Ok(None)
+        })
+        .await
     }
 
     /// Gives a volume another type of the same storage policy.
     pub(crate) async fn retype(&self, id: Uuid, name: &str, is_admin: bool) -> Result<(), Refusal> {
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let (before, types) = (self.get::<Volume>(id).await?, self.types().await?);
             let volume = &before.row;
             volume.require_available(true, "get another type")?;
@@ -319,25 +321,23 @@ impl Volumes {
             };
             let mut changes = replace(Some(&before), Some(&after));
             changes.check(names::TYPES.to_vec(), types.unchanged());
-            if self.commit(changes).await? {
-                return Ok(());
-            }
-        }
-        Err(Refusal::Unavailable)
+            Ok(self.commit(changes).await?.then_some(()))
+        })
+        .await
     }
 
     /// Deletes a volume, if it exists. Volumes made from it are not affected.
     pub async fn delete_volume(&self, id: Uuid, how: Deletion) -> Result<(), Refusal> {
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let Some(before) = self.find::<Volume>(id).await? else {
-                return Ok(());
+                return Ok(Some(()));
             };
             let volume = &before.row;
             if volume.attachment.is_some() {
                 return Err(volume.invalid("is attached. Detach it first"));
             }
             match volume.state {
-                State::Deleting => return Ok(()),
+                State::Deleting => return Ok(Some(())),
                 State::Ready | State::Error
                     if volume.status() == "available" || volume.status().starts_with("error") => {}
                 State::Ready | State::Error | State::Creating | State::Extending { .. } if how.force => {}
@@ -352,9 +352,10 @@ impl Volumes {
             }
             if self.commit(changes).await? {
                 self.run_now(Job::Volume(id)).await;
-                return Ok(());
+                return Ok(Some(()));
             }
-        }
-        Err(Refusal::Unavailable)
+            Ok(None)
+        })
+        .await
     }
 }

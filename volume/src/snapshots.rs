@@ -1,10 +1,11 @@
 //! Creates and deletes snapshots.
 
+use ledger::retry;
 use openstack::Refusal;
 use uuid::Uuid;
 
 use crate::jobs::Job;
-use crate::table::{ATTEMPTS_MAX, Row};
+use crate::table::Row;
 use crate::{Metadata, Snapshot, State, Volume, Volumes, names};
 
 /// A request for a snapshot.
@@ -25,7 +26,7 @@ pub struct NewSnapshot {
 impl Volumes {
     /// Creates a snapshot, unless it exists. Returns it as it was recorded, before its job ran.
     pub async fn create_snapshot(&self, id: Uuid, volume: Uuid, new: NewSnapshot) -> Result<Snapshot, Refusal> {
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let source = self.get::<Volume>(volume).await?;
             let now_ms = self.ledger.now_ms();
             let snapshot = Snapshot {
@@ -49,7 +50,7 @@ impl Volumes {
             // Read in this order, a repeated request is not refused for the quota that the first one took.
             let changes = self.within_quota(None, &snapshot).await;
             match self.snapshot(id).await? {
-                Some(found) if found.volume == volume => return Ok(found),
+                Some(found) if found.volume == volume => return Ok(Some(found)),
                 Some(_) => return Err(Refusal::Conflict(format!("The snapshot id {id} is taken."))),
                 None => {}
             }
@@ -58,10 +59,11 @@ impl Volumes {
             changes.check(names::row(Volume::KIND, volume), source.unchanged());
             if self.commit(changes).await? {
                 self.run_now(Job::Snapshot(id)).await;
-                return Ok(snapshot);
+                return Ok(Some(snapshot));
             }
-        }
-        Err(Refusal::Unavailable)
+            Ok(None)
+        })
+        .await
     }
 
     /// Deletes a snapshot, if it exists. Volumes made from it are not affected.

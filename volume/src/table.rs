@@ -1,9 +1,10 @@
 //! Reads and changes volumes and snapshots. Indexes and counters are derived from a row and change in the same entry.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::ops::ControlFlow;
 
-use ledger::{Changes, LedgerError, Stored, stored_rows};
+use ledger::{Changes, LedgerError, Stored, retry, stored_rows};
 use openstack::Refusal;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -12,8 +13,6 @@ use uuid::Uuid;
 
 use crate::{Volumes, names};
 
-/// How often a change is tried while other requests change the same records.
-pub(crate) const ATTEMPTS_MAX: usize = 32;
 /// Rows read at once.
 const PAGE: usize = 128;
 
@@ -43,9 +42,9 @@ pub(crate) fn not_found(title: &str, id: impl Display) -> Refusal {
     Refusal::NotFound(format!("{title} {id} could not be found."))
 }
 
-fn all_indexes<T: Row>(row: &T) -> Vec<Vec<u8>> {
-    let mut indexes = row.indexes();
-    indexes.push(row.project_entry());
+fn all_indexes<T: Row>(row: &T) -> BTreeSet<Vec<u8>> {
+    let mut indexes = BTreeSet::from_iter(row.indexes());
+    indexes.insert(row.project_entry());
     indexes.extend(row.has_job().then(|| names::job(T::KIND, row.id())));
     indexes
 }
@@ -68,12 +67,7 @@ pub(crate) fn add_replacement<T: Row>(changes: &mut Changes, before: Option<&Sto
         None => changes.remove(names::row(T::KIND, id), expect),
     }
     let [old, new] = [before, after].map(|row| row.map(all_indexes).unwrap_or_default());
-    for name in old.iter().filter(|name| !new.contains(name)) {
-        changes.remove(name.clone(), RecordCondition::Any);
-    }
-    for name in new.iter().filter(|name| !old.contains(name)) {
-        changes.put(name.clone(), RecordCondition::Any, &id);
-    }
+    changes.reindex(&old, &new, &ledger::encode(&id));
     for (row, sign) in before.map(|row| (row, -1)).into_iter().chain(after.map(|row| (row, 1))) {
         for name in row.counters() {
             changes.count(name, sign, None);
@@ -104,21 +98,22 @@ impl Volumes {
         id: Uuid,
         edit: impl Fn(&mut T) -> Result<(), Refusal>,
     ) -> Result<Option<T>, Refusal> {
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let Some(before) = self.find::<T>(id).await? else {
-                return Ok(None);
+                return Ok(Some(None));
             };
             let mut row = before.row.clone();
             edit(&mut row)?;
             if row == before.row {
-                return Ok(Some(row));
+                return Ok(Some(Some(row)));
             }
             row.touch(self.ledger.now_ms());
             if self.commit(replace(Some(&before), Some(&row))).await? {
-                return Ok(Some(row));
+                return Ok(Some(Some(row)));
             }
-        }
-        Err(Refusal::Unavailable)
+            Ok(None)
+        })
+        .await
     }
 
     pub(crate) async fn edit<T: Row>(

@@ -1,13 +1,13 @@
 //! Transfers a volume and its snapshots to another project. The owner creates an offer, and any user with its key can accept it.
 
 use identity::token::TokenContext;
-use ledger::Changes;
+use ledger::{Changes, retry};
 use openstack::Refusal;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::quota::{GIGABYTES, SNAPSHOTS, VOLUMES, check_size};
-use crate::table::{ATTEMPTS_MAX, Row, add_replacement, not_found};
+use crate::table::{Row, add_replacement, not_found};
 use crate::{Snapshot, Volume, Volumes, names};
 
 pub(crate) const TITLE: &str = "Transfer";
@@ -74,7 +74,7 @@ impl Volumes {
         caller: &TokenContext,
         project: &str,
     ) -> Result<Volume, Refusal> {
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let before = self.get::<Volume>(self.offered_volume(id).await?).await?;
             let transfer = before.row.transfer.as_ref().filter(|transfer| transfer.id == id);
             let transfer = transfer.ok_or_else(|| not_found(TITLE, id))?;
@@ -115,11 +115,9 @@ impl Volumes {
                     self.limit_growth(&mut changes, &quota, project, resource, more).await?;
                 }
             }
-            if self.commit(changes).await? {
-                return Ok(before.row);
-            }
-        }
-        Err(Refusal::Unavailable)
+            Ok(self.commit(changes).await?.then_some(before.row))
+        })
+        .await
     }
 
     /// Returns how many snapshots follow the volume, and their size. None can be added while it is offered.

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use ledger::{Changes, Stored};
+use ledger::{Changes, Stored, retry};
 use openstack::Refusal;
 use serde::{Deserialize, Serialize};
 use store::{PolicyId, RecordCondition};
 use uuid::Uuid;
 
-use crate::table::ATTEMPTS_MAX;
 use crate::{Metadata, Volumes, names};
 
 /// The type of volumes that name none. It always exists.
@@ -86,7 +85,7 @@ impl Volumes {
         &self,
         edit: impl Fn(&mut Vec<VolumeType>) -> Result<R, Refusal>,
     ) -> Result<R, Refusal> {
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let before = self.types().await?;
             let mut types = before.row.clone();
             let result = edit(&mut types)?;
@@ -105,10 +104,8 @@ impl Volumes {
                 }
                 changes.check(names::of_type(old.id), RecordCondition::Absent);
             }
-            if self.commit(changes).await? {
-                return Ok(result);
-            }
-        }
-        Err(Refusal::Unavailable)
+            Ok(self.commit(changes).await?.then_some(result))
+        })
+        .await
     }
 }

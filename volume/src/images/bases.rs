@@ -9,29 +9,26 @@
 //!               +-------> deleting -> (none)
 //!       failed, or lease expired
 //! ```
-//! Every change is conditional on the record's version, and every attempt has a new disk. A wrong clock therefore costs a
-//! conversion, but never yields a partly written base.
+//! Every change is conditional on the record's version, and every attempt has a new disk. A lease that expires early
+//! therefore costs a conversion, but never yields a partly written base.
 
 use std::time::Duration;
 
+use ledger::{Changes, Uncommitted};
 use serde::{Deserialize, Serialize};
-use store::{
-    Bucket, PAGE_MAX, PolicyId, Record, RecordChange, RecordCondition, RequestContext, RequestId, StoreError,
-    VOLUME_PROJECT,
-};
+use store::{PAGE_MAX, PolicyId, Record, RecordCondition};
 use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 use volume_disk::{DiskError, DiskId};
 
 use super::source::Source;
 use super::{CopyError, ImageCopier, count};
 
-const BUCKET: &str = "image-bases";
+pub(super) const BUCKET: &str = "image-bases";
 const PREFIX: &str = "v1/";
-const DEADLINE: Duration = Duration::from_secs(10);
 const RENEW_EVERY: Duration = Duration::from_secs(5);
-pub(super) const LEASE_MS: u64 = 30_000;
+pub(super) const LEASE: Duration = Duration::from_secs(30);
 /// A base that no volume uses counts against no quota, so it is kept only this long after its conversion.
 pub(super) const UNUSED_MS_MAX: u64 = 600_000;
 const SWEEP_EVERY: Duration = Duration::from_secs(30);
@@ -71,14 +68,6 @@ impl Base {
     fn unchanged(&self) -> RecordCondition {
         self.version.map_or(RecordCondition::Absent, RecordCondition::Version)
     }
-
-    fn is_abandoned(&self, now_ms: u64) -> bool {
-        match self.state {
-            State::Converting => now_ms.abs_diff(self.changed_ms) > LEASE_MS,
-            State::Ready => false,
-            State::Deleting => true,
-        }
-    }
 }
 
 fn record_name(image: Uuid, policy: PolicyId) -> Vec<u8> {
@@ -114,12 +103,19 @@ impl ImageCopier {
                     }
                     self.delete_base(base).await?;
                 }
-                Some(base) if base.is_abandoned(self.clock.now_ms()) => self.delete_base(base).await?,
+                Some(base) if self.is_abandoned(&base) => self.delete_base(base).await?,
                 Some(_) => sleep(POLL_EVERY).await,
                 None => Box::pin(self.create_base(project, image, policy)).await?,
             }
         }
         Err(CopyError::Retry(format!("image {image} is still being converted")))
+    }
+
+    fn is_abandoned(&self, base: &Base) -> bool {
+        match (base.state, base.version) {
+            (State::Converting, Some(version)) => self.leases.lock().has_expired(base.disk, version, Instant::now()),
+            (state, _) => state == State::Deleting,
+        }
     }
 
     /// Converts an image, unless another job begins first.
@@ -148,7 +144,7 @@ impl ImageCopier {
         let base = Base {
             image,
             policy,
-            disk: DiskId::new(self.rng.u128()),
+            disk: DiskId::new(self.ledger.rng.u128()),
             state: State::Converting,
             changed_ms: 0,
             version: None,
@@ -190,11 +186,7 @@ impl ImageCopier {
     pub(super) async fn sweep(&self) -> Result<(), CopyError> {
         let mut after = None::<Vec<u8>>;
         loop {
-            let (cx, bucket) = (self.request(), self.bucket().await?);
-            let page = self
-                .store
-                .bucket_records(&cx, bucket, PREFIX.as_bytes(), after.as_deref(), PAGE_MAX);
-            let (mut records, more) = page.await?;
+            let (mut records, more) = self.ledger.page(PREFIX.as_bytes(), after.as_deref(), PAGE_MAX).await?;
             for (_, record) in &records {
                 if let Err(error) = self.delete_if_unused(record).await {
                     tracing::debug!(%error, "cannot check the base disk of an image; retrying later");
@@ -202,18 +194,19 @@ impl ImageCopier {
             }
             after = records.pop().map(|(name, _)| name);
             if !more || after.is_none() {
+                self.leases.lock().end_round();
                 return Ok(());
             }
         }
     }
 
     async fn delete_if_unused(&self, record: &Record) -> Result<(), CopyError> {
-        let (base, now_ms) = (Base::parse(record)?, self.clock.now_ms());
+        let (base, now_ms) = (Base::parse(record)?, self.ledger.now_ms());
         let unused = base.state == State::Ready
             && self.disks.is_alone(base.disk).await?
             && (now_ms.abs_diff(base.changed_ms) > UNUSED_MS_MAX
                 || self.images.for_volume(base.image, None).await?.is_none());
-        if unused || base.is_abandoned(now_ms) {
+        if unused || self.is_abandoned(&base) {
             self.delete_base(base).await?;
         }
         Ok(())
@@ -227,49 +220,28 @@ impl ImageCopier {
         };
         if let Some(base) = marked {
             self.disks.delete(base.disk).await?;
-            let (name, expect) = (record_name(base.image, base.policy), base.unchanged());
-            self.change(RecordChange::Remove { name, expect }).await?;
+            let mut changes = Changes::default();
+            changes.remove(record_name(base.image, base.policy), base.unchanged());
+            ledger::won(self.ledger.commit(changes).await)?;
         }
         Ok(())
     }
 
     pub(super) async fn base(&self, image: Uuid, policy: PolicyId) -> Result<Option<Base>, CopyError> {
-        let (cx, bucket) = (self.request(), self.bucket().await?);
-        let record = self
-            .store
-            .bucket_record(&cx, bucket, &record_name(image, policy))
-            .await?;
+        let record = self.ledger.record(&record_name(image, policy)).await?;
         record.as_ref().map(Base::parse).transpose()
     }
 
     /// None if the record has changed since it was read.
     async fn set_state(&self, mut base: Base, state: State) -> Result<Option<Base>, CopyError> {
-        (base.state, base.changed_ms) = (state, self.clock.now_ms());
-        let put = RecordChange::Put {
-            name: record_name(base.image, base.policy),
-            expect: base.unchanged(),
-            value: serde_json::json!(base).to_string().into(),
+        (base.state, base.changed_ms) = (state, self.ledger.now_ms());
+        let (mut changes, value) = (Changes::default(), serde_json::json!(base).to_string());
+        changes.put_bytes(record_name(base.image, base.policy), base.unchanged(), value.into());
+        base.version = match self.ledger.commit_for_version(changes).await {
+            Ok(version) => Some(version),
+            Err(Uncommitted::Conflict(_)) => return Ok(None),
+            Err(error) => return Err(CopyError::Retry(error.to_string())),
         };
-        base.version = self.change(put).await?;
-        Ok(base.version.map(|_| base))
-    }
-
-    async fn change(&self, change: RecordChange) -> Result<Option<u64>, StoreError> {
-        let (cx, bucket) = (self.request(), self.bucket().await?);
-        match self.store.change_records(&cx, bucket, vec![change], None).await {
-            Ok(changed) => Ok(Some(changed.version)),
-            Err(StoreError::RecordRefused { .. }) => Ok(None),
-            Err(error) => Err(error),
-        }
-    }
-
-    async fn bucket(&self) -> Result<&Bucket, StoreError> {
-        let find = || async { self.store.service_bucket(&self.request(), VOLUME_PROJECT, BUCKET).await };
-        self.bucket.get_or_try_init(find).await
-    }
-
-    fn request(&self) -> RequestContext {
-        let id = RequestId::new(self.clock.now_ms(), self.rng.u128());
-        RequestContext::new(id, VOLUME_PROJECT.to_owned(), DEADLINE)
+        Ok(Some(base))
     }
 }

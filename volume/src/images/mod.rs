@@ -22,10 +22,11 @@ use std::sync::Arc;
 
 use clock::{Rng, WallClock};
 use glance::Images;
+use ledger::{LeaseWatch, Ledger, LedgerError};
 use openstack::Refusal;
-use store::{Bucket, Class, Store, StoreError};
-use tokio::sync::OnceCell;
-use volume_disk::{DiskError, Disks};
+use parking_lot::Mutex;
+use store::{Class, Store, StoreError, VOLUME_PROJECT};
+use volume_disk::{DiskError, DiskId, Disks};
 
 use crate::records::GIB;
 use slots::Slots;
@@ -48,12 +49,10 @@ pub enum CopyError {
 
 /// Runs one process's copies.
 pub struct ImageCopier {
-    store: Store,
     disks: Disks,
     images: Arc<Images>,
-    clock: Arc<dyn WallClock>,
-    rng: Arc<dyn Rng>,
-    bucket: OnceCell<Bucket>,
+    ledger: Ledger,
+    leases: Mutex<LeaseWatch<DiskId>>,
     conversions: Slots,
     uploads: Slots,
 }
@@ -63,12 +62,10 @@ impl ImageCopier {
     #[must_use]
     pub fn new(store: Store, disks: Disks, images: Arc<Images>, clock: Arc<dyn WallClock>, rng: Arc<dyn Rng>) -> Self {
         Self {
-            store,
+            ledger: Ledger::new(store, clock, rng, (VOLUME_PROJECT, bases::BUCKET)),
             disks,
             images,
-            clock,
-            rng,
-            bucket: OnceCell::new(),
+            leases: Mutex::new(LeaseWatch::new(bases::LEASE)),
             conversions: Slots::new(),
             uploads: Slots::new(),
         }
@@ -100,6 +97,15 @@ impl From<StoreError> for CopyError {
         match error.class() {
             Class::Lost | Class::Bug => Self::Failed(format!("The data cannot be copied: {error}.")),
             _ => Self::Retry(error.to_string()),
+        }
+    }
+}
+
+impl From<LedgerError> for CopyError {
+    fn from(error: LedgerError) -> Self {
+        match error {
+            LedgerError::Store(error) => error.into(),
+            LedgerError::Unreadable(_) => Self::Retry(error.to_string()),
         }
     }
 }

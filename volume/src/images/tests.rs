@@ -14,7 +14,7 @@ use store::testing::{Cluster, body};
 use uuid::Uuid;
 use volume_disk::{Disk, DiskId};
 
-use super::bases::{LEASE_MS, UNUSED_MS_MAX};
+use super::bases::UNUSED_MS_MAX;
 use super::qcow2::{Layout, Piece};
 use super::source::Source;
 use super::*;
@@ -73,7 +73,7 @@ impl Fixture {
     }
 
     async fn image(&self, format: &str, data: &[u8]) -> Uuid {
-        let (id, images) = (Uuid::from_u128(self.copier.rng.u128()), &self.copier.images);
+        let (id, images) = (Uuid::from_u128(self.copier.ledger.rng.u128()), &self.copier.images);
         let fields = json!({"id": id, "name": "os", "disk_format": format, "container_format": "bare", "min_ram": 64});
         let properties = [("hw_firmware_type".into(), "uefi".into())].into();
         images.create_snapshot("shop", &fields, &properties).await.unwrap();
@@ -82,7 +82,7 @@ impl Fixture {
     }
 
     async fn volume(&self, image: Uuid) -> Result<DiskId, CopyError> {
-        let id = DiskId::new(self.copier.rng.u128());
+        let id = DiskId::new(self.copier.ledger.rng.u128());
         self.copier
             .create_disk("shop", image, id, 2 * GIB, POLICY)
             .await
@@ -109,7 +109,7 @@ impl Fixture {
     }
 
     async fn upload(&self, disk: DiskId, format: &str) -> Result<Vec<u8>, CopyError> {
-        let (image, copier) = (Uuid::from_u128(self.copier.rng.u128()), &self.copier);
+        let (image, copier) = (Uuid::from_u128(self.copier.ledger.rng.u128()), &self.copier);
         let request = json!({"image_name": "copy", "disk_format": format});
         copier
             .create_image(image, &member("shop"), &request, &BTreeMap::new())
@@ -219,12 +219,10 @@ async fn a_stalled_conversion_is_replaced_and_an_unused_base_expires() {
 
     let stalled = copier.begin_base(image, POLICY).await.unwrap().unwrap();
     copier.disks.create(stalled.disk, GIB, POLICY).await.unwrap();
-    assert!(
-        tokio::time::timeout(Duration::from_secs(3), test.volume(image))
-            .await
-            .is_err()
-    );
-    test.cluster.clock.advance_ms(LEASE_MS + 1);
+    // The wall clock has no say.
+    test.cluster.clock.advance_ms(UNUSED_MS_MAX);
+    let waited = tokio::time::timeout(Duration::from_secs(29), test.volume(image)).await;
+    assert!(waited.is_err() && !test.is_gone(stalled.disk).await);
     test.assert_starts_with(test.volume(image).await.unwrap(), &data).await;
     assert!(test.is_gone(stalled.disk).await);
     assert!(matches!(

@@ -5,13 +5,13 @@
 
 mod steps;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use ledger::Changes;
+use ledger::{Changes, LeaseWatch};
 use openstack::Refusal;
 use parking_lot::Mutex;
 use store::RecordCondition;
@@ -138,9 +138,9 @@ impl Volumes {
             }
         };
         let watch = async {
-            let mut seen = BTreeMap::new();
+            let mut leases = LeaseWatch::new(LEASE);
             loop {
-                if let Err(error) = self.take_over_expired(&mut seen).await {
+                if let Err(error) = self.take_over_expired(&mut leases).await {
                     tracing::debug!(%error, "cannot read the volume jobs");
                 }
                 sleep(POLL).await;
@@ -177,13 +177,9 @@ impl Volumes {
         self.ledger.commit(changes).await.is_ok()
     }
 
-    /// `seen` holds when this process first saw each version of a job's record.
-    async fn take_over_expired(&self, seen: &mut BTreeMap<(Job, u64), Instant>) -> Result<(), Refusal> {
-        let recorded = self.recorded_jobs().await?;
-        seen.retain(|key, _| recorded.contains(key));
-        for (job, version) in recorded {
-            let expired = seen.entry((job, version)).or_insert_with(Instant::now).elapsed() >= LEASE;
-            if expired && self.take_lease(job, version).await {
+    async fn take_over_expired(&self, leases: &mut LeaseWatch<Job>) -> Result<(), Refusal> {
+        for (job, version) in leases.expired(self.recorded_jobs().await?, Instant::now()) {
+            if self.take_lease(job, version).await {
                 self.jobs.start(job);
             }
         }
