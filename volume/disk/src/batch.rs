@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use ledger::Stored;
 use store::{RecordChange, RecordCondition};
 
 use crate::cache::{Resolved, contents};
 use crate::page::{PAGE_BLOCKS, Slot};
 use crate::queue::Write;
-use crate::records::{DiskRecord, Layer, ObjectRecord, Versioned, check, count, encode, mark, put};
+use crate::records::{DiskRecord, Layer, ObjectRecord, check, count, encode, mark, put};
 use crate::{BLOCK, DiskError, DiskId, names};
 
 static ZEROS: [u8; BLOCK] = [0; BLOCK];
@@ -58,12 +59,12 @@ impl Batch {
     pub(crate) fn plan(
         &self,
         id: DiskId,
-        disk: &Versioned<DiskRecord>,
+        disk: &Stored<DiskRecord>,
         object: u64,
         zero: Slot,
         current: &BTreeMap<u64, Resolved>,
     ) -> Result<Plan, DiskError> {
-        let (family, head) = (id.family, disk.value.chain[0]);
+        let (family, head) = (id.family, disk.row.chain[0]);
         // Conditions precede counters, so that an outdated plan is refused as a conflict and not as a wrong count.
         let mut changes = vec![check(names::disk(id), disk.unchanged())];
         let (mut pages, mut freed, mut mapped) = (Vec::new(), BTreeMap::<u64, i64>::new(), 0);

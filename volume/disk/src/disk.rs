@@ -50,13 +50,13 @@ impl Disk {
     /// The size in bytes, as last seen.
     #[must_use]
     pub fn size(&self) -> u64 {
-        self.0.map.record().value.size
+        self.0.map.record().row.size
     }
 
     /// The epoch of this opening.
     #[must_use]
     pub fn epoch(&self) -> u64 {
-        self.0.map.record().value.epoch
+        self.0.map.record().row.epoch
     }
 
     /// Rereads the size, and checks that the handle is not fenced.
@@ -145,7 +145,7 @@ impl Disk {
     }
 
     fn check_writable(&self) -> Result<(), DiskError> {
-        if self.0.map.record().value.snapshot {
+        if self.0.map.record().row.snapshot {
             return Err(DiskError::ReadOnly);
         }
         Ok(())

@@ -5,14 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clock::{Rng, WallClock};
+use ledger::{ATTEMPTS_MAX, Contended, LeaseWatch, Stored, retry};
+use parking_lot::Mutex;
 use store::RecordCondition::{Absent, Any, Version};
 use store::{PolicyId, Record, RecordChange, RequestContext, RequestId, Store};
 
 use crate::cache::{Cache, Pause};
 use crate::map::Map;
 use crate::pool::{Commit, Pool};
-use crate::records::{DiskRecord, FamilyRecord, Layer, Versioned, WorkRecord, check, decode, encode, put};
-use crate::{ATTEMPTS_MAX, BLOCK_BYTES, DISK_BYTES_MAX, Disk, DiskError, DiskId, names};
+use crate::records::{DiskRecord, FamilyRecord, Layer, WorkRecord, check, decode, encode, put, stored};
+use crate::{BLOCK_BYTES, DISK_BYTES_MAX, Disk, DiskError, DiskId, names};
 
 /// Longer than an election, so that a failed node does not end connections.
 const DEADLINE: Duration = Duration::from_secs(15);
@@ -30,6 +32,8 @@ pub struct Disks {
     pub(crate) cache: Arc<Cache>,
     /// Identifies this process in a [`WorkRecord`].
     pub(crate) process: u64,
+    /// Other processes' queued work and passes, by the names of their records.
+    pub(crate) leases: Arc<Mutex<LeaseWatch<Vec<u8>>>>,
 }
 
 /// The state of a disk or snapshot.
@@ -51,7 +55,7 @@ pub struct DiskInfo {
 
 /// The records about one disk.
 struct State {
-    disk: Versioned<DiskRecord>,
+    disk: Stored<DiskRecord>,
     family: FamilyRecord,
     used_blocks: u64,
     family_blocks: u64,
@@ -64,6 +68,7 @@ impl Disks {
         Self {
             process: rng.u64(),
             cache: Arc::new(Cache::new()),
+            leases: Arc::new(Mutex::new(LeaseWatch::new(crate::maintenance::TAKEOVER))),
             store,
             clock,
             rng,
@@ -94,9 +99,9 @@ impl Disks {
             policy,
             base: Some(snapshot),
         });
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let [found, None] = pool.get([name.clone(), names::disk(id)]).await? else {
-                return Ok(());
+                return Ok(Some(()));
             };
             let unchanged = found.as_ref().map_or(Absent, |found| Version(found.version));
             let changes = match found {
@@ -113,13 +118,14 @@ impl Disks {
                     if source.family.base.is_some() {
                         return Err(DiskError::Invalid("a base cannot have a base itself"));
                     }
-                    check_size(size, source.disk.value.size)?;
+                    check_size(size, source.disk.row.size)?;
                     vec![put(name.clone(), unchanged, family.clone())]
                 }
             };
             let _ = commit(&pool, changes).await?;
-        }
-        Err(DiskError::contended())
+            Ok(None)
+        })
+        .await
     }
 
     /// Whether an interrupted [`Self::create_on_base`] has made the snapshot that this family record names.
@@ -147,19 +153,17 @@ impl Disks {
             ));
         }
         let pool = self.pool(id.family).await?;
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             if let [Some(_)] = pool.get([names::disk(id)]).await? {
-                return Ok(());
+                return Ok(Some(()));
             }
             let mut changes = plan_copy(source, state(&pool, source).await?, id, clone_size)?;
             if clone_size.is_some() {
                 changes.push(self.queue_work(id.family));
             }
-            if let Commit::Applied(_) = commit(&pool, changes).await? {
-                return Ok(());
-            }
-        }
-        Err(DiskError::contended())
+            Ok((commit(&pool, changes).await? != Commit::Conflict).then_some(()))
+        })
+        .await
     }
 
     /// Grows the disk to at least `size`. An open handle sees it after [`Disk::refresh`].
@@ -200,7 +204,7 @@ impl Disks {
     pub async fn open_snapshot(&self, id: DiskId) -> Result<Disk, DiskError> {
         let pool = self.pool(id.family).await?;
         let state = state(&pool, id).await?;
-        if !state.disk.value.snapshot {
+        if !state.disk.row.snapshot {
             return Err(DiskError::Invalid("the disk is not a snapshot"));
         }
         self.handle(pool, id, state).await
@@ -216,7 +220,7 @@ impl Disks {
                 map.refresh().await?;
                 return Err(DiskError::Damaged("its base image does not exist".into()));
             }
-            base = Some(Map::new(pool, id, Versioned::of(record)?));
+            base = Some(Map::new(pool, id, stored(record)?));
         }
         Ok(Disk::new(map, base, state.family.policy))
     }
@@ -224,7 +228,7 @@ impl Disks {
     /// Size, epoch and space used, in one query.
     pub async fn info(&self, id: DiskId) -> Result<DiskInfo, DiskError> {
         let state = state(&self.pool(id.family).await?, id).await?;
-        let disk = state.disk.value;
+        let disk = state.disk.row;
         Ok(DiskInfo {
             size: disk.size,
             epoch: disk.epoch,
@@ -309,7 +313,7 @@ fn plan_copy(
     id: DiskId,
     clone_size: Option<u64>,
 ) -> Result<Vec<RecordChange>, DiskError> {
-    let (unchanged, mut original) = (state.disk.unchanged(), state.disk.value);
+    let (unchanged, mut original) = (state.disk.unchanged(), state.disk.row);
     let mut copy = DiskRecord {
         size: clone_size.unwrap_or(original.size),
         epoch: 0,
@@ -349,10 +353,10 @@ async fn state(pool: &Pool, id: DiskId) -> Result<State, DiskError> {
     ];
     let [disk, family, counters @ ..] = pool.get(wanted).await?;
     let [mapped, unmapped, family_blocks] = counters.map(|counter| counter.as_ref().map_or(0, Record::count));
-    let disk = Versioned::<DiskRecord>::of(disk)?;
+    let disk = stored::<DiskRecord>(disk)?;
     Ok(State {
-        used_blocks: (disk.value.inherited_blocks + mapped).saturating_sub(unmapped),
-        family: Versioned::of(family)?.value,
+        used_blocks: (disk.row.inherited_blocks + mapped).saturating_sub(unmapped),
+        family: stored(family)?.row,
         disk,
         family_blocks,
     })
@@ -365,17 +369,17 @@ async fn update(
 ) -> Result<State, DiskError> {
     for _ in 0..ATTEMPTS_MAX {
         let mut state = state(pool, id).await?;
-        if state.disk.value.snapshot {
+        if state.disk.row.snapshot {
             return Err(DiskError::ReadOnly);
         }
-        change(&mut state.disk.value)?;
-        let write = put(names::disk(id), state.disk.unchanged(), encode(&state.disk.value));
+        change(&mut state.disk.row)?;
+        let write = put(names::disk(id), state.disk.unchanged(), encode(&state.disk.row));
         if let Commit::Applied(version) = commit(pool, vec![write]).await? {
             state.disk.version = version;
             return Ok(state);
         }
     }
-    Err(DiskError::contended())
+    Err(Contended.into())
 }
 
 /// For changes that are safe to repeat when their outcome is unknown.

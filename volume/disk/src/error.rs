@@ -1,5 +1,6 @@
 //! Disk errors, classified by what the caller should do next.
 
+use ledger::Contended;
 use store::StoreError;
 
 /// Why an operation on a disk failed.
@@ -37,8 +38,10 @@ impl DiskError {
     pub fn is_full(&self) -> bool {
         matches!(self, Self::Unavailable(why) | Self::Uncertain(why) if why.contains(" full"))
     }
+}
 
-    pub(crate) fn contended() -> Self {
+impl From<Contended> for DiskError {
+    fn from(_: Contended) -> Self {
         Self::Unavailable("too many concurrent changes of the disk; try again".into())
     }
 }

@@ -39,5 +39,3 @@ pub const DISK_BYTES_MAX: u64 = 64 << 40;
 
 /// [`BLOCK_BYTES`] for indexing buffers.
 const BLOCK: usize = BLOCK_BYTES as usize;
-/// How often an operation starts over because its records changed meanwhile.
-const ATTEMPTS_MAX: usize = 64;

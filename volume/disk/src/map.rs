@@ -6,14 +6,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
+use ledger::{ATTEMPTS_MAX, Contended, Stored};
 use parking_lot::Mutex;
 use store::Record;
 
 use crate::cache::{CacheHandle, PageVersion, Resolved, contents};
 use crate::page::{PAGE_BLOCKS, Slot};
 use crate::pool::Pool;
-use crate::records::{DiskRecord, Layer, Versioned, malformed};
-use crate::{ATTEMPTS_MAX, DiskError, DiskId, names};
+use crate::records::{DiskRecord, Layer, malformed, stored};
+use crate::{DiskError, DiskId, names};
 
 const LOOKUPS_IN_FLIGHT: usize = 16;
 
@@ -21,7 +22,7 @@ pub(crate) struct Map {
     pub(crate) pool: Pool,
     pub(crate) id: DiskId,
     pub(crate) cache: CacheHandle,
-    record: Mutex<Arc<Versioned<DiskRecord>>>,
+    record: Mutex<Arc<Stored<DiskRecord>>>,
     closed: Mutex<Option<DiskError>>,
 }
 
@@ -39,9 +40,9 @@ fn page_version(layer: Layer, record: &Record) -> PageVersion {
 }
 
 impl Map {
-    pub(crate) fn new(pool: Pool, id: DiskId, record: Versioned<DiskRecord>) -> Self {
+    pub(crate) fn new(pool: Pool, id: DiskId, record: Stored<DiskRecord>) -> Self {
         Self {
-            cache: pool.disks.cache.handle(id.family, !record.value.snapshot),
+            cache: pool.disks.cache.handle(id.family, !record.row.snapshot),
             pool,
             id,
             record: Mutex::new(Arc::new(record)),
@@ -49,7 +50,7 @@ impl Map {
         }
     }
 
-    pub(crate) fn record(&self) -> Arc<Versioned<DiskRecord>> {
+    pub(crate) fn record(&self) -> Arc<Stored<DiskRecord>> {
         self.record.lock().clone()
     }
 
@@ -70,12 +71,12 @@ impl Map {
     async fn get_checked(&self, mut wanted: Vec<Vec<u8>>) -> Result<Vec<Option<Record>>, DiskError> {
         wanted.push(names::disk(self.id));
         let mut records = self.pool.get_all(&wanted).await?;
-        let found = match Versioned::<DiskRecord>::of(records.pop().flatten()) {
+        let found = match stored::<DiskRecord>(records.pop().flatten()) {
             Err(DiskError::NotFound) => return Err(self.close(DiskError::Fenced)),
             found => found?,
         };
         let mut known = self.record.lock();
-        if found.value.epoch != known.value.epoch {
+        if found.row.epoch != known.row.epoch {
             return Err(self.close(DiskError::Fenced));
         }
         if found.version > known.version {
@@ -116,14 +117,14 @@ impl Map {
             }
             wanted.retain(|page| !pages.contains_key(page));
         }
-        Err(DiskError::contended())
+        Err(Contended.into())
     }
 
     /// Omits the pages whose lookup raced with a change. One query suffices for pages that are in the disk's first layer,
     /// or that no disk of the family has written.
     async fn load(&self, pages: &[u64]) -> Result<Vec<(u64, Resolved)>, DiskError> {
         let (family, record) = (self.id.family, self.record());
-        let chain = &record.value.chain;
+        let chain = &record.row.chain;
         let wanted = pages
             .iter()
             .flat_map(|&page| [names::guard(family, page), names::page(family, page, chain[0])])
@@ -152,7 +153,7 @@ impl Map {
                 }
             }
         }
-        if self.record().value.chain != *chain {
+        if self.record().row.chain != *chain {
             loaded.clear();
         }
         Ok(loaded)

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use futures::{StreamExt, TryStreamExt};
+use ledger::{ATTEMPTS_MAX, Contended};
 use parking_lot::Mutex;
 use store::ObjectReader;
 
 use crate::map::{Map, pages_of};
 use crate::page::Slot;
-use crate::{ATTEMPTS_MAX, BLOCK, BLOCK_BYTES, DiskError, names};
+use crate::{BLOCK, BLOCK_BYTES, DiskError, names};
 
 const OBJECTS_IN_FLIGHT: usize = 16;
 /// Reading over this many unwanted blocks is cheaper than a second request.
@@ -72,7 +73,7 @@ pub(crate) async fn read(
             map.cache.forget(pages_of(&blocks));
         }
     }
-    Err(DiskError::contended())
+    Err(Contended.into())
 }
 
 async fn read_object(map: &Map, object: u64, wanted: &[Wanted], output: &Mutex<Vec<u8>>) -> Result<(), DiskError> {

@@ -5,13 +5,15 @@
 //! ```
 
 use bytes::Bytes;
+use ledger::{Format, Stored, UnreadableRow};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use store::{PolicyId, Record, RecordChange, RecordCondition};
 
 use crate::{DiskError, DiskId};
 
-const FORMAT: u8 = 1;
+const FORMAT_NUMBER: u8 = 1;
+const FORMAT: Format = Format::Postcard(FORMAT_NUMBER);
 
 /// Rewritten whenever the family's disks or their chains change, so that maintenance can depend on its version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,41 +59,24 @@ pub(crate) struct WorkRecord {
     pub(crate) at_ms: u64,
 }
 
-/// A decoded record.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Versioned<T> {
-    pub(crate) version: u64,
-    pub(crate) value: T,
+/// [`DiskError::NotFound`] if there is no record.
+pub(crate) fn stored<T: DeserializeOwned>(record: Option<Record>) -> Result<Stored<T>, DiskError> {
+    let Record { version, value } = record.ok_or(DiskError::NotFound)?;
+    let row = decode(&value)?;
+    Ok(Stored { version, row })
 }
 
-impl<T: DeserializeOwned> Versioned<T> {
-    /// [`DiskError::NotFound`] if there is no record.
-    pub(crate) fn of(record: Option<Record>) -> Result<Self, DiskError> {
-        let Record { version, value } = record.ok_or(DiskError::NotFound)?;
-        let value = decode(&value)?;
-        Ok(Self { version, value })
-    }
-}
-
-impl<T> Versioned<T> {
-    pub(crate) fn unchanged(&self) -> RecordCondition {
-        RecordCondition::Version(self.version)
-    }
-}
-
-pub(crate) fn encode(value: &impl Serialize) -> Bytes {
-    let bytes = postcard::to_extend(value, vec![FORMAT]).expect("records hold only numbers, strings and lists");
-    bytes.into_boxed_slice().into()
+pub(crate) fn encode(row: &impl Serialize) -> Bytes {
+    FORMAT.encode(row)
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DiskError> {
-    match bytes {
-        [FORMAT, rest @ ..] => postcard::from_bytes(rest).map_err(|_| malformed()),
-        [format, ..] if *format > FORMAT => Err(DiskError::Unavailable(format!(
+    FORMAT.decode(bytes).map_err(|error| match error {
+        UnreadableRow::OtherFormat(format) if format > FORMAT_NUMBER => DiskError::Unavailable(format!(
             "the disk has format {format}, from a newer release: upgrade this node"
-        ))),
-        _ => Err(malformed()),
-    }
+        )),
+        _ => malformed(),
+    })
 }
 
 pub(crate) fn malformed() -> DiskError {

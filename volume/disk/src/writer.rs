@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ledger::{ATTEMPTS_MAX, Contended};
 use tokio::sync::oneshot;
 
 use crate::batch::{Batch, Plan};
@@ -15,7 +16,7 @@ use crate::map::pages_of;
 use crate::page::{PAGE_BLOCKS, Slot};
 use crate::pool::Commit;
 use crate::queue::Write;
-use crate::{ATTEMPTS_MAX, BLOCK, DiskError, names};
+use crate::{BLOCK, DiskError, names};
 
 impl OpenDisk {
     /// Writes `data`, or zeros, to the ranges. Even after an error it waits for all parts, so that none is left pending.
@@ -94,7 +95,7 @@ impl OpenDisk {
                 outcome
             };
             if let Commit::Applied(version) = outcome {
-                let layer = record.value.chain[0];
+                let layer = record.row.chain[0];
                 for (page, encoded) in pages {
                     map.cache.committed(
                         page,
@@ -111,6 +112,6 @@ impl OpenDisk {
             map.cache.forget(batch.pages());
             map.refresh().await?;
         }
-        Err(DiskError::contended())
+        Err(Contended.into())
     }
 }

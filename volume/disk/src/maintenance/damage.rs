@@ -167,10 +167,10 @@ async fn add_readers_of_objects(
         }
         let versions = Versions::load(pool, family, page).await?;
         for (&id, disk) in &disks {
-            let Some(layer) = versions.resolve(&disk.value.chain) else {
+            let Some(layer) = versions.resolve(&disk.row.chain) else {
                 continue;
             };
-            let mut blocks = versions.layers[&layer].value.slots.iter().copied().filter_map(block_of);
+            let mut blocks = versions.layers[&layer].row.slots.iter().copied().filter_map(block_of);
             if blocks.any(|(object, _)| objects.contains(&object)) {
                 damaged.insert(DiskId { family, id });
             }

@@ -3,6 +3,7 @@
 
 use std::ops::RangeInclusive;
 
+use ledger::retry;
 use store::RecordCondition::Any;
 
 use super::family::{LayerPages, rewrite};
@@ -10,20 +11,20 @@ use super::pass::Pass;
 use super::{remove, remove_version, scan_all};
 use crate::disks::commit;
 use crate::pool::Commit;
-use crate::records::{DiskRecord, Layer, Versioned, decode, mark, put};
-use crate::{ATTEMPTS_MAX, DiskError, DiskId, Disks, names};
+use crate::records::{DiskRecord, Layer, decode, mark, put, stored};
+use crate::{DiskError, DiskId, Disks, names};
 
 impl Disks {
     /// Deletes a disk or snapshot, if it exists, and fences its handles. Its snapshots and clones keep their data. The space is
     /// freed by [`Self::maintain`].
     pub async fn delete(&self, id: DiskId) -> Result<(), DiskError> {
         let pool = self.pool(id.family).await?;
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let [family @ Some(_), disk] = pool.get([names::family(id.family), names::disk(id)]).await? else {
-                return Ok(());
+                return Ok(Some(()));
             };
             // An interrupted creation may have left a family without the disk.
-            let mut changes = vec![rewrite(id.family, &Versioned::of(family)?), self.queue_work(id.family)];
+            let mut changes = vec![rewrite(id.family, &stored(family)?), self.queue_work(id.family)];
             if let Some(disk) = disk {
                 changes.extend([
                     remove_version(names::disk(id), disk.version),
@@ -32,11 +33,9 @@ impl Disks {
                     put(names::deleted(id), Any, disk.value),
                 ]);
             }
-            if commit(&pool, changes).await? != Commit::Conflict {
-                return Ok(());
-            }
-        }
-        Err(DiskError::contended())
+            Ok((commit(&pool, changes).await? != Commit::Conflict).then_some(()))
+        })
+        .await
     }
 }
 

@@ -3,47 +3,48 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use ledger::{Stored, retry};
 use store::RecordChange;
 
 use super::{SCAN, last_id, last_number, scan_all};
 use crate::pool::Pool;
-use crate::records::{DiskRecord, FamilyRecord, Layer, Versioned, check, encode, put};
-use crate::{ATTEMPTS_MAX, DiskError, names};
+use crate::records::{DiskRecord, FamilyRecord, Layer, check, encode, put, stored};
+use crate::{DiskError, names};
 
 pub(super) struct Family {
     pub(super) id: u128,
-    pub(super) record: Versioned<FamilyRecord>,
-    pub(super) disks: BTreeMap<u128, Versioned<DiskRecord>>,
+    pub(super) record: Stored<FamilyRecord>,
+    pub(super) disks: BTreeMap<u128, Stored<DiskRecord>>,
     /// The layers that take writes. Only maintenance changes the others.
     pub(super) writable: BTreeSet<Layer>,
 }
 
 impl Family {
     pub(super) async fn load(pool: &Pool, id: u128) -> Result<Self, DiskError> {
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             let [before] = pool.get([names::family(id)]).await?;
             let records = scan_all(pool, &names::prefix(names::DISK, id)).await?;
             let [after] = pool.get([names::family(id)]).await?;
             if before != after {
-                continue;
+                return Ok(None);
             }
             let mut disks = BTreeMap::new();
             for (name, record) in records {
-                disks.insert(last_id(&name)?, Versioned::<DiskRecord>::of(Some(record))?);
+                disks.insert(last_id(&name)?, stored::<DiskRecord>(Some(record))?);
             }
-            let writable = disks.values().filter(|disk| !disk.value.snapshot);
-            return Ok(Self {
+            let writable = disks.values().filter(|disk| !disk.row.snapshot);
+            Ok(Some(Self {
                 id,
-                record: Versioned::of(after)?,
-                writable: writable.map(|disk| disk.value.chain[0]).collect(),
+                record: stored(after)?,
+                writable: writable.map(|disk| disk.row.chain[0]).collect(),
                 disks,
-            });
-        }
-        Err(DiskError::contended())
+            }))
+        })
+        .await
     }
 
     pub(super) fn chains(&self) -> impl Iterator<Item = &[Layer]> {
-        self.disks.values().map(|disk| disk.value.chain.as_slice())
+        self.disks.values().map(|disk| disk.row.chain.as_slice())
     }
 
     /// The one layer of a family that never had a snapshot or clone.
@@ -58,8 +59,8 @@ impl Family {
 }
 
 /// Part of every commit that removes a disk or changes a chain.
-pub(super) fn rewrite(id: u128, record: &Versioned<FamilyRecord>) -> RecordChange {
-    put(names::family(id), record.unchanged(), encode(&record.value))
+pub(super) fn rewrite(id: u128, record: &Stored<FamilyRecord>) -> RecordChange {
+    put(names::family(id), record.unchanged(), encode(&record.row))
 }
 
 /// Lists the pages that have a version in some layers of a disk.

@@ -48,7 +48,7 @@ impl DeepClone {
                 .any(|chain| self.is_in(chain) && versions.resolve(chain) == Some(layer))
             {
                 let inherited = &versions.layers[&layer];
-                let encoded = inherited.value.encode();
+                let encoded = inherited.row.encode();
                 let source = Some(PageVersion {
                     layer,
                     version: inherited.version,
@@ -78,8 +78,8 @@ impl Pass {
         self.reload().await?;
         let mut changes = vec![rewrite(family, &self.family.record)];
         for (&id, disk) in &self.family.disks {
-            if clone.is_in(&disk.value.chain) && changes.len() <= CUTS_MAX {
-                let mut cut = disk.value.clone();
+            if clone.is_in(&disk.row.chain) && changes.len() <= CUTS_MAX {
+                let mut cut = disk.row.clone();
                 cut.chain.truncate(cut.chain.len() - ANCESTORS);
                 changes.push(put(names::disk(DiskId { family, id }), disk.unchanged(), encode(&cut)));
             }

@@ -24,14 +24,15 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use ledger::{ATTEMPTS_MAX, Contended, Stored};
 use store::{Record, RecordChange, RecordCondition};
 use tokio::time::Instant;
 
 use self::pace::{EarlyPasses, Freed};
 use self::pass::{Pass, Progress};
 use crate::pool::Pool;
-use crate::records::{WorkRecord, decode, malformed};
-use crate::{ATTEMPTS_MAX, DiskError, Disks, names};
+use crate::records::{WorkRecord, malformed, stored};
+use crate::{DiskError, Disks, names};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
 /// Each may hold the objects of one repacking in memory (MEM-1).
@@ -39,7 +40,7 @@ const PASSES_MAX: usize = 3;
 /// A family without writes for this long is packed more tightly.
 const IDLE_MS: u64 = 8_000;
 /// After this long, other processes take over from the one that queued the work or holds the lease.
-const TAKEOVER_MS: u64 = 20_000;
+pub(crate) const TAKEOVER: Duration = Duration::from_secs(20);
 /// Records read, or markers changed, at once.
 const SCAN: usize = 1024;
 
@@ -57,7 +58,8 @@ impl Disks {
             tokio::select! {
                 queued = &mut polling, if waiting.is_empty() => {
                     let own = queued.into_iter().filter(|(family, work)| self.is_responsible(*family, work));
-                    waiting.extend(own.map(|(family, work)| (family, self.age_ms(&work) >= IDLE_MS)));
+                    waiting.extend(own.map(|(family, work)| (family, self.age_ms(&work.row) >= IDLE_MS)));
+                    self.leases.lock().end_round();
                     polling = Box::pin(poll());
                 }
                 family = early.next(), if waiting.is_empty() => waiting.push((family, false)),
@@ -87,7 +89,7 @@ impl Disks {
                 self.pass(family, true).await?;
             }
         }
-        Err(DiskError::contended())
+        Err(Contended.into())
     }
 
     /// Takes the family's lease and does a bounded amount of its work.
@@ -118,8 +120,8 @@ impl Disks {
 
     async fn pass_unless_leased(&self, family: u128, idle: bool) -> Result<Freed, DiskError> {
         if let [Some(lease)] = self.pool(family).await?.get([names::lease(family)]).await? {
-            let lease: WorkRecord = decode(&lease.value)?;
-            if lease.process != self.process && self.age_ms(&lease) < TAKEOVER_MS {
+            let lease = stored::<WorkRecord>(Some(lease))?;
+            if lease.row.process != self.process && !self.has_expired(names::lease(family), lease.version) {
                 return Ok(Freed::default());
             }
         }
@@ -127,8 +129,12 @@ impl Disks {
     }
 
     /// The writing process is preferred, because it can hold back its writes instead of conflicting with them.
-    fn is_responsible(&self, family: u128, work: &WorkRecord) -> bool {
-        work.process == self.process || self.is_open(family) || self.age_ms(work) >= TAKEOVER_MS
+    fn is_responsible(&self, family: u128, work: &Stored<WorkRecord>) -> bool {
+        work.row.process == self.process || self.is_open(family) || self.has_expired(names::work(family), work.version)
+    }
+
+    fn has_expired(&self, name: Vec<u8>, version: u64) -> bool {
+        self.leases.lock().has_expired(name, version, Instant::now())
     }
 
     /// A time far ahead comes from a wrong clock, and counts as old.
@@ -137,7 +143,7 @@ impl Disks {
     }
 
     /// The families with work in the shards that respond, and whether all did.
-    async fn queued(&self) -> (BTreeMap<u128, WorkRecord>, Result<(), DiskError>) {
+    async fn queued(&self) -> (BTreeMap<u128, Stored<WorkRecord>>, Result<(), DiskError>) {
         let pools = match self.pools().await {
             Ok(pools) => pools,
             Err(error) => return (BTreeMap::new(), Err(error)),
@@ -156,10 +162,10 @@ impl Disks {
     }
 }
 
-async fn queued_in(pool: &Pool) -> Result<Vec<(u128, WorkRecord)>, DiskError> {
+async fn queued_in(pool: &Pool) -> Result<Vec<(u128, Stored<WorkRecord>)>, DiskError> {
     let records = scan_all(pool, &[names::WORK]).await?.into_iter();
     records
-        .map(|(name, record)| Ok((last_id(&name)?, decode(&record.value)?)))
+        .map(|(name, record)| Ok((last_id(&name)?, stored(Some(record))?)))
         .collect()
 }
 

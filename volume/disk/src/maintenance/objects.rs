@@ -7,6 +7,7 @@
 //! nothing and is deferred: single blocks, which are stored on the metadata disks, would otherwise fill the reserve.
 
 use futures::{StreamExt, TryStreamExt};
+use ledger::{Contended, Stored};
 use store::Record;
 use store::RecordCondition::Absent;
 
@@ -14,7 +15,7 @@ use super::pass::{Pass, Progress};
 use super::{remove, remove_version};
 use crate::names::{CHANGED, DEFERRED, REVIEW};
 use crate::pool::Commit;
-use crate::records::{ObjectRecord, Versioned, check, count, mark};
+use crate::records::{ObjectRecord, check, count, mark, stored};
 use crate::{BLOCK_BYTES, DiskError, names};
 
 const BUSY_LIVE_PERCENT: u64 = 50;
@@ -32,7 +33,7 @@ const DELETES_IN_FLIGHT: usize = 64;
 
 pub(super) struct Object {
     pub(super) id: u64,
-    pub(super) record: Versioned<ObjectRecord>,
+    pub(super) record: Stored<ObjectRecord>,
     live: u64,
 }
 
@@ -45,7 +46,7 @@ enum Verdict {
 
 impl Object {
     fn is_below(&self, live_percent: u64) -> bool {
-        self.live * 100 < self.record.value.blocks * live_percent
+        self.live * 100 < self.record.row.blocks * live_percent
     }
 
     /// Whether repacking it frees enough to pay even without other objects.
@@ -56,7 +57,7 @@ impl Object {
     fn verdict(&self, idle: bool) -> Verdict {
         if self.live == 0 {
             Verdict::Delete
-        } else if self.record.value.blocks < OBJECT_BLOCKS_MIN || self.is_below(BUSY_LIVE_PERCENT) {
+        } else if self.record.row.blocks < OBJECT_BLOCKS_MIN || self.is_below(BUSY_LIVE_PERCENT) {
             Verdict::Repack
         } else if !self.is_sparse() {
             Verdict::Keep
@@ -82,7 +83,7 @@ impl Pass {
         loop {
             let (ids, continues) = self.queue(REVIEW, after).await?;
             for object in self.review(&ids, idle).await? {
-                blocks += object.record.value.blocks;
+                blocks += object.record.row.blocks;
                 group.push(object);
                 if blocks >= REPACK_BLOCKS {
                     if repacked.is_ok() {
@@ -185,7 +186,7 @@ impl Pass {
         let mut objects = Vec::new();
         for (&id, [record, live]) in ids.iter().zip(records.as_chunks().0) {
             if record.is_some() {
-                let (record, live) = (Versioned::of(record.clone())?, live.as_ref().map_or(0, Record::count));
+                let (record, live) = (stored(record.clone())?, live.as_ref().map_or(0, Record::count));
                 objects.push(Object { id, record, live });
             }
         }
@@ -193,7 +194,7 @@ impl Pass {
     }
 
     async fn delete_objects(&mut self, dead: &[Object]) -> Result<(), DiskError> {
-        self.freed_blocks += dead.iter().map(|object| object.record.value.blocks).sum::<u64>();
+        self.freed_blocks += dead.iter().map(|object| object.record.row.blocks).sum::<u64>();
         let deletes: Vec<_> = dead.iter().map(|object| self.delete_object(object)).collect();
         futures::stream::iter(deletes)
             .buffer_unordered(DELETES_IN_FLIGHT)
@@ -202,7 +203,7 @@ impl Pass {
     }
 
     async fn delete_object(&self, object: &Object) -> Result<(), DiskError> {
-        let (family, blocks) = (self.family.id, object.record.value.blocks);
+        let (family, blocks) = (self.family.id, object.record.row.blocks);
         let mut changes = vec![
             check(names::live(family, object.id), Absent),
             remove_version(names::object(family, object.id), object.record.version),
@@ -210,7 +211,7 @@ impl Pass {
         ];
         changes.extend([CHANGED, REVIEW, DEFERRED].map(|queue| remove(names::marker(queue, family, object.id))));
         if self.try_commit(changes, Some(object.id)).await? == Commit::Conflict {
-            return Err(DiskError::contended());
+            return Err(Contended.into());
         }
         metrics::counter!("halo_volume_freed_bytes_total").increment(blocks * BLOCK_BYTES);
         Ok(())

@@ -6,16 +6,18 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use ledger::{ATTEMPTS_MAX, Contended};
 use store::RecordCondition::{Any, Version};
 use store::{RECORD_CHANGES_BYTES_MAX, RECORD_CHANGES_MAX, RecordChange};
+use tokio::time::Instant;
 
 use super::family::Family;
 use super::pace::Freed;
 use super::versions::{Versions, preload, refresh};
-use super::{SCAN, TAKEOVER_MS, last_number, remove, remove_version};
+use super::{SCAN, TAKEOVER, last_number, remove, remove_version};
 use crate::pool::{Commit, Pool};
 use crate::records::{WorkRecord, check, count, encode, mark, put};
-use crate::{ATTEMPTS_MAX, DiskError, names};
+use crate::{DiskError, names};
 
 /// Writers wait while this many pages are edited.
 const EDIT_PAGES_MAX: usize = 128;
@@ -41,7 +43,7 @@ pub(super) struct Pass {
 
 struct Lease {
     version: u64,
-    record: WorkRecord,
+    written: Instant,
 }
 
 /// One commit that edits pages.
@@ -72,9 +74,10 @@ async fn write_lease(pool: &Pool, family: u128, condition: RecordChange) -> Resu
         process: pool.disks.process,
         at_ms: pool.disks.clock.now_ms(),
     };
+    let written = Instant::now();
     let changes = vec![condition, put(names::lease(family), Any, encode(&record))];
     match pool.commit(changes, None).await? {
-        Commit::Applied(version) => Ok(Some(Lease { version, record })),
+        Commit::Applied(version) => Ok(Some(Lease { version, written })),
         Commit::Conflict => Ok(None),
     }
 }
@@ -106,7 +109,7 @@ impl Pass {
         if done && (idle || empty) {
             let mut changes = vec![release.clone(), remove_version(names::work(id), self.work)];
             if empty {
-                if let Some(base) = self.family.record.value.base {
+                if let Some(base) = self.family.record.row.base {
                     self.pool.disks.delete(base).await?;
                 }
                 changes.push(remove_version(names::family(id), self.family.record.version));
@@ -140,7 +143,7 @@ impl Pass {
     }
 
     async fn renew_if_due(&mut self) -> Result<(), DiskError> {
-        if self.pool.disks.age_ms(&self.lease.record) > TAKEOVER_MS / 4 {
+        if self.lease.written.elapsed() > TAKEOVER / 4 {
             self.renew().await?;
         }
         Ok(())
@@ -205,7 +208,7 @@ impl Pass {
             // A writer in another process is less likely to hit fewer pages.
             (width, conflicts) = (width.div_ceil(2), conflicts + 1);
             if conflicts == ATTEMPTS_MAX {
-                return Err(DiskError::contended());
+                return Err(Contended.into());
             }
             self.renew().await?;
             self.reload().await?;
@@ -227,7 +230,7 @@ impl Pass {
             return self.pool.commit(changes, None).await;
         };
         metrics::counter!("halo_volume_repacked_bytes_total").increment(body.len() as u64);
-        let (policy, key) = (self.family.record.value.policy, names::object_key(id, object));
+        let (policy, key) = (self.family.record.row.policy, names::object_key(id, object));
         self.pool
             .commit_object(policy, key, body, changes, self.uses_reserve)
             .await

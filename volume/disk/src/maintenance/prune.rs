@@ -65,15 +65,15 @@ fn prune_version(family: &Family, versions: &mut Versions, layer: Layer, edit: &
     let Some(mut unread) = versions.layers.remove(&layer) else {
         return;
     };
-    let (kept, mut edited) = release_blocks(family, versions, &unread.value, &mut edit.freed);
+    let (kept, mut edited) = release_blocks(family, versions, &unread.row, &mut edit.freed);
     if kept == Page::default() {
         edit.changes.extend([
             remove_version(names::page(family.id, versions.page, layer), unread.version),
             remove(names::index(family.id, layer, versions.page)),
         ]);
     } else {
-        edited.extend((kept != unread.value).then_some(layer));
-        unread.value = kept;
+        edited.extend((kept != unread.row).then_some(layer));
+        unread.row = kept;
         versions.layers.insert(layer, unread);
     }
     edit.changes
@@ -93,7 +93,7 @@ fn release_blocks(
         let slots = others
             .layers
             .iter_mut()
-            .map(|(layer, page)| (*layer, &mut page.value.slots[at]));
+            .map(|(layer, page)| (*layer, &mut page.row.slots[at]));
         let mut sharers: Vec<_> = slots.filter(|(_, other)| block_of(**other) == Some(block)).collect();
         if sharers.iter().any(|(layer, _)| !family.writable.contains(layer)) {
             continue;

@@ -40,7 +40,7 @@ impl Pass {
         for (object, source) in objects.iter().zip(results) {
             if let Some(source) = source {
                 sources.insert(object.id, source);
-                pages.extend(&object.record.value.pages);
+                pages.extend(&object.record.row.pages);
             }
         }
         let (pages, rng) = (Vec::from_iter(pages), self.pool.disks.rng.clone());
@@ -58,7 +58,7 @@ impl Pass {
     }
 
     async fn read_body(&self, object: &Object) -> Result<Vec<u8>, DiskError> {
-        let length = object.record.value.blocks * BLOCK_BYTES;
+        let length = object.record.row.blocks * BLOCK_BYTES;
         let reader = self
             .pool
             .open_object(&names::object_key(self.family.id, object.id))
@@ -118,7 +118,7 @@ fn move_blocks<'a>(
 ) -> (Vec<(u64, &'a [u8])>, Vec<RecordChange>) {
     let (mut moved, mut new_indexes, mut edited) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
     for (layer, page) in &mut versions.layers {
-        for slot in &mut page.value.slots {
+        for slot in &mut page.row.slots {
             let Slot::Data { object, index, .. } = slot else {
                 continue;
             };

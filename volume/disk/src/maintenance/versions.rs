@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures::{StreamExt, TryStreamExt};
+use ledger::Stored;
 use store::RecordCondition::{Absent, Version};
 use store::{Record, RecordChange};
 
@@ -10,7 +11,7 @@ use super::family::Family;
 use super::scan_all;
 use crate::page::{Page, Slot};
 use crate::pool::Pool;
-use crate::records::{Layer, Versioned, check, put};
+use crate::records::{Layer, check, put};
 use crate::{DiskError, names};
 
 const SCANS_IN_FLIGHT: usize = 16;
@@ -23,7 +24,7 @@ pub(super) struct Versions {
     guard: Option<u64>,
     /// The version of the marker that queues the page for pruning. Set by [`refresh`].
     pub(super) marker: Option<u64>,
-    pub(super) layers: BTreeMap<Layer, Versioned<Page>>,
+    pub(super) layers: BTreeMap<Layer, Stored<Page>>,
 }
 
 impl Versions {
@@ -46,8 +47,8 @@ impl Versions {
     }
 
     fn insert(&mut self, layer: Layer, record: &Record) -> Result<(), DiskError> {
-        let (version, value) = (record.version, Page::decode(&record.value)?);
-        self.layers.insert(layer, Versioned { version, value });
+        let (version, row) = (record.version, Page::decode(&record.value)?);
+        self.layers.insert(layer, Stored { version, row });
         Ok(())
     }
 
@@ -64,7 +65,7 @@ impl Versions {
     /// Stores a version that was edited here, unless a writer has changed it.
     pub(super) fn store(&self, family: u128, layer: Layer) -> RecordChange {
         let (name, edited) = (names::page(family, self.page, layer), &self.layers[&layer]);
-        put(name, Version(edited.version), edited.value.encode())
+        put(name, Version(edited.version), edited.row.encode())
     }
 }
 
