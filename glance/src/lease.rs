@@ -1,13 +1,11 @@
-//! Detects abandoned upload attempts, as a pure function of the observed leases.
+//! Detects abandoned upload attempts by their leases, which the uploading process rewrites every [`RENEW_EVERY`].
 //!
-//! The uploading process rewrites its lease every [`RENEW_EVERY`], which changes the record's version. An attempt expires
-//! when a process has watched its lease for [`LEASE`] and seen no change. No clocks are compared, so a clock step expires
-//! nothing. Unobserved time does not count: after an outage of the shard or of the watching process, every holder gets a
-//! full lease period again.
+//! An expired lease aborts an upload, so unobserved time does not count: after an outage of the shard or of the watching
+//! process, every holder gets a full period again.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ledger::LeaseWatch;
 use tokio::time::Instant;
 
 use crate::image::ImageId;
@@ -24,27 +22,15 @@ const GAP_MAX: Duration = Duration::from_secs(12);
 
 /// What one process has seen of the leases. It holds as many entries as there are uploads under way.
 #[derive(Debug, Default)]
-pub(crate) struct Watch {
-    looked: Option<Instant>,
-    /// The version each lease has, and since when it was seen with it.
-    seen: BTreeMap<ImageId, (u64, Instant)>,
-}
+pub(crate) struct Watch(Option<(Instant, LeaseWatch<ImageId>)>);
 
 impl Watch {
-    /// Takes a look at all leases, with their versions; answers those that are over.
+    /// Takes all leases, with their versions, and returns those that have expired.
     pub(crate) fn look(&mut self, now: Instant, leases: &[(ImageId, u64)]) -> Vec<(ImageId, u64)> {
-        let watched = self.looked.is_some_and(|looked| now.duration_since(looked) <= GAP_MAX);
-        let before = std::mem::take(&mut self.seen);
-        self.looked = Some(now);
-        for (id, version) in leases {
-            let known = before.get(id).filter(|(known, _)| watched && known == version);
-            self.seen.insert(*id, *known.unwrap_or(&(*version, now)));
-        }
-        let over = self
-            .seen
-            .iter()
-            .filter(|(_, (_, since))| now.duration_since(*since) >= LEASE);
-        over.map(|(id, (version, _))| (*id, *version)).collect()
+        self.0.take_if(|(looked, _)| now.duration_since(*looked) > GAP_MAX);
+        let (looked, watch) = self.0.get_or_insert_with(|| (now, LeaseWatch::new(LEASE)));
+        *looked = now;
+        watch.expired(leases.iter().copied(), now)
     }
 }
 
@@ -79,13 +65,5 @@ mod tests {
         let mut look = |at: u64| watch.look(began + Duration::from_secs(at), &[(id, 1)]).len();
         assert_eq!((look(0), look(10), look(20)), (0, 0, 0));
         assert_eq!((look(600), look(610), look(620), look(630)), (0, 0, 0, 1));
-    }
-
-    #[test]
-    fn leases_that_are_gone_are_forgotten() {
-        let (mut watch, now) = (Watch::default(), Instant::now());
-        watch.look(now, &[(ImageId::from_bytes([1; 16]), 1)]);
-        watch.look(now, &[]);
-        assert!(watch.seen.is_empty());
     }
 }

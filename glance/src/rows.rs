@@ -33,6 +33,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use ledger::Format;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use store::{NAMED_RECORDS_MIN, Record, RecordChange, RecordCondition};
@@ -44,6 +45,7 @@ use crate::task::TaskId;
 
 /// The format of every value but the counters'. Raise it only with a reader for every earlier number.
 const FORMAT: u8 = 1;
+const ROWS: Format = Format::Json(FORMAT);
 
 const IMAGE: u8 = b'i';
 const LEASE: u8 = b'l';
@@ -360,13 +362,8 @@ pub(crate) fn unleased(id: ImageId, version: u64) -> RecordChange {
 }
 
 pub(crate) fn put(name: Vec<u8>, expect: RecordCondition, value: &impl Serialize) -> RecordChange {
-    let mut bytes = vec![FORMAT];
-    serde_json::to_writer(&mut bytes, value).expect("it has text for keys, and memory takes every byte");
-    RecordChange::Put {
-        name,
-        expect,
-        value: bytes.into(),
-    }
+    let value = ROWS.encode(value);
+    RecordChange::Put { name, expect, value }
 }
 
 /// A record that says all by being there.
@@ -456,14 +453,8 @@ pub(crate) fn leased(name: &[u8]) -> Result<ImageId, Unreadable> {
 
 /// The value of a record.
 pub(crate) fn read<T: DeserializeOwned>(name: &[u8], record: &Record) -> Result<T, Unreadable> {
-    match record.value.split_first() {
-        Some((&FORMAT, json)) => serde_json::from_slice(json).map_err(|error| unreadable(name, &error.to_string())),
-        Some((format, _)) => Err(unreadable(
-            name,
-            &format!("a newer release of Halo wrote it, in format {format}"),
-        )),
-        None => Err(unreadable(name, "it is empty")),
-    }
+    ROWS.decode(&record.value)
+        .map_err(|error| unreadable(name, &error.to_string()))
 }
 
 fn unreadable(name: &[u8], why: &str) -> Unreadable {
