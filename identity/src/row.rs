@@ -8,6 +8,7 @@
 //! Fields whose names begin with `_` are internal to identity and never shown to clients.
 
 use bytes::Bytes;
+use ledger::{Format, UnreadableRow};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -16,7 +17,7 @@ use crate::error::IdentityError;
 use crate::seal::Sealed;
 
 const FORMAT_POSTCARD: u8 = 1;
-const FORMAT_JSON: u8 = 2;
+const FORMAT: Format = Format::Json(2);
 
 /// S3 keys, which are EC2 credentials; key = access key.
 pub(crate) const ACCESS_KEYS: &str = "access-keys";
@@ -98,26 +99,26 @@ pub(crate) struct AccessKeyRowV1 {
 
 /// The bytes of a record.
 pub(crate) fn encode(row: &impl Serialize) -> Bytes {
-    let mut bytes = vec![FORMAT_JSON];
-    serde_json::to_writer(&mut bytes, row).expect("a row of strings and numbers always encodes into memory");
-    bytes.into()
+    FORMAT.encode(row)
 }
 
 /// Reads the bytes of a record.
 pub(crate) fn decode<T: DeserializeOwned>(table: &str, key: &str, bytes: &[u8]) -> Result<T, IdentityError> {
-    let unreadable = |why| IdentityError::Unreadable {
-        what: format!("{table}/{key}"),
-        why,
-    };
-    match bytes.split_first() {
-        Some((&FORMAT_JSON, rest)) => serde_json::from_slice(rest).map_err(|_| unreadable("it is damaged")),
-        Some((&FORMAT_POSTCARD, rest)) => {
-            let row = first_format(table, rest).ok_or_else(|| unreadable("it is damaged"))?;
-            serde_json::from_value(row).map_err(|_| unreadable("it is damaged"))
+    let why = match FORMAT.decode(bytes) {
+        Ok(row) => return Ok(row),
+        Err(UnreadableRow::OtherFormat(FORMAT_POSTCARD)) => {
+            match first_format(table, &bytes[1..]).map(serde_json::from_value) {
+                Some(Ok(row)) => return Ok(row),
+                _ => "it is damaged",
+            }
         }
-        Some(_) => Err(unreadable("a newer release of Halo wrote it")),
-        None => Err(unreadable("it is empty")),
-    }
+        Err(UnreadableRow::OtherFormat(_)) => "a newer release of Halo wrote it",
+        Err(UnreadableRow::Empty) => "it is empty",
+        // The decoder's error could quote a secret.
+        Err(UnreadableRow::Damaged(_)) => "it is damaged",
+    };
+    let what = format!("{table}/{key}");
+    Err(IdentityError::Unreadable { what, why })
 }
 
 /// A row of format 1 as format 2 would say it.
