@@ -7,14 +7,15 @@
 //! ```
 
 use clock::{Rng, WallClock};
+use ledger::{Format, retry};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use store::{KeyError, Record, RecordCondition, RequestContext, Store, StoreError};
 
 use crate::key_file::{KeyFileError, ROOTS_MAX, RootId};
-use crate::{encode, name, watch};
+use crate::{name, watch};
 
-const FORMAT: u8 = 1;
+const FORMAT: Format = Format::Postcard(1);
 const SETTINGS: &str = "encryption";
 const ROOTS: &str = "roots";
 const KEYS: &str = "encryption-keys";
@@ -22,7 +23,6 @@ const PROBLEMS: &str = "encryption-problems";
 /// The most keys that operators can create.
 const KEYS_MAX: usize = 500;
 const LISTED_MAX: usize = 1000;
-const ATTEMPTS: usize = 8;
 /// A proxy repeats its problem this often, and one that has stopped is forgotten after three times as long.
 const REPEAT_MS: u64 = 60_000;
 
@@ -266,31 +266,27 @@ impl Records<'_> {
         key: &str,
         next: impl Fn(Option<T>) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        for _ in 0..ATTEMPTS {
+        retry(|| async {
             let record = self.store.record(self.cx, table, key).await?;
             let value = next(record.as_ref().map(decode).transpose()?)?;
-            let bytes = encode(&(FORMAT, &value));
+            let bytes = FORMAT.encode(&value);
             let expect = match record {
-                Some(record) if record.value == bytes => return Ok(value),
+                Some(record) if record.value == bytes => return Ok(Some(value)),
                 Some(record) => RecordCondition::Version(record.version),
                 None => RecordCondition::Absent,
             };
-            match self.store.put_record(self.cx, table, key, expect, bytes.into()).await {
-                Err(StoreError::RecordConflict { .. }) => {}
-                written => return written.map(|_| value),
+            match self.store.put_record(self.cx, table, key, expect, bytes).await {
+                Err(StoreError::RecordConflict { .. }) => Ok(None),
+                written => written.map(|_| Some(value)),
             }
-        }
-        Err(StoreError::SlowDown)
+        })
+        .await
     }
 }
 
 fn decode<T: DeserializeOwned>(record: &Record) -> Result<T, StoreError> {
-    match postcard::from_bytes(&record.value) {
-        Ok((FORMAT, value)) => Ok(value),
-        _ => Err(StoreError::Internal(
-            "a record of the encryption keys has an unknown format".to_owned(),
-        )),
-    }
+    let unknown = |_| StoreError::Internal("a record of the encryption keys has an unknown format".to_owned());
+    FORMAT.decode(&record.value).map_err(unknown)
 }
 
 fn refused(why: impl Into<String>) -> StoreError {
