@@ -26,6 +26,7 @@ pub(crate) struct Swift {
     pub(crate) admission: Admission,
     pub(crate) pace: Arc<Pace>,
     pub(crate) options: Arc<SwiftOptions>,
+    pub(crate) sync_leases: super::sync::Leases,
 }
 
 impl Swift {

@@ -62,6 +62,7 @@ impl SwiftEdge {
         options.rate_limits.sort();
         let options = Arc::new(options);
         let swift = Swift {
+            sync_leases: sync::Leases::default(),
             access: AccessRecords::new(store.clone()),
             store,
             tokens,

@@ -1,12 +1,15 @@
 //! Container sync between two clusters: what is sent, with which timestamp, how incoming writes are applied, and who may send
 //! them.
 
+mod clocks;
+
 use std::net::SocketAddr;
 
 use clock::WallClock;
 use hmac::{Hmac, KeyInit, Mac};
 use http_server::{Server, Tls};
 use proxy::swift::{SwiftOptions, SyncOptions, SyncRealm};
+use serde_json::Value;
 use sha1::Sha1;
 use store::{BucketConfig, NodeId, RecordCondition, RequestContext, RequestId};
 use tokio::net::{TcpListener, TcpStream};
@@ -372,41 +375,11 @@ async fn an_outage_is_waited_for_and_nothing_is_lost() {
 }
 
 /// The record of the container `c`: its key and what it says.
-async fn record(edge: &Edge) -> Option<(String, serde_json::Value)> {
+async fn record(edge: &Edge) -> Option<(String, Value)> {
     let (store, cx) = (&edge.cluster.store, edge.cluster.request());
     let (mut records, _) = store.list_records(&cx, "swift-sync", None, 2).await.expect("read");
     let (key, record) = records.pop()?;
     Some((key, serde_json::from_slice(&record.value).expect("JSON")))
-}
-
-/// Noted by a proxy whose clock was ahead, and that is gone or has its time again.
-#[tokio::test]
-async fn nobody_waits_for_what_a_wrong_clock_noted() {
-    let pair = Pair::new().await;
-    pair.settle().await;
-    let wrong = pair.a.cluster.clock.now_ms() + 48 * 3_600_000;
-    for noted in ["lease_ms", "retry_ms", "skip_until_ms"] {
-        put(&format!("/c/{noted}")).body("x").send(&pair.a).await.is(201);
-        let (key, mut row) = record(&pair.a).await.expect("there is one");
-        (row["skip_to"], row[noted]) = (u64::MAX.into(), wrong.into());
-        let (store, cx) = (&pair.a.cluster.store, pair.a.cluster.request());
-        let written = store.put_record(&cx, "swift-sync", &key, RecordCondition::Any, row.to_string().into());
-        written.await.expect("written");
-        assert_eq!(once(&pair.a).await, 1, "{noted}");
-    }
-}
-
-/// The record is made before the container says where it is sent to.
-#[tokio::test]
-async fn a_clock_that_is_ahead_drops_no_new_record() {
-    let pair = Pair::new().await;
-    let stop = post("/c").header("x-remove-container-sync-to", "1");
-    stop.send(&pair.a).await.is(204);
-    for is_old in [false, true] {
-        pair.a.ahead(48 * 3600).sync_once().await.expect("the cluster answers");
-        assert_eq!(record(&pair.a).await.is_none(), is_old);
-        pair.a.pass_seconds(3601);
-    }
 }
 
 #[tokio::test]

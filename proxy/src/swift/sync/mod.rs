@@ -26,7 +26,7 @@ pub use realms::{SyncOptions, SyncRealm};
 pub(crate) use incoming::{Elsewhere, handle, judge};
 pub(crate) use realms::Realms;
 pub(crate) use record::{Intent, arrange, is_source};
-pub(crate) use worker::{round, run_forever};
+pub(crate) use worker::{Leases, round, run_forever};
 
 /// The header and setting that says where a container is sent to.
 pub(crate) const TO: &str = "x-container-sync-to";

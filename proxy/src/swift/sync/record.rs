@@ -41,7 +41,7 @@ pub(super) struct Synced {
     pub(super) walked: Option<String>,
     /// Whether all were.
     pub(super) walk_done: bool,
-    /// Who works on it, and until when it may be taken for granted.
+    /// Who works on it. `lease_ms` is 0 when nobody does, and otherwise when release 0.3 takes the lease as expired.
     pub(super) holder: String,
     pub(super) lease_ms: u64,
     /// When it is tried again, and how often in a row it failed.

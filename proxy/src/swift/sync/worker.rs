@@ -3,11 +3,14 @@
 //! A lease is not a lock: a holder that was presumed dead may still send. Both workers then send valid changes, and the
 //! destination orders them by the write's timestamp.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use ledger::LeaseWatch;
+use parking_lot::Mutex;
 use store::{Bucket, Change, ListObjects, RecordCondition, RequestContext, RequestId, Seq, StoreError};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::realms::Realms;
 use super::record::{Synced, TABLE, UNUSED_MS};
@@ -39,10 +42,20 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 const RETRY_FIRST_MS: u64 = 2_000;
 const RETRY_MAX_MS: u64 = 300_000;
 
+/// What this process has seen of other workers' leases, by their records' names.
+#[derive(Clone)]
+pub(crate) struct Leases(Arc<Mutex<LeaseWatch<String>>>);
+
+impl Default for Leases {
+    fn default() -> Self {
+        Self(Arc::new(Mutex::new(LeaseWatch::new(Duration::from_millis(LEASE_MS)))))
+    }
+}
+
 /// Whether a moment that a proxy noted is still to come. One that lies further ahead than twice the longest pause was noted
 /// by a wrong clock, and nobody waits for it.
-fn is_ahead(moment_ms: u64, longest_ms: u64, now_ms: u64) -> bool {
-    moment_ms > now_ms && moment_ms - now_ms <= 2 * longest_ms
+fn is_ahead(moment_ms: u64, now_ms: u64) -> bool {
+    moment_ms > now_ms && moment_ms - now_ms <= 2 * RETRY_MAX_MS
 }
 
 /// Works on what waits, again and again.
@@ -68,11 +81,17 @@ pub(crate) async fn round(swift: &Swift, holder: &str) -> Result<usize, StoreErr
     loop {
         let (records, more) = swift.store.list_records(&cx, TABLE, after, RECORDS).await?;
         after = records.last().map(|(name, _)| name.clone());
-        let jobs = records.into_iter().filter_map(|(_, record)| {
+        let jobs = records.into_iter().filter_map(|(name, record)| {
             let synced = Synced::decode(&record)?;
-            let now = swift.clock.now_ms();
-            let taken = is_ahead(synced.lease_ms, LEASE_MS, now) && synced.holder != holder;
-            let waits = is_ahead(synced.retry_ms, RETRY_MAX_MS, now);
+            let has_expired = || {
+                swift
+                    .sync_leases
+                    .0
+                    .lock()
+                    .has_expired(name, record.version, Instant::now())
+            };
+            let taken = synced.lease_ms != 0 && synced.holder != holder && !has_expired();
+            let waits = is_ahead(synced.retry_ms, swift.clock.now_ms());
             (!taken && !waits).then_some((synced, record.version))
         });
         let counts: Vec<usize> = futures::stream::iter(jobs)
@@ -89,6 +108,7 @@ pub(crate) async fn round(swift: &Swift, holder: &str) -> Result<usize, StoreErr
             .await;
         sent += counts.into_iter().sum::<usize>();
         if !more || after.is_none() {
+            swift.sync_leases.0.lock().end_round();
             return Ok(sent);
         }
     }
@@ -232,7 +252,7 @@ impl<'a> Work<'a> {
 
     /// The last place of those that failed by themselves a while ago.
     fn skipped(&self) -> Option<Seq> {
-        is_ahead(self.synced.skip_until_ms, RETRY_MAX_MS, self.now_ms()).then_some(Seq(self.synced.skip_to))
+        is_ahead(self.synced.skip_until_ms, self.now_ms()).then_some(Seq(self.synced.skip_to))
     }
 
     /// The next changes behind those.
