@@ -29,6 +29,7 @@ use halo_cli::connection::server_of;
 use halo_cli::payload::Payload;
 use halo_cli::secret::Secret;
 use halo_cli::terminal;
+use halo_config::Api;
 use halo_deploy::up::cluster::Cluster;
 use halo_deploy::up::processes::Processes;
 use http_client::Server;
@@ -301,7 +302,7 @@ fn site(args: &BenchArgs) -> anyhow::Result<Site> {
     let session_token = session_token.map(|token| Secret::new(token.to_owned()));
     if let Some(cluster) = cluster {
         let credentials = cluster.credentials()?;
-        let all = cluster.plan.local().s3_endpoints();
+        let all = cluster.plan.local().endpoints(Api::S3);
         let wanted = if args.spread { all.len() } else { 1 };
         endpoints = all
             .iter()

@@ -31,6 +31,7 @@
     reason = "a part of the executable, not a library for others"
 )]
 
+mod apis;
 mod audit_section;
 pub mod certificates;
 pub mod check;
@@ -62,10 +63,9 @@ use proxy::s3::S3Options;
 use proxy::swift::{SwiftOptions, SyncOptions};
 use serde::{Deserialize, Serialize};
 
+pub use apis::Api;
 pub use audit_section::AuditSection;
-pub use compute_section::{
-    ComputeSection, Ec2Section, NetworkSection, VolumeSection, is_loopback_url, read_certificates,
-};
+pub use compute_section::{ComputeSection, is_loopback_url, read_certificates};
 pub use console_section::ConsoleSection;
 pub use file_path::FilePath;
 pub use memory::MemoryBudget;

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr, TcpListener, ToSocketAddrs};
 
 use anyhow::Context;
 
-use crate::{ClusterSection, Config, Role, StorageSection};
+use crate::{Api, ClusterSection, Config, Role, StorageSection};
 
 /// Where calls and blobs of a storage node are taken.
 ///
@@ -48,37 +48,21 @@ fn alone(config: &Config) -> Vec<(&'static str, SocketAddr)> {
 }
 
 fn for_clients(config: &Config) -> Vec<(&'static str, SocketAddr)> {
+    let tables = serde_json::json!(config);
     let mut all = Vec::new();
-    let mut add = |role, purpose, addresses: Option<&Vec<SocketAddr>>| {
-        let served = addresses.into_iter().flatten().filter(|_| config.has(role));
-        all.extend(served.map(|address| (purpose, *address)));
-    };
-    let proxy = config.proxy.as_ref();
-    add(Role::Proxy, "S3", proxy.map(|proxy| &proxy.listen));
-    add(Role::Proxy, "websites", proxy.map(|proxy| &proxy.website_listen));
-    let swift = proxy.and_then(|proxy| proxy.swift.as_ref());
-    add(Role::Proxy, "Swift", swift.map(|swift| &swift.listen));
-    add(
-        Role::Identity,
-        "identity",
-        config.identity.as_ref().map(|identity| &identity.listen),
+    for api in Api::all().filter(|api| config.has(api.role)) {
+        all.extend(
+            api.addresses_in(&tables)
+                .into_iter()
+                .map(|address| (api.title, address)),
+        );
+    }
+    let proxy = config.proxy.iter().filter(|_| config.has(Role::Proxy));
+    all.extend(
+        proxy
+            .flat_map(|proxy| &proxy.website_listen)
+            .map(|address| ("websites", *address)),
     );
-    add(
-        Role::Image,
-        "images",
-        config.image.as_ref().map(|image| &image.service.listen),
-    );
-    add(
-        Role::Compute,
-        "machines",
-        config.compute.as_ref().map(|compute| &compute.service.listen),
-    );
-    let network = config.compute.as_ref().and_then(|compute| compute.network.as_ref());
-    add(Role::Compute, "networks", network.map(|network| &network.listen));
-    let volume = config.compute.as_ref().and_then(|compute| compute.volume.as_ref());
-    add(Role::Compute, "volumes", volume.map(|volume| &volume.listen));
-    let ec2 = config.compute.as_ref().and_then(|compute| compute.ec2.as_ref());
-    add(Role::Compute, "EC2", ec2.map(|ec2| &ec2.listen));
     all
 }
 

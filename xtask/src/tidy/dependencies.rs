@@ -148,7 +148,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "identity",
             "http-server",
             "proxy",
-            "glance",
             "compute",
             "kms",
             "halo-console",
@@ -186,7 +185,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "iam",
         ],
     ),
-    ("halo-bench", &["http-client", "clock", "halo-cli", "halo-deploy"]),
+    (
+        "halo-bench",
+        &["http-client", "clock", "halo-cli", "halo-config", "halo-deploy"],
+    ),
     (
         "halo",
         &[

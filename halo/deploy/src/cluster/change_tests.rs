@@ -132,7 +132,7 @@ fn agents_get_the_nodes_address_and_not_the_load_balancers() {
 #[test]
 fn a_plan_of_0_2_gets_the_network_port_and_then_its_catalog_entry() {
     let mut old = PlannedFolder::first();
-    old.plan.network_api = false;
+    old.plan.later_apis.remove("network_api");
     let new = old.next(&["a 10.0.0.1 /d1", "b 10.0.0.2 /d1", "c 10.0.0.3 /d1"], NOW_MS);
     assert!(String::from_utf8_lossy(&new.files["machines/b/node.toml"]).contains("10.0.0.2:9696"));
     let restart = "systemctl restart halo";
@@ -147,7 +147,7 @@ fn a_plan_of_0_2_gets_the_network_port_and_then_its_catalog_entry() {
 #[test]
 fn a_plan_without_volumes_gets_their_port_and_then_their_catalog_entry() {
     let mut old = PlannedFolder::first();
-    old.plan.volume_api = false;
+    old.plan.later_apis.remove("volume_api");
     let new = old.next(&["a 10.0.0.1 /d1", "b 10.0.0.2 /d1", "c 10.0.0.3 /d1"], NOW_MS);
     assert!(String::from_utf8_lossy(&new.files["machines/b/node.toml"]).contains("10.0.0.2:8776"));
     assert_order(
@@ -162,7 +162,7 @@ fn a_plan_without_volumes_gets_their_port_and_then_their_catalog_entry() {
 #[test]
 fn a_plan_without_ec2_gets_its_port_by_a_restart_and_no_catalog_entry() {
     let mut old = PlannedFolder::first();
-    old.plan.ec2_api = false;
+    old.plan.later_apis.remove("ec2_api");
     let new = old.next(&["a 10.0.0.1 /d1", "b 10.0.0.2 /d1", "c 10.0.0.3 /d1"], NOW_MS);
     assert!(String::from_utf8_lossy(&new.files["machines/b/node.toml"]).contains("10.0.0.2:8788"));
     let commands = new.commands(&old.plan);

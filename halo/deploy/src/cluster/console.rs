@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use halo_config::{ConsoleSection, Role};
+use halo_config::{Api, ConsoleSection, Role};
 use toml::{Table, Value};
 
 use super::hosts::{Hosts, Https, Machine, with_port};
@@ -10,8 +10,8 @@ use super::machine_config;
 use super::planned::PlannedCluster;
 
 /// Adds the keys of `[console]` that the operator's settings left out.
-pub(super) fn complete(section: &mut Table, hosts: &Hosts, machine: &Machine) {
-    let (ports, port) = (&hosts.ports, hosts.ports.console());
+pub(super) fn complete(section: &mut Table, plan: &PlannedCluster, machine: &Machine) {
+    let (hosts, port) = (&plan.hosts, plan.hosts.ports.console());
     let mut default = |key: &str, value: Value| section.entry(key).or_insert(value).clone();
     let has_proxy = hosts.https == Https::Proxy;
     if let Some(url) = hosts.url(Role::Proxy, port).filter(|_| has_proxy) {
@@ -25,13 +25,8 @@ pub(super) fn complete(section: &mut Table, hosts: &Hosts, machine: &Machine) {
     default("listen", vec![listen.to_string()].into());
     // With the same identity settings everywhere, each console logs users in itself, so the lockout sees their addresses.
     let logs_in_locally = !hosts.machines.iter().any(|any| any.settings.contains_key("identity"));
-    for (key, role, port) in [
-        ("identity_urls", Role::Identity, ports.identity),
-        ("image_urls", Role::Image, ports.image),
-        ("compute_urls", Role::Compute, ports.compute),
-        ("network_urls", Role::Compute, ports.network),
-        ("volume_urls", Role::Compute, ports.volume()),
-    ] {
+    for api in Api::all().filter(|api| api.in_console && plan.has(api)) {
+        let (key, role, port) = (&format!("{}_urls", api.key), api.role, hosts.ports.of(api));
         let is_local = machine.roles.contains(&role) || (role == Role::Identity && logs_in_locally);
         if !is_local {
             default(key, service_urls(hosts, role, port).into());

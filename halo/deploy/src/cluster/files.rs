@@ -14,7 +14,7 @@ use std::path::Path;
 
 use anyhow::{Context, anyhow, bail};
 use clock::Rng;
-use halo_config::Role;
+use halo_config::{Api, Role};
 use ids::DeviceId;
 use kms::KeyFile;
 use ring::Device;
@@ -69,9 +69,7 @@ pub fn of_machine(name: &str) -> String {
 /// # Errors
 /// When what was drawn for this cluster is missing, or the settings are wrong.
 pub fn make(plan: &mut PlannedCluster, inputs: &Inputs) -> anyhow::Result<Files> {
-    plan.network_api = true;
-    plan.volume_api = true;
-    plan.ec2_api = true;
+    plan.later_apis = super::planned::later_apis();
     plan.console = true;
     let mut draft = Draft {
         inputs,
@@ -99,7 +97,7 @@ pub fn make(plan: &mut PlannedCluster, inputs: &Inputs) -> anyhow::Result<Files>
         &plan.hosts.name,
         trusted,
         super::console::url(plan),
-        plan.ec2_url(),
+        plan.url(Api::EC2),
         seed,
     );
     let first_admin = serde_json::to_vec_pretty(&first_admin)?;
@@ -136,16 +134,7 @@ pub fn digest(bytes: &[u8]) -> String {
 
 /// Where clients find each service.
 pub fn endpoints(plan: &PlannedCluster) -> Endpoints {
-    let (hosts, ports) = (&plan.hosts, &plan.hosts.ports);
-    Endpoints {
-        identity: hosts.url(Role::Identity, ports.identity),
-        swift: hosts.url(Role::Proxy, ports.swift),
-        s3: hosts.url(Role::Proxy, ports.s3),
-        image: hosts.url(Role::Image, ports.image),
-        compute: hosts.url(Role::Compute, ports.compute),
-        network: hosts.url(Role::Compute, ports.network).filter(|_| plan.network_api),
-        volume: hosts.url(Role::Compute, ports.volume()).filter(|_| plan.volume_api),
-    }
+    Endpoints::new(|api| plan.url(api))
 }
 
 /// The files, as far as they are made.
@@ -285,8 +274,14 @@ impl Draft<'_> {
             credentials,
             ca: ca.as_deref(),
         };
-        let s3 = endpoints.s3.as_deref().unwrap_or_default();
-        let awsrc = aws_lines(s3, plan.ec2_url().as_deref(), &hosts.region, credentials, ca.as_deref());
+        let s3 = &plan.url(Api::S3).unwrap_or_default();
+        let awsrc = aws_lines(
+            s3,
+            plan.url(Api::EC2).as_deref(),
+            &hosts.region,
+            credentials,
+            ca.as_deref(),
+        );
         for (name, text) in [
             ("clouds.yaml", cloud.clouds_yaml(&folder.join("clouds.yaml"))),
             ("openrc", cloud.openrc()),
@@ -317,7 +312,7 @@ fn devices(plan: &PlannedCluster) -> Vec<Device> {
                 region: 1,
                 zone: plan.zone_of(machine),
                 node,
-                address: with_port(&machine.address, plan.hosts.ports.blobs),
+                address: with_port(&machine.address, plan.hosts.ports.blobs()),
                 name: format!("device-{number}"),
                 weight: machine.weight,
                 ..Device::default()

@@ -7,12 +7,13 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use anyhow::Context;
-use halo_config::{KEY_SHARDS_DEFAULT, Role};
+use halo_config::{Api, KEY_SHARDS_DEFAULT, Role};
 use proxy::s3::S3Options;
 use serde::{Deserialize, Serialize};
 use toml::Table;
 
 use super::hosts_check;
+use super::ports::Ports;
 
 /// The whole file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -72,39 +73,6 @@ impl Https {
     }
 }
 
-/// Where a reverse proxy serves S3. It serves the other APIs on the same ports as the nodes.
-pub const PROXY_S3_PORT: u16 = 443;
-const CONSOLE_PORT: u16 = 9777;
-const VOLUME_PORT: u16 = 8776;
-const EC2_PORT: u16 = 8788;
-
-/// The ports of every machine.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Ports {
-    pub calls: u16,
-    pub blobs: u16,
-    pub s3: u16,
-    pub swift: u16,
-    pub identity: u16,
-    pub image: u16,
-    pub compute: u16,
-    /// The default is not saved, because release 0.2 refuses a plan with this key.
-    #[serde(skip_serializing_if = "is_default_network_port")]
-    pub network: u16,
-    /// Unset: see [`Ports::console`]. Release 0.2 refuses this key too.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub console: Option<u16>,
-    /// Likewise; see [`Ports::volume`].
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub volume: Option<u16>,
-    /// Likewise; see [`Ports::ec2`].
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ec2: Option<u16>,
-    pub admin: u16,
-    pub metrics: u16,
-}
-
 /// One computer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -155,70 +123,6 @@ impl Default for Hosts {
             machines: Vec::new(),
         }
     }
-}
-
-impl Default for Ports {
-    fn default() -> Self {
-        Self {
-            calls: 7000,
-            blobs: 7001,
-            s3: 9000,
-            swift: 8080,
-            identity: 5000,
-            image: 9292,
-            compute: 8774,
-            network: 9696,
-            console: None,
-            volume: None,
-            ec2: None,
-            admin: 7080,
-            metrics: 7081,
-        }
-    }
-}
-
-impl Ports {
-    /// Those with a fixed default, by key.
-    pub fn of_apis(&self) -> [(&'static str, u16); 10] {
-        [
-            ("calls", self.calls),
-            ("blobs", self.blobs),
-            ("s3", self.s3),
-            ("swift", self.swift),
-            ("identity", self.identity),
-            ("image", self.image),
-            ("compute", self.compute),
-            ("network", self.network),
-            ("admin", self.admin),
-            ("metrics", self.metrics),
-        ]
-    }
-
-    /// The console's port. Its default gives way to the others, which a file for release 0.2 may have set to it.
-    pub fn console(&self) -> u16 {
-        self.console.unwrap_or_else(|| self.first_free(CONSOLE_PORT, &[]))
-    }
-
-    /// The port of the Block Storage API, whose default gives way too.
-    pub fn volume(&self) -> u16 {
-        self.volume.unwrap_or_else(|| self.first_free(VOLUME_PORT, &[]))
-    }
-
-    /// The port of the EC2 API, whose default also gives way to those two.
-    pub fn ec2(&self) -> u16 {
-        self.ec2
-            .unwrap_or_else(|| self.first_free(EC2_PORT, &[self.console(), self.volume()]))
-    }
-
-    fn first_free(&self, from: u16, taken: &[u16]) -> u16 {
-        let is_free = |port: &u16| !taken.contains(port) && self.of_apis().iter().all(|(_, other)| other != port);
-        (from..u16::MAX).find(is_free).unwrap_or(from)
-    }
-}
-
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-fn is_default_network_port(port: &u16) -> bool {
-    *port == Ports::default().network
 }
 
 fn all_roles() -> BTreeSet<Role> {
@@ -275,14 +179,19 @@ impl Hosts {
     /// Where a machine tells metrics and health, without asking who wants to know.
     pub fn metrics(&self, machine: &Machine) -> Vec<SocketAddr> {
         let wanted = machine.metrics_listen.as_ref().or(self.metrics_listen.as_ref());
-        let usual = || vec![self.listen(machine, self.ports.metrics)];
+        let usual = || vec![self.listen(machine, self.ports.metrics())];
         wanted.cloned().unwrap_or_else(usual)
     }
 
     /// Where a machine takes administration. The token travels unencrypted, so nobody else may reach it.
     pub fn admin(&self, machine: &Machine) -> SocketAddr {
         let own = machine.ip().filter(IpAddr::is_loopback);
-        SocketAddr::new(own.unwrap_or(Ipv4Addr::LOCALHOST.into()), self.ports.admin)
+        SocketAddr::new(own.unwrap_or(Ipv4Addr::LOCALHOST.into()), self.ports.admin())
+    }
+
+    /// The URL under which clients reach an API.
+    pub fn api_url(&self, api: &Api) -> Option<String> {
+        self.url(api.role, self.ports.of(api))
     }
 
     /// The URL under which clients reach what the machines with this role serve on `port`.
@@ -296,7 +205,9 @@ impl Hosts {
         let scheme = if self.https == Https::Off { "http" } else { "https" };
         let url = format!("{scheme}://{}", with_port(host, port));
         match url.rsplit_once(':') {
-            Some((without_port, _)) if self.https == Https::Proxy && port == self.ports.s3 => without_port.to_owned(),
+            Some((without_port, _)) if self.https == Https::Proxy && port == self.ports.of(Api::S3) => {
+                without_port.to_owned()
+            }
             _ => url,
         }
     }

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::{Component, Path, PathBuf};
 
-use halo_config::{KEY_SHARDS_MAX, Role};
+use halo_config::{Api, KEY_SHARDS_MAX, Role};
 
-use super::hosts::{Hosts, Https, Machine, PROXY_S3_PORT};
+use super::hosts::{Hosts, Https, Machine};
+use super::ports::PROXY_S3_PORT;
 
 /// Longest name of a machine, a zone or a cluster: a label of a host name.
 const NAME_BYTES_MAX: usize = 63;
@@ -39,16 +40,8 @@ fn check_proxy(hosts: &Hosts) -> Result<(), String> {
         return Err("https = \"proxy\" needs public_name, the reverse proxy's hostname".to_owned());
     }
     let ports = &hosts.ports;
-    let apis = [
-        ports.swift,
-        ports.identity,
-        ports.image,
-        ports.compute,
-        ports.network,
-        ports.volume(),
-        ports.ec2(),
-    ];
-    if apis.contains(&PROXY_S3_PORT) || ports.console() == PROXY_S3_PORT {
+    let others = Api::all().filter(|api| *api != Api::S3).map(|api| ports.of(api));
+    if others.chain([ports.console()]).any(|port| port == PROXY_S3_PORT) {
         return Err(format!(
             "with https = \"proxy\", port {PROXY_S3_PORT} is for S3: give the other APIs other ports"
         ));
@@ -173,14 +166,8 @@ fn check_enough(hosts: &Hosts) -> Result<(), String> {
 }
 
 fn check_ports(hosts: &Hosts) -> Result<(), String> {
-    let ports = &hosts.ports;
-    let all = ports.of_apis().into_iter().chain([
-        ("console", ports.console()),
-        ("volume", ports.volume()),
-        ("ec2", ports.ec2()),
-    ]);
     let mut seen = BTreeMap::new();
-    for (name, port) in all {
+    for (name, port) in hosts.ports.all() {
         if port == 0 {
             return Err(format!("ports.{name} must be from 1 to 65535"));
         }
@@ -291,6 +278,7 @@ disks = ["/srv/d1"]
             ("\"/srv/d1\"", "", "computer a has no disks"),
             ("name = \"photos\"", "ports.console = 9000", "ports.console are both"),
             ("disks", "diks", "unknown field `diks`"),
+            ("name = \"photos\"", "ports.s4 = 1", "unknown field `s4`"),
             (
                 "name = \"photos\"",
                 "copies = 4",

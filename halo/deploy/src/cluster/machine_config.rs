@@ -1,7 +1,7 @@
 //! Generates one computer's `node.toml`: the settings that come from the plan, overridden by the operator's own. All other
 //! settings keep the defaults of the release that reads the file.
 
-use halo_config::{CONFIG_VERSION, Role, load};
+use halo_config::{Api, CONFIG_VERSION, Role, load};
 use serde_json::{Value as Json, json};
 use toml::{Table, Value};
 
@@ -34,18 +34,15 @@ pub fn text(plan: &PlannedCluster, machine: &Machine) -> Result<String, String> 
     if let Some(Value::Table(compute)) = table.get_mut("compute")
         && plan.hosts.https.ends_at_nodes()
     {
-        let url = plan.hosts.url_at(&machine.address, plan.hosts.ports.compute);
+        let url = plan.hosts.url_at(&machine.address, plan.hosts.ports.of(Api::COMPUTE));
         compute.entry("agent_url").or_insert(url.into());
     }
     if plan.console
         && machine.roles.contains(&Role::Proxy)
         && let Value::Table(section) = table.entry("console").or_insert(Table::new().into())
     {
-        super::console::complete(section, &plan.hosts, machine);
-        if !plan.volume_api {
-            section.remove("volume_urls");
-        }
-        if let Some(url) = plan.ec2_url() {
+        super::console::complete(section, plan, machine);
+        if let Some(url) = plan.url(Api::EC2) {
             section.entry("ec2_url").or_insert(url.into());
         }
     }
@@ -112,8 +109,8 @@ fn planned(plan: &PlannedCluster, machine: &Machine) -> Table {
     let nodes = plan.nodes().map(|(id, node)| {
         json!({
             "id": id,
-            "wire": with_port(&node.address, ports.calls),
-            "blobs": with_port(&node.address, ports.blobs),
+            "wire": with_port(&node.address, ports.calls()),
+            "blobs": with_port(&node.address, ports.blobs()),
         })
     });
     let mut config = json!({
@@ -147,54 +144,24 @@ fn planned(plan: &PlannedCluster, machine: &Machine) -> Table {
             "metadata_dir": hosts.metadata_of(machine),
             "devices": devices.collect::<Vec<_>>(),
         });
-        if hosts.listen(machine, ports.calls).to_string() != with_port(&machine.address, ports.calls) {
-            config["storage"]["listen_wire"] = json!(hosts.listen(machine, ports.calls));
-            config["storage"]["listen_blobs"] = json!(hosts.listen(machine, ports.blobs));
+        if hosts.listen(machine, ports.calls()).to_string() != with_port(&machine.address, ports.calls()) {
+            config["storage"]["listen_wire"] = json!(hosts.listen(machine, ports.calls()));
+            config["storage"]["listen_blobs"] = json!(hosts.listen(machine, ports.blobs()));
         }
     }
-    let served = |port: u16| {
-        let mut section = json!({ "listen": [hosts.listen(machine, port)] });
-        if hosts.https.ends_at_nodes() {
-            section["tls"] = json!({ "certificate_file": "tls/clients.crt", "key_file": "tls/clients.key" });
+    let tls = json!({ "certificate_file": "tls/clients.crt", "key_file": "tls/clients.key" });
+    for api in Api::all().filter(|api| machine.roles.contains(&api.role) && plan.has(api)) {
+        let (listen, tls) = (
+            hosts.listen(machine, ports.of(api)),
+            hosts.https.ends_at_nodes().then_some(&tls),
+        );
+        let section = api.add_section(&mut config, listen, &hosts.region, tls);
+        // Clients follow the links of version discovery, so these must say https even if the proxy is not trusted.
+        if hosts.https == Https::Proxy && api.role != Role::Proxy {
+            section["public_url"] = json!(hosts.api_url(api));
         }
-        section
-    };
-    // Clients follow the links of version discovery, so these must say https even if the proxy is not trusted.
-    let linked = |role: Role, port: u16| {
-        let mut section = served(port);
-        if let Some(url) = hosts.url(role, port).filter(|_| hosts.https == Https::Proxy) {
-            section["public_url"] = json!(url);
-        }
-        section
-    };
-    for role in &machine.roles {
-        match role {
-            Role::Storage => {}
-            Role::Proxy => {
-                config["proxy"] = served(ports.s3);
-                config["proxy"]["region"] = json!(hosts.region);
-                config["proxy"]["swift"] = json!({ "listen": [hosts.listen(machine, ports.swift)] });
-            }
-            Role::Identity => config["identity"] = linked(*role, ports.identity),
-            Role::Image => config["image"] = linked(*role, ports.image),
-            Role::Compute => {
-                config["compute"] = linked(*role, ports.compute);
-                config["compute"]["image_url"] = json!(image_url(plan, machine));
-                let apis = [
-                    plan.network_api.then_some(("network", ports.network)),
-                    plan.volume_api.then_some(("volume", ports.volume())),
-                    plan.ec2_api.then_some(("ec2", ports.ec2())),
-                ];
-                for (name, port) in apis.into_iter().flatten() {
-                    config["compute"][name] = linked(*role, port);
-                    if let Some(section) = config["compute"][name].as_object_mut() {
-                        section.remove("tls");
-                    }
-                }
-                if plan.ec2_api {
-                    config["compute"]["ec2"]["region"] = json!(hosts.region);
-                }
-            }
+        if api == Api::COMPUTE {
+            section["image_url"] = json!(image_url(plan, machine));
         }
     }
     table_of(config)
@@ -202,7 +169,7 @@ fn planned(plan: &PlannedCluster, machine: &Machine) -> Table {
 
 /// Where hosts of machines fetch images: where they already are, if images are served there.
 fn image_url(plan: &PlannedCluster, machine: &Machine) -> String {
-    let (hosts, port) = (&plan.hosts, plan.hosts.ports.image);
+    let (hosts, port) = (&plan.hosts, plan.hosts.ports.of(Api::IMAGE));
     if machine.roles.contains(&Role::Image) && hosts.public_name.is_none() {
         return hosts.url_at(&machine.address, port);
     }

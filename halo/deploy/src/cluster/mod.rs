@@ -27,6 +27,7 @@ mod init;
 mod machine_config;
 mod plan;
 mod planned;
+mod ports;
 #[cfg(test)]
 mod released_tests;
 mod steps;

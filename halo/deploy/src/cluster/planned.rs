@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
-use halo_config::Role;
+use halo_config::Api;
 use node::shard::VOTERS_WANTED;
 use serde::{Deserialize, Serialize};
 
@@ -53,15 +53,9 @@ pub struct PlannedCluster {
     /// Machines may still use the CA with the number before.
     #[serde(default)]
     pub old_ca_leaves: bool,
-    /// Whether the files were written with the Network API, which release 0.2 lacks.
-    #[serde(default)]
-    pub network_api: bool,
-    /// The same for the Block Storage API.
-    #[serde(default)]
-    pub volume_api: bool,
-    /// The same for the EC2 API.
-    #[serde(default)]
-    pub ec2_api: bool,
+    /// Whether the files were written with each API that release 0.2 lacks: `network_api`, `volume_api` and so on.
+    #[serde(flatten)]
+    pub later_apis: BTreeMap<String, serde_json::Value>,
     /// The same for the web console.
     #[serde(default)]
     pub console: bool,
@@ -80,6 +74,12 @@ pub struct Member {
     pub node_certificate: Option<Certified>,
     /// Its certificate for clients, where the cluster's CA makes it.
     pub client_certificate: Option<Certified>,
+}
+
+/// The value of [`PlannedCluster::later_apis`] for the files that this release writes.
+pub(super) fn later_apis() -> BTreeMap<String, serde_json::Value> {
+    let later = Api::all().filter(|api| api.after_0_2);
+    later.map(|api| (format!("{}_api", api.key), true.into())).collect()
 }
 
 fn first_ca() -> u32 {
@@ -103,9 +103,7 @@ impl PlannedCluster {
             ca_number: first_ca(),
             next_ca: None,
             old_ca_leaves: false,
-            network_api: true,
-            volume_api: true,
-            ec2_api: true,
+            later_apis: later_apis(),
             console: true,
             files: BTreeMap::new(),
         };
@@ -114,10 +112,14 @@ impl PlannedCluster {
         plan
     }
 
-    /// Where clients find the EC2 API, which is not in the catalog.
-    pub fn ec2_url(&self) -> Option<String> {
-        let url = self.hosts.url(Role::Compute, self.hosts.ports.ec2());
-        url.filter(|_| self.ec2_api)
+    /// Whether the files were written with an API.
+    pub fn has(&self, api: &Api) -> bool {
+        !api.after_0_2 || self.later_apis.get(&format!("{}_api", api.key)) == Some(&true.into())
+    }
+
+    /// Where clients find an API.
+    pub fn url(&self, api: &Api) -> Option<String> {
+        self.hosts.api_url(api).filter(|_| self.has(api))
     }
 
     /// The plan after a change of the file. The `replaced` machines are new ones under old names.

@@ -3,9 +3,11 @@
 //!
 //! Knows: the formats of these files. Must not know: how anything is served.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use halo_cli::terminal::pasted;
+use halo_config::Api;
 use identity::{CatalogEntry, Seed};
 
 use super::Credentials;
@@ -122,64 +124,42 @@ pub fn aws_lines(
 }
 
 /// Where each service is reached, without a version.
-#[derive(Clone, Debug, Default)]
-pub struct Endpoints {
-    /// The identity service.
-    pub identity: Option<String>,
-    /// Swift.
-    pub swift: Option<String>,
-    /// S3.
-    pub s3: Option<String>,
-    /// The image service.
-    pub image: Option<String>,
-    /// The compute service.
-    pub compute: Option<String>,
-    /// The Network API.
-    pub network: Option<String>,
-    /// The Block Storage API.
-    pub volume: Option<String>,
-}
+pub struct Endpoints(BTreeMap<&'static str, String>);
 
 impl Endpoints {
+    /// `url` returns none for an API that is not served.
+    pub fn new(url: impl Fn(&Api) -> Option<String>) -> Self {
+        Self(Api::all().filter_map(|api| Some((api.key, url(api)?))).collect())
+    }
+
+    /// The URL that the catalog has for an API.
+    #[must_use]
+    pub fn in_catalog(&self, api: &Api) -> Option<String> {
+        let (_, _, path) = api.catalog?;
+        Some(format!("{}{path}", self.0.get(api.key)?))
+    }
+
     /// The URL clients authenticate at.
     #[must_use]
     pub fn auth_url(&self) -> Option<String> {
-        self.identity.as_ref().map(|url| format!("{url}/v3"))
+        self.in_catalog(Api::IDENTITY)
     }
 
-    /// The catalog of services, as identity tells it. New services go last: identity recognises an earlier catalog as a prefix.
+    /// The service catalog.
     #[must_use]
     pub fn catalog(&self) -> Vec<CatalogEntry> {
-        let account = |url: &String| format!("{url}/v1/AUTH_$(project_id)s");
-        let all = [
-            ("identity", "keystone", self.auth_url()),
-            ("object-store", "swift", self.swift.as_ref().map(account)),
-            ("s3", "s3", self.s3.clone()),
-            ("image", "glance", self.image.clone()),
-            (
-                "compute",
-                "nova",
-                self.compute.as_ref().map(|url| format!("{url}/v2.1")),
-            ),
-            ("network", "neutron", self.network.clone()),
-            // Clients that ask for `block-storage` accept this alias, but older ones know no other type.
-            (
-                "volumev3",
-                "cinder",
-                self.volume.as_ref().map(|url| format!("{url}/v3/$(project_id)s")),
-            ),
-        ];
-        let entry = |(kind, name, url): (&str, &str, Option<String>)| {
-            let (kind, name) = (kind.to_owned(), name.to_owned());
-            Some(CatalogEntry { kind, name, url: url? })
+        let entry = |api: &Api| {
+            let (kind, name, _) = api.catalog?;
+            let (kind, name, url) = (kind.to_owned(), name.to_owned(), self.in_catalog(api)?);
+            Some(CatalogEntry { kind, name, url })
         };
-        all.into_iter().filter_map(entry).collect()
+        Api::all().filter_map(entry).collect()
     }
 
     /// What identity begins with: the administrator, the first S3 key as theirs, the catalog. None without that service.
     #[must_use]
     pub fn seed(&self, region: &str, credentials: &Credentials) -> Option<Seed> {
-        self.identity.as_ref()?;
+        self.auth_url()?;
         Some(Seed {
             admin: ADMIN.to_owned(),
             password: credentials.admin_password.clone(),

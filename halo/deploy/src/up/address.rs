@@ -9,6 +9,7 @@ use anyhow::{bail, ensure};
 use clap::Args;
 use halo_cli::secret::write_private;
 use halo_cli::terminal::{self, pasted};
+use halo_config::Api;
 use toml_edit::{DocumentMut, Item};
 
 use super::create::{write_certificate, write_json};
@@ -59,23 +60,8 @@ impl AddressArgs {
                 Ipv4Addr::LOCALHOST.into()
             };
             for process in &mut plan.processes {
-                let PlannedProcess {
-                    s3,
-                    swift,
-                    keystone,
-                    image,
-                    compute,
-                    network,
-                    volume,
-                    ec2,
-                    agents,
-                    ..
-                } = process;
-                let addresses = [s3, swift, keystone, image, compute, network, volume, ec2]
-                    .into_iter()
-                    .flatten();
-                addresses.for_each(|address| address.set_ip(ip));
-                if let Some(address) = agents {
+                process.apis.0.values_mut().for_each(|address| address.set_ip(ip));
+                if let Some(address) = &mut process.agents {
                     address.set_ip(for_agents);
                 }
             }
@@ -178,20 +164,14 @@ pub(super) fn update_files(folder: &Folder, plan: &ClusterFile) -> anyhow::Resul
 fn update_config(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) -> anyhow::Result<()> {
     let path = folder.process_config(&process.name);
     let mut config: DocumentMut = settings_file::read(&path)?;
-    let listeners = [
-        ("proxy.listen", process.s3),
-        ("proxy.swift.listen", process.swift),
-        ("identity.listen", process.keystone),
-        ("image.listen", process.image),
-        // Each goes to the front of its list, where the shared address must end up.
-        ("compute.listen", process.agents),
-        ("compute.listen", process.compute),
-        ("compute.network.listen", process.network),
-        ("compute.volume.listen", process.volume),
-        ("compute.ec2.listen", process.ec2),
-    ];
-    for (key, address) in listeners {
-        let Some(address) = address else { continue };
+    // Each goes to the front of its list, where the shared address must end up.
+    for (api, address) in process
+        .agents
+        .map(|own| (Api::COMPUTE, own))
+        .into_iter()
+        .chain(process.served())
+    {
+        let key = format!("{}.listen", api.section);
         let list = key.split('.').try_fold(config.as_item_mut(), Item::get_mut);
         let Some(list) = list.and_then(Item::as_array_mut) else {
             bail!("{} has no list {key}; set it to [\"{address}\"]", path.display());
@@ -200,7 +180,10 @@ fn update_config(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) 
         list.retain(|entry| entry.as_str().and_then(port) != Some(address.port()));
         list.insert(0, address.to_string());
     }
-    if let (Some(_), Some(url)) = (process.compute, plan.local().image_endpoints().first()) {
+    if let (Some(_), Some(url)) = (
+        process.address(Api::COMPUTE),
+        plan.local().endpoints(Api::IMAGE).first(),
+    ) {
         config["compute"]["image_url"] = toml_edit::value(url);
     }
     Ok(write_private(&path, config.to_string().as_bytes())?)
@@ -260,8 +243,8 @@ mod tests {
             ("192.0.2.1", None, "192.0.2.1", "192.0.2.1"),
         ] {
             let plan = planned(listen, host, false);
-            assert_eq!(plan.s3_endpoints(), [format!("http://{public}:9000")]);
-            assert_eq!(plan.local().s3_endpoints(), [format!("http://{local}:9000")]);
+            assert_eq!(plan.endpoints(Api::S3), [format!("http://{public}:9000")]);
+            assert_eq!(plan.local().endpoints(Api::S3), [format!("http://{local}:9000")]);
             assert_eq!(plan.agent_endpoints()[0], "http://127.0.0.1:9400");
         }
     }

@@ -6,6 +6,7 @@ use std::path::Path;
 use halo_cli::admin_client::AdminClient;
 use halo_cli::listener::NodePort;
 use halo_cli::secret::{Secret, SecretError};
+use halo_config::Api;
 
 use super::create::{self, CreateError};
 use super::folder::Folder;
@@ -75,7 +76,11 @@ impl Cluster {
     /// # Errors
     /// When the token cannot be read.
     pub fn compute_admin_client(&self) -> Result<AdminClient, SecretError> {
-        let serving = self.plan.processes.iter().filter(|process| process.compute.is_some());
+        let serving = self
+            .plan
+            .processes
+            .iter()
+            .filter(|process| process.serves(Api::COMPUTE));
         self.client_of(serving)
     }
 

@@ -8,9 +8,14 @@
 //! roles, so a cluster of those is written as version 2. Release 0.1 does not know that layout, and rejects the file as being
 //! from another release.
 
-use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
-use super::plan::{ClusterFile, PlannedProcess, Shape};
+use halo_config::Api;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use super::plan::{Addresses, ClusterFile, PlannedProcess, Shape};
 
 /// The file's content.
 #[derive(Serialize, Deserialize)]
@@ -35,7 +40,7 @@ pub(super) struct WrittenCluster {
 
 impl From<ClusterFile> for WrittenCluster {
     fn from(cluster: ClusterFile) -> Self {
-        let later = |process: &PlannedProcess| process.node.is_none() && process.image.is_some();
+        let later = |process: &PlannedProcess| process.node.is_none() && process.serves(Api::IMAGE);
         let (services, processes) = cluster.processes.into_iter().partition(later);
         Self {
             version: cluster.version,
@@ -70,6 +75,33 @@ impl From<WrittenCluster> for ClusterFile {
     }
 }
 
+/// A process's remaining keys. Each API has one, with its address or null.
+pub(super) type WrittenAddresses = Map<String, Value>;
+
+fn written_key(api: &Api) -> &'static str {
+    if api == Api::IDENTITY { "keystone" } else { api.key }
+}
+
+impl From<Addresses> for WrittenAddresses {
+    fn from(addresses: Addresses) -> Self {
+        let entry = |api| (written_key(api).to_owned(), json!(addresses.0.get(api.key)));
+        Api::all().map(entry).collect()
+    }
+}
+
+impl TryFrom<WrittenAddresses> for Addresses {
+    type Error = serde_json::Error;
+
+    fn try_from(mut written: WrittenAddresses) -> Result<Self, Self::Error> {
+        let mut addresses = BTreeMap::new();
+        for api in Api::all() {
+            let address: Option<SocketAddr> = serde_json::from_value(written.remove(written_key(api)).into())?;
+            addresses.extend(address.map(|address| (api.key, address)));
+        }
+        Ok(Self(addresses))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::plan::{FromBase, Layout, plan};
@@ -95,6 +127,8 @@ mod tests {
         };
         assert_eq!(names("processes"), ["node-1", "node-2", "proxy"]);
         assert_eq!(names("services"), ["services"]);
+        let proxy = &written["processes"][2];
+        assert_eq!([&proxy["s3"], &proxy["keystone"]], ["127.0.0.1:9000", "127.0.0.1:5000"]);
         assert_eq!(
             serde_json::from_value::<ClusterFile>(written).expect("read again"),
             cluster

@@ -12,14 +12,14 @@ use anyhow::{Context, ensure};
 use clock::SystemRng;
 use halo_cli::secret::write_private;
 use halo_cli::terminal::{self, pasted};
-use halo_config::Role;
 use halo_config::load::load;
+use halo_config::{Api, Role};
 use toml_edit::{Array, DocumentMut, Item, value};
 
 use super::address::reachable;
 use super::cluster::Cluster;
 use super::folder::Folder;
-use super::plan::{ClusterFile, PlannedProcess, PortSource, S3_KIND};
+use super::plan::{ClusterFile, PlannedProcess, PortSource};
 use super::ports::FreePorts;
 use super::processes::Processes;
 use super::settings_file;
@@ -45,7 +45,7 @@ fn saved_addresses(config: &DocumentMut) -> Option<Vec<SocketAddr>> {
 
 /// The processes that serve S3, with their configurations. A process reports an unreadable file itself.
 fn proxies<'a>(folder: &Folder, plan: &'a ClusterFile) -> Vec<(&'a PlannedProcess, DocumentMut)> {
-    let proxies = plan.processes.iter().filter(|process| process.s3.is_some());
+    let proxies = plan.processes.iter().filter(|process| process.serves(Api::S3));
     proxies
         .filter_map(|process| {
             Some((
@@ -99,8 +99,8 @@ pub(super) fn configure(cluster: &Cluster, allow_http: Option<bool>) -> anyhow::
     let mut reserved: BTreeSet<u16> = planned.map(|(_, address)| address.port()).collect();
     let mut proxies = proxies(folder, plan);
     // Processes that share the S3 address share the console's too.
-    for group in proxies.chunk_by_mut(|one, other| one.0.s3 == other.0.s3) {
-        let Some(s3) = group[0].0.s3.filter(|_| !group.iter().all(runs)) else {
+    for group in proxies.chunk_by_mut(|one, other| one.0.address(Api::S3) == other.0.address(Api::S3)) {
+        let Some(s3) = group[0].0.address(Api::S3).filter(|_| !group.iter().all(runs)) else {
             continue;
         };
         let first = &group[0].1;
@@ -143,7 +143,7 @@ pub(super) fn configure(cluster: &Cluster, allow_http: Option<bool>) -> anyhow::
             if let Some(allowed) = allow_http {
                 section["allow_http"] = value(allowed);
             }
-            if process.image.is_none() {
+            if !process.serves(Api::IMAGE) {
                 add_services(section, &plan.local(), has_moved);
             }
             set_ec2_url(section, plan);
@@ -166,19 +166,15 @@ fn listen_ip(s3: IpAddr, may_be_public: bool) -> IpAddr {
 /// The wanted port, or another if that is taken. `reserved` has the ports of stopped processes, which only look free.
 fn free_port(wanted: SocketAddr, reserved: &BTreeSet<u16>) -> Option<u16> {
     let mut source = FreePorts::new(&SystemRng);
-    let others = (0..=reserved.len()).filter_map(|_| source.port(S3_KIND, 0));
+    let others = (0..=reserved.len()).filter_map(|_| source.port(wanted.port(), 0));
     let first = (!is_taken(wanted)).then_some(wanted.port());
     first.into_iter().chain(others).find(|port| !reserved.contains(port))
 }
 
 /// Points the console to the process that serves images and VMs.
 fn add_services(section: &mut Item, plan: &ClusterFile, has_moved: bool) {
-    for (key, urls) in [
-        ("image_urls", plan.image_endpoints()),
-        ("compute_urls", plan.compute_endpoints()),
-        ("network_urls", plan.network_endpoints()),
-        ("volume_urls", plan.volume_endpoints()),
-    ] {
+    for api in Api::all().filter(|api| api.in_console && api.role != Role::Identity) {
+        let (key, urls) = (&format!("{}_urls", api.key), plan.endpoints(api));
         if !urls.is_empty() && (has_moved || section.get(key).is_none()) {
             section[key] = value(Array::from_iter(urls));
         }
@@ -190,10 +186,13 @@ fn add_services(section: &mut Item, plan: &ClusterFile, has_moved: bool) {
 
 /// The URL follows a change of address, unless the user has set another.
 fn set_ec2_url(section: &mut Item, plan: &ClusterFile) {
-    let former: Vec<String> = plan.at_former_hosts().flat_map(|plan| plan.ec2_endpoints()).collect();
+    let former: Vec<String> = plan
+        .at_former_hosts()
+        .flat_map(|plan| plan.endpoints(Api::EC2))
+        .collect();
     let saved = section.get("ec2_url").and_then(Item::as_str);
     if saved.is_none_or(|saved| former.iter().any(|url| url == saved))
-        && let Some(url) = plan.ec2_endpoints().first()
+        && let Some(url) = plan.endpoints(Api::EC2).first()
     {
         section["ec2_url"] = value(url);
     }
@@ -255,7 +254,11 @@ mod tests {
             region: "r".into(),
         };
         let mut plan = plan("0f".repeat(16), &layout, &mut FreePorts::new(&SystemRng)).unwrap();
-        for s3 in plan.processes.iter_mut().filter_map(|process| process.s3.as_mut()) {
+        for s3 in plan
+            .processes
+            .iter_mut()
+            .filter_map(|process| process.apis.0.get_mut("s3"))
+        {
             s3.set_ip(ip.into());
         }
         create_for_test(&folder, &plan);
@@ -278,10 +281,10 @@ mod tests {
             let (_dir, cluster) = created(shape, true, Ipv4Addr::LOCALHOST);
             let sections = configured(&cluster, None);
             let addresses: BTreeSet<_> = sections.iter().map(|section| section.listen[0]).collect();
-            assert_eq!(addresses.len(), cluster.plan.s3_endpoints().len());
+            assert_eq!(addresses.len(), cluster.plan.endpoints(Api::S3).len());
             if shape != Shape::Peers {
-                assert_eq!(sections[0].network_urls, cluster.plan.network_endpoints());
-                assert_eq!(sections[0].volume_urls, cluster.plan.volume_endpoints());
+                assert_eq!(sections[0].network_urls, cluster.plan.endpoints(Api::NETWORK));
+                assert_eq!(sections[0].volume_urls, cluster.plan.endpoints(Api::VOLUME));
                 assert!(sections[0].ca_file.as_ref().unwrap().exists());
             }
         }
@@ -290,7 +293,7 @@ mod tests {
     #[test]
     fn the_ec2_url_follows_the_public_host_unless_the_user_set_it() {
         let (_dir, mut cluster) = created(Shape::Peers, false, Ipv4Addr::LOCALHOST);
-        let (first, own) = (cluster.plan.ec2_endpoints().remove(0), "https://lb:8788");
+        let (first, own) = (cluster.plan.endpoints(Api::EC2).remove(0), "https://lb:8788");
         assert_eq!(configured(&cluster, None)[0].options.ec2_url.as_ref(), Some(&first));
         let path = cluster.folder.process_config("node-1");
         std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace(&first, own)).unwrap();

@@ -8,24 +8,13 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use clock::{Rng, WallClock};
-use compute::ComputeOptions;
-use glance::ImageSettings;
 use halo_cli::secret::{SecretError, write_private};
 use halo_cli::versioned;
-use halo_config::logging::LogSettings;
-use halo_config::{
-    AdminSection, CONFIG_VERSION, ClusterSection, ComputeSection, Config, ContainerSyncSection, DeviceSection,
-    Ec2Section, FaultSection, FilePath, IdentitySection, ImageSection, KEY_SHARDS_DEFAULT, NetworkSection, NodeAddress,
-    ProxySection, ServiceSection, StorageSection, SwiftSection, TlsSection, VolumeSection,
-};
-use identity::IdentityOptions;
+use halo_config::{Api, CONFIG_VERSION, Config};
 use ids::DeviceId;
-use node::backups::BackupSettings;
-use node::{CacheSettings, WorkSettings};
-use proxy::s3::S3Options;
-use proxy::swift::SwiftOptions;
 use ring::Device;
 use serde::Serialize;
+use serde_json::json;
 
 use super::folder::Folder;
 use super::openstack_clients;
@@ -226,135 +215,46 @@ pub(super) fn write_settings(
 /// The configuration of one process; its paths are relative to its file, so that the folder can be moved.
 #[must_use]
 pub fn config_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) -> Config {
-    let near = |path: PathBuf| {
-        let inside = path.strip_prefix(folder.path()).unwrap_or(&path);
-        FilePath::from(PathBuf::from("..").join(inside))
-    };
-    let nodes = plan.nodes().filter_map(|node| {
-        Some(NodeAddress {
-            id: node.node?,
-            wire: node.calls?.to_string(),
-            blobs: node.blobs?.to_string(),
-        })
-    });
-    let storage = process.node.map(|node| StorageSection {
-        node,
-        name: None,
-        metadata_dir: PathBuf::from("metadata").into(),
-        metadata_backup_dir: None,
-        backups: BackupSettings::default(),
-        devices: (0..)
-            .zip(&process.devices)
-            .map(|(index, id)| DeviceSection {
-                id: *id,
-                path: PathBuf::from(format!("device-{index}")).into(),
-                mounted: None,
-            })
-            .collect(),
-        listen_wire: None,
-        listen_blobs: None,
-        memory_bytes: None,
-        work: WorkSettings::default(),
-        caches: CacheSettings::default(),
-        faults: FaultSection::default(),
-    });
-    let tls = plan.tls.then(|| TlsSection {
-        certificate_file: near(folder.certificate()),
-        key_file: near(folder.certificate_key()),
-    });
-    let identity = process.keystone.map(|address| IdentitySection {
-        listen: vec![address],
-        public_url: None,
-        tls: tls.clone(),
-        options: IdentityOptions::default(),
-        ldap: Vec::new(),
-    });
-    let proxy = process.s3.map(|s3| ProxySection {
-        listen: vec![s3],
-        website_listen: Vec::new(),
-        s3: S3Options {
-            region: plan.region.clone(),
-            ..S3Options::default()
-        },
-        // The default, not a part of it for each peer: only one of them gets connections.
-        memory_bytes: None,
-        tls: tls.clone(),
-        oidc_issuers: Vec::new(),
-        swift: process.swift.map(|address| SwiftSection {
-            listen: vec![address],
-            options: SwiftOptions::default(),
-            v1_users_file: None,
-            v1_access_keys: false,
-            container_sync: ContainerSyncSection::default(),
-        }),
-    });
-    let served = |address: SocketAddr| ServiceSection {
-        listen: vec![address],
-        public_url: None,
-        tls: tls.clone(),
-    };
-    let image = process.image.map(|address| ImageSection {
-        service: served(address),
-        settings: ImageSettings::default(),
-    });
-    let compute = process.compute.map(|address| ComputeSection {
-        service: ServiceSection {
-            listen: [address].into_iter().chain(process.agents).collect(),
-            ..served(address)
-        },
-        image_url: plan.local().image_endpoints().into_iter().next().unwrap_or_default(),
-        agent_url: None,
-        rabbitmq: None,
-        network: process.network.map(|address| NetworkSection {
-            listen: vec![address],
-            public_url: None,
-        }),
-        volume: process.volume.map(|address| VolumeSection {
-            listen: vec![address],
-            public_url: None,
-            memory_bytes: None,
-        }),
-        ec2: process.ec2.map(|address| Ec2Section {
-            listen: vec![address],
-            public_url: None,
-            region: Some(plan.region.clone()),
-        }),
-        options: ComputeOptions::default(),
-    });
-    Config {
-        version: CONFIG_VERSION,
-        roles: process.roles().into_iter().collect::<BTreeSet<_>>(),
-        shared_ports: (plan.shape == Shape::Peers).then_some(true),
-        memory_follows_machine: Some(true),
-        cluster: ClusterSection {
-            id: plan.id.clone(),
-            secret_file: near(folder.cluster_secret()),
-            at_rest_key_file: near(folder.at_rest_key()),
-            key_shards: KEY_SHARDS_DEFAULT,
-            ring_file: near(folder.ring_file()),
-            nodes: nodes.collect(),
-            first_nodes: plan.first_nodes(),
+    let near = |path: PathBuf| Path::new("..").join(path.strip_prefix(folder.path()).unwrap_or(&path));
+    let nodes = plan
+        .nodes()
+        .filter_map(|node| Some(json!({ "id": node.node?, "wire": node.calls?, "blobs": node.blobs? })));
+    // Each start adds `[console]`; see `console::configure`.
+    let mut config = json!({
+        "version": CONFIG_VERSION,
+        "roles": process.roles(),
+        "shared_ports": (plan.shape == Shape::Peers).then_some(true),
+        "memory_follows_machine": true,
+        "cluster": {
+            "id": plan.id,
+            "secret_file": near(folder.cluster_secret()),
+            "at_rest_key_file": near(folder.at_rest_key()),
+            "ring_file": near(folder.ring_file()),
+            "nodes": nodes.collect::<Vec<_>>(),
+            "first_nodes": plan.first_nodes(),
             // All its processes are this command's own.
-            open: true,
-            tls: None,
+            "open": true,
         },
-        storage,
-        proxy,
-        // Each start completes it; see `console::configure`.
-        console: None,
-        identity,
-        image,
-        compute,
-        admin: AdminSection {
-            listen: process.admin,
-            token_file: near(folder.admin_token()),
-        },
-        metrics: None,
-        http: None,
-        audit: None,
-        encryption: None,
-        log: LogSettings::default(),
+        "admin": { "listen": process.admin, "token_file": near(folder.admin_token()) },
+    });
+    if let Some(node) = process.node {
+        let devices = process.devices.iter().enumerate();
+        let devices = devices.map(|(index, id)| json!({ "id": id, "path": format!("device-{index}") }));
+        config["storage"] = json!({ "node": node, "metadata_dir": "metadata", "devices": devices.collect::<Vec<_>>() });
     }
+    let tls = json!({ "certificate_file": near(folder.certificate()), "key_file": near(folder.certificate_key()) });
+    for (api, address) in process.served() {
+        let section = api.add_section(&mut config, address, &plan.region, plan.tls.then_some(&tls));
+        if api == Api::COMPUTE {
+            section["listen"] = [address]
+                .into_iter()
+                .chain(process.agents)
+                .map(|address| json!(address))
+                .collect();
+            section["image_url"] = json!(plan.local().endpoints(Api::IMAGE).first().map_or("", String::as_str));
+        }
+    }
+    serde_json::from_value(config).expect("every other key has a default")
 }
 
 #[cfg(test)]

@@ -16,8 +16,8 @@ use super::create::{CreateError, config_of, make_folder, ring_device, write_json
 use super::folder::Folder;
 use super::peers;
 use super::plan::{
-    ADMIN_KIND, AGENTS_KIND, BLOBS_KIND, CALLS_KIND, ClusterFile, IDENTITY_KIND, NODES_MAX, PlannedProcess, PortSource,
-    REPLICAS, S3_KIND, SWIFT_KIND, Shape,
+    ADMIN_PORT, AGENTS_PORT, BLOBS_PORT, CALLS_PORT, ClusterFile, NODES_MAX, PlannedProcess, PortSource, REPLICAS,
+    Shape,
 };
 
 /// Why a cluster does not grow.
@@ -184,23 +184,23 @@ fn next_process(plan: &ClusterFile, ports: &mut dyn PortSource) -> Option<Planne
     let first = plan.nodes().next()?;
     let node = plan.last_node;
     let slot = u16::try_from(plan.processes.len()).ok()?;
-    let mut own = |kind: u16, like: Option<SocketAddr>| match like {
-        Some(like) => Some(Some(SocketAddr::new(like.ip(), ports.port(kind, slot)?))),
+    let mut own = |usual: u16, like: Option<SocketAddr>| match like {
+        Some(like) => Some(Some(SocketAddr::new(like.ip(), ports.port(usual, slot)?))),
         None => Some(None),
     };
     let mut next = PlannedProcess {
         name: format!("node-{node}"),
         node: Some(node),
-        calls: own(CALLS_KIND, first.calls)?,
-        blobs: own(BLOBS_KIND, first.blobs)?,
-        admin: own(ADMIN_KIND, Some(first.admin))??,
-        agents: own(AGENTS_KIND, first.agents)?,
+        calls: own(CALLS_PORT, first.calls)?,
+        blobs: own(BLOBS_PORT, first.blobs)?,
+        admin: own(ADMIN_PORT, Some(first.admin))??,
+        agents: own(AGENTS_PORT, first.agents)?,
         ..first.clone()
     };
     if plan.shape == Shape::AllRoles {
-        next.s3 = own(S3_KIND, first.s3)?;
-        next.swift = own(SWIFT_KIND, first.swift)?;
-        next.keystone = own(IDENTITY_KIND, first.keystone)?;
+        for (api, like) in first.served() {
+            next.apis.0.insert(api.key, own(api.port, Some(like))??);
+        }
     }
     Some(next)
 }
@@ -227,6 +227,8 @@ fn add_devices(builder: &mut Builder, plan: &ClusterFile, process: &mut PlannedP
 
 #[cfg(test)]
 mod tests {
+    use halo_config::Api;
+
     use super::*;
     use crate::up::create::{create_for_test, read};
     use crate::up::plan::{FromBase, Layout, plan};
@@ -377,13 +379,13 @@ mod tests {
             let grown = grow(&folder, file, 4, &mut FromBase(20_000), &clock, &rng).expect("grown");
             let fourth = grown.nodes().last().expect("four");
             assert_eq!(fourth.role_name(), grown.processes[0].role_name());
-            assert_eq!(grown.s3_endpoints().len(), endpoints, "{shape:?}");
-            assert_eq!(grown.keystone_endpoints().len(), endpoints, "{shape:?}");
+            assert_eq!(grown.endpoints(Api::S3).len(), endpoints, "{shape:?}");
+            assert_eq!(grown.endpoints(Api::IDENTITY).len(), endpoints, "{shape:?}");
             let path = folder.process_config("node-4");
             let loaded = halo_config::load::load(&path, std::iter::empty()).expect("valid");
             assert_eq!(loaded.unknown, Vec::<String>::new());
             let proxy = loaded.config.proxy.expect("it serves clients");
-            assert_eq!(proxy.listen, fourth.s3.into_iter().collect::<Vec<_>>());
+            assert_eq!(proxy.listen, fourth.address(Api::S3).into_iter().collect::<Vec<_>>());
             assert_eq!(proxy.s3.domains, ["s3.example.org"], "clients reach any of them");
         }
     }

@@ -39,6 +39,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 use clock::{Rng, SystemClock, SystemRng};
 use halo_cli::terminal;
+use halo_config::Api;
 use proxy::s3::S3Options;
 use serde_json::json;
 
@@ -441,11 +442,7 @@ fn check_same(plan: &plan::ClusterFile, args: &UpArgs) -> anyhow::Result<()> {
             "the folder holds a cluster with {devices} data folders per node; --devices cannot change it, so start a new one with --data DIR"
         );
     }
-    let first = plan
-        .processes
-        .iter()
-        .find_map(|process| process.s3)
-        .map_or(0, |address| address.port());
+    let first = plan.address(Api::S3).map_or(0, |address| address.port());
     if let Some(wanted) = args.port_base.filter(|wanted| *wanted != 0 && *wanted != first) {
         bail!("the folder holds a cluster on port {first}; --port-base {wanted} cannot change it");
     }
@@ -474,7 +471,7 @@ fn report(
     if args.supervised {
         terminal::line(format!(
             "Halo serves S3 at {}\n{}{}\nTo print the client settings: halo up --detach --data {}",
-            cluster.plan.s3_endpoints().join(", "),
+            cluster.plan.endpoints(Api::S3).join(", "),
             page::console_line(&cluster.folder, console),
             page::safety(&cluster.plan),
             terminal::pasted(cluster.folder.path())

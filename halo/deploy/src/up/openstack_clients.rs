@@ -45,16 +45,7 @@ pub fn seed(plan: &ClusterFile, credentials: &Credentials) -> Option<Seed> {
 }
 
 fn endpoints(plan: &ClusterFile) -> Endpoints {
-    let first = |urls: Vec<String>| urls.into_iter().next();
-    Endpoints {
-        identity: first(plan.keystone_endpoints()),
-        swift: first(plan.swift_endpoints()),
-        s3: first(plan.s3_endpoints()),
-        image: first(plan.image_endpoints()),
-        compute: first(plan.compute_endpoints()),
-        network: first(plan.network_endpoints()),
-        volume: first(plan.volume_endpoints()),
-    }
+    Endpoints::new(|api| plan.endpoints(api).into_iter().next())
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 use std::path::Path;
 
 use halo_cli::terminal::pasted;
+use halo_config::Api;
 
 use super::folder::Folder;
 use super::openstack_clients;
@@ -13,9 +14,9 @@ use crate::founding::{ADMIN, CLOUD, Credentials, aws_lines};
 /// The page. `hosts` says whether machines run here.
 #[must_use]
 pub fn page(folder: &Folder, plan: &ClusterFile, credentials: &Credentials, console: &[String], hosts: bool) -> String {
-    let endpoints = plan.s3_endpoints();
+    let endpoints = plan.endpoints(Api::S3);
     let endpoint = endpoints.first().map_or("", String::as_str);
-    let ec2 = plan.ec2_endpoints().into_iter().next();
+    let ec2 = plan.endpoints(Api::EC2).into_iter().next();
     let region = &plan.region;
     let data = pasted(folder.path());
     let ca = plan.tls.then(|| folder.certificate());
@@ -68,7 +69,7 @@ pub(super) fn console_line(folder: &Folder, urls: &[String]) -> String {
 
 /// Where Swift is served, if it is.
 fn swift_line(plan: &ClusterFile) -> String {
-    let endpoints = plan.swift_endpoints();
+    let endpoints = plan.endpoints(Api::SWIFT);
     match endpoints.is_empty() {
         true => String::new(),
         false => format!("Halo serves Swift at {}\n", endpoints.join(", ")),

@@ -3,15 +3,15 @@
 //! Knows: how many processes a cluster on one computer has, and which ports they get. Must not know: how they start. The result
 //! is saved in `cluster.json`, so that later starts use the same ports and the same data.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use halo_config::Role;
+use halo_config::{Api, Role};
 use node::shard::VOTERS_WANTED;
 use serde::{Deserialize, Serialize};
 
 use super::address::reachable;
-use super::cluster_file::WrittenCluster;
+use super::cluster_file::{WrittenAddresses, WrittenCluster};
 
 /// The newest version of `cluster.json`. Raise it only with a reader for every earlier number.
 pub const CLUSTER_FILE_VERSION: u32 = 2;
@@ -22,40 +22,11 @@ pub const DEVICES_MAX: u32 = 16;
 /// Copies of every object, as far as there are nodes to hold them.
 pub const REPLICAS: u64 = 3;
 /// The port of the first S3 endpoint when nothing else is asked for.
-pub const PORT_BASE_DEFAULT: u16 = 9000;
+pub const PORT_BASE_DEFAULT: u16 = Api::S3.port;
 /// The name of the process that only serves S3.
 pub const PROXY_NAME: &str = "proxy";
 /// The name of the process that serves images and machines.
 pub const SERVICES_NAME: &str = "services";
-
-/// Ports count from the base in steps of this, one step for each kind of port.
-const PORT_STEP: u16 = 100;
-const PORT_KINDS: u16 = 5;
-/// Kinds whose ports lie at and above the base.
-pub const S3_KIND: u16 = 0;
-pub const CALLS_KIND: u16 = 1;
-pub const BLOBS_KIND: u16 = 2;
-pub const ADMIN_KIND: u16 = 3;
-pub const AGENTS_KIND: u16 = 4;
-/// The kind of the Swift port, which lies so far below the base that 8080 goes with 9000.
-pub const SWIFT_KIND: u16 = 100;
-const SWIFT_BELOW: u16 = 920;
-
-/// The kind of the identity service's port, which lies so far below the base that 5000 goes with 9000.
-pub const IDENTITY_KIND: u16 = 101;
-const IDENTITY_BELOW: u16 = 4000;
-
-/// The kinds of the image, compute, network, volume and EC2 ports: 9292, 8774, 9696, 8776 and 8788 go with 9000.
-const IMAGE_KIND: u16 = 102;
-const IMAGE_ABOVE: u16 = 292;
-const COMPUTE_KIND: u16 = 103;
-const COMPUTE_BELOW: u16 = 226;
-pub const NETWORK_KIND: u16 = 104;
-const NETWORK_ABOVE: u16 = 696;
-pub const VOLUME_KIND: u16 = 105;
-const VOLUME_BELOW: u16 = 224;
-pub const EC2_KIND: u16 = 106;
-const EC2_BELOW: u16 = 212;
 
 /// What was created in a folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,29 +109,9 @@ pub struct PlannedProcess {
     pub node: Option<u64>,
     /// Numbers of its devices in the ring.
     pub devices: Vec<u32>,
-    /// Where it serves S3, if it does.
-    pub s3: Option<SocketAddr>,
-    /// Where it serves Swift, if it does.
-    #[serde(default)]
-    pub swift: Option<SocketAddr>,
-    /// Where it serves the identity service, if it does.
-    #[serde(default)]
-    pub keystone: Option<SocketAddr>,
-    /// Where it serves the image service, if it does.
-    #[serde(default)]
-    pub image: Option<SocketAddr>,
-    /// Where it serves the compute service, if it does.
-    #[serde(default)]
-    pub compute: Option<SocketAddr>,
-    /// Where it serves the Network API, if it does.
-    #[serde(default)]
-    pub network: Option<SocketAddr>,
-    /// Where it serves the Block Storage API, if it does.
-    #[serde(default)]
-    pub volume: Option<SocketAddr>,
-    /// Where it serves the EC2 API, if it does.
-    #[serde(default)]
-    pub ec2: Option<SocketAddr>,
+    /// Where it serves clients.
+    #[serde(flatten)]
+    pub apis: Addresses,
     /// Where agents of hosts find this process alone, if `compute` leads to any: each has to hear of every host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agents: Option<SocketAddr>,
@@ -172,31 +123,46 @@ pub struct PlannedProcess {
     pub admin: SocketAddr,
 }
 
+/// The address of each API that a process serves, by [`Api::key`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "WrittenAddresses", into = "WrittenAddresses")]
+pub struct Addresses(pub BTreeMap<&'static str, SocketAddr>);
+
 impl PlannedProcess {
+    /// Where it serves an API, if it does.
+    #[must_use]
+    pub fn address(&self, api: &Api) -> Option<SocketAddr> {
+        self.apis.0.get(api.key).copied()
+    }
+
+    /// Whether it serves an API.
+    #[must_use]
+    pub fn serves(&self, api: &Api) -> bool {
+        self.address(api).is_some()
+    }
+
+    /// The APIs that it serves.
+    pub fn served(&self) -> impl Iterator<Item = (&'static Api, SocketAddr)> {
+        Api::all().filter_map(|api| Some((api, self.address(api)?)))
+    }
+
     /// Its roles.
     #[must_use]
-    pub fn roles(&self) -> Vec<Role> {
+    pub fn roles(&self) -> BTreeSet<Role> {
         let storage = self.node.map(|_| Role::Storage);
-        let proxy = self.s3.map(|_| Role::Proxy);
-        let identity = self.keystone.map(|_| Role::Identity);
-        let image = self.image.map(|_| Role::Image);
-        let compute = self.compute.map(|_| Role::Compute);
-        [storage, proxy, identity, image, compute]
-            .into_iter()
-            .flatten()
-            .collect()
+        self.served().map(|(api, _)| api.role).chain(storage).collect()
     }
 
     /// One word for its roles, for people and scripts.
     #[must_use]
     pub fn role_name(&self) -> &'static str {
-        match (self.node, self.s3, self.image) {
-            (Some(_), Some(_), Some(_)) if self.compute.is_some() => "storage+proxy+image+compute",
-            (Some(_), Some(_), Some(_)) => "storage+proxy+image",
-            (Some(_), Some(_), None) => "storage+proxy",
-            (Some(_), None, _) => "storage",
-            (None, Some(_), _) => "proxy",
-            (None, None, _) => "image+compute",
+        match (self.node, self.serves(Api::S3), self.serves(Api::IMAGE)) {
+            (Some(_), true, true) if self.serves(Api::COMPUTE) => "storage+proxy+image+compute",
+            (Some(_), true, true) => "storage+proxy+image",
+            (Some(_), true, false) => "storage+proxy",
+            (Some(_), false, _) => "storage",
+            (None, true, _) => "proxy",
+            (None, false, _) => "image+compute",
         }
     }
 
@@ -204,22 +170,17 @@ impl PlannedProcess {
     #[must_use]
     pub fn addresses(&self) -> Vec<(&'static str, SocketAddr)> {
         let optional = [
-            ("S3", self.s3),
-            ("Swift", self.swift),
-            ("identity", self.keystone),
-            ("image", self.image),
-            ("compute", self.compute),
-            ("network", self.network),
-            ("volume", self.volume),
-            ("EC2", self.ec2),
             ("host agents", self.agents),
             ("node RPC", self.calls),
             ("blobs", self.blobs),
             ("admin", Some(self.admin)),
         ];
-        optional
+        let own = optional
             .into_iter()
-            .filter_map(|(purpose, address)| Some((purpose, address?)))
+            .filter_map(|(purpose, address)| Some((purpose, address?)));
+        self.served()
+            .map(|(api, address)| (api.title, address))
+            .chain(own)
             .collect()
     }
 }
@@ -241,77 +202,37 @@ pub struct Layout {
 
 /// Where ports come from.
 pub trait PortSource {
-    /// The port of the `index`th process (from 0) for the `kind`th purpose (from 0); `None` when there is none left.
-    fn port(&mut self, kind: u16, index: u16) -> Option<u16>;
+    /// The port of the `index`th process (from 0) for the purpose that has the port `usual` by default; `None` when there is
+    /// none left.
+    fn port(&mut self, usual: u16, index: u16) -> Option<u16>;
 }
 
-/// Ports counted from a base: S3 at the base, Swift 920, identity 4000, compute 226, volumes 224 and EC2 212 below it,
-/// images 292 and networks 696 above it, the other purposes 100, 200, 300 and 400 above it.
+/// The default ports of the first process, other than those of APIs. Each further process has the next.
+pub const CALLS_PORT: u16 = 9100;
+pub const BLOBS_PORT: u16 = 9200;
+pub const ADMIN_PORT: u16 = 9300;
+pub const AGENTS_PORT: u16 = 9400;
+
+/// The default ports, all moved so that S3's is this one.
 #[derive(Clone, Copy, Debug)]
 pub struct FromBase(pub u16);
 
 impl PortSource for FromBase {
-    fn port(&mut self, kind: u16, index: u16) -> Option<u16> {
-        if kind == SWIFT_KIND {
-            return self.0.checked_sub(SWIFT_BELOW)?.checked_add(index);
-        }
-        if kind == IDENTITY_KIND {
-            return self.0.checked_sub(IDENTITY_BELOW)?.checked_add(index);
-        }
-        if kind == IMAGE_KIND {
-            return self.0.checked_add(IMAGE_ABOVE);
-        }
-        if kind == COMPUTE_KIND {
-            return self.0.checked_sub(COMPUTE_BELOW);
-        }
-        if kind == NETWORK_KIND {
-            return self.0.checked_add(NETWORK_ABOVE);
-        }
-        if kind == VOLUME_KIND {
-            return self.0.checked_sub(VOLUME_BELOW);
-        }
-        if kind == EC2_KIND {
-            return self.0.checked_sub(EC2_BELOW);
-        }
-        debug_assert!(kind < PORT_KINDS && index < PORT_STEP);
-        self.0.checked_add(kind * PORT_STEP)?.checked_add(index)
+    fn port(&mut self, usual: u16, index: u16) -> Option<u16> {
+        let moved = u32::from(self.0) + u32::from(usual) + u32::from(index);
+        moved.checked_sub(PORT_BASE_DEFAULT.into())?.try_into().ok()
     }
 }
 
-/// Where a process serves clients.
-#[derive(Clone, Copy, Default)]
-struct Served {
-    s3: Option<SocketAddr>,
-    swift: Option<SocketAddr>,
-    keystone: Option<SocketAddr>,
-    image: Option<SocketAddr>,
-    compute: Option<SocketAddr>,
-    network: Option<SocketAddr>,
-    volume: Option<SocketAddr>,
-    ec2: Option<SocketAddr>,
-}
+/// The roles of a process that serves the storage protocols, and those of one that serves images and VMs.
+const STORAGE_ROLES: [Role; 2] = [Role::Proxy, Role::Identity];
+const VM_ROLES: [Role; 2] = [Role::Image, Role::Compute];
 
-impl Served {
-    /// The storage protocols and identity.
-    fn storage(slot: u16, ports: &mut dyn PortSource) -> Option<Self> {
-        Some(Self {
-            s3: Some(loopback(ports.port(S3_KIND, slot)?)),
-            swift: Some(loopback(ports.port(SWIFT_KIND, slot)?)),
-            keystone: Some(loopback(ports.port(IDENTITY_KIND, slot)?)),
-            ..Self::default()
-        })
-    }
-
-    /// Images and machines.
-    fn machines(ports: &mut dyn PortSource) -> Option<Self> {
-        Some(Self {
-            image: Some(loopback(ports.port(IMAGE_KIND, 0)?)),
-            compute: Some(loopback(ports.port(COMPUTE_KIND, 0)?)),
-            network: Some(loopback(ports.port(NETWORK_KIND, 0)?)),
-            volume: Some(loopback(ports.port(VOLUME_KIND, 0)?)),
-            ec2: Some(loopback(ports.port(EC2_KIND, 0)?)),
-            ..Self::default()
-        })
+impl Addresses {
+    fn of(roles: &[Role], slot: u16, ports: &mut dyn PortSource) -> Option<Self> {
+        let apis = Api::all().filter(|api| roles.contains(&api.role));
+        let addresses = apis.map(|api| Some((api.key, loopback(ports.port(api.port, slot)?))));
+        addresses.collect::<Option<_>>().map(Self)
     }
 
     /// A process that does nothing else.
@@ -320,14 +241,7 @@ impl Served {
             name: name.to_owned(),
             node: None,
             devices: Vec::new(),
-            s3: self.s3,
-            swift: self.swift,
-            keystone: self.keystone,
-            image: self.image,
-            compute: self.compute,
-            network: self.network,
-            volume: self.volume,
-            ec2: self.ec2,
+            apis: self,
             agents: None,
             calls: None,
             blobs: None,
@@ -339,25 +253,8 @@ impl Served {
 /// Lays out a new cluster; `None` when the ports run out.
 pub fn plan(id: String, layout: &Layout, ports: &mut dyn PortSource) -> Option<ClusterFile> {
     let by_all = match layout.shape {
-        Shape::Peers => {
-            let Served {
-                image,
-                compute,
-                network,
-                volume,
-                ec2,
-                ..
-            } = Served::machines(ports)?;
-            Served {
-                image,
-                compute,
-                network,
-                volume,
-                ec2,
-                ..Served::storage(0, ports)?
-            }
-        }
-        Shape::AllRoles | Shape::Separate => Served::default(),
+        Shape::Peers => Addresses::of(&[STORAGE_ROLES, VM_ROLES].concat(), 0, ports)?,
+        Shape::AllRoles | Shape::Separate => Addresses::default(),
     };
     let mut processes = Vec::new();
     let mut next_device = 0;
@@ -366,25 +263,25 @@ pub fn plan(id: String, layout: &Layout, ports: &mut dyn PortSource) -> Option<C
         let devices: Vec<u32> = (next_device..next_device + layout.devices_per_node).collect();
         next_device += layout.devices_per_node;
         let served = match layout.shape {
-            Shape::AllRoles => Served::storage(slot, ports)?,
-            Shape::Peers | Shape::Separate => by_all,
+            Shape::AllRoles => Addresses::of(&STORAGE_ROLES, slot, ports)?,
+            Shape::Peers | Shape::Separate => by_all.clone(),
         };
         processes.push(PlannedProcess {
             node: Some(index + 1),
             devices,
             agents: match layout.shape {
-                Shape::Peers => Some(loopback(ports.port(AGENTS_KIND, slot)?)),
+                Shape::Peers => Some(loopback(ports.port(AGENTS_PORT, slot)?)),
                 Shape::AllRoles | Shape::Separate => None,
             },
-            calls: Some(loopback(ports.port(CALLS_KIND, slot)?)),
-            blobs: Some(loopback(ports.port(BLOBS_KIND, slot)?)),
-            ..served.by(&format!("node-{}", index + 1), loopback(ports.port(ADMIN_KIND, slot)?))
+            calls: Some(loopback(ports.port(CALLS_PORT, slot)?)),
+            blobs: Some(loopback(ports.port(BLOBS_PORT, slot)?)),
+            ..served.by(&format!("node-{}", index + 1), loopback(ports.port(ADMIN_PORT, slot)?))
         });
     }
     if layout.shape == Shape::Separate {
         let slot = u16::try_from(layout.nodes).ok()?;
-        let admin = loopback(ports.port(ADMIN_KIND, slot)?);
-        processes.push(Served::storage(0, ports)?.by(PROXY_NAME, admin));
+        let admin = loopback(ports.port(ADMIN_PORT, slot)?);
+        processes.push(Addresses::of(&STORAGE_ROLES, 0, ports)?.by(PROXY_NAME, admin));
     }
     if layout.shape != Shape::Peers {
         let slot = u16::try_from(processes.len()).ok()?;
@@ -406,8 +303,8 @@ pub fn plan(id: String, layout: &Layout, ports: &mut dyn PortSource) -> Option<C
 
 /// The process of the image and the compute service; `slot` counts processes.
 pub fn services(slot: u16, ports: &mut dyn PortSource) -> Option<PlannedProcess> {
-    let admin = loopback(ports.port(ADMIN_KIND, slot)?);
-    Some(Served::machines(ports)?.by(SERVICES_NAME, admin))
+    let admin = loopback(ports.port(ADMIN_PORT, slot)?);
+    Some(Addresses::of(&VM_ROLES, 0, ports)?.by(SERVICES_NAME, admin))
 }
 
 impl ClusterFile {
@@ -435,8 +332,7 @@ impl ClusterFile {
 
     /// The address on which the client APIs listen.
     pub(super) fn listen_ip(&self) -> IpAddr {
-        let s3 = self.processes.iter().find_map(|process| process.s3);
-        s3.unwrap_or(loopback(0)).ip()
+        self.address(Api::S3).unwrap_or(loopback(0)).ip()
     }
 
     /// The name or address that clients connect to.
@@ -467,61 +363,26 @@ impl ClusterFile {
         })
     }
 
-    /// The URLs S3 is served under.
+    /// The first address of an API.
     #[must_use]
-    pub fn s3_endpoints(&self) -> Vec<String> {
-        self.endpoints(|process| process.s3)
+    pub fn address(&self, api: &Api) -> Option<SocketAddr> {
+        self.processes.iter().find_map(|process| process.address(api))
     }
 
-    /// The URLs Swift is served under.
+    /// The URLs of an API, without a version.
     #[must_use]
-    pub fn swift_endpoints(&self) -> Vec<String> {
-        self.endpoints(|process| process.swift)
-    }
-
-    /// The URLs the identity service is served under, without the version.
-    #[must_use]
-    pub fn keystone_endpoints(&self) -> Vec<String> {
-        self.endpoints(|process| process.keystone)
-    }
-
-    /// The URLs the image service is served under, without the version.
-    #[must_use]
-    pub fn image_endpoints(&self) -> Vec<String> {
-        self.endpoints(|process| process.image)
-    }
-
-    /// The URLs the compute service is served under, without the version.
-    #[must_use]
-    pub fn compute_endpoints(&self) -> Vec<String> {
-        self.endpoints(|process| process.compute)
-    }
-
-    /// The URLs of the Network API, without the version.
-    #[must_use]
-    pub fn network_endpoints(&self) -> Vec<String> {
-        self.endpoints(|process| process.network)
-    }
-
-    /// The URLs of the Block Storage API, without the version.
-    #[must_use]
-    pub fn volume_endpoints(&self) -> Vec<String> {
-        self.endpoints(|process| process.volume)
-    }
-
-    /// The URLs of the EC2 API.
-    #[must_use]
-    pub fn ec2_endpoints(&self) -> Vec<String> {
-        self.endpoints(|process| process.ec2)
+    pub fn endpoints(&self, api: &Api) -> Vec<String> {
+        self.urls(|process| process.address(api))
     }
 
     /// The URLs at which the agent of a host asks for work: all of them, for each process has to hear of it.
     #[must_use]
     pub fn agent_endpoints(&self) -> Vec<String> {
-        self.local().endpoints(|process| process.agents.or(process.compute))
+        self.local()
+            .urls(|process| process.agents.or(process.address(Api::COMPUTE)))
     }
 
-    fn endpoints(&self, address: impl Fn(&PlannedProcess) -> Option<SocketAddr>) -> Vec<String> {
+    fn urls(&self, address: impl Fn(&PlannedProcess) -> Option<SocketAddr>) -> Vec<String> {
         let scheme = if self.tls { "https" } else { "http" };
         let addresses = self.processes.iter().filter_map(address);
         let url = |address: SocketAddr| match self.host_for(address.ip()) {
@@ -544,8 +405,8 @@ impl ClusterFile {
 
     /// The processes in the order of [`Self::admin_endpoints`].
     pub fn in_order_of_asking(&self) -> impl Iterator<Item = &PlannedProcess> {
-        let serving = self.processes.iter().filter(|process| process.s3.is_some());
-        serving.chain(self.processes.iter().filter(|process| process.s3.is_none()))
+        let serving = self.processes.iter().filter(|process| process.serves(Api::S3));
+        serving.chain(self.processes.iter().filter(|process| !process.serves(Api::S3)))
     }
 }
 
@@ -585,12 +446,12 @@ mod tests {
                 ("services", "image+compute")
             ]
         );
-        assert_eq!(file.s3_endpoints(), ["http://127.0.0.1:9000"]);
-        assert_eq!(file.swift_endpoints(), ["http://127.0.0.1:8080"]);
-        assert_eq!(file.keystone_endpoints(), ["http://127.0.0.1:5000"]);
-        assert_eq!(file.image_endpoints(), ["http://127.0.0.1:9292"]);
-        assert_eq!(file.compute_endpoints(), ["http://127.0.0.1:8774"]);
-        assert_eq!(file.network_endpoints(), ["http://127.0.0.1:9696"]);
+        assert_eq!(file.endpoints(Api::S3), ["http://127.0.0.1:9000"]);
+        assert_eq!(file.endpoints(Api::SWIFT), ["http://127.0.0.1:8080"]);
+        assert_eq!(file.endpoints(Api::IDENTITY), ["http://127.0.0.1:5000"]);
+        assert_eq!(file.endpoints(Api::IMAGE), ["http://127.0.0.1:9292"]);
+        assert_eq!(file.endpoints(Api::COMPUTE), ["http://127.0.0.1:8774"]);
+        assert_eq!(file.endpoints(Api::NETWORK), ["http://127.0.0.1:9696"]);
         assert_eq!(file.admin_endpoints()[0], "http://127.0.0.1:9303");
         assert_eq!(file.replicas(), 3);
     }
@@ -611,7 +472,7 @@ mod tests {
             roles,
             ["storage+proxy", "storage+proxy", "storage+proxy", "image+compute"]
         );
-        assert_eq!(file.s3_endpoints().len(), 3);
+        assert_eq!(file.endpoints(Api::S3).len(), 3);
     }
 
     #[test]
@@ -619,14 +480,14 @@ mod tests {
         let file = plan("id".into(), &layout(3, Shape::Peers), &mut FromBase(9000)).expect("ports");
         let roles: Vec<_> = file.processes.iter().map(PlannedProcess::role_name).collect();
         assert_eq!(roles, ["storage+proxy+image+compute"; 3]);
-        assert_eq!(file.s3_endpoints(), ["http://127.0.0.1:9000"]);
-        assert_eq!(file.swift_endpoints(), ["http://127.0.0.1:8080"]);
-        assert_eq!(file.keystone_endpoints(), ["http://127.0.0.1:5000"]);
-        assert_eq!(file.image_endpoints(), ["http://127.0.0.1:9292"]);
-        assert_eq!(file.compute_endpoints(), ["http://127.0.0.1:8774"]);
-        assert_eq!(file.network_endpoints(), ["http://127.0.0.1:9696"]);
-        assert_eq!(file.volume_endpoints(), ["http://127.0.0.1:8776"]);
-        assert_eq!(file.ec2_endpoints(), ["http://127.0.0.1:8788"]);
+        assert_eq!(file.endpoints(Api::S3), ["http://127.0.0.1:9000"]);
+        assert_eq!(file.endpoints(Api::SWIFT), ["http://127.0.0.1:8080"]);
+        assert_eq!(file.endpoints(Api::IDENTITY), ["http://127.0.0.1:5000"]);
+        assert_eq!(file.endpoints(Api::IMAGE), ["http://127.0.0.1:9292"]);
+        assert_eq!(file.endpoints(Api::COMPUTE), ["http://127.0.0.1:8774"]);
+        assert_eq!(file.endpoints(Api::NETWORK), ["http://127.0.0.1:9696"]);
+        assert_eq!(file.endpoints(Api::VOLUME), ["http://127.0.0.1:8776"]);
+        assert_eq!(file.endpoints(Api::EC2), ["http://127.0.0.1:8788"]);
         assert_eq!(file.agent_endpoints().len(), 3, "each process hears of every host");
         let mut own: Vec<_> = file.processes.iter().flat_map(PlannedProcess::addresses).collect();
         own.sort_by_key(|(_, address)| *address);

@@ -88,7 +88,7 @@ impl<'a> FreePorts<'a> {
 }
 
 impl PortSource for FreePorts<'_> {
-    fn port(&mut self, _kind: u16, _index: u16) -> Option<u16> {
+    fn port(&mut self, _usual: u16, _index: u16) -> Option<u16> {
         let width = u64::from(CHOSEN.end - CHOSEN.start);
         for _ in 0..TRIES_MAX {
             let port = CHOSEN.start + u16::try_from(self.rng.u64() % width).expect("the range is 16 bits wide");
@@ -147,7 +147,7 @@ mod tests {
         let holder = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
         let taken = holder.local_addr().expect("bound");
         let mut file = plan("id".into(), &layout(), &mut FromBase(9000)).expect("ports");
-        file.processes[3].s3 = Some(taken);
+        file.processes[3].apis.0.insert("s3", taken);
         let message = check_free(&file.processes[3], false, &NONE)
             .expect_err("taken")
             .to_string();

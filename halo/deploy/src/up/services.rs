@@ -1,17 +1,16 @@
-//! Adds the image, compute, network, volume and EC2 services to a folder of an earlier release.
+//! Adds the APIs that a folder of an earlier release lacks.
 
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};
 
 use anyhow::Context;
 use halo_cli::secret::write_private;
+use halo_config::Api;
 use toml_edit::{Array, DocumentMut, value};
 
 use super::create::{CreateError, make_folder, write_config, write_json};
 use super::folder::Folder;
-use super::plan::{
-    self, ClusterFile, EC2_KIND, FromBase, NETWORK_KIND, PORT_BASE_DEFAULT, PlannedProcess, PortSource, VOLUME_KIND,
-};
+use super::plan::{self, ClusterFile, FromBase, PORT_BASE_DEFAULT, PlannedProcess, PortSource};
 use super::ports::check_free;
 use super::processes::Processes;
 use super::settings_file;
@@ -26,7 +25,7 @@ pub fn complete(
     mut cluster: ClusterFile,
     others: &mut dyn PortSource,
 ) -> Result<Option<ClusterFile>, CreateError> {
-    if cluster.processes.iter().any(|process| process.image.is_some()) {
+    if cluster.processes.iter().any(|process| process.serves(Api::IMAGE)) {
         return Ok(Some(cluster));
     }
     let slot = u16::try_from(cluster.processes.len()).unwrap_or(u16::MAX);
@@ -48,40 +47,12 @@ pub fn complete(
 }
 
 fn usual_ports(cluster: &ClusterFile) -> FromBase {
-    let s3 = cluster.processes.iter().find_map(|process| process.s3);
-    FromBase(s3.map_or(PORT_BASE_DEFAULT, |address| address.port()))
+    FromBase(
+        cluster
+            .address(Api::S3)
+            .map_or(PORT_BASE_DEFAULT, |address| address.port()),
+    )
 }
-
-/// An API that compute processes serve on a port of its own.
-struct Api {
-    /// Its table in `[compute]`.
-    section: &'static str,
-    port_kind: u16,
-    /// Whether the table names the region, which a process without `[proxy]` would not know.
-    has_region: bool,
-    address: fn(&mut PlannedProcess) -> &mut Option<SocketAddr>,
-}
-
-const APIS: [Api; 3] = [
-    Api {
-        section: "network",
-        port_kind: NETWORK_KIND,
-        has_region: false,
-        address: |process| &mut process.network,
-    },
-    Api {
-        section: "volume",
-        port_kind: VOLUME_KIND,
-        has_region: false,
-        address: |process| &mut process.volume,
-    },
-    Api {
-        section: "ec2",
-        port_kind: EC2_KIND,
-        has_region: true,
-        address: |process| &mut process.ec2,
-    },
-];
 
 /// Gives the compute processes a port for each API that they lack. That waits until one of them is about to start, because
 /// clients use every endpoint in the catalog.
@@ -89,18 +60,20 @@ const APIS: [Api; 3] = [
 /// # Errors
 /// When no port is free or the folder cannot be written; the next attempt continues.
 pub fn add_apis(folder: &Folder, cluster: &mut ClusterFile, others: &mut dyn PortSource) -> anyhow::Result<()> {
-    APIS.iter().try_for_each(|api| add_api(folder, cluster, api, others))
+    Api::all()
+        .filter(|api| api.after_0_2)
+        .try_for_each(|api| add_api(folder, cluster, api, others))
 }
 
 fn add_api(folder: &Folder, cluster: &mut ClusterFile, api: &Api, others: &mut dyn PortSource) -> anyhow::Result<()> {
-    let lacks = |process: &mut PlannedProcess| process.compute.is_some() && (api.address)(process).is_none();
+    let lacks = |process: &PlannedProcess| process.serves(Api::COMPUTE) && !process.serves(api);
     let record = Processes::read(folder)?;
-    let starts = |process: &mut PlannedProcess| lacks(process) && record.running(&process.name).is_none();
-    if !cluster.processes.iter_mut().any(starts) {
+    let starts = |process: &PlannedProcess| lacks(process) && record.running(&process.name).is_none();
+    if !cluster.processes.iter().any(starts) {
         return Ok(());
     }
-    let mut chosen = free_address(cluster, api.port_kind, others)
-        .with_context(|| format!("no free port was found for the {} API", api.section))?;
+    let mut chosen = free_address(cluster, api.port, others)
+        .with_context(|| format!("no free port was found for the {} API", api.key))?;
     for process in &mut cluster.processes {
         if !lacks(process) {
             continue;
@@ -112,31 +85,31 @@ fn add_api(folder: &Folder, cluster: &mut ClusterFile, api: &Api, others: &mut d
         };
         // An interrupted attempt leaves the key, and so does release 0.2 when it rewrites cluster.json.
         let listen = compute
-            .get(api.section)
+            .get(api.key)
             .and_then(|section| section.get("listen")?.get(0)?.as_str());
         if let Some(address) = listen.and_then(|text| text.parse().ok()) {
             chosen = address;
         } else {
-            compute[api.section] = toml_edit::table();
-            compute[api.section]["listen"] = value(Array::from_iter([chosen.to_string()]));
+            compute[api.key] = toml_edit::table();
+            compute[api.key]["listen"] = value(Array::from_iter([chosen.to_string()]));
             if api.has_region {
-                compute[api.section]["region"] = value(&cluster.region);
+                compute[api.key]["region"] = value(&cluster.region);
             }
             write_private(&path, config.to_string().as_bytes())?;
         }
-        *(api.address)(process) = Some(chosen);
+        process.apis.0.insert(api.key, chosen);
     }
     Ok(write_json(&folder.cluster_file(), cluster)?)
 }
 
 /// The usual port if it is free. The ports of stopped processes look free, but are not.
-fn free_address(cluster: &ClusterFile, kind: u16, others: &mut dyn PortSource) -> Option<SocketAddr> {
-    let ip = cluster.processes.iter().find_map(|process| process.compute)?.ip();
+fn free_address(cluster: &ClusterFile, port: u16, others: &mut dyn PortSource) -> Option<SocketAddr> {
+    let ip = cluster.address(Api::COMPUTE)?.ip();
     let planned = cluster.processes.iter().flat_map(PlannedProcess::addresses);
     let planned: BTreeSet<u16> = planned.map(|(_, address)| address.port()).collect();
-    let usual = usual_ports(cluster).port(kind, 0);
+    let usual = usual_ports(cluster).port(port, 0);
     let usual = usual.filter(|port| TcpListener::bind((ip, *port)).is_ok());
-    let others = (0..=planned.len()).filter_map(|_| others.port(kind, 0));
+    let others = (0..=planned.len()).filter_map(|_| others.port(port, 0));
     let port = usual.into_iter().chain(others).find(|port| !planned.contains(port))?;
     Some(SocketAddr::new(ip, port))
 }
@@ -162,7 +135,10 @@ mod tests {
         let base = taken.local_addr().unwrap().port() - 696;
         let mut old = plan::plan("0f".repeat(16), &layout, &mut FromBase(base)).unwrap();
         for process in &mut old.processes {
-            (process.network, process.volume, process.ec2) = (None, None, None);
+            process
+                .apis
+                .0
+                .retain(|key, _| !["network", "volume", "ec2"].contains(key));
         }
         create_for_test(&folder, &old);
         add_apis(&folder, &mut old.clone(), &mut FromBase(9000)).unwrap();
@@ -170,13 +146,16 @@ mod tests {
         add_apis(&folder, &mut old, &mut FromBase(10_000)).unwrap();
 
         let new = read(&folder).unwrap().unwrap();
-        assert_eq!(new.network_endpoints(), ["http://127.0.0.1:9696"]);
+        assert_eq!(new.endpoints(Api::NETWORK), ["http://127.0.0.1:9696"]);
         for process in &new.processes {
             let loaded = halo_config::load::load(&folder.process_config(&process.name), std::iter::empty());
             let section = loaded.unwrap().config.compute.unwrap();
-            assert_eq!(section.network.unwrap().listen, [process.network.unwrap()]);
-            assert_eq!(section.volume.unwrap().listen, [new.processes[0].volume.unwrap()]);
-            assert_eq!(section.ec2.unwrap().listen, [new.processes[0].ec2.unwrap()]);
+            assert_eq!(
+                section.network.unwrap().listen,
+                [process.address(Api::NETWORK).unwrap()]
+            );
+            assert_eq!(section.volume.unwrap().listen, [new.address(Api::VOLUME).unwrap()]);
+            assert_eq!(section.ec2.unwrap().listen, [new.address(Api::EC2).unwrap()]);
         }
     }
 
@@ -193,7 +172,13 @@ mod tests {
                 region: "eu-north-1".into(),
             };
             let mut cluster = plan::plan("0f".repeat(16), &layout, &mut FromBase(9000)).unwrap();
-            cluster.processes.last_mut().unwrap().ec2.take_if(|_| is_upgraded);
+            cluster
+                .processes
+                .last_mut()
+                .unwrap()
+                .apis
+                .0
+                .retain(|key, _| *key != "ec2" || !is_upgraded);
             create_for_test(&folder, &cluster);
             add_apis(&folder, &mut cluster, &mut FromBase(10_000)).unwrap();
             let loaded = halo_config::load::load(&folder.process_config(plan::SERVICES_NAME), std::iter::empty());

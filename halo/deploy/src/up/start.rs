@@ -20,6 +20,7 @@ use halo_cli::connection::{Connection, Keep, TargetError, server_of};
 use halo_cli::payload::Payload;
 use halo_cli::s3::{Call, S3Client, error_code};
 use halo_cli::secret::SecretError;
+use halo_config::Api;
 use http::{Request, StatusCode};
 use http_client::Server;
 use http_client::sigv4::Signer;
@@ -219,7 +220,7 @@ async fn all_serve(cluster: &Cluster, say: &dyn Fn(String)) -> Result<(), StartE
         credentials.secret_key.clone(),
         cluster.plan.region.clone(),
     );
-    for endpoint in cluster.plan.local().s3_endpoints() {
+    for endpoint in cluster.plan.local().endpoints(Api::S3) {
         say(format!("waiting for S3 at {endpoint}"));
         wait_s3(&endpoint, cluster.plan.tls.then_some(ca.as_path()), &signer, ends).await?;
     }

@@ -4,8 +4,8 @@
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use halo_config::DRAIN_MAX;
 use halo_config::load::load;
+use halo_config::{Api, DRAIN_MAX};
 use rustix::process::Signal;
 
 use super::folder::Folder;
@@ -67,7 +67,7 @@ fn patience(folder: &Folder, name: &str) -> Duration {
 
 /// Has the nodes that serve clients end these requests while their storage goes on; returns when all have, or the time is up.
 async fn end_requests(record: &Processes, plan: &ClusterFile, patience: Duration) {
-    let serving = plan.nodes().filter(|process| process.s3.is_some());
+    let serving = plan.nodes().filter(|process| process.serves(Api::S3));
     let serving = serving.filter_map(|process| Some((record.running(&process.name)?, process.admin)));
     // A process that is starting, or of release 0.1, would be killed by the signal.
     let mut serving: Vec<_> = serving.filter(|(process, _)| process.catches(Signal::USR1)).collect();
@@ -228,7 +228,7 @@ mod tests {
         };
         let plan = plan("0f".repeat(16), &layout, &mut FromBase(9000)).expect("ports");
         create_for_test(&folder, &plan);
-        let process = plan.processes.iter().find(|process| process.image.is_some());
+        let process = plan.processes.iter().find(|process| process.serves(Api::IMAGE));
         let process = &process.expect("images are served").name;
         assert_eq!(patience(&folder, process), DRAIN_MAX + ENDING_MAX);
         let file = folder.process_config(process);

@@ -1,5 +1,8 @@
 //! The one JSON object that scripts get from `halo up --json`.
 
+use std::collections::BTreeMap;
+
+use halo_config::{Api, Role};
 use serde::Serialize;
 
 use super::folder::Folder;
@@ -18,21 +21,9 @@ pub struct Summary {
     /// The identity service; none in a folder from before there was one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keystone: Option<IdentityService>,
-    /// The image service.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub image: Option<Endpoint>,
-    /// The compute service.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub compute: Option<Endpoint>,
-    /// The Network API.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub network: Option<Endpoint>,
-    /// The Block Storage API.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub volume: Option<Endpoint>,
-    /// The EC2 API, which takes the key and the region of `s3`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ec2: Option<Endpoint>,
+    /// Each API of the image and compute roles that is served. EC2 takes the key and the region of `s3`.
+    #[serde(flatten)]
+    pub others: BTreeMap<&'static str, Endpoint>,
     /// The web console, unless it is turned off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub console: Option<Console>,
@@ -134,11 +125,6 @@ pub struct RunningProcess {
     pub data: String,
 }
 
-fn first_of(endpoints: Vec<String>) -> Option<Endpoint> {
-    let endpoint = endpoints.into_iter().next()?;
-    Some(Endpoint { endpoint })
-}
-
 impl Summary {
     /// Puts it together from what was planned and what runs.
     #[must_use]
@@ -150,9 +136,9 @@ impl Summary {
         record: &Processes,
         console: &[String],
     ) -> Self {
-        let endpoints = plan.s3_endpoints();
+        let endpoints = plan.endpoints(Api::S3);
         let admin = plan.admin_endpoints();
-        let swift = plan.swift_endpoints();
+        let swift = plan.endpoints(Api::SWIFT);
         let first = swift.first().cloned().unwrap_or_default();
         let running = plan.processes.iter().filter_map(|process| {
             Some(RunningProcess {
@@ -161,6 +147,11 @@ impl Summary {
                 pid: record.running(&process.name)?.pid,
                 data: folder.process(&process.name).display().to_string(),
             })
+        });
+        let others = Api::all().filter(|api| matches!(api.role, Role::Image | Role::Compute));
+        let others = others.filter_map(|api| {
+            let endpoint = plan.endpoints(api).into_iter().next()?;
+            Some((api.key, Endpoint { endpoint }))
         });
         Self {
             s3: S3Service {
@@ -178,7 +169,7 @@ impl Summary {
             },
             keystone: openstack_clients::auth_url(plan).map(|auth_url| IdentityService {
                 auth_url,
-                endpoints: plan.keystone_endpoints(),
+                endpoints: plan.endpoints(Api::IDENTITY),
                 user: founding::ADMIN.to_owned(),
                 password: credentials.admin_password.clone(),
                 project: credentials.project.clone(),
@@ -187,11 +178,7 @@ impl Summary {
                 cloud: founding::CLOUD.to_owned(),
                 openrc_file: folder.openrc_file().display().to_string(),
             }),
-            image: first_of(plan.image_endpoints()),
-            compute: first_of(plan.compute_endpoints()),
-            network: first_of(plan.network_endpoints()),
-            volume: first_of(plan.volume_endpoints()),
-            ec2: first_of(plan.ec2_endpoints()),
+            others: others.collect(),
             console: console.first().map(|url| Console {
                 url: url.clone(),
                 urls: console.to_vec(),
