@@ -22,7 +22,7 @@ pub fn inner<'a>(body: &'a Value, name: &str) -> Result<&'a Document, Refusal> {
         Some(Value::Object(object)) if object.len() <= FIELDS_MAX => Ok(object),
         Some(Value::Object(_)) => Err(Refusal::invalid(name, "too many properties")),
         Some(_) => Err(Refusal::invalid(name, "it is not of type 'object'")),
-        None => Err(Refusal::BadRequest(format!("'{name}' is a required property"))),
+        None => Err(Refusal::required(name)),
     }
 }
 

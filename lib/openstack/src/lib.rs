@@ -15,6 +15,7 @@ mod answer;
 mod auditing;
 mod body;
 mod call;
+pub mod fields;
 pub mod form;
 mod local;
 pub mod nova_style;

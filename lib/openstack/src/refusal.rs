@@ -87,6 +87,21 @@ impl Refusal {
         Self::BadRequest(format!("Invalid input for field '{field}': {why}"))
     }
 
+    /// 400 for a missing field.
+    #[must_use]
+    pub fn required(field: &str) -> Self {
+        Self::BadRequest(format!("'{field}' is a required property"))
+    }
+
+    /// 400 for an unknown field or parameter.
+    #[must_use]
+    pub fn unexpected(field: &str) -> Self {
+        let field = field.escape_debug();
+        Self::BadRequest(format!(
+            "Additional properties are not allowed ('{field}' was unexpected)"
+        ))
+    }
+
     /// 403 for an action of the policy table.
     #[must_use]
     pub fn not_allowed(action: Action) -> Self {

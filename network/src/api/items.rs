@@ -54,7 +54,7 @@ pub(super) async fn create<T: Operations>(call: Arc<Call>) -> Result<Answer> {
     let create = |draft: &mut Draft, body: &Value| {
         let mut fields = Fields::of(name, body)?;
         let mut base = draft.base(&project(&call, &mut fields)?, "");
-        fields.set_base(&mut base, T::HAS_NAME)?;
+        base.set(&mut fields, T::HAS_NAME)?;
         let id = base.id;
         T::create(draft, caller, base, &mut fields)?;
         fields.finish()?;
@@ -81,7 +81,7 @@ pub(super) async fn update<T: Operations>(call: Arc<Call>) -> Result<Answer> {
         let mut item = item::<T>(&call, draft)?;
         let (id, mut fields) = (item.base().id, Fields::of(name, &call.body[name])?);
         fields.clear_if_empty(T::CLEARED_BY_EMPTY_UPDATE);
-        fields.set_base(item.base_mut(), T::HAS_NAME)?;
+        item.base_mut().set(&mut fields, T::HAS_NAME)?;
         item.update(draft, caller, &mut fields)?;
         fields.finish()?;
         document::<T>(&call, draft, id)

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use identity::NewLimit;
-use openstack::{Answer, Refusal, Target};
+use openstack::fields::quota;
+use openstack::{Answer, Target};
 use serde_json::{Value, json};
 
 use super::Call;
 use crate::errors::{Result, invalid};
+use crate::resources::Neutron;
 use crate::rows::Kind;
 
 const SERVICE: &str = "network";
@@ -89,18 +91,12 @@ pub(super) async fn update(call: Arc<Call>) -> Result<Answer> {
         let known = current.iter().zip(&defaults).find(|((known, ..), _)| known == name);
         let (&(resource, _, used), &(_, default, _)) =
             known.ok_or_else(|| invalid(name, "this service has no such resource"))?;
-        let limit =
-            NewLimit::parse(value).ok_or_else(|| invalid(name, "it must be an integer from -1 to 2147483647"))?;
-        if !force && u64::try_from(limit).is_ok_and(|limit| limit < used) {
-            return Err(Refusal::BadRequest(format!(
-                "The quota of {limit} for {name} is below the {used} in use. Use force to set it anyway."
-            )));
-        }
-        limits.push(NewLimit {
-            resource,
-            limit,
-            default,
-        });
+        limits.push(quota::<Neutron>(
+            name,
+            value,
+            (resource, default),
+            if force { 0 } else { used },
+        )?);
     }
     if let Some(ports) = limits.iter().find(|new| new.resource == Kind::Port.name()) {
         keep_derived_port_limits(&call, *ports).await?;

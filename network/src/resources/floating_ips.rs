@@ -5,6 +5,7 @@ use std::net::Ipv4Addr;
 use openstack::Refusal;
 use serde_json::{Value, json};
 
+use super::fields::unsupported;
 use super::{Caller, Fields, Operations};
 use crate::addresses::WantedIp;
 use crate::draft::Draft;
@@ -114,7 +115,7 @@ impl Operations for FloatingIp {
     }
 
     fn update(mut self, draft: &mut Draft, caller: Caller<'_>, fields: &mut Fields) -> Result {
-        fields.unsupported("qos_policy_id dns_name dns_domain")?;
+        unsupported(fields, "qos_policy_id dns_name dns_domain")?;
         let association = match (fields.nullable("port_id")?, fields.optional("fixed_ip_address")?) {
             (Some(Some(port)), address) => Some(self.associate(draft, &caller.get(draft, port)?, address)?),
             (_, Some(_)) => return Err(invalid("fixed_ip_address", "it needs a port_id")),

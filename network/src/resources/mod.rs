@@ -14,7 +14,7 @@ use openstack::form::moment_seconds;
 use serde_json::{Value, json};
 
 pub(crate) use self::caller::Caller;
-pub(crate) use self::fields::{Fields, check_text, tags};
+pub(crate) use self::fields::{Fields, Neutron, check_text, tags};
 pub(crate) use self::groups::default_group_id;
 use crate::draft::Draft;
 use crate::errors::Result;

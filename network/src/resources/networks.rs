@@ -3,6 +3,7 @@
 use compute_protocol::plan::Segment;
 use serde_json::{Value, json};
 
+use super::fields::unsupported;
 use super::{Caller, Fields, Operations};
 use crate::addresses::VNI_MAX;
 use crate::draft::Draft;
@@ -141,7 +142,10 @@ impl Operations for Network {
         self.is_default &= self.external;
         fields.set("is_default", &mut self.is_default)?;
         fields.set("port_security_enabled", &mut self.port_security)?;
-        fields.unsupported("qos_policy_id dns_domain availability_zone_hints vlan_transparent segments")?;
+        unsupported(
+            fields,
+            "qos_policy_id dns_domain availability_zone_hints vlan_transparent segments",
+        )?;
         if (self.shared, self.external, self.is_default) != (old.shared, old.external, old.is_default) {
             caller.require_admin("change shared, router:external and is_default")?;
         }

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::fields::prefix;
+use super::fields::{prefix, set_text, unsupported};
 use super::{Caller, Fields, Operations};
 use crate::addresses::WantedIp;
 use crate::draft::Draft;
@@ -124,8 +124,8 @@ impl Port {
 
     fn set_device(&mut self, fields: &mut Fields) -> Result {
         let (mut id, mut owner) = self.device_names();
-        fields.set_text("device_id", &mut id)?;
-        fields.set_text("device_owner", &mut owner)?;
+        set_text(fields, "device_id", &mut id)?;
+        set_text(fields, "device_owner", &mut owner)?;
         if (id.clone(), owner.clone()) == self.device_names() {
             return Ok(());
         }
@@ -150,7 +150,7 @@ impl Port {
         } else {
             String::new()
         };
-        fields.set_text("binding:host_id", &mut host)?;
+        set_text(fields, "binding:host_id", &mut host)?;
         if host == self.host() || (host.is_empty() && (!caller.is_admin || self.binding().is_some())) {
             return Ok(());
         }
@@ -285,8 +285,10 @@ impl Operations for Port {
         fields.set("admin_state_up", &mut self.up)?;
         fields.set("port_security_enabled", &mut self.port_security)?;
         fields.constant("binding:vnic_type", "normal")?;
-        fields
-            .unsupported("binding:profile extra_dhcp_opts qos_policy_id dns_name dns_domain propagate_uplink_status")?;
+        unsupported(
+            fields,
+            "binding:profile extra_dhcp_opts qos_policy_id dns_name dns_domain propagate_uplink_status",
+        )?;
         self.set_host(caller, fields)?;
         self.set_device(fields)?;
         let mac = fields.optional("mac_address")?.filter(|mac| *mac != old.mac);

@@ -4,6 +4,7 @@ use openstack::Refusal;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
+use super::fields::unsupported;
 use super::{Caller, Fields, Operations};
 use crate::addresses::WantedIp;
 use crate::draft::Draft;
@@ -143,7 +144,7 @@ impl Router {
     fn read_gateway(&self, state: &State, caller: Caller<'_>, info: &Value) -> Result<Option<Gateway>> {
         let mut fields = Fields::of(GATEWAY, info)?;
         let (network, snat) = (fields.optional("network_id")?, fields.scalar("enable_snat")?);
-        fields.unsupported("external_fixed_ips qos_policy_id")?;
+        unsupported(&mut fields, "external_fixed_ips qos_policy_id")?;
         fields.finish()?;
         let Some(network) = network else {
             return snat.map_or(Ok(None), |_| Err(invalid(GATEWAY, "enable_snat needs a network_id")));
@@ -181,7 +182,7 @@ impl Operations for Router {
     fn update(mut self, draft: &mut Draft, caller: Caller<'_>, fields: &mut Fields) -> Result {
         fields.set("admin_state_up", &mut self.up)?;
         fields.constant("distributed", true)?;
-        fields.unsupported("routes ha availability_zone_hints flavor_id")?;
+        unsupported(fields, "routes ha availability_zone_hints flavor_id")?;
         if let Some(info) = fields.nullable::<Value>(GATEWAY)? {
             self.gateway = info.map_or(Ok(None), |info| self.read_gateway(draft, caller, &info))?;
         }

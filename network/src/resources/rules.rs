@@ -7,7 +7,7 @@ use openstack::Refusal;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::fields::prefix;
+use super::fields::{prefix, unsupported};
 use super::{Caller, Fields, Operations};
 use crate::draft::Draft;
 use crate::errors::{Result, bad_request, conflict, invalid, not_found};
@@ -150,7 +150,7 @@ impl Operations for Rule {
             Some(_) => return Err(invalid("ethertype", "it must be IPv4 or IPv6")),
         };
         let (protocol, number) = protocol(fields.optional("protocol")?, ipv6)?;
-        fields.unsupported("remote_address_group_id")?;
+        unsupported(fields, "remote_address_group_id")?;
         let (prefix, remote) = match (
             fields.optional::<String>(PREFIX)?.filter(|text| !text.is_empty()),
             remote_group(fields)?,

@@ -7,7 +7,7 @@ use compute_protocol::Cidr;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::fields::prefix;
+use super::fields::{prefix, unsupported};
 use super::{Caller, Fields, Operations};
 use crate::draft::Draft;
 use crate::errors::{Result, bad_request, conflict, in_use, invalid};
@@ -141,7 +141,7 @@ impl Subnet {
             .list("dns_nameservers", NAME_SERVERS_MAX)?
             .unwrap_or(self.name_servers);
         self.routes = fields.list("host_routes", ROUTES_MAX)?.unwrap_or(self.routes);
-        fields.unsupported("segment_id service_types dns_publish_fixed_ip")?;
+        unsupported(fields, "segment_id service_types dns_publish_fixed_ip")?;
         distinct("dns_nameservers", &self.name_servers)?;
         distinct("host_routes", &self.routes)?;
         self.check_pools()?;
@@ -169,7 +169,10 @@ impl Operations for Subnet {
         let network: Network = caller.get(draft, fields.required("network_id")?)?;
         caller.require_owner(&network.base, "add a subnet to this network")?;
         fields.constant("ip_version", 4)?;
-        fields.unsupported("ipv6_address_mode ipv6_ra_mode subnetpool_id use_default_subnetpool prefixlen")?;
+        unsupported(
+            fields,
+            "ipv6_address_mode ipv6_ra_mode subnetpool_id use_default_subnetpool prefixlen",
+        )?;
         let cidr = cidr(draft, network.base.id, &fields.required::<String>("cidr")?)?;
         let hosts = Pool::hosts(cidr);
         let gateway = gateway(cidr, fields)?.unwrap_or(Some(hosts.start));
