@@ -4,7 +4,7 @@ use http::StatusCode;
 use openstack::{Answer, Refusal};
 use serde_json::json;
 
-use super::fields::{self, Fields, action_name, check_metadata_size, unsupported_action};
+use super::fields::{self, action_name, check_metadata_size, unsupported_action};
 use super::{Call, Reply, accepted, named, require_admin, since, volumes};
 use crate::jobs::Job;
 use crate::table::not_found;
@@ -17,7 +17,8 @@ pub(super) async fn dispatch(call: &Call) -> Reply {
     let (service, action) = (&call.service, action_name(call)?);
     match action {
         "os-extend" => {
-            let size_gib = Fields::of(&call.body, action, &["new_size"])?.required("new_size", fields::number)?;
+            let size_gib =
+                fields::object(&call.body, action, &["new_size"])?.read_required("new_size", fields::number)?;
             service.extend_volume(volume.id, size_gib, since(call, 42)).await?;
             accepted()
         }
@@ -46,9 +47,9 @@ pub(super) async fn dispatch(call: &Call) -> Reply {
         }
         "os-force_detach" => {
             require_admin(call)?;
-            let given = Fields::of(&call.body, action, &["attachment_id", "connector"])?;
+            let given = fields::object(&call.body, action, &["attachment_id", "connector"])?;
             if let Some(id) = given
-                .get("attachment_id", fields::id)?
+                .read("attachment_id", fields::id)?
                 .or(volume.attachment.map(|current| current.id))
             {
                 service.release(volume.id, id).await?;
@@ -70,8 +71,8 @@ pub(super) async fn dispatch(call: &Call) -> Reply {
         }
         "os-retype" => {
             // Either policy is met: a volume that would have to move is refused.
-            let given = Fields::of(&call.body, action, &["new_type", "migration_policy"])?;
-            let name = given.required("new_type", fields::text)?;
+            let given = fields::object(&call.body, action, &["new_type", "migration_policy"])?;
+            let name = given.read_required("new_type", fields::text)?;
             service.retype(volume.id, &name, call.caller()?.is_admin()).await?;
             accepted()
         }
@@ -89,7 +90,7 @@ pub(super) fn use_compute() -> Refusal {
 }
 
 fn reset(call: &Call, volume: &mut Volume) -> Result<(), Refusal> {
-    let given = Fields::of(
+    let given = fields::object(
         &call.body,
         "os-reset_status",
         &["status", "attach_status", "migration_status"],
@@ -101,25 +102,25 @@ fn reset(call: &Call, volume: &mut Volume) -> Result<(), Refusal> {
     };
     for (name, actual) in [("attach_status", attach_status), ("migration_status", "none")] {
         if given
-            .get(name, fields::text)?
+            .read(name, fields::text)?
             .is_some_and(|wanted| !wanted.eq_ignore_ascii_case(actual))
         {
             let why = format!("it can only be {actual}; `openstack server remove volume` ends an attachment");
             return Err(Refusal::invalid(name, &why));
         }
     }
-    let status = given.get("status", fields::text)?;
+    let status = given.read("status", fields::text)?;
     status.map_or(Ok(()), |status| volume.reset_status(&status.to_ascii_lowercase()))
 }
 
 /// The actions that only change a field.
 fn set(call: &Call, action: &str, volume: &mut Volume) -> Result<(), Refusal> {
-    let only = |name| Fields::of(&call.body, action, &[name]);
+    let only = |name| fields::object(&call.body, action, &[name]);
     match action {
-        "os-set_bootable" => volume.bootable = only("bootable")?.required("bootable", fields::boolean)?,
+        "os-set_bootable" => volume.bootable = only("bootable")?.read_required("bootable", fields::boolean)?,
         "os-update_readonly_flag" => {
             volume.require_available(false, "change its read-only flag")?;
-            volume.read_only = only("readonly")?.required("readonly", fields::boolean)?;
+            volume.read_only = only("readonly")?.read_required("readonly", fields::boolean)?;
             // Cinder goes on showing the flag once it was cleared.
             let flag = if volume.read_only { "True" } else { "False" };
             volume.metadata.insert("readonly".into(), flag.into());
@@ -128,11 +129,11 @@ fn set(call: &Call, action: &str, volume: &mut Volume) -> Result<(), Refusal> {
         "os-set_image_metadata" => {
             volume
                 .image_metadata
-                .extend(only("metadata")?.required("metadata", fields::metadata)?);
+                .extend(only("metadata")?.read_required("metadata", fields::metadata)?);
             check_metadata_size(&volume.image_metadata)?;
         }
         _ => {
-            let key = only("key")?.required("key", fields::text)?;
+            let key = only("key")?.read_required("key", fields::text)?;
             volume
                 .image_metadata
                 .remove(&key)
@@ -152,7 +153,7 @@ async fn upload(call: &Call, volume: &Volume) -> Reply {
         "visibility",
         "protected",
     ];
-    let force = Fields::of(&call.body, UPLOAD, &known)?.get("force", fields::boolean)? == Some(true);
+    let force = fields::object(&call.body, UPLOAD, &known)?.read("force", fields::boolean)? == Some(true);
     let check = |volume: &Volume| volume.require_available_or("force", force, "be uploaded");
     check(volume)?;
     let types = service.types().await?.row;

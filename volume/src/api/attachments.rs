@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::actions::use_compute;
-use super::fields::{self, Fields, action_name, unsupported_action};
+use super::fields::{self, action_name, unsupported_action};
 use super::listing::{Listing, marker, unknown_marker};
 use super::{Call, Reply, path_id, require_admin, timestamp};
 use crate::table::not_found;
@@ -104,17 +104,17 @@ pub(super) async fn show(call: &Call) -> Reply {
 
 pub(super) async fn create(call: &Call) -> Reply {
     let service = &call.service;
-    let given = Fields::of(
+    let given = fields::object(
         &call.body,
         "attachment",
         &["volume_uuid", "instance_uuid", "connector", "mode"],
     )?;
     let volume = service
-        .get::<Volume>(given.required("volume_uuid", fields::id)?)
+        .get::<Volume>(given.read_required("volume_uuid", fields::id)?)
         .await?
         .row;
     if given
-        .get("mode", fields::text)?
+        .read("mode", fields::text)?
         .is_some_and(|given| given != "null" && given != mode(&volume))
     {
         return Err(Refusal::invalid(
@@ -122,9 +122,9 @@ pub(super) async fn create(call: &Call) -> Reply {
             "it must agree with the volume's read-only flag",
         ));
     }
-    let server = given.nonempty("instance_uuid", fields::id)?;
+    let server = given.read_nonempty("instance_uuid", fields::id)?;
     let mut new = Attachment::reserved(service.ledger.new_id(), server, service.ledger.now_ms());
-    new.host = given.get("connector", host)?.flatten();
+    new.host = given.read("connector", host)?.flatten();
     if new.host.is_some() {
         new.status = AttachStatus::Attached;
     }
@@ -133,7 +133,7 @@ pub(super) async fn create(call: &Call) -> Reply {
 
 pub(super) async fn update(call: &Call) -> Reply {
     let (volume, attachment) = changeable(call).await?;
-    let host = Fields::of(&call.body, "attachment", &["connector"])?.required("connector", host)?;
+    let host = fields::object(&call.body, "attachment", &["connector"])?.read_required("connector", host)?;
     let host = host.ok_or_else(|| Refusal::invalid("connector", "it must not be empty"))?;
     with_ticket(call, &call.service.connect(volume, attachment.id, &host, 0).await?).await
 }

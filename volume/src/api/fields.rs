@@ -1,7 +1,8 @@
-//! Typed fields of request bodies. Null counts as absent, because clients send it for every option that is not set.
+//! The values that request bodies have, with Cinder's errors.
 
 use openstack::Refusal;
-use openstack::form::{Document, inner};
+use openstack::fields::{Fields, JsonSchema, asks_for_nothing, boolean_word};
+use openstack::form::inner;
 use serde_json::Value;
 use uuid::Uuid;
 
@@ -12,60 +13,23 @@ const TEXT_CHARS_MAX: usize = 255;
 const DAMAGED_KEY: &str = "halo:damaged";
 const METADATA_KIB_MAX: usize = 32;
 
-pub(super) struct Fields<'a>(&'a Document);
-
-fn asks_for_nothing(value: &Value) -> bool {
-    value.is_null() || value == false || value == "" || value.as_object().is_some_and(Document::is_empty)
+/// The object `name` of a body. Fields other than `known` are refused if they ask for anything.
+pub(super) fn object(body: &Value, name: &str, known: &[&str]) -> Result<Fields<JsonSchema>, Refusal> {
+    let unknown = inner(body, name)?
+        .iter()
+        .filter(|(key, _)| !known.contains(&key.as_str()));
+    let siblings = body.as_object().into_iter().flatten().filter(|(key, _)| *key != name);
+    match unknown.chain(siblings).find(|(_, value)| !asks_for_nothing(value)) {
+        Some((key, _)) => Err(Refusal::invalid(key, "it is not supported")),
+        None => Fields::of(name, &body[name]),
+    }
 }
 
-impl<'a> Fields<'a> {
-    /// The object `name` of a body. Fields other than `known` are refused if they ask for anything.
-    pub(super) fn of(body: &'a Value, name: &str, known: &[&str]) -> Result<Self, Refusal> {
-        let fields = inner(body, name)?;
-        let unknown = fields.iter().filter(|(key, _)| !known.contains(&key.as_str()));
-        let siblings = body.as_object().into_iter().flatten().filter(|(key, _)| *key != name);
-        match unknown.chain(siblings).find(|(_, value)| !asks_for_nothing(value)) {
-            Some((key, _)) => Err(Refusal::invalid(key, "it is not supported")),
-            None => Ok(Self(fields)),
-        }
-    }
-
-    /// Whether a field is there, even as null.
-    pub(super) fn has(&self, name: &str) -> bool {
-        self.0.contains_key(name)
-    }
-
-    pub(super) fn get<T>(
-        &self,
-        name: &str,
-        read: fn(&str, &Value) -> Result<T, Refusal>,
-    ) -> Result<Option<T>, Refusal> {
-        let value = self.0.get(name).filter(|value| !value.is_null());
-        value.map(|value| read(name, value)).transpose()
-    }
-
-    /// As [`Self::get`], where an empty string means absent too.
-    pub(super) fn nonempty<T>(
-        &self,
-        name: &str,
-        read: fn(&str, &Value) -> Result<T, Refusal>,
-    ) -> Result<Option<T>, Refusal> {
-        if self.0.get(name).is_some_and(|value| value == "") {
-            Ok(None)
-        } else {
-            self.get(name, read)
-        }
-    }
-
-    pub(super) fn required<T>(&self, name: &str, read: fn(&str, &Value) -> Result<T, Refusal>) -> Result<T, Refusal> {
-        self.nonempty(name, read)?
-            .ok_or_else(|| Refusal::invalid(name, "it is required"))
-    }
-
-    /// `name` or `description`, which older clients send with the prefix `display_`.
-    pub(super) fn label(&self, name: &str) -> Result<Option<String>, Refusal> {
-        Ok(self.get(name, text)?.or(self.get(&format!("display_{name}"), text)?))
-    }
+/// `name` or `description`, which older clients send with the prefix `display_`.
+pub(super) fn label(given: &Fields<JsonSchema>, name: &str) -> Result<Option<String>, Refusal> {
+    Ok(given
+        .read(name, text)?
+        .or(given.read(&format!("display_{name}"), text)?))
 }
 
 pub(super) fn text(name: &str, value: &Value) -> Result<String, Refusal> {
@@ -85,15 +49,10 @@ pub(super) fn number(name: &str, value: &Value) -> Result<u64, Refusal> {
 }
 
 pub(super) fn boolean(name: &str, value: &Value) -> Result<bool, Refusal> {
-    match value
+    let read = value
         .as_str()
-        .map_or_else(|| value.to_string(), str::to_ascii_lowercase)
-        .as_str()
-    {
-        "true" | "t" | "1" | "yes" | "y" | "on" => Ok(true),
-        "false" | "f" | "0" | "no" | "n" | "off" => Ok(false),
-        _ => Err(Refusal::invalid(name, "it must be true or false")),
-    }
+        .map_or_else(|| boolean_word(&value.to_string()), boolean_word);
+    read.ok_or_else(|| Refusal::invalid(name, "it must be true or false"))
 }
 
 pub(super) fn metadata(name: &str, value: &Value) -> Result<Metadata, Refusal> {

@@ -4,7 +4,7 @@ use http::{Method, StatusCode};
 use openstack::{Answer, Refusal};
 use serde_json::json;
 
-use super::fields::{self, Fields, check_metadata_size};
+use super::fields::{self, check_metadata_size};
 use super::{Call, Reply, named, since};
 use crate::table::{Row, not_found};
 use crate::{Metadata, Snapshot, Volume};
@@ -48,18 +48,18 @@ impl Labeled for Snapshot {
 /// Applies the PUT of a volume or snapshot.
 pub(super) async fn update<T: Labeled>(call: &Call) -> Result<T, Refusal> {
     let id = named::<T>(call).await?.id();
-    let given = Fields::of(&call.body, T::KIND, &LABELS)?;
+    let given = fields::object(&call.body, T::KIND, &LABELS)?;
     if since(call, 53) && !LABELS.iter().any(|name| given.has(name)) {
         return Err(Refusal::invalid(T::KIND, "give a name, a description or metadata"));
     }
     let edit = |row: &mut T| {
         for (name, field) in ["name", "description"].into_iter().zip(row.name_and_description()) {
-            let value = given.label(name)?;
+            let value = fields::label(&given, name)?;
             if value.is_some() || given.has(name) {
                 *field = value;
             }
         }
-        if let Some(metadata) = given.get("metadata", fields::metadata)? {
+        if let Some(metadata) = given.read("metadata", fields::metadata)? {
             *row.metadata() = metadata;
         }
         Ok(())

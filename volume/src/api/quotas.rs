@@ -1,7 +1,7 @@
 //! Limits, quota sets and the quota class `default`, which read and write identity's limits.
 
 use http::StatusCode;
-use identity::NewLimit;
+use openstack::fields::{self, JsonSchema};
 use openstack::form::inner;
 use openstack::{Answer, Refusal, Target};
 use serde_json::{Value, json};
@@ -76,18 +76,14 @@ async fn store(call: &Call, key: &str, project: Option<&str>) -> Reply {
         }
         let refuse = |why: &str| Refusal::invalid(name, why);
         let known = DEFAULTS.into_iter().find(|(known, _)| known == name);
-        let (resource, default) = known.ok_or_else(|| refuse("there is no such quota, and none per volume type"))?;
-        let limit = NewLimit::parse(value).ok_or_else(|| refuse("it must be an integer from -1 to 2147483647"))?;
-        let used = service.used(id, resource).await?;
+        let known = known.ok_or_else(|| refuse("there is no such quota, and none per volume type"))?;
+        let new = fields::quota::<JsonSchema>(name, value, known, 0)?;
+        let used = service.used(id, new.resource).await?;
         let validate = call.flag_present("skip_validation") && !flag(call, "skip_validation")?;
-        if validate && u64::try_from(limit).is_ok_and(|limit| limit < used) {
+        if validate && u64::try_from(new.limit).is_ok_and(|limit| limit < used) {
             return Err(refuse(&format!("it is below the {used} in use")));
         }
-        limits.push(NewLimit {
-            resource,
-            limit,
-            default,
-        });
+        limits.push(new);
     }
     service.identity.set_limits(SERVICE, project, &limits).await?;
     let quota = service.quota(id).await?;

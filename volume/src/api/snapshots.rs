@@ -3,7 +3,7 @@
 use openstack::{Answer, Refusal};
 use serde_json::{Value, json};
 
-use super::fields::{self, Fields, action_name, unsupported_action};
+use super::fields::{self, action_name, unsupported_action};
 use super::labels::{self, LABELS};
 use super::listing::{Listing, marker};
 use super::{Call, Reply, accepted, named, since, timestamp, without};
@@ -63,8 +63,8 @@ fn body(call: &Call, snapshot: &Snapshot) -> Value {
 
 pub(super) async fn create(call: &Call) -> Reply {
     let (service, caller) = (&call.service, call.caller()?);
-    let given = Fields::of(&call.body, "snapshot", &[&LABELS[..], &["volume_id", "force"]].concat())?;
-    let id = given.get("volume_id", fields::id)?;
+    let given = fields::object(&call.body, "snapshot", &[&LABELS[..], &["volume_id", "force"]].concat())?;
+    let id = given.read("volume_id", fields::id)?;
     // Cinder looks a null id up like any other.
     let missing = || match given.has("volume_id") {
         true => not_found("Volume", "None"),
@@ -73,10 +73,10 @@ pub(super) async fn create(call: &Call) -> Reply {
     let volume: Volume = service.authorized(caller, call.action, id.ok_or_else(missing)?).await?;
     let new = NewSnapshot {
         user: caller.user.id.clone(),
-        name: given.label("name")?,
-        description: given.label("description")?,
-        metadata: given.get("metadata", fields::metadata)?.unwrap_or_default(),
-        force: given.get("force", fields::boolean)?.unwrap_or(false),
+        name: fields::label(&given, "name")?,
+        description: fields::label(&given, "description")?,
+        metadata: given.read("metadata", fields::metadata)?.unwrap_or_default(),
+        force: given.read("force", fields::boolean)?.unwrap_or(false),
     };
     let snapshot = service.create_snapshot(service.ledger.new_id(), volume.id, new).await?;
     Ok(Answer::accepted(body(call, &snapshot)))
@@ -108,7 +108,7 @@ pub(super) async fn act(call: &Call) -> Reply {
         "os-force_delete" => delete(call).await,
         action @ "os-reset_status" => {
             let id = named::<Snapshot>(call).await?.id;
-            let status = Fields::of(&call.body, action, &["status"])?.required("status", fields::text)?;
+            let status = fields::object(&call.body, action, &["status"])?.read_required("status", fields::text)?;
             let reset = |snapshot: &mut Snapshot| snapshot.reset_status(&status.to_ascii_lowercase());
             call.service.edit(id, reset).await?;
             accepted()

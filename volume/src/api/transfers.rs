@@ -4,7 +4,7 @@ use openstack::{Answer, Refusal, Target};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::fields::{self, Fields};
+use super::fields;
 use super::listing::{Listing, marker, unknown_marker};
 use super::{Call, Reply, accepted, path_id, since, timestamp};
 use crate::Volume;
@@ -72,11 +72,11 @@ pub(super) async fn show(call: &Call) -> Reply {
 
 pub(super) async fn create(call: &Call) -> Reply {
     let (service, caller) = (&call.service, call.caller()?);
-    let given = Fields::of(&call.body, "transfer", &["volume_id", "name", "no_snapshots"])?;
-    let id = given.required("volume_id", fields::id)?;
+    let given = fields::object(&call.body, "transfer", &["volume_id", "name", "no_snapshots"])?;
+    let id = given.read_required("volume_id", fields::id)?;
     let volume: Volume = service.authorized(caller, call.action, id).await?;
-    let no_snapshots = given.get("no_snapshots", fields::boolean)? == Some(true);
-    let name = given.get("name", fields::text)?;
+    let no_snapshots = given.read("no_snapshots", fields::boolean)? == Some(true);
+    let name = given.read("name", fields::text)?;
     let (volume, key) = service.offer(id, &volume.project, name, no_snapshots).await?;
     let mut body = json!({ "transfer": document(call, &volume) });
     body["transfer"]["auth_key"] = key.into();
@@ -86,7 +86,7 @@ pub(super) async fn create(call: &Call) -> Reply {
 pub(super) async fn accept(call: &Call) -> Reply {
     let project = &call.project()?.id;
     call.allow(&Target::project(project))?;
-    let key = Fields::of(&call.body, "accept", &["auth_key"])?.required("auth_key", fields::text)?;
+    let key = fields::object(&call.body, "accept", &["auth_key"])?.read_required("auth_key", fields::text)?;
     let volume = call
         .service
         .accept(path_id(call, TITLE)?, &key, call.caller()?, project)

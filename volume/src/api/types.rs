@@ -4,7 +4,7 @@ use openstack::{Answer, Refusal};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::fields::{self, Fields, action_name, flag, unsupported_action};
+use super::fields::{self, action_name, flag, unsupported_action};
 use super::filters::{Filters, Order};
 use super::listing::{Listing, check_project_id, unknown_marker, window};
 use super::{Call, Reply, accepted, is_operator, path_id, without};
@@ -122,28 +122,28 @@ fn apply_specs(call: &Call, kind: &mut VolumeType, specs: &Metadata) -> Result<(
 }
 
 fn apply_body(call: &Call, kind: &mut VolumeType) -> Result<(), Refusal> {
-    let given = Fields::of(
+    let given = fields::object(
         &call.body,
         "volume_type",
         &["name", "description", "is_public", IS_PUBLIC, "extra_specs"],
     )?;
-    if let Some(name) = given.get("name", fields::text)? {
+    if let Some(name) = given.read("name", fields::text)? {
         kind.name = name.trim().to_owned();
     }
     if kind.name.is_empty() {
         return Err(Refusal::invalid("name", "it must not be empty"));
     }
-    kind.description = given.get("description", fields::text)?.or(kind.description.take());
+    kind.description = given.read("description", fields::text)?.or(kind.description.take());
     if let Some(public) = given
-        .get("is_public", fields::boolean)?
-        .or(given.get(IS_PUBLIC, fields::boolean)?)
+        .read("is_public", fields::boolean)?
+        .or(given.read(IS_PUBLIC, fields::boolean)?)
     {
         kind.private = !public;
     }
     apply_specs(
         call,
         kind,
-        &given.get("extra_specs", fields::metadata)?.unwrap_or_default(),
+        &given.read("extra_specs", fields::metadata)?.unwrap_or_default(),
     )
 }
 
@@ -270,7 +270,7 @@ pub(super) async fn change_access(call: &Call) -> Reply {
         "removeProjectAccess" => false,
         other => return Err(unsupported_action(other)),
     };
-    let project = Fields::of(&call.body, action, &["project"])?.required("project", fields::text)?;
+    let project = fields::object(&call.body, action, &["project"])?.read_required("project", fields::text)?;
     check_project_id(&project)?;
     let change = |kind: &mut VolumeType| {
         if !kind.private {

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use openstack::{Answer, Refusal, Target};
 use serde_json::{Value, json};
 
-use super::fields::{self, Fields, flag};
+use super::fields::{self, flag};
 use super::labels::{self, LABELS};
 use super::listing::{Listing, listed_project, marker};
 use super::{Call, Reply, accepted, is_operator, named, require_admin, since, timestamp, without};
@@ -127,8 +127,8 @@ fn new_volume(body: &Value) -> Result<NewVolume, Refusal> {
     ];
     // Older clients send these constants with every request.
     let constants = ["status", "attach_status"];
-    let given = Fields::of(body, "volume", &[&LABELS[..], &own, &constants].concat())?;
-    let source = |name| given.nonempty(name, fields::id);
+    let given = fields::object(body, "volume", &[&LABELS[..], &own, &constants].concat())?;
+    let source = |name| given.read_nonempty(name, fields::id);
     let source = match (
         source("imageRef")?.or(source("image_id")?),
         source("snapshot_id")?,
@@ -146,13 +146,13 @@ fn new_volume(body: &Value) -> Result<NewVolume, Refusal> {
         }
     };
     Ok(NewVolume {
-        size_gib: given.get("size", fields::number)?,
+        size_gib: given.read("size", fields::number)?,
         source,
-        volume_type: given.nonempty("volume_type", fields::text)?,
-        name: given.label("name")?,
-        description: given.label("description")?,
-        zone: given.nonempty("availability_zone", fields::text)?,
-        metadata: given.get("metadata", fields::metadata)?.unwrap_or_default(),
+        volume_type: given.read_nonempty("volume_type", fields::text)?,
+        name: fields::label(&given, "name")?,
+        description: fields::label(&given, "description")?,
+        zone: given.read_nonempty("availability_zone", fields::text)?,
+        metadata: given.read("metadata", fields::metadata)?.unwrap_or_default(),
     })
 }
 
