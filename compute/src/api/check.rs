@@ -1,6 +1,7 @@
 //! Validates request values against Nova's schemas.
 
 use openstack::Refusal;
+use openstack::fields::boolean_word;
 use serde_json::{Map, Value};
 
 /// An object of a request.
@@ -10,16 +11,8 @@ pub(crate) type Fields = Map<String, Value>;
 pub(crate) fn no_more_fields(fields: &Fields, known: impl Fn(&str) -> bool) -> Result<(), Refusal> {
     match fields.keys().find(|field| !known(field)) {
         None => Ok(()),
-        Some(field) => Err(Refusal::BadRequest(format!(
-            "Additional properties are not allowed ('{}' was unexpected)",
-            field.escape_debug()
-        ))),
+        Some(field) => Err(Refusal::unexpected(field)),
     }
-}
-
-/// The error for a missing field.
-pub(crate) fn required(field: &str) -> Refusal {
-    Refusal::BadRequest(format!("'{field}' is a required property"))
 }
 
 /// A character that can be seen, or a space. Those that turn or hide text around them are none.
@@ -60,19 +53,10 @@ pub(crate) fn number(field: &str, value: &Value, least: u64) -> Result<u64, Refu
 pub(crate) fn truth(field: &str, value: &Value) -> Result<bool, Refusal> {
     let read = match value {
         Value::Bool(truth) => Some(*truth),
-        Value::String(text) => word(text),
+        Value::String(text) => boolean_word(text),
         _ => None,
     };
     read.ok_or_else(|| Refusal::invalid(field, "it is neither true nor false"))
-}
-
-/// The words themselves.
-pub(crate) fn word(text: &str) -> Option<bool> {
-    match text.to_ascii_lowercase().as_str() {
-        "true" | "1" | "on" | "yes" | "t" | "y" => Some(true),
-        "false" | "0" | "off" | "no" | "f" | "n" => Some(false),
-        _ => None,
-    }
 }
 
 /// One part of a host name.

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use openstack::Refusal;
+use openstack::fields::boolean_word;
 use openstack::form::{moment_seconds, parse_moment};
 use regex::Regex;
 
-use super::check::{truth, word};
+use super::check::truth;
 use super::expression::prepare;
 use super::show::moment_without_zone;
 use super::version::{STRICT, Version};
@@ -129,10 +130,7 @@ impl Filters {
             if is_expression(name) {
                 expressions.insert(name, text);
             } else if !filters.take(name, text, version, operator)? && version >= STRICT {
-                return Err(Refusal::BadRequest(format!(
-                    "Additional properties are not allowed ('{}' was unexpected)",
-                    name.escape_debug()
-                )));
+                return Err(Refusal::unexpected(name));
             }
         }
         // Only those that count: a request may name very many.
@@ -179,13 +177,13 @@ impl Filters {
             "ip" => self.address = Some(expression(name, text)?),
             // No server has an IPv6 address or is soft-deleted.
             "ip6" => self.none = true,
-            "soft_deleted" => self.none |= word(text) == Some(true),
-            "locked" if version < LOCKED_CHECKED => self.locked = word(text),
+            "soft_deleted" => self.none |= boolean_word(text) == Some(true),
+            "locked" if version < LOCKED_CHECKED => self.locked = boolean_word(text),
             "locked" => self.locked = Some(truth(name, &text.into())?),
             // `openstack server list --changes-since` also sends `deleted=False`, which Nova ignores for users.
-            "deleted" => self.deleted = Some(word(text) == Some(true)).filter(|deleted| *deleted || operator),
-            "auto_disk_config" => self.auto_disk_config = Some(text == "AUTO" || word(text) == Some(true)),
-            "config_drive" => self.none |= word(text) == Some(false),
+            "deleted" => self.deleted = Some(boolean_word(text) == Some(true)).filter(|deleted| *deleted || operator),
+            "auto_disk_config" => self.auto_disk_config = Some(text == "AUTO" || boolean_word(text) == Some(true)),
+            "config_drive" => self.none |= boolean_word(text) == Some(false),
             "host" | "node" if operator => self.host = Some(text.to_owned()),
             "host" | "node" => {
                 return Err(Refusal::Forbidden(

@@ -8,7 +8,7 @@ use openstack::{Answer, Refusal, Target};
 use serde_json::{Value, json};
 use store::RecordCondition;
 
-use super::check::{Fields, name, no_more_fields, required};
+use super::check::{Fields, name, no_more_fields};
 use super::differences::{Kind, as_of};
 use super::version::{STRICT, Version};
 use super::{Call, known_parameters, next_page, older, show, version_of};
@@ -151,7 +151,7 @@ pub(super) fn row(call: &Call, name: String, user: String, public: ssh_key::Publ
 }
 
 pub(super) fn key_name(given: &Fields, version: Version) -> Result<String, Refusal> {
-    let value = given.get("name").ok_or_else(|| required("name"))?;
+    let value = given.get("name").ok_or_else(|| Refusal::required("name"))?;
     let name = name("name", value)?;
     let more: &[u8] = if version >= MADE_BY_CLIENTS { b"@." } else { b"" };
     let good = |b: u8| b.is_ascii_alphanumeric() || b"_- ".contains(&b) || more.contains(&b);
@@ -183,7 +183,7 @@ pub(super) fn key(
             Ok((read, None))
         }
         Some(_) => Err(Refusal::invalid("public_key", "it must be a string")),
-        None if version >= MADE_BY_CLIENTS => Err(required("public_key")),
+        None if version >= MADE_BY_CLIENTS => Err(Refusal::required("public_key")),
         None => {
             let made = ssh_key::make(name, call.service.ledger.rng.as_ref()).ok_or(Refusal::Unavailable)?;
             Ok((made.public, Some(made.private)))

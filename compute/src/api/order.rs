@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::attributes::{self, Attributes};
 use super::block_devices::Disks;
-use super::check::{Fields, name, no_more_fields, number, required, truth};
+use super::check::{Fields, name, no_more_fields, number, truth};
 use super::version::Version;
 use crate::flavor::Flavor;
 use crate::quota::Quota;
@@ -174,7 +174,7 @@ fn count(server: &Fields) -> Result<(usize, usize), Refusal> {
 }
 
 fn server_name(name: Option<String>, count: usize) -> Result<String, Refusal> {
-    let name = name.ok_or_else(|| required("name"))?;
+    let name = name.ok_or_else(|| Refusal::required("name"))?;
     let number = if count > 1 { format!("-{count}").len() } else { 0 };
     if name.chars().count() + number > NAME_CHARS_MAX {
         return Err(Refusal::invalid(
@@ -191,7 +191,7 @@ pub(super) fn flavor_reference(body: &Value) -> Result<String, Refusal> {
         Some(Value::String(text)) => Ok(text.clone()),
         Some(Value::Number(number)) => Ok(number.to_string()),
         Some(_) => Err(Refusal::invalid("flavorRef", "it is not a valid id")),
-        None => Err(required("flavorRef")),
+        None => Err(Refusal::required("flavorRef")),
     }
 }
 
@@ -236,7 +236,7 @@ fn nics(server: &Fields, version: Version, count: usize) -> Result<Vec<Nic>, Ref
         }
     };
     match server.get("networks") {
-        None if version >= NETWORKS_NEEDED => Err(required("networks")),
+        None if version >= NETWORKS_NEEDED => Err(Refusal::required("networks")),
         None => Ok(vec![Nic::Auto]),
         Some(Value::String(word)) if version >= NETWORKS_NEEDED => match word.as_str() {
             "auto" => Ok(vec![Nic::Auto]),

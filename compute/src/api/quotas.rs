@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use http::StatusCode;
-use identity::NewLimit;
+use openstack::fields::{JsonSchema, quota};
 use openstack::{Answer, Refusal, Target};
 use serde_json::{Value, json};
 
@@ -116,18 +116,13 @@ async fn store(call: &Call, project: Option<&str>, fields: &Fields, no_networks:
         let refuse = |why: &str| Refusal::invalid(name, why);
         let known = resources.iter().find(|(known, ..)| known == name);
         let &(_, resource, default) = known.ok_or_else(|| refuse("the compute service has no such resource"))?;
-        let limit = NewLimit::parse(value).ok_or_else(|| refuse("it must be an integer from -1 to 2147483647"))?;
         let used = in_use(call, project.unwrap_or(DEFAULTS), name).await?;
-        if !force && u64::try_from(limit).is_ok_and(|limit| limit < used) {
-            return Err(Refusal::BadRequest(format!(
-                "The quota of {limit} for {name} is below the {used} in use. Use force to set it anyway."
-            )));
-        }
-        limits.push(NewLimit {
-            resource,
-            limit,
-            default,
-        });
+        limits.push(quota::<JsonSchema>(
+            name,
+            value,
+            (resource, default),
+            if force { 0 } else { used },
+        )?);
     }
     Ok(call.service.identity.set_limits(SERVICE, project, &limits).await?)
 }

@@ -12,7 +12,7 @@ use volume::Volume;
 use super::actions::fields;
 use super::attributes::device_tag;
 use super::block_devices::text;
-use super::check::{Fields, number, required, truth};
+use super::check::{Fields, number, truth};
 use super::differences::{Kind, as_of};
 use super::servers::{origin, visible};
 use super::version::{STRICT, Version};
@@ -56,7 +56,9 @@ fn volume_in_path(call: &Call) -> Result<Uuid, Refusal> {
 /// The request's fields, its volume, and `delete_on_termination`.
 fn read(call: &Call, known: &[(&str, u16, u16)]) -> Result<(Fields, Uuid, Option<bool>), Refusal> {
     let fields = fields(call, "volumeAttachment", &call.body["volumeAttachment"], known)?;
-    let volume = text(&fields, "volumeId")?.ok_or_else(|| required("volumeId"))?.parse();
+    let volume = text(&fields, "volumeId")?
+        .ok_or_else(|| Refusal::required("volumeId"))?
+        .parse();
     let volume = volume.map_err(|_| Refusal::invalid("volumeId", "it must be a volume id"))?;
     let delete = fields
         .get("delete_on_termination")

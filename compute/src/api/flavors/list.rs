@@ -3,11 +3,11 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use openstack::fields::boolean_word;
 use openstack::{Answer, Refusal};
 use serde_json::{Value, json};
 
 use super::{brief, detailed, is_offered, is_visible, sees_all};
-use crate::api::check::word;
 use crate::api::differences::{Kind, Object, as_of};
 use crate::api::version::STRICT;
 use crate::api::{Call, known_parameters, next_page, older, version_of};
@@ -69,7 +69,7 @@ fn filter(call: &Call) -> Result<impl Fn(&FlavorRow) -> bool, Refusal> {
     let public = match call.filter("is_public") {
         None => Some(true),
         Some(text) if text.eq_ignore_ascii_case("none") => None,
-        Some(text) if word(text).is_some() || !sees_all(call) => word(text),
+        Some(text) if boolean_word(text).is_some() || !sees_all(call) => boolean_word(text),
         Some(_) => return Err(Refusal::invalid("is_public", "it must be true, false or none")),
     };
     Ok(move |row: &FlavorRow| {

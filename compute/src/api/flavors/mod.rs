@@ -79,7 +79,7 @@ fn body<'a>(call: &'a Call, key: &str) -> Result<&'a Fields, Refusal> {
 }
 
 fn required<'a>(fields: &'a Fields, field: &str) -> Result<&'a Value, Refusal> {
-    fields.get(field).ok_or_else(|| check::required(field))
+    fields.get(field).ok_or_else(|| Refusal::required(field))
 }
 
 pub(super) fn brief(row: &FlavorRow, base: &str) -> Object {

@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 use super::{Call, LAST, Reply, Version, accepted, items, neutron, path_id, request, require_version};
 use crate::api::actions::fields;
 use crate::api::block_devices::text;
-use crate::api::check::required;
 use crate::api::order::parsed;
 use crate::rows::Server;
 
@@ -117,7 +116,7 @@ pub(in crate::api) async fn delete(call: Arc<Call>) -> Reply {
 
 /// The floating IP of the server's project that an action names.
 async fn named(call: &Call, server: &Server, address: Option<Ipv4Addr>) -> Result<Value, Refusal> {
-    let address = address.ok_or_else(|| required("address"))?.to_string();
+    let address = address.ok_or_else(|| Refusal::required("address"))?.to_string();
     let filters = [
         ("project_id", server.project.as_str()),
         ("floating_ip_address", &address),
