@@ -212,7 +212,7 @@ impl Kind {
     pub(crate) fn read(&self, given: &Value) -> Result<(String, Document), Refusal> {
         let given = object(self.one, given)?;
         let name = given.get(self.key).filter(|name| !name.is_null());
-        let name = name.ok_or_else(|| lacking(self.key))?;
+        let name = name.ok_or_else(|| Refusal::required(self.key))?;
         Ok((self.name(name)?, self.said(given)?))
     }
 
@@ -285,10 +285,6 @@ fn object<'a>(what: &str, given: &'a Value) -> Result<&'a Document, Refusal> {
         .ok_or_else(|| Refusal::BadRequest(format!("The {what} must be a JSON object.")))
 }
 
-fn lacking(field: &str) -> Refusal {
-    Refusal::BadRequest(format!("'{field}' is a required property"))
-}
-
 fn read_fields(fields: &[Field], given: &Document) -> Result<Document, Refusal> {
     let mut read = Document::new();
     for (name, value) in given {
@@ -296,17 +292,13 @@ fn read_fields(fields: &[Field], given: &Document) -> Result<Document, Refusal> 
             continue;
         }
         let field = fields.iter().find(|field| field.name == name);
-        let field = field.ok_or_else(|| {
-            Refusal::BadRequest(format!(
-                "Additional properties are not allowed ('{name}' was unexpected)"
-            ))
-        })?;
+        let field = field.ok_or_else(|| Refusal::unexpected(name))?;
         read.insert(name.clone(), field.read(value)?);
     }
     let lacks = fields
         .iter()
         .find(|field| field.required && !read.contains_key(field.name));
-    lacks.map_or(Ok(read), |field| Err(lacking(field.name)))
+    lacks.map_or(Ok(read), |field| Err(Refusal::required(field.name)))
 }
 
 impl Field {

@@ -49,7 +49,7 @@ pub(crate) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
     call.refuse_delegated()?;
     let given = inner(&call.body, "application_credential")?;
     let name = text(given, "name").filter(|name| (1..=255).contains(&name.chars().count()));
-    let name = name.ok_or_else(|| Refusal::BadRequest("'name' is a required property".into()))?;
+    let name = name.ok_or_else(|| Refusal::required("name"))?;
     let caller = call.caller()?;
     let Scope::Project(project) = &caller.scope else {
         return Err(Refusal::BadRequest(

@@ -56,7 +56,7 @@ pub(crate) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
     require(&call, &USER, user).await?;
     let project = call.body.get("tenant_id").or_else(|| call.body.get("project_id"));
     let Some(project) = project.and_then(Value::as_str) else {
-        return Err(Refusal::BadRequest("'tenant_id' is a required property".into()));
+        return Err(Refusal::required("tenant_id"));
     };
     check_new(&call, user, project).await?;
     let given = call.body.as_object().cloned().unwrap_or_default();
@@ -231,7 +231,7 @@ async fn authenticate(call: &Call, is_signed: fn(&Signed, &str, u64) -> bool) ->
     let body = ["credentials", "ec2Credentials", "credential"]
         .iter()
         .find_map(|name| call.body.get(name));
-    let body = body.ok_or_else(|| Refusal::BadRequest("'credentials' is a required property".into()))?;
+    let body = body.ok_or_else(|| Refusal::required("credentials"))?;
     let signed = Signed::deserialize(body);
     let signed = signed.map_err(|_| Refusal::BadRequest("access and signature are required properties".into()))?;
     let Some(row) = access_keys::peek(call.service.records(), &signed.access).await? else {

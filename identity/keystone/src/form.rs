@@ -78,7 +78,7 @@ impl Form {
     pub(crate) fn created(&self, given: &Document) -> Result<Document, Refusal> {
         for field in self.fields {
             if field.given == Given::Required && !given.contains_key(field.name) {
-                return Err(Refusal::BadRequest(format!("'{}' is a required property", field.name)));
+                return Err(Refusal::required(field.name));
             }
         }
         let mut row = Document::new();
@@ -112,9 +112,7 @@ impl Form {
                 None if name.starts_with('_') => return Err(Refusal::invalid(name, "the name may not begin with '_'")),
                 None if self.keeps_unknown => {}
                 None => {
-                    return Err(Refusal::BadRequest(format!(
-                        "Additional properties are not allowed ('{name}' was unexpected)"
-                    )));
+                    return Err(Refusal::unexpected(name));
                 }
             }
             row.insert(name.clone(), value.clone());

@@ -343,7 +343,7 @@ fn tags_answer(call: &Call, row: &Document) -> Answer {
 
 pub(crate) async fn replace_tags(call: Arc<Call>) -> Result<Answer, Refusal> {
     let Some(tags) = call.body.get("tags").and_then(Value::as_array) else {
-        return Err(Refusal::BadRequest("'tags' is a required property".into()));
+        return Err(Refusal::required("tags"));
     };
     let row = tag(&call, |_| json!(tags)).await?;
     Ok(tags_answer(&call, &row))

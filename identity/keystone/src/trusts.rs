@@ -44,7 +44,7 @@ pub(crate) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
         ));
     };
     let Some(Value::Bool(impersonation)) = given.get("impersonation") else {
-        return Err(Refusal::BadRequest("'impersonation' is a required property".into()));
+        return Err(Refusal::required("impersonation"));
     };
     call.allow(&Target::user(trustor))?;
     // What came by a trust may be handed on as far as that trust says; other delegations make none.
