@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
 use openstack::Refusal;
+use openstack::fields::ReadField;
 use serde_json::Value;
 
 use super::check::{Fields, is_label, name, printable};
@@ -45,7 +46,7 @@ impl Attributes {
     /// The caller refuses unknown fields.
     pub(crate) fn read(fields: &Fields, version: Version) -> Result<Self, Refusal> {
         Ok(Self {
-            name: fields.get("name").map(|value| name("name", value)).transpose()?,
+            name: fields.read("name", name)?,
             description: fields
                 .contains_key("description")
                 .then(|| text(fields, "description"))

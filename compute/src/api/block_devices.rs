@@ -2,6 +2,7 @@
 
 use compute_protocol::Choice;
 use openstack::Refusal;
+use openstack::fields::ReadField;
 use serde_json::Value;
 use uuid::Uuid;
 use volume::{NewVolume, Source};
@@ -90,7 +91,7 @@ pub(super) fn text<'a>(fields: &'a Fields, field: &str) -> Result<Option<&'a str
 }
 
 pub(super) fn flag(fields: &Fields, field: &str) -> Result<Option<bool>, Refusal> {
-    given(fields, field).map(|value| truth(field, value)).transpose()
+    fields.read_nonempty(field, truth)
 }
 
 fn source(mapping: &Fields) -> Result<Source, Refusal> {
@@ -120,9 +121,7 @@ pub(super) fn boot_index(mapping: &Fields) -> Result<Option<i64>, Refusal> {
 }
 
 pub(super) fn size(mapping: &Fields) -> Result<Option<u64>, Refusal> {
-    given(mapping, "volume_size")
-        .map(|size| number("volume_size", size, 1))
-        .transpose()
+    mapping.read_nonempty("volume_size", |field, size| number(field, size, 1))
 }
 
 /// Legacy mappings in today's format. The device's name says which one boots.

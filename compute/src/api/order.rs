@@ -6,6 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use compute_protocol::bounds::{PORTS_MAX, USER_DATA_BYTES_MAX};
 use network::{Nic, PortOptions};
 use openstack::Refusal;
+use openstack::fields::ReadField;
 use serde_json::Value;
 
 use super::attributes::{self, Attributes};
@@ -109,7 +110,7 @@ pub(crate) fn read(body: &Value, version: Version, quota: &Quota, flavor: Flavor
         admin_password: attributes::admin_password(server)?,
         auto_disk_config: given.auto_disk_config == Some(true),
         flavor,
-        key: server.get("key_name").map(|key| name("key_name", key)).transpose()?,
+        key: server.read("key_name", name)?,
         metadata: attributes::metadata(server, quota)?,
         tags: server
             .get("tags")
@@ -129,10 +130,7 @@ pub(crate) fn read(body: &Value, version: Version, quota: &Quota, flavor: Flavor
         volumes: Vec::new(),
         count,
     };
-    server
-        .get("config_drive")
-        .map(|drive| truth("config_drive", drive))
-        .transpose()?;
+    server.read("config_drive", truth)?;
     let reservation = server
         .get("return_reservation_id")
         .map(|wanted| truth("return_reservation_id", wanted));
@@ -158,7 +156,7 @@ pub(super) fn not_yet(fields: &Fields, field: &str, why: &str) -> Result<(), Ref
 }
 
 fn count(server: &Fields) -> Result<(usize, usize), Refusal> {
-    let number = |field| server.get(field).map(|value| number(field, value, 1)).transpose();
+    let number = |field| server.read(field, |field, value| number(field, value, 1));
     let least = number("min_count")?.unwrap_or(1);
     let most = number("max_count")?.unwrap_or(least);
     if least > most {

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use http::StatusCode;
-use openstack::fields::{JsonSchema, quota};
+use openstack::fields::{JsonSchema, ReadField, quota};
 use openstack::{Answer, Refusal, Target};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::check::{Fields, truth};
 use super::limits::{most, named_project};
@@ -109,7 +109,7 @@ pub(super) async fn details(call: Arc<Call>) -> Result<Answer, Refusal> {
 
 /// Checks all limits of a request, then stores them for a project or as the defaults.
 async fn store(call: &Call, project: Option<&str>, fields: &Fields, no_networks: Version) -> Result<(), Refusal> {
-    let force = truth("force", fields.get("force").unwrap_or(&Value::Bool(false)))?;
+    let force = fields.read("force", truth)? == Some(true);
     let resources = resources(call, no_networks);
     let mut limits = Vec::new();
     for (name, value) in fields.iter().filter(|(name, _)| *name != "force") {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use http::StatusCode;
 use identity::policy::Action;
+use openstack::fields::ReadField;
 use openstack::{Answer, Refusal, Target};
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -60,10 +61,7 @@ fn read(call: &Call, known: &[(&str, u16, u16)]) -> Result<(Fields, Uuid, Option
         .ok_or_else(|| Refusal::required("volumeId"))?
         .parse();
     let volume = volume.map_err(|_| Refusal::invalid("volumeId", "it must be a volume id"))?;
-    let delete = fields
-        .get("delete_on_termination")
-        .map(|value| truth("delete_on_termination", value))
-        .transpose()?;
+    let delete = fields.read("delete_on_termination", truth)?;
     Ok((fields, volume, delete))
 }
 

@@ -23,10 +23,45 @@ pub trait Wording {
 /// Checks and converts the value of the named field.
 pub type Reader<T> = fn(&str, &Value) -> Result<T, Refusal>;
 
-/// An object of a request. Null counts as absent, because clients send it for every option that is not set.
-///
-/// The methods with `&mut self` take a field out and convert it by its type, and [`Self::finish`] refuses what is left. Those
-/// with a [`Reader`] leave it in.
+/// Reads a field with a [`Reader`], for APIs that word the error for each kind of value: Nova and Cinder.
+#[allow(clippy::missing_errors_doc, reason = "each error is the reader's")]
+pub trait ReadField {
+    /// A field that may be absent. Null is passed to the reader.
+    fn read<T>(&self, name: &str, reader: Reader<T>) -> Result<Option<T>, Refusal>;
+    /// Null counts as absent, because clients send it for every option that is not set.
+    fn read_nonnull<T>(&self, name: &str, reader: Reader<T>) -> Result<Option<T>, Refusal>;
+    /// Null and the empty string count as absent.
+    fn read_nonempty<T>(&self, name: &str, reader: Reader<T>) -> Result<Option<T>, Refusal>;
+
+    /// A field that must be there, and not be empty.
+    fn read_required<T>(&self, name: &str, reader: Reader<T>) -> Result<T, Refusal> {
+        self.read_nonempty(name, reader)?
+            .ok_or_else(|| Refusal::invalid(name, "it is required"))
+    }
+}
+
+impl ReadField for Document {
+    fn read<T>(&self, name: &str, reader: Reader<T>) -> Result<Option<T>, Refusal> {
+        self.get(name).map(|value| reader(name, value)).transpose()
+    }
+
+    fn read_nonnull<T>(&self, name: &str, reader: Reader<T>) -> Result<Option<T>, Refusal> {
+        match self.get(name) {
+            Some(Value::Null) => Ok(None),
+            _ => self.read(name, reader),
+        }
+    }
+
+    fn read_nonempty<T>(&self, name: &str, reader: Reader<T>) -> Result<Option<T>, Refusal> {
+        match self.get(name) {
+            Some(value) if value == "" => Ok(None),
+            _ => self.read_nonnull(name, reader),
+        }
+    }
+}
+
+/// An object whose fields are taken out and converted by their types; [`Self::finish`] refuses what is left. Null counts as
+/// absent. A new API should use this.
 pub struct Fields<W>(Document, PhantomData<W>);
 
 fn quoted(text: &str) -> &str {
@@ -41,32 +76,6 @@ impl<W: Wording> Fields<W> {
             .as_object()
             .ok_or_else(|| W::invalid(name, "it must be an object"))?;
         Ok(Self(object.clone(), PhantomData))
-    }
-
-    /// Whether a field is there, even as null.
-    #[must_use]
-    pub fn has(&self, name: &str) -> bool {
-        self.0.contains_key(name)
-    }
-
-    /// A field that may be absent.
-    pub fn read<T>(&self, name: &str, reader: Reader<T>) -> Result<Option<T>, Refusal> {
-        let value = self.0.get(name).filter(|value| !value.is_null());
-        value.map(|value| reader(name, value)).transpose()
-    }
-
-    /// As [`Self::read`], where an empty string means absent too.
-    pub fn read_nonempty<T>(&self, name: &str, reader: Reader<T>) -> Result<Option<T>, Refusal> {
-        match self.0.get(name) {
-            Some(value) if value == "" => Ok(None),
-            _ => self.read(name, reader),
-        }
-    }
-
-    /// A field that must be there, and not be empty.
-    pub fn read_required<T>(&self, name: &str, reader: Reader<T>) -> Result<T, Refusal> {
-        self.read_nonempty(name, reader)?
-            .ok_or_else(|| W::invalid(name, "it is required"))
     }
 
     /// Makes an object without fields stand for one that clears `name`.
@@ -176,7 +185,7 @@ pub fn quota<W: Wording>(
     })
 }
 
-/// The errors of Nova and Keystone.
+/// The errors of Nova, Cinder and Keystone.
 pub struct JsonSchema;
 
 impl Wording for JsonSchema {

@@ -1,6 +1,7 @@
 //! `POST /volumes/{id}/action`.
 
 use http::StatusCode;
+use openstack::fields::ReadField;
 use openstack::{Answer, Refusal};
 use serde_json::json;
 
@@ -49,7 +50,7 @@ pub(super) async fn dispatch(call: &Call) -> Reply {
             require_admin(call)?;
             let given = fields::object(&call.body, action, &["attachment_id", "connector"])?;
             if let Some(id) = given
-                .read("attachment_id", fields::id)?
+                .read_nonnull("attachment_id", fields::id)?
                 .or(volume.attachment.map(|current| current.id))
             {
                 service.release(volume.id, id).await?;
@@ -102,14 +103,14 @@ fn reset(call: &Call, volume: &mut Volume) -> Result<(), Refusal> {
     };
     for (name, actual) in [("attach_status", attach_status), ("migration_status", "none")] {
         if given
-            .read(name, fields::text)?
+            .read_nonnull(name, fields::text)?
             .is_some_and(|wanted| !wanted.eq_ignore_ascii_case(actual))
         {
             let why = format!("it can only be {actual}; `openstack server remove volume` ends an attachment");
             return Err(Refusal::invalid(name, &why));
         }
     }
-    let status = given.read("status", fields::text)?;
+    let status = given.read_nonnull("status", fields::text)?;
     status.map_or(Ok(()), |status| volume.reset_status(&status.to_ascii_lowercase()))
 }
 
@@ -153,7 +154,7 @@ async fn upload(call: &Call, volume: &Volume) -> Reply {
         "visibility",
         "protected",
     ];
-    let force = fields::object(&call.body, UPLOAD, &known)?.read("force", fields::boolean)? == Some(true);
+    let force = fields::object(&call.body, UPLOAD, &known)?.read_nonnull("force", fields::boolean)? == Some(true);
     let check = |volume: &Volume| volume.require_available_or("force", force, "be uploaded");
     check(volume)?;
     let types = service.types().await?.row;

@@ -1,5 +1,6 @@
 //! Attachments. Users read them here; an administrator can also make one without a VM, and gets its ticket.
 
+use openstack::fields::ReadField;
 use openstack::{Answer, Refusal};
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -114,7 +115,7 @@ pub(super) async fn create(call: &Call) -> Reply {
         .await?
         .row;
     if given
-        .read("mode", fields::text)?
+        .read_nonnull("mode", fields::text)?
         .is_some_and(|given| given != "null" && given != mode(&volume))
     {
         return Err(Refusal::invalid(
@@ -124,7 +125,7 @@ pub(super) async fn create(call: &Call) -> Reply {
     }
     let server = given.read_nonempty("instance_uuid", fields::id)?;
     let mut new = Attachment::reserved(service.ledger.new_id(), server, service.ledger.now_ms());
-    new.host = given.read("connector", host)?.flatten();
+    new.host = given.read_nonnull("connector", host)?.flatten();
     if new.host.is_some() {
         new.status = AttachStatus::Attached;
     }

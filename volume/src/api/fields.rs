@@ -1,8 +1,8 @@
 //! The values that request bodies have, with Cinder's errors.
 
 use openstack::Refusal;
-use openstack::fields::{Fields, JsonSchema, asks_for_nothing, boolean_word};
-use openstack::form::inner;
+use openstack::fields::{ReadField, asks_for_nothing, boolean_word};
+use openstack::form::{Document, inner};
 use serde_json::Value;
 use uuid::Uuid;
 
@@ -14,22 +14,21 @@ const DAMAGED_KEY: &str = "halo:damaged";
 const METADATA_KIB_MAX: usize = 32;
 
 /// The object `name` of a body. Fields other than `known` are refused if they ask for anything.
-pub(super) fn object(body: &Value, name: &str, known: &[&str]) -> Result<Fields<JsonSchema>, Refusal> {
-    let unknown = inner(body, name)?
-        .iter()
-        .filter(|(key, _)| !known.contains(&key.as_str()));
+pub(super) fn object<'a>(body: &'a Value, name: &str, known: &[&str]) -> Result<&'a Document, Refusal> {
+    let fields = inner(body, name)?;
+    let unknown = fields.iter().filter(|(key, _)| !known.contains(&key.as_str()));
     let siblings = body.as_object().into_iter().flatten().filter(|(key, _)| *key != name);
     match unknown.chain(siblings).find(|(_, value)| !asks_for_nothing(value)) {
         Some((key, _)) => Err(Refusal::invalid(key, "it is not supported")),
-        None => Fields::of(name, &body[name]),
+        None => Ok(fields),
     }
 }
 
 /// `name` or `description`, which older clients send with the prefix `display_`.
-pub(super) fn label(given: &Fields<JsonSchema>, name: &str) -> Result<Option<String>, Refusal> {
+pub(super) fn label(given: &Document, name: &str) -> Result<Option<String>, Refusal> {
     Ok(given
-        .read(name, text)?
-        .or(given.read(&format!("display_{name}"), text)?))
+        .read_nonnull(name, text)?
+        .or(given.read_nonnull(&format!("display_{name}"), text)?))
 }
 
 pub(super) fn text(name: &str, value: &Value) -> Result<String, Refusal> {

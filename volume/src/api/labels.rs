@@ -1,6 +1,7 @@
 //! Names, descriptions and metadata, of volumes and snapshots alike.
 
 use http::{Method, StatusCode};
+use openstack::fields::ReadField;
 use openstack::{Answer, Refusal};
 use serde_json::json;
 
@@ -49,17 +50,17 @@ impl Labeled for Snapshot {
 pub(super) async fn update<T: Labeled>(call: &Call) -> Result<T, Refusal> {
     let id = named::<T>(call).await?.id();
     let given = fields::object(&call.body, T::KIND, &LABELS)?;
-    if since(call, 53) && !LABELS.iter().any(|name| given.has(name)) {
+    if since(call, 53) && !LABELS.iter().any(|name| given.contains_key(*name)) {
         return Err(Refusal::invalid(T::KIND, "give a name, a description or metadata"));
     }
     let edit = |row: &mut T| {
         for (name, field) in ["name", "description"].into_iter().zip(row.name_and_description()) {
-            let value = fields::label(&given, name)?;
-            if value.is_some() || given.has(name) {
+            let value = fields::label(given, name)?;
+            if value.is_some() || given.contains_key(name) {
                 *field = value;
             }
         }
-        if let Some(metadata) = given.read("metadata", fields::metadata)? {
+        if let Some(metadata) = given.read_nonnull("metadata", fields::metadata)? {
             *row.metadata() = metadata;
         }
         Ok(())

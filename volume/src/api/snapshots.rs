@@ -1,5 +1,6 @@
 //! Snapshots: create, show, list, update and delete.
 
+use openstack::fields::ReadField;
 use openstack::{Answer, Refusal};
 use serde_json::{Value, json};
 
@@ -64,19 +65,19 @@ fn body(call: &Call, snapshot: &Snapshot) -> Value {
 pub(super) async fn create(call: &Call) -> Reply {
     let (service, caller) = (&call.service, call.caller()?);
     let given = fields::object(&call.body, "snapshot", &[&LABELS[..], &["volume_id", "force"]].concat())?;
-    let id = given.read("volume_id", fields::id)?;
+    let id = given.read_nonnull("volume_id", fields::id)?;
     // Cinder looks a null id up like any other.
-    let missing = || match given.has("volume_id") {
+    let missing = || match given.contains_key("volume_id") {
         true => not_found("Volume", "None"),
         false => Refusal::invalid("volume_id", "it is required"),
     };
     let volume: Volume = service.authorized(caller, call.action, id.ok_or_else(missing)?).await?;
     let new = NewSnapshot {
         user: caller.user.id.clone(),
-        name: fields::label(&given, "name")?,
-        description: fields::label(&given, "description")?,
-        metadata: given.read("metadata", fields::metadata)?.unwrap_or_default(),
-        force: given.read("force", fields::boolean)?.unwrap_or(false),
+        name: fields::label(given, "name")?,
+        description: fields::label(given, "description")?,
+        metadata: given.read_nonnull("metadata", fields::metadata)?.unwrap_or_default(),
+        force: given.read_nonnull("force", fields::boolean)?.unwrap_or(false),
     };
     let snapshot = service.create_snapshot(service.ledger.new_id(), volume.id, new).await?;
     Ok(Answer::accepted(body(call, &snapshot)))

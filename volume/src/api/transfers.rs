@@ -1,5 +1,6 @@
 //! `/os-volume-transfer`, and from version 3.55 on `/volume-transfers`.
 
+use openstack::fields::ReadField;
 use openstack::{Answer, Refusal, Target};
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -75,8 +76,8 @@ pub(super) async fn create(call: &Call) -> Reply {
     let given = fields::object(&call.body, "transfer", &["volume_id", "name", "no_snapshots"])?;
     let id = given.read_required("volume_id", fields::id)?;
     let volume: Volume = service.authorized(caller, call.action, id).await?;
-    let no_snapshots = given.read("no_snapshots", fields::boolean)? == Some(true);
-    let name = given.read("name", fields::text)?;
+    let no_snapshots = given.read_nonnull("no_snapshots", fields::boolean)? == Some(true);
+    let name = given.read_nonnull("name", fields::text)?;
     let (volume, key) = service.offer(id, &volume.project, name, no_snapshots).await?;
     let mut body = json!({ "transfer": document(call, &volume) });
     body["transfer"]["auth_key"] = key.into();

@@ -1,5 +1,6 @@
 //! Volume types, their extra specs, and their access lists.
 
+use openstack::fields::ReadField;
 use openstack::{Answer, Refusal};
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -127,23 +128,25 @@ fn apply_body(call: &Call, kind: &mut VolumeType) -> Result<(), Refusal> {
         "volume_type",
         &["name", "description", "is_public", IS_PUBLIC, "extra_specs"],
     )?;
-    if let Some(name) = given.read("name", fields::text)? {
+    if let Some(name) = given.read_nonnull("name", fields::text)? {
         kind.name = name.trim().to_owned();
     }
     if kind.name.is_empty() {
         return Err(Refusal::invalid("name", "it must not be empty"));
     }
-    kind.description = given.read("description", fields::text)?.or(kind.description.take());
+    kind.description = given
+        .read_nonnull("description", fields::text)?
+        .or(kind.description.take());
     if let Some(public) = given
-        .read("is_public", fields::boolean)?
-        .or(given.read(IS_PUBLIC, fields::boolean)?)
+        .read_nonnull("is_public", fields::boolean)?
+        .or(given.read_nonnull(IS_PUBLIC, fields::boolean)?)
     {
         kind.private = !public;
     }
     apply_specs(
         call,
         kind,
-        &given.read("extra_specs", fields::metadata)?.unwrap_or_default(),
+        &given.read_nonnull("extra_specs", fields::metadata)?.unwrap_or_default(),
     )
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
+use openstack::fields::ReadField;
 use openstack::{Answer, Refusal, Target};
 use serde_json::{Value, json};
 
@@ -146,13 +147,13 @@ fn new_volume(body: &Value) -> Result<NewVolume, Refusal> {
         }
     };
     Ok(NewVolume {
-        size_gib: given.read("size", fields::number)?,
+        size_gib: given.read_nonnull("size", fields::number)?,
         source,
         volume_type: given.read_nonempty("volume_type", fields::text)?,
-        name: fields::label(&given, "name")?,
-        description: fields::label(&given, "description")?,
+        name: fields::label(given, "name")?,
+        description: fields::label(given, "description")?,
         zone: given.read_nonempty("availability_zone", fields::text)?,
-        metadata: given.read("metadata", fields::metadata)?.unwrap_or_default(),
+        metadata: given.read_nonnull("metadata", fields::metadata)?.unwrap_or_default(),
     })
 }
 

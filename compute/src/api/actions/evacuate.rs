@@ -1,5 +1,6 @@
 //! The request to rebuild a server of a forced-down host on another host.
 
+use openstack::fields::ReadField;
 use openstack::{Answer, Refusal};
 use serde_json::{Value, json};
 
@@ -29,12 +30,12 @@ pub(super) async fn evacuate(call: &Call, server: &Server, value: &Value) -> Res
         ),
         ("force", "the scheduler always checks the destination"),
     ] {
-        if fields.get(field).map_or(Ok(false), |value| truth(field, value))? {
+        if fields.read(field, truth)? == Some(true) {
             return Err(Refusal::invalid(field, why));
         }
     }
     let evacuation = Evacuation {
-        host: fields.get("host").map(|host| name("host", host)).transpose()?,
+        host: fields.read("host", name)?,
         admin_password: attributes::admin_password(&fields)?,
         stays_off: version_of(call) >= STAYS_OFF,
     };

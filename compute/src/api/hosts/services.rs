@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use openstack::fields::ReadField;
 use openstack::{Answer, Refusal};
 use serde_json::{Value, json};
 
@@ -103,10 +104,7 @@ pub(crate) async fn update(call: Arc<Call>) -> Result<Answer, Refusal> {
             Some(_) => return Err(Refusal::invalid("status", "it must be 'enabled' or 'disabled'")),
         },
         reason: fields.get("disabled_reason").map(reason).transpose()?,
-        forced_down: fields
-            .get("forced_down")
-            .map(|down| truth("forced_down", down))
-            .transpose()?,
+        forced_down: fields.read("forced_down", truth)?,
     };
     if change.reason.is_some() && change.disabled != Some(true) {
         return Err(Refusal::invalid("disabled_reason", "it needs the status 'disabled'"));
