@@ -122,6 +122,7 @@ struct Work<'a> {
     synced: Synced,
     version: u64,
     began_ms: u64,
+    lease_written: Instant,
     sent: usize,
 }
 
@@ -150,6 +151,7 @@ impl<'a> Work<'a> {
             synced,
             version,
             began_ms: swift.clock.now_ms(),
+            lease_written: Instant::now(),
             sent: 0,
         }
     }
@@ -209,6 +211,7 @@ impl<'a> Work<'a> {
     async fn hold(&mut self) -> Result<(), End> {
         self.synced.holder = self.holder.to_owned();
         self.synced.lease_ms = self.now_ms() + LEASE_MS;
+        self.lease_written = Instant::now();
         self.save().await
     }
 
@@ -219,8 +222,7 @@ impl<'a> Work<'a> {
     }
 
     async fn renew(&mut self) -> Result<(), End> {
-        let left_ms = self.synced.lease_ms.saturating_sub(self.now_ms());
-        if !(LEASE_MS / 2..=LEASE_MS).contains(&left_ms) {
+        if self.lease_written.elapsed() > Duration::from_millis(LEASE_MS / 2) {
             self.hold().await?;
         }
         Ok(())
