@@ -26,8 +26,9 @@ pub struct Api {
     pub has_region: bool,
     /// Whether the console calls it, at `console.KEY_urls` if another process serves it.
     pub in_console: bool,
-    /// Whether release 0.2 lacks it. It is then added to existing clusters, and its default port gives way to other ports.
-    pub after_0_2: bool,
+    /// True for every API since release 0.2. These are tables in `[compute]`, are added to existing clusters, and their default
+    /// ports give way to other ports.
+    pub is_addition: bool,
 }
 
 const fn api(key: &'static str, title: &'static str, role: Role, section: &'static str, port: u16) -> Api {
@@ -40,7 +41,7 @@ const fn api(key: &'static str, title: &'static str, role: Role, section: &'stat
         catalog: None,
         has_region: false,
         in_console: false,
-        after_0_2: false,
+        is_addition: false,
     }
 }
 
@@ -83,19 +84,19 @@ impl Api {
     pub const NETWORK: &Self = &Self {
         catalog: Some(("network", "neutron", "")),
         in_console: true,
-        after_0_2: true,
+        is_addition: true,
         ..api("network", "network", Role::Compute, "compute.network", 9696)
     };
     pub const VOLUME: &Self = &Self {
         // Clients that ask for `block-storage` accept this alias, but older ones know no other type.
         catalog: Some(("volumev3", "cinder", "/v3/$(project_id)s")),
         in_console: true,
-        after_0_2: true,
+        is_addition: true,
         ..api("volume", "volume", Role::Compute, "compute.volume", 8776)
     };
     pub const EC2: &Self = &Self {
         has_region: true,
-        after_0_2: true,
+        is_addition: true,
         ..api("ec2", "EC2", Role::Compute, "compute.ec2", 8788)
     };
 
@@ -127,5 +128,19 @@ impl Api {
     pub(crate) fn addresses_in(&self, config: &Value) -> Vec<SocketAddr> {
         let section = self.section.split('.').fold(config, |table, key| &table[key]);
         serde_json::from_value(section["listen"].clone()).unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `halo up` adds them there, and a new role would keep release 0.2 from starting.
+    #[test]
+    fn additions_are_tables_of_compute_and_come_last() {
+        for api in Api::all().skip_while(|api| !api.is_addition) {
+            assert!(api.is_addition && api.role == Role::Compute, "{api:?}");
+            assert_eq!(api.section, format!("compute.{}", api.key));
+        }
     }
 }

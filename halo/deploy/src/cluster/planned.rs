@@ -78,7 +78,7 @@ pub struct Member {
 
 /// The value of [`PlannedCluster::later_apis`] for the files that this release writes.
 pub(super) fn later_apis() -> BTreeMap<String, serde_json::Value> {
-    let later = Api::all().filter(|api| api.after_0_2);
+    let later = Api::all().filter(|api| api.is_addition);
     later.map(|api| (format!("{}_api", api.key), true.into())).collect()
 }
 
@@ -114,7 +114,7 @@ impl PlannedCluster {
 
     /// Whether the files were written with an API.
     pub fn has(&self, api: &Api) -> bool {
-        !api.after_0_2 || self.later_apis.get(&format!("{}_api", api.key)) == Some(&true.into())
+        !api.is_addition || self.later_apis.get(&format!("{}_api", api.key)) == Some(&true.into())
     }
 
     /// Where clients find an API.

@@ -22,13 +22,13 @@ fn keys() -> impl Iterator<Item = (&'static str, u16, bool)> {
         ("metrics", 7081, false),
         ("console", 9777, true),
     ];
-    let apis = Api::all().map(|api| (api.key, api.port, api.after_0_2));
+    let apis = Api::all().map(|api| (api.key, api.port, api.is_addition));
     nodes.into_iter().chain(apis).chain(operators)
 }
 
 impl Default for Ports {
     fn default() -> Self {
-        let saved = keys().filter(|(_, _, after_0_2)| !after_0_2);
+        let saved = keys().filter(|(_, _, is_addition)| !is_addition);
         Self(saved.map(|(key, port, _)| (key.to_owned(), port)).collect())
     }
 }

@@ -223,7 +223,7 @@ mod tests {
         let addresses = plan.processes.iter().flat_map(PlannedProcess::addresses);
         let public = addresses.filter(|(_, address)| !address.ip().is_loopback());
         let ports: BTreeSet<_> = public.map(|(_, address)| address.port()).collect();
-        assert_eq!(ports, [5000, 8080, 8774, 8776, 8788, 9000, 9292, 9696].into());
+        assert_eq!(ports, Api::all().map(|api| api.port).collect());
     }
 
     #[test]

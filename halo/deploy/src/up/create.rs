@@ -295,6 +295,12 @@ mod tests {
                 let path = folder.process_config(&process.name);
                 let loaded = halo_config::load::load(&path, std::iter::empty()).expect("valid");
                 assert_eq!(loaded.unknown, Vec::<String>::new());
+                let listening = halo_config::listening::all(&loaded.config);
+                assert!(
+                    process
+                        .served()
+                        .all(|(api, address)| listening.contains(&(api.title, address)))
+                );
                 let secret = Secret::read(&loaded.config.cluster.secret_file).expect("the path leads to the secret");
                 assert_eq!(secret.reveal().len(), 64);
                 assert!(loaded.config.cluster.ring_file.exists() && loaded.config.admin.token_file.exists());

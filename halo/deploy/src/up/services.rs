@@ -61,7 +61,7 @@ fn usual_ports(cluster: &ClusterFile) -> FromBase {
 /// When no port is free or the folder cannot be written; the next attempt continues.
 pub fn add_apis(folder: &Folder, cluster: &mut ClusterFile, others: &mut dyn PortSource) -> anyhow::Result<()> {
     Api::all()
-        .filter(|api| api.after_0_2)
+        .filter(|api| api.is_addition)
         .try_for_each(|api| add_api(folder, cluster, api, others))
 }
 
