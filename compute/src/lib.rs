@@ -11,12 +11,13 @@
 //! agent  --long poll----> hosts: poll <-----------+       hosts: report -+ <--report-- agent
 //! ```
 //! The service sends no commands. It stores the desired state that a user requests, the host receives that state, and the host
-//! reports the actual state. Read [`mod@rows`] for the stored records, then [`mod@wishes`] and [`mod@report`] for a VM's
+//! reports the actual state. Read [`mod@rows`] for the stored records, then [`mod@desired_state`] and [`mod@report`] for a VM's
 //! lifecycle. [`mod@operations`] has the rules of snapshot, rebuild, resize, rescue and evacuation.
 //! [`mod@volumes`] keeps attachments in sync with the volume service.
 
 mod api;
 mod authorized_keys;
+mod desired_state;
 mod entry;
 mod flavor;
 mod hardware;
@@ -38,7 +39,6 @@ mod state;
 mod testing;
 mod vnc;
 mod volumes;
-mod wishes;
 
 pub use api::client::{Client, Disk, Instance, KeyPair, Launch, Phase, Prepared, VolumeLabels};
 pub use api::{ROUTES, network_router, router};

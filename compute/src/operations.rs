@@ -4,6 +4,7 @@ use compute_protocol::Power;
 use openstack::Refusal;
 use uuid::Uuid;
 
+use crate::desired_state::{conflict, next_generation, require_host, require_idle, require_settled, require_state};
 use crate::flavor::Flavor;
 use crate::report::{fail, mark_running};
 use crate::rows::{
@@ -12,7 +13,6 @@ use crate::rows::{
 };
 use crate::servers::Origin;
 use crate::state::{PowerState, TaskState, VmState};
-use crate::wishes::{conflict, next_generation, require_host, require_idle, require_settled, require_state};
 
 /// The operation that a user requests.
 pub(crate) enum Request {

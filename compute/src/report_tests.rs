@@ -2,8 +2,8 @@ use compute_protocol::Reboots;
 use uuid::Uuid;
 
 use super::*;
+use crate::desired_state::{Action, wished};
 use crate::testing::{running as run, server};
-use crate::wishes::{Action, wished};
 
 fn report(generation: u64, event: Event) -> Report {
     Report {

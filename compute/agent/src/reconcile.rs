@@ -176,7 +176,7 @@ pub enum Next {
     /// Remove its domain and all its files.
     Remove,
     /// Report what is so already.
-    Tell(Event),
+    Report(Event),
     /// This generation cannot run here.
     GiveUp(Trouble),
 }
@@ -217,11 +217,11 @@ pub fn next(wish: &Machine, found: &Found) -> Next {
     match wish.wanted {
         Wanted::Deleted if found.folder && is_stale_removal(wish, found.record.generation) => Next::Wait,
         Wanted::Deleted if found.folder || found.power.is_some() => Next::Remove,
-        Wanted::Deleted => Next::Tell(Event::Deleted),
+        Wanted::Deleted => Next::Report(Event::Deleted),
         Wanted::Evacuated if found.power.is_some() => Next::RemoveDomain,
-        Wanted::Evacuated if !found.folder => Next::Tell(Event::Deleted),
+        Wanted::Evacuated if !found.folder => Next::Report(Event::Deleted),
         Wanted::Evacuated if found.result_reported => Next::Wait,
-        Wanted::Evacuated => Next::Tell(Event::Evacuated),
+        Wanted::Evacuated => Next::Report(Event::Evacuated),
         Wanted::Other => Next::Rest,
         Wanted::Stopped => journal::next(wish, found).unwrap_or_else(|| stop(found)),
         _ if wish.revision < found.revision_min => Next::Rest,
@@ -247,14 +247,14 @@ fn hold(wish: &Machine, found: &Found) -> Next {
             if phase == reported {
                 Next::Rest
             } else {
-                Next::Tell(event)
+                Next::Report(event)
             }
         }
         _ if phase == Phase::Stopped => Next::Rest,
-        _ if found.off == Some(OffCause::Broken) => Next::Tell(Event::Stopped {
+        _ if found.off == Some(OffCause::Broken) => Next::Report(Event::Stopped {
             cause: StopCause::Crashed,
         }),
-        _ => Next::Tell(Event::Stopped {
+        _ => Next::Report(Event::Stopped {
             cause: StopCause::Guest,
         }),
     }
@@ -264,10 +264,10 @@ fn run(wish: &Machine, found: &Found) -> Next {
     let record = &found.record;
     match found.power {
         // It may go on, or not, as if it were to be started.
-        Some(Power::Running | Power::Paused) if record.generation != wish.generation => Next::Tell(Event::Starting),
+        Some(Power::Running | Power::Paused) if record.generation != wish.generation => Next::Report(Event::Starting),
         Some(Power::Running | Power::Paused) if wish.reboots.hard > record.reboots.hard => Next::Reset,
         Some(Power::Running | Power::Paused) if wish.reboots.soft > record.reboots.soft => Next::ShutDown,
-        Some(Power::Running) if record.phase != Phase::Running => Next::Tell(Event::Running),
+        Some(Power::Running) if record.phase != Phase::Running => Next::Report(Event::Running),
         // The supervisor of its volumes resumes it.
         Some(Power::Paused) if found.io_error && !wish.volumes.is_empty() => Next::Rest,
         // It has run, so its cards are in their networks.
@@ -288,7 +288,7 @@ fn run_from_off(wish: &Machine, found: &Found) -> Next {
         return Next::DiscardSaved;
     }
     if let Some(cause) = by_itself(wish, found) {
-        return Next::Tell(Event::Stopped { cause });
+        return Next::Report(Event::Stopped { cause });
     }
     let used = wish.keeps_disk || record.ran;
     if !found.disk && used && has_local_data(wish) {
@@ -328,7 +328,7 @@ fn stop(found: &Found) -> Next {
         None | Some(Power::Absent | Power::Stopped | Power::Crashed) if found.record.phase == Phase::Stopped => {
             Next::Rest
         }
-        None | Some(Power::Absent | Power::Stopped | Power::Crashed) => Next::Tell(Event::Stopped {
+        None | Some(Power::Absent | Power::Stopped | Power::Crashed) => Next::Report(Event::Stopped {
             cause: StopCause::Wanted,
         }),
     }

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use super::servers::visible;
 use super::version::Version;
 use super::{Call, version_of};
+use crate::desired_state::conflict;
 use crate::rows::Server;
 use crate::state::PowerState;
-use crate::wishes::conflict;
 
 /// From here on the response has the same form for all hypervisors.
 const STANDARD: Version = Version(48);

@@ -122,7 +122,7 @@ async fn a_change_through_another_process_costs_seconds() {
     // The agent has read all there was.
     let _held = tokio::time::timeout(Duration::from_secs(1), host.poll()).await;
     let began = Instant::now();
-    let stopping = elsewhere.wish(machine.id, crate::wishes::Action::Stop, &origin);
+    let stopping = elsewhere.wish(machine.id, crate::desired_state::Action::Stop, &origin);
     let polling = host.poll();
     tokio::pin!(polling);
     let early = tokio::time::timeout(Duration::from_millis(1), &mut polling).await;

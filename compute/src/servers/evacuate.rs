@@ -6,13 +6,13 @@ use openstack::Refusal;
 use uuid::Uuid;
 
 use super::{Origin, Relocation, no_such};
+use crate::desired_state::require_host;
 use crate::entry::Entry;
 use crate::hosts::HostError;
 use crate::operations::{Request, begin, check};
 use crate::rows::{Host, Migration, MigrationStatus, OperationKind, Server, Stored, Verb, names};
 use crate::service::Compute;
 use crate::volumes::retried_later;
-use crate::wishes::require_host;
 
 /// Servers whose copies are listed.
 const LISTED_MAX: usize = 10_000;

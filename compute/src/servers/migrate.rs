@@ -9,12 +9,12 @@ use ledger::LedgerError;
 use openstack::Refusal;
 
 use super::{Origin, Relocation};
+use crate::desired_state::{next_generation, require_host};
 use crate::entry::Entry;
 use crate::operations::{Request, finish, move_to};
 use crate::rows::{DesiredState, Move, OperationKind, Server, Stored, Verb};
 use crate::service::Compute;
 use crate::state::PowerState;
-use crate::wishes::{next_generation, require_host};
 
 impl Server {
     /// The migration for which its host should stop it.

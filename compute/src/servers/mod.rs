@@ -3,6 +3,7 @@
 
 mod action_log;
 mod create;
+mod desired_state;
 mod evacuate;
 pub(crate) mod groups;
 mod interfaces;
@@ -12,7 +13,6 @@ mod operate;
 mod placement;
 mod update;
 mod upgrade;
-mod wish;
 
 pub(crate) use action_log::measure;
 pub use create::COUNT_MAX;

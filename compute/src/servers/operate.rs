@@ -4,11 +4,11 @@ use openstack::Refusal;
 use uuid::Uuid;
 
 use super::Origin;
+use crate::desired_state::require_host;
 use crate::entry::Entry;
 use crate::operations::{Request, begin, check};
 use crate::rows::{Host, Image, Server, Verb, names};
 use crate::service::Compute;
-use crate::wishes::require_host;
 
 impl Compute {
     /// Refuses an operation before anything is looked up or created for it. The commit checks lock and state again.

@@ -5,13 +5,13 @@ use openstack::Refusal;
 use uuid::Uuid;
 
 use super::{Origin, no_such};
+use crate::desired_state::require_host;
 use crate::entry::{Entry, Obstacle, Uncommitted};
 use crate::flavor::Flavor;
 use crate::rows::names::{self, Part, Resource};
 use crate::rows::{Action, Actions, Host, Server, Verb};
 use crate::schedule::Amount;
 use crate::service::Compute;
-use crate::wishes::require_host;
 
 impl Origin {
     pub(crate) fn check_lock(&self, server: &Server) -> Result<(), Refusal> {

@@ -4,9 +4,9 @@ use compute_protocol::ACTIONS_FEATURE;
 use ledger::LedgerError;
 use openstack::Refusal;
 
+use crate::desired_state::require_host;
 use crate::rows::{Host, Server, names};
 use crate::service::Compute;
-use crate::wishes::require_host;
 
 pub(crate) fn old_agent(server: uuid::Uuid) -> Refusal {
     Refusal::Conflict(format!(

@@ -11,12 +11,12 @@ use volume::Volume;
 
 use super::release::Release;
 use super::{check_volumes, for_nova, free_device, need_devices_feature, retried_later, same_device};
+use crate::desired_state::{require_host, require_idle};
 use crate::entry::Entry;
 use crate::rows::{Actions, Mapping, MappingState, Placement, Server, Stored, Verb, names};
 use crate::servers::{Order, Origin, old_agent};
 use crate::service::Compute;
 use crate::state::VmState::{Active, Error, Paused, Resized, Stopped};
-use crate::wishes::{require_host, require_idle};
 
 /// How a request to attach waits for the host's report.
 const REPORT_WAIT: Duration = Duration::from_secs(3);

@@ -5,7 +5,7 @@
 //! ```text
 //! Prepare      disks -> record (made for generation N, on image B)
 //! Start        `starting` accepted -> record (Starting) -> domain, paused -> taps filtered -> links up -> runs
-//! Tell         report accepted -> record (Running, Stopped)
+//! Report       report accepted -> record (Running, Stopped)
 //! ShutDown     record (Leaving) -> power button … -> off
 //! Suspend      record (Pausing) -> paused -> links down -> memory saved
 //! Operation    see reconcile::Journal
@@ -247,13 +247,13 @@ impl Worker {
             tracing::debug!(machine = %self.id, ?step, "next step");
         }
         // Without their file system nothing is there of machines that have disks.
-        if matches!(step, Next::Prepare | Next::Operation(_) | Next::Tell(Event::Deleted)) {
+        if matches!(step, Next::Prepare | Next::Operation(_) | Next::Report(Event::Deleted)) {
             let host = Arc::clone(&self.host);
             let machines = blocking(move || host.folder.machine_ids()).await;
             machines.map_err(|error| Trouble::Later(format!("is the data folder mounted? {error}")))?;
         }
         // Nobody would stop its relays afterwards.
-        if step == Next::Tell(Event::Deleted) {
+        if step == Next::Report(Event::Deleted) {
             self.supervisor.sync().await?;
         }
         let done = match step {
@@ -278,7 +278,7 @@ impl Worker {
             Next::ShutDown => self.shut_down(&found).await,
             Next::Reset => self.reset(wish).await,
             Next::Remove => self.remove().await,
-            Next::Tell(event) => self.tell(wish, event).await,
+            Next::Report(event) => self.tell(wish, event).await,
             Next::GiveUp(trouble) => Err(failed(trouble.reason(), true)),
         };
         match done {

@@ -160,8 +160,8 @@ pub(super) fn next(machine: &Machine, found: &Found) -> Option<Next> {
     Some(match failure {
         // After a failure, this state describes a VM that does not exist.
         _ if found.result_reported => Next::Wait,
-        Some(reason) => Next::Tell(Event::OperationFailed { id, reason, power }),
-        None => Next::Tell(Event::OperationDone { id, power }),
+        Some(reason) => Next::Report(Event::OperationFailed { id, reason, power }),
+        None => Next::Report(Event::OperationDone { id, power }),
     })
 }
 
@@ -239,7 +239,7 @@ mod tests {
                 ..crate::wishes::machine(1)
             };
             assert_eq!(
-                matches!(next(&machine, &found), Some(Next::Tell(_))),
+                matches!(next(&machine, &found), Some(Next::Report(_))),
                 number < 100,
                 "{number}"
             );

@@ -75,7 +75,7 @@ fn a_new_machine_gets_disks_then_asks_then_tells() {
     found.record.ran = false;
     assert_eq!(next(&wish, &found), Next::Start);
     let found = in_phase(Phase::Starting, Some(Power::Running));
-    assert_eq!(next(&wish, &found), Next::Tell(Event::Running));
+    assert_eq!(next(&wish, &found), Next::Report(Event::Running));
     assert_eq!(next(&wish, &ran(Some(Power::Running))), Next::Rest);
 }
 
@@ -89,7 +89,11 @@ fn nothing_is_removed_unless_its_row_says_deleted() {
         let left = found.folder || found.power.is_some();
         assert_eq!(
             step,
-            if left { Next::Remove } else { Next::Tell(Event::Deleted) },
+            if left {
+                Next::Remove
+            } else {
+                Next::Report(Event::Deleted)
+            },
             "{found:?}"
         );
     }
@@ -121,7 +125,10 @@ fn a_start_that_was_cut_short_is_finished_where_it_stopped() {
         generation: 2,
         ..wish.clone()
     };
-    assert_eq!(next(&another, &ran(Some(Power::Running))), Next::Tell(Event::Starting));
+    assert_eq!(
+        next(&another, &ran(Some(Power::Running))),
+        Next::Report(Event::Starting)
+    );
 }
 
 #[test]
@@ -159,7 +166,7 @@ fn what_the_host_ended_comes_back_and_what_the_guest_ended_does_not() {
             },
         )
     };
-    let told = |cause| Next::Tell(Event::Stopped { cause });
+    let told = |cause| Next::Report(Event::Stopped { cause });
     assert_eq!(off(OffCause::Shutdown, false), told(StopCause::Guest));
     assert_eq!(off(OffCause::Broken, true), told(StopCause::Crashed));
     assert_eq!(off(OffCause::Broken, false), Next::Start);
@@ -276,7 +283,7 @@ fn a_machine_that_should_be_off_is_told_once() {
     let wish = wish(Wanted::Stopped);
     assert_eq!(next(&wish, &ran(Some(Power::Running))), Next::ShutDown);
     assert_eq!(next(&wish, &ran(Some(Power::Paused))), Next::ShutDown);
-    let told = Next::Tell(Event::Stopped {
+    let told = Next::Report(Event::Stopped {
         cause: StopCause::Wanted,
     });
     assert_eq!(next(&wish, &in_phase(Phase::Leaving, Some(Power::Stopped))), told);

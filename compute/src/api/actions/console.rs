@@ -5,8 +5,8 @@ use openstack::{Answer, Refusal};
 use serde_json::{Value, json};
 
 use crate::api::{Call, check};
+use crate::desired_state::require_host;
 use crate::rows::Server;
-use crate::wishes::require_host;
 
 pub(super) async fn output(call: &Call, server: &Server, value: &Value) -> Result<Answer, Refusal> {
     let lines = match value.get("length") {

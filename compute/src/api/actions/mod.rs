@@ -18,10 +18,10 @@ use super::check::{Fields, no_more_fields};
 use super::proxies::floating_ips;
 use super::servers::{origin, visible};
 use super::{Call, may, networks, version_of};
+use crate::desired_state::{Action, reset};
 use crate::operations::Request;
 use crate::rows::Server;
 use crate::state::VmState;
-use crate::wishes::{Action, reset};
 
 pub(super) async fn dispatch(call: Arc<Call>) -> Result<Answer, Refusal> {
     let (call, server) = (&call, &visible(&call).await?.row);

@@ -15,9 +15,9 @@ use super::check::no_more_fields;
 use super::differences::Kind;
 use super::servers::{document, origin, visible};
 use super::{Call, version_of};
+use crate::desired_state::conflict;
 use crate::rows::{Server, Verb};
 use crate::state::VmState;
-use crate::wishes::conflict;
 
 /// Whether a lock blocks a change. As in Nova, it protects the VM and its metadata, but not its name or tags.
 #[derive(PartialEq)]

@@ -26,7 +26,9 @@ pub struct Cluster {
 #[derive(Debug, thiserror::Error)]
 pub enum FindError {
     /// Nothing was created there.
-    #[error("{0} holds no cluster; halo up --data {0} creates one")]
+    #[error(
+        "{0} holds no cluster; halo up --data {0} creates one. For a cluster of several computers, run the command on a node"
+    )]
     None(String),
     /// It cannot be read.
     #[error(transparent)]

@@ -13,7 +13,7 @@ use wire::status::{NodeDetails, NodeStatus};
 
 use super::lines::DELETED_COUNTED_MAX;
 use super::rings::{being_replaced, cannot_receive, holds_partitions};
-use super::summary::{Answers, MadeAnew};
+use super::summary::{Answers, Rereplication};
 use crate::backups::backup_state;
 use crate::node_names;
 use crate::work::compare_partitions::open_jobs;
@@ -138,8 +138,8 @@ async fn members(cluster: Option<&ClusterClient>) -> Result<BTreeSet<NodeId>, St
 }
 
 /// How far the copies are that failed devices had, under all policies together, and the devices that have yet to receive some.
-async fn made_anew(cluster: Option<&ClusterClient>) -> (MadeAnew, BTreeSet<DeviceId>) {
-    let (mut all, mut receiving) = (MadeAnew::default(), BTreeSet::new());
+async fn made_anew(cluster: Option<&ClusterClient>) -> (Rereplication, BTreeSet<DeviceId>) {
+    let (mut all, mut receiving) = (Rereplication::default(), BTreeSet::new());
     let Some(cluster) = cluster else {
         return (all, receiving);
     };

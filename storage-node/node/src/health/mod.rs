@@ -24,4 +24,4 @@ pub use placement::Placement;
 pub use problems::{first_clause, metadata_disk_hangs, metadata_disk_is_full, named, unproven};
 pub use rings::{cannot_receive, holds_partitions, replicas_to_drain};
 pub use stopping::against_stopping;
-pub use summary::{Answers, MadeAnew, status};
+pub use summary::{Answers, Rereplication, status};

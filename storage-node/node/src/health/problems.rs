@@ -11,7 +11,7 @@ use ids::{DeviceId, NodeId};
 use wire::status::{DISK_FULL, DISK_HANGS, DeviceStatus, NOT_MOUNTED, NodeDetails, NodeStatus, ShardsStatus};
 
 use super::lines::{ProblemLine, ShardHealth, ShardLine};
-use super::summary::{Answers, MadeAnew};
+use super::summary::{Answers, Rereplication};
 use super::{placement, waiting};
 use crate::shard::CLOCK_SKEW_MAX_MS;
 
@@ -584,8 +584,8 @@ fn chunks(answers: &Answers, shards: &[ShardLine], obstacle: Option<&str>) -> Ve
 }
 
 /// A device that failed is no problem any more once others have all its copies.
-pub(super) fn made_anew(copies: &MadeAnew) -> Option<Problem> {
-    let MadeAnew { copied, partitions, .. } = copies;
+pub(super) fn made_anew(copies: &Rereplication) -> Option<Problem> {
+    let Rereplication { copied, partitions, .. } = copies;
     let which = named("device", "devices", copies.devices.iter().copied().map(u64::from));
     let then = match &copies.waiting {
         _ if copies.paused => "paused until `halo ring resume`".to_owned(),

@@ -36,13 +36,13 @@ fn after(fault: impl FnOnce(&mut Answers)) -> Status {
     status(&answers)
 }
 
-fn two_of_nine(waiting: Option<&str>) -> MadeAnew {
-    MadeAnew {
+fn two_of_nine(waiting: Option<&str>) -> Rereplication {
+    Rereplication {
         devices: BTreeSet::from([2]),
         partitions: 9,
         copied: 2,
         waiting: waiting.map(str::to_owned),
-        ..MadeAnew::default()
+        ..Rereplication::default()
     }
 }
 

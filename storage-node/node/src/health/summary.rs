@@ -42,7 +42,7 @@ pub struct Answers {
     /// Why some of those partitions cannot be repaired now.
     pub repair_blocked: Option<String>,
     /// Copies that failed devices had.
-    pub made_anew: MadeAnew,
+    pub made_anew: Rereplication,
     /// What is wrong with the directories that the cluster's services ask, in sentences.
     pub directories: Vec<String>,
     /// Background tasks that have panicked, in sentences.
@@ -73,9 +73,9 @@ impl Answers {
     }
 }
 
-/// How far others are with the copies that failed devices had.
+/// The progress of replacing the copies that failed devices had.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct MadeAnew {
+pub struct Rereplication {
     /// These devices; none when all copies are made.
     pub devices: BTreeSet<u32>,
     /// Copies of partitions to be made.

@@ -84,7 +84,7 @@ pub(crate) fn answers(nodes: Vec<(NodeId, Result<NodeStatus, String>)>, summary:
         details: (1..=3).map(|id| (NodeId(id), Some(compared(id)))).collect(),
         open_partitions: Some(0),
         repair_blocked: None,
-        made_anew: MadeAnew::default(),
+        made_anew: Rereplication::default(),
         directories: Vec::new(),
         failed_tasks: Vec::new(),
         restored: None,

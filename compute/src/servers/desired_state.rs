@@ -9,10 +9,10 @@ use tokio::sync::broadcast::error::RecvError;
 use uuid::Uuid;
 
 use super::{Origin, no_such};
+use crate::desired_state::{Action, wished};
 use crate::entry::Entry;
 use crate::rows::{DesiredState, Server, Stored, Verb};
 use crate::service::Compute;
-use crate::wishes::{Action, wished};
 
 /// How long a deletion waits for the host to say that nothing is left. Most take less, and clients that ask at once
 /// whether the machine is gone need not ask again.
