@@ -5,7 +5,6 @@
 //!     `-> object that the caller may read (`object`) ------------------------------+--> first bytes, inspected --> the image
 //! ```
 
-mod attempts;
 mod destinations;
 mod network;
 mod object;

@@ -20,7 +20,7 @@ use futures::{StreamExt, TryStreamExt};
 use http::header::{ACCEPT, ACCEPT_ENCODING, CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH, LOCATION, USER_AGENT};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Empty};
-use http_client::{Server, Trust};
+use http_client::{Server, Trust, first_success, in_turn};
 use http_server::{Stalled, Stalling};
 use hyper::body::Incoming;
 use store::{Body, BodyError};
@@ -29,7 +29,6 @@ use tokio::time::timeout;
 use url::{Host, Position, Url};
 
 use super::Source;
-use super::attempts::{first_success, in_turn};
 use super::destinations::{Closed, Destinations};
 use super::network::{Network, Socket};
 use super::proxy::Proxy;

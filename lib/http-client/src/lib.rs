@@ -6,6 +6,7 @@
 //! It follows no redirect, uses no proxy from the environment and repeats no request, because the first two could reach a host
 //! that the operator did not allow, and a request may have taken effect.
 
+mod attempts;
 mod connection;
 mod server;
 pub mod sigv4;
@@ -16,6 +17,7 @@ use std::io;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
+pub use attempts::{first_success, in_turn};
 pub use connection::{Connection, read_body};
 pub use server::{Server, is_loopback};
 pub use trust::{Trust, TrustError};
@@ -35,11 +37,17 @@ pub enum Error {
     #[error("cannot connect to {0}: {1}")]
     Connect(String, io::Error),
     /// The request may have been received.
-    #[error("the connection broke: {0}{cause}", cause = .0.source().map(|cause| format!(": {cause}")).unwrap_or_default())]
+    #[error("{}", explain(.0))]
     Broken(hyper::Error),
     /// The response's body exceeds the caller's limit.
     #[error("the response is longer than {0} bytes")]
     TooLong(usize),
+}
+
+fn explain(error: &hyper::Error) -> String {
+    let what = if error.is_parse() { "" } else { "the connection broke: " };
+    let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
+    format!("{what}{error}{cause}")
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Where a server is, and how to connect to it.
 
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,10 +9,10 @@ use http::uri::Authority;
 use http::{HeaderValue, Request, Response};
 use hyper::body::Body;
 use socket2::{SockRef, TcpKeepalive};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
-use crate::{Connection, Error, Socket, Trust, read_body};
+use crate::{Connection, Error, Socket, Trust, first_success, in_turn, read_body};
 
 /// A VNC tunnel may be silent for hours, so nothing else would notice that its peer is gone.
 const KEEPALIVE: Duration = Duration::from_secs(30);
@@ -96,10 +96,7 @@ impl Server {
     }
 
     async fn socket(&self) -> io::Result<TcpStream> {
-        let socket = TcpStream::connect((self.host.as_str(), self.port)).await?;
-        socket.set_nodelay(true)?;
-        SockRef::from(&socket).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE))?;
-        Ok(socket)
+        connect_to_any(lookup_host((self.host.as_str(), self.port)).await?.collect()).await
     }
 
     /// Speaks to this server over a socket that the caller has connected, and under the caller's timeout.
@@ -130,4 +127,14 @@ impl Server {
     fn failed(&self, error: io::Error) -> Error {
         Error::Connect(self.authority.clone(), error)
     }
+}
+
+pub(crate) async fn connect_to_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+    let ordered = in_turn(addresses.iter().map(SocketAddr::ip).collect()).into_iter();
+    let ordered = ordered.filter_map(|ip| addresses.iter().copied().find(|address| address.ip() == ip));
+    let connected = first_success(ordered.map(TcpStream::connect).collect()).await;
+    let socket = connected.ok_or_else(|| io::Error::other("the name has no address"))??;
+    socket.set_nodelay(true)?;
+    SockRef::from(&socket).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE))?;
+    Ok(socket)
 }

@@ -67,3 +67,18 @@ fn a_malformed_port_is_not_replaced_by_the_default() {
 fn a_file_without_a_certificate_is_refused() {
     assert!(matches!(Trust::from_pem(b"text"), Err(TrustError::Empty)));
 }
+
+#[tokio::test]
+async fn an_address_that_drops_packets_does_not_hold_up_the_next() {
+    let silent = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
+    silent
+        .bind(&std::net::SocketAddr::from(([127, 0, 0, 2], 0)).into())
+        .unwrap();
+    silent.listen(0).unwrap();
+    let first = silent.local_addr().unwrap().as_socket().unwrap();
+    let _fills_the_backlog = std::net::TcpStream::connect(first).unwrap();
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let second = listener.local_addr().unwrap();
+    let connected = crate::server::connect_to_any(vec![first, second]).await;
+    assert_eq!(connected.unwrap().peer_addr().unwrap(), second);
+}

@@ -1,7 +1,8 @@
 //! The CAs that a server's certificate is checked against.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 use std::{fmt, io};
 
 use rustls::pki_types::pem::PemObject;
@@ -10,6 +11,9 @@ use rustls::{ClientConfig, RootCertStore};
 use tokio_rustls::TlsConnector;
 
 use crate::Socket;
+
+/// The system's CAs are hundreds of files, and container sync asks for them once for each container.
+const SYSTEM_KEPT: Duration = Duration::from_secs(60);
 
 /// Trusted CAs. Cheap to clone.
 #[derive(Clone)]
@@ -31,7 +35,9 @@ pub enum TrustError {
     #[error("no CA certificate was found: the CA file must be in PEM format")]
     Empty,
     /// The system has none.
-    #[error("no CA certificate was found on this computer: install ca-certificates, or name a CA file")]
+    #[error(
+        "no CA certificate was found on this computer: install ca-certificates, and correct or unset SSL_CERT_FILE and SSL_CERT_DIR"
+    )]
     NoneInstalled,
 }
 
@@ -42,7 +48,7 @@ impl Trust {
     /// [`TrustError`].
     pub fn load(ca_file: Option<&Path>) -> Result<Self, TrustError> {
         let Some(path) = ca_file else {
-            return Self::of(rustls_native_certs::load_native_certs().certs).ok_or(TrustError::NoneInstalled);
+            return Self::of_system().ok_or(TrustError::NoneInstalled);
         };
         let unreadable = |error| TrustError::Unreadable(path.to_owned(), error);
         Self::from_pem(&std::fs::read(path).map_err(unreadable)?).map_err(|empty| unreadable(io::Error::other(empty)))
@@ -54,6 +60,15 @@ impl Trust {
     /// When it has none.
     pub fn from_pem(pem: &[u8]) -> Result<Self, TrustError> {
         Self::of(CertificateDer::pem_slice_iter(&text::pem(pem)).flatten().collect()).ok_or(TrustError::Empty)
+    }
+
+    fn of_system() -> Option<Self> {
+        static LOADED: Mutex<Option<(Instant, Trust)>> = Mutex::new(None);
+        let mut loaded = LOADED.lock().unwrap_or_else(PoisonError::into_inner);
+        if loaded.as_ref().is_none_or(|(at, _)| at.elapsed() > SYSTEM_KEPT) {
+            *loaded = Self::of(rustls_native_certs::load_native_certs().certs).map(|trust| (Instant::now(), trust));
+        }
+        loaded.as_ref().map(|(_, trust)| trust.clone())
     }
 
     fn of(certificates: Vec<CertificateDer<'static>>) -> Option<Self> {

@@ -1,4 +1,4 @@
-//! Tries the addresses of a web server so that an unresponsive one does not use up the time for the others (based on RFC 8305).
+//! Tries the addresses of a server so that an unresponsive one does not use up the time for the others (based on RFC 8305).
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -13,7 +13,8 @@ const ADDRESSES_MAX: usize = 8;
 const HEAD_START: Duration = Duration::from_secs(2);
 
 /// The addresses to try. IPv4 and IPv6 take turns, because often all of one family are unreachable.
-pub(super) fn in_turn(addresses: Vec<IpAddr>) -> Vec<IpAddr> {
+#[must_use]
+pub fn in_turn(addresses: Vec<IpAddr>) -> Vec<IpAddr> {
     let mut counts = [0_usize; 2];
     let rank = |address: IpAddr| {
         let count = &mut counts[usize::from(address.is_ipv6())];
@@ -30,7 +31,7 @@ pub(super) fn in_turn(addresses: Vec<IpAddr>) -> Vec<IpAddr> {
 }
 
 /// The result of the first attempt that succeeds, else the last error; none without an attempt.
-pub(super) async fn first_success<T, E>(attempts: Vec<impl Future<Output = Result<T, E>>>) -> Option<Result<T, E>> {
+pub async fn first_success<T, E>(attempts: Vec<impl Future<Output = Result<T, E>>>) -> Option<Result<T, E>> {
     let (mut waiting, mut running, mut failed) = (attempts.into_iter(), FuturesUnordered::new(), None);
     loop {
         running.extend(waiting.next());
