@@ -277,6 +277,11 @@ disks = ["/srv/d1"]
             ("\"/srv/d1\"", "\"srv/d1\"", "must be an absolute path"),
             ("\"/srv/d1\"", "", "computer a has no disks"),
             ("name = \"photos\"", "ports.console = 9000", "ports.console are both"),
+            (
+                "name = \"photos\"",
+                "ports = { network = 9696, s3 = 9696 }",
+                "ports.network are both",
+            ),
             ("disks", "diks", "unknown field `diks`"),
             ("name = \"photos\"", "ports.s4 = 1", "unknown field `s4`"),
             (

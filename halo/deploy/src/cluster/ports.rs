@@ -45,7 +45,7 @@ impl TryFrom<BTreeMap<String, u16>> for Ports {
                     known.join("`, `")
                 ));
             }
-            // The plans of 0.3 lack this default even where the file gave it.
+            // The plans of 0.3 lack this default even where the file gave it, so it never gives way.
             if (key.as_str(), port) != (Api::NETWORK.key, Api::NETWORK.port) {
                 ports.0.insert(key, port);
             }
@@ -66,7 +66,11 @@ impl Ports {
                     .chain(all.iter().map(|(_, port)| port))
                     .all(|other| other != port)
             };
-            let port = self.0.get(key).copied().or_else(|| (default..u16::MAX).find(is_free));
+            let port = self
+                .0
+                .get(key)
+                .copied()
+                .or_else(|| (default..u16::MAX).find(is_free).filter(|_| key != Api::NETWORK.key));
             all.push((key, port.unwrap_or(default)));
         }
         all
