@@ -11,7 +11,7 @@ pub(crate) type Fields = Map<String, Value>;
 pub(crate) fn no_more_fields(fields: &Fields, known: impl Fn(&str) -> bool) -> Result<(), Refusal> {
     match fields.keys().find(|field| !known(field)) {
         None => Ok(()),
-        Some(field) => Err(Refusal::unexpected(field)),
+        Some(field) => Err(Refusal::unexpected(field.escape_debug())),
     }
 }
 

@@ -130,7 +130,7 @@ impl Filters {
             if is_expression(name) {
                 expressions.insert(name, text);
             } else if !filters.take(name, text, version, operator)? && version >= STRICT {
-                return Err(Refusal::unexpected(name));
+                return Err(Refusal::unexpected(name.escape_debug()));
             }
         }
         // Only those that count: a request may name very many.

@@ -271,7 +271,7 @@ fn next_page(call: &Call, marker: &str) -> Value {
 fn known_parameters(call: &Call, since: Version, known: &[&str]) -> Result<(), Refusal> {
     let odd = call.query.iter().find(|(name, _)| !known.contains(&name.as_str()));
     match odd {
-        Some((name, _)) if version_of(call) >= since => Err(Refusal::unexpected(name)),
+        Some((name, _)) if version_of(call) >= since => Err(Refusal::unexpected(name.escape_debug())),
         _ => Ok(()),
     }
 }

@@ -95,8 +95,7 @@ impl Refusal {
 
     /// 400 for an unknown field or parameter.
     #[must_use]
-    pub fn unexpected(field: &str) -> Self {
-        let field = field.escape_debug();
+    pub fn unexpected(field: impl std::fmt::Display) -> Self {
         Self::BadRequest(format!(
             "Additional properties are not allowed ('{field}' was unexpected)"
         ))
