@@ -83,12 +83,13 @@ pub(crate) async fn round(swift: &Swift, holder: &str) -> Result<usize, StoreErr
         after = records.last().map(|(name, _)| name.clone());
         let jobs = records.into_iter().filter_map(|(name, record)| {
             let synced = Synced::decode(&record)?;
+            // Only the holder changes `lease_ms`. Every PUT of the container changes the record's version.
             let has_expired = || {
                 swift
                     .sync_leases
                     .0
                     .lock()
-                    .has_expired(name, record.version, Instant::now())
+                    .has_expired(name, synced.lease_ms, Instant::now())
             };
             let taken = synced.lease_ms != 0 && synced.holder != holder && !has_expired();
             let waits = is_ahead(synced.retry_ms, swift.clock.now_ms());

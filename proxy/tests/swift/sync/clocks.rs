@@ -32,6 +32,7 @@ async fn a_lease_holds_for_its_period_whatever_its_holder_took_for_the_time() {
         put(&format!("/c/{until_ms}")).body("x").send(&pair.a).await.is(201);
         change_record(&pair.a, |row| row["lease_ms"] = until_ms.into()).await;
         assert_eq!(once(&pair.a).await, 0, "{until_ms}");
+        put("/c").send(&pair.a).await.is(202);
         tokio::time::pause();
         tokio::time::advance(std::time::Duration::from_secs(30)).await;
         tokio::time::resume();
