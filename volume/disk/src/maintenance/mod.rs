@@ -51,15 +51,17 @@ impl Disks {
         let (mut waiting, mut early) = (Vec::new(), EarlyPasses::default());
         let poll = || async {
             tokio::time::sleep(POLL_INTERVAL).await;
-            self.queued().await.0
+            self.queued().await
         };
         let mut polling = Box::pin(poll());
         loop {
             tokio::select! {
-                queued = &mut polling, if waiting.is_empty() => {
+                (queued, complete) = &mut polling, if waiting.is_empty() => {
                     let own = queued.into_iter().filter(|(family, work)| self.is_responsible(*family, work));
                     waiting.extend(own.map(|(family, work)| (family, self.age_ms(&work.row) >= IDLE_MS)));
-                    self.leases.lock().end_round();
+                    if complete.is_ok() {
+                        self.leases.lock().end_round();
+                    }
                     polling = Box::pin(poll());
                 }
                 family = early.next(), if waiting.is_empty() => waiting.push((family, false)),
