@@ -187,7 +187,6 @@ impl From<LoginError> for Refusal {
     }
 }
 
-/// What a service did not explain itself: whether a repeat helps, and whose fault it is.
 impl From<LedgerError> for Refusal {
     fn from(error: LedgerError) -> Self {
         match error {
@@ -203,6 +202,7 @@ impl From<Contended> for Refusal {
     }
 }
 
+/// What a service did not explain itself: whether a repeat helps, and whose fault it is.
 impl From<StoreError> for Refusal {
     fn from(error: StoreError) -> Self {
         match error {
