@@ -1,15 +1,13 @@
 """Bucket policies, public access blocks and IAM keys in a cluster that still has a proxy of an earlier release."""
 
-import subprocess
-
 import requests
 from kit.cluster import ONCE, SEPARATE, SWIFT_KEYS, Cluster, variables
 from kit.iam import Account, allow, deny, policy
 from kit.locks import refused
-from kit.runner import Figures, OwnClusters, Skipped
+from kit.runner import Figures, OwnClusters
 from kit.waiting import wait_for
 
-from cases.upgrades import BLOCK, SECONDS_MAX, copy, deny_deletes, get, multipart, put, replace, restart, upgraded
+from cases.upgrades import BLOCK, SECONDS_MAX, copy, deny_deletes, get, multipart, put, release, replace, restart, upgraded
 
 
 def swift(cluster: Cluster, method: str, path: str, headers: dict[str, str] | None = None, anonymous: bool = False) -> int:
@@ -68,9 +66,7 @@ def old_proxy(world: OwnClusters) -> Figures:
 
 def scoped_key(world: OwnClusters) -> Figures:
     """Release 0.3 refuses a key that has a scope, also one that was narrowed later, and a bucket whose policy it cannot read."""
-    old = next((halo for halo in world.options.previous if " 0.3." in subprocess.check_output([halo, "--version"], text=True)), None)
-    if old is None:
-        raise Skipped("release 0.3 is not given (`cargo xtask faults --full` builds it, --previous names it)")
+    old = release(world, "0.3")
     with world.cluster("scopes", extra=SEPARATE) as cluster:
         account = Account(cluster, "team")
         for bucket in ("own", "modern"):

@@ -6,6 +6,7 @@ import shutil
 import subprocess
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -136,9 +137,7 @@ def finished(world: OwnClusters) -> Figures:
 @contextlib.contextmanager
 def upgraded(world: OwnClusters) -> Iterator[tuple[Cluster, str]]:
     """A cluster that release 0.2 founded and this one runs, and the program of 0.2."""
-    old = next((halo for halo in world.options.previous if " 0.2." in subprocess.check_output([halo, "--version"], text=True)), None)
-    if old is None:
-        raise Skipped("release 0.2 is not given (`cargo xtask faults --full` builds it, --previous names it)")
+    old = release(world, "0.2")
     with world.cluster("upgrade", halo=old, extra=SEPARATE) as cluster:
         s3 = cluster.boto()
         for feature in FEATURES:
@@ -149,6 +148,14 @@ def upgraded(world: OwnClusters) -> Iterator[tuple[Cluster, str]]:
         restart(cluster, str(world.halo))
         load.verify()
         yield cluster, str(old)
+
+
+def release(world: OwnClusters, name: str) -> Path:
+    """The program of an earlier release."""
+    for halo in world.options.previous:
+        if f" {name}." in subprocess.check_output([halo, "--version"], text=True):
+            return halo
+    raise Skipped(f"release {name} is not given (`cargo xtask faults --full` builds it, --previous names it)")
 
 
 def restart(cluster: Cluster, halo: str) -> None:
