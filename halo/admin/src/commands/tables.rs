@@ -102,7 +102,12 @@ pub(super) fn status(full: &FullStatus) {
 }
 
 fn verdict(status: &Status) -> String {
+    // Shards count only the chunks of which they were told that a copy is missing.
+    let hides_copies = |kind: &str| matches!(kind, "node_away" | "disk_not_mounted" | "device_out" | "device_missing");
     let short = match status.short_chunks {
+        Some(count) if status.problems.iter().any(|problem| hides_copies(&problem.kind)) => {
+            format!("{count} chunks under-replicated besides those on unavailable disks")
+        }
         Some(count) => format!("{count} chunks under-replicated"),
         None => "the number of under-replicated chunks is unknown because a shard is unavailable".to_owned(),
     };

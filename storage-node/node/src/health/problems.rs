@@ -487,7 +487,10 @@ fn of_devices(answers: &Answers, kind: Kind, why: &str, devices: &BTreeSet<(Devi
     );
     let which = format!("{which} on {}", nodes(answers, homes.into_iter()));
     match kind {
-        Kind::DiskNotMounted => format!("not mounted: {which}; mount the disk, and the device opens automatically"),
+        Kind::DiskNotMounted => format!(
+            "not mounted: {which}; mount the disk, and the device opens automatically, or replace a disk that has failed \
+             (docs/failed-disk.md)"
+        ),
         Kind::DeviceReadOnly | Kind::DeviceOut if lacks_room(why) => {
             format!("no space is left on {which}: delete objects, or other files on the disk ({why})")
         }
