@@ -83,3 +83,28 @@ impl Compute {
         Ok(self.committed(entry).await.map(drop)?)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ComputeOptions;
+    use crate::testing::World;
+
+    const SERVERS: [Uuid; 1] = [Uuid::from_u128(1)];
+
+    #[tokio::test(start_paused = true)]
+    async fn a_claim_lasts_while_it_is_renewed_and_expires_whatever_the_wall_clock_says() {
+        let world = World::new(ComputeOptions::default());
+        let (begun, lease) = (Instant::now(), Duration::from_millis(LEASE_MS));
+        let holder = world.compute.with_claim(&SERVERS, std::future::pending::<()>());
+        let killed = tokio::time::timeout(3 * lease, holder);
+        let next = async {
+            tokio::time::sleep(POLL).await;
+            world.cluster.clock.advance_ms(KEPT_MS);
+            world.compute.with_claim(&SERVERS, async { begun.elapsed() }).await
+        };
+        let (_, waited) = tokio::join!(killed, next);
+        let waited = waited.expect("it gets the claim");
+        assert!(waited > 4 * lease - 2 * RENEW_EVERY && waited < 5 * lease, "{waited:?}");
+    }
+}
