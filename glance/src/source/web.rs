@@ -24,7 +24,6 @@ use http_client::{Server, Trust, first_success, in_turn};
 use http_server::{Stalled, Stalling};
 use hyper::body::Incoming;
 use store::{Body, BodyError};
-use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use url::{Host, Position, Url};
 
@@ -78,7 +77,8 @@ enum Route<'a> {
 pub(crate) struct Web {
     network: Arc<dyn Network>,
     open: Destinations,
-    trust: OnceCell<Trust>,
+    /// The system's CAs if none.
+    trust: Option<Trust>,
 }
 
 impl Web {
@@ -86,7 +86,7 @@ impl Web {
         Self {
             network,
             open,
-            trust: OnceCell::new(),
+            trust: None,
         }
     }
 
@@ -178,10 +178,10 @@ impl Web {
                         .await?
                 }
             };
-            let trust = if is_secure {
-                Some(self.trust.get_or_try_init(system_trust).await?.clone())
-            } else {
-                None
+            let trust = match &self.trust {
+                _ if !is_secure => None,
+                None => Some(system_trust().await?),
+                own => own.clone(),
             };
             io::Result::Ok((stream, trust))
         };

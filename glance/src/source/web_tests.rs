@@ -61,7 +61,7 @@ async fn certificates_are_checked_for_the_name_in_the_url() {
         connected: Mutex::default(),
     });
     let web = Web {
-        trust: OnceCell::new_with(Trust::from_pem(cert.pem().as_bytes()).ok()),
+        trust: Trust::from_pem(cert.pem().as_bytes()).ok(),
         ..Web::new(network.clone(), Destinations::default())
     };
 

@@ -11,7 +11,7 @@ use proxy::s3::S3Options;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use serde::{Deserialize, Serialize};
-use url::{Host, Url};
+use url::Url;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::{Config, FilePath, Role, ServiceSection};
@@ -193,11 +193,7 @@ impl Config {
 /// Whether a URL leads to the computer that uses it.
 #[must_use]
 pub fn is_loopback_url(text: &str) -> bool {
-    Url::parse(text).is_ok_and(|url| match url.host() {
-        Some(Host::Ipv4(ip)) => ip.is_loopback(),
-        Some(Host::Ipv6(ip)) => ip.is_loopback(),
-        other => other == Some(Host::Domain("localhost")),
-    })
+    Url::parse(text).is_ok_and(|url| url.host_str().is_some_and(http_client::is_loopback))
 }
 
 /// The certificates of a PEM file, without the private key that it may also hold.

@@ -1,10 +1,9 @@
 //! Builds LDAP searches and parses their entries. All external input is escaped (RFC 4515).
 
 use std::collections::HashMap;
-use std::net::IpAddr;
 
 use ldap3::{SearchEntry, ldap_escape, parse_filter};
-use url::{Host, Url};
+use url::Url;
 
 use super::{LdapOptions, LdapSetupError};
 
@@ -60,13 +59,7 @@ pub(super) fn doubts(options: &LdapOptions) -> Vec<&'static str> {
 pub(super) fn check(options: &LdapOptions) -> Result<(), LdapSetupError> {
     let wrong = || LdapSetupError::Url(options.url.clone());
     let url = Url::parse(&options.url).map_err(|_| wrong())?;
-    let here = match url.host() {
-        Some(Host::Ipv4(ip)) => ip.is_loopback(),
-        Some(Host::Ipv6(ip)) => ip.is_loopback(),
-        // LDAP is no special scheme of URLs, so addresses come as names.
-        Some(Host::Domain(name)) => name == "localhost" || name.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback()),
-        None => return Err(wrong()),
-    };
+    let here = http_client::is_loopback(url.host_str().ok_or_else(wrong)?);
     match url.scheme() {
         "ldaps" => {}
         "ldap" if options.start_tls || here => {}

@@ -30,7 +30,8 @@ impl<K: Ord> LeaseWatch<K> {
         Self { period, seen }
     }
 
-    /// Notes the version that a lease has `now`, and returns whether it has expired.
+    /// Notes the version that a lease has `now`, and returns whether it has expired. If others write the record too, pass a
+    /// field that only the holder changes.
     pub fn has_expired(&mut self, lease: K, version: u64, now: Instant) -> bool {
         let known = self.seen.get(&lease).filter(|seen| seen.version == version);
         let (since, in_this_round) = (known.map_or(now, |seen| seen.since), true);

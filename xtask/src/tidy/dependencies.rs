@@ -54,7 +54,16 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("audit", &["clock", "tasks"]),
     (
         "identity",
-        &["clock", "tasks", "text", "store", "ledger", "audit", "access-policy"],
+        &[
+            "clock",
+            "tasks",
+            "text",
+            "http-client",
+            "store",
+            "ledger",
+            "audit",
+            "access-policy",
+        ],
     ),
     ("http-server", &["clock", "text", "audit"]),
     (
@@ -114,6 +123,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "halo-config",
         &[
+            "http-client",
             "ids",
             "clock",
             "text",
