@@ -49,13 +49,13 @@ pub struct NodeRecord {
 /// The commands that this release can apply. A kind of command that is newer is proposed only once every node says so:
 /// 1 is `RaiseFence`, 2 is `CreateBucketUnder` and buckets that note changes; 3 looks after fragments; 4 is
 /// `ChangeRecords`; 5 is `RaiseApplyVersion`, and with [`APPLY_VERSION`](metadata::APPLY_VERSION) 1 `ClearRepaired`;
-/// 6 knows version 2, in which quotas of buckets hold; 7 knows version 3, with object lock and lifecycle.
-pub const COMMANDS_LEVEL: u32 = 7;
+/// 6 knows version 2, in which quotas of buckets hold; 7 knows version 3, with object lock and lifecycle; 8 knows version 4.
+pub const COMMANDS_LEVEL: u32 = 8;
 /// The level of a node that gives commands the outcomes of the newest version when the shard says so.
 pub const LEVEL_OF_APPLY_VERSION: u32 = LEVELS_OF_APPLY_VERSIONS[metadata::APPLY_VERSION as usize];
 /// The level of the nodes that know each version of outcomes. One that is missing here does not compile: old nodes would
 /// count as knowing it.
-const LEVELS_OF_APPLY_VERSIONS: [u32; 4] = [0, 5, 6, 7];
+const LEVELS_OF_APPLY_VERSIONS: [u32; 5] = [0, 5, 6, 7, 8];
 /// The level of a node that applies `ChangeRecords`.
 pub const LEVEL_OF_RECORDS: u32 = 4;
 /// The level of a node that knows erasure coded policies.

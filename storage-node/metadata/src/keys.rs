@@ -70,6 +70,8 @@ pub enum Release {
     V0_2,
     /// Adds apply version 3.
     V0_3,
+    /// Adds apply version 4.
+    V0_4,
 }
 
 /// The oldest release that may open a shard with this row. Other new rows are written only after the apply version was raised.
@@ -78,7 +80,8 @@ pub fn oldest_reader(shard: ShardKind, family: Family, key: &[u8], value: Option
     match family {
         Family::Meta if key == APPLY_VERSION => match value.map(crate::codec::decode_row::<u32>) {
             Some(Ok(version)) if version < crate::LOCK_AND_LIFECYCLE_SINCE => Release::V0_2,
-            _ => Release::V0_3,
+            Some(Ok(version)) if version < crate::FIVE_VOTERS_SINCE => Release::V0_3,
+            _ => Release::V0_4,
         },
         Family::Records if shard == ShardKind::Keys => Release::V0_2,
         later if later > Family::Changes => Release::V0_2,

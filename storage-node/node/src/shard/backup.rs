@@ -312,7 +312,9 @@ impl Shards {
 
 fn frame(shard: ShardId, part: Part) -> Result<Frame, Failure> {
     match part {
-        Part::NotFor0_1 | Part::NotFor0_2 => Err(Failure::Source(format!("shard {shard} sent an unexpected part"))),
+        Part::NotFor0_1 | Part::NotFor0_2 | Part::NotFor0_3 => {
+            Err(Failure::Source(format!("shard {shard} sent an unexpected part")))
+        }
         Part::Begin { applied, .. } => Ok(Frame::Shard { shard, applied }),
         Part::Rows { number, rows } => Ok(Frame::Rows { number, rows }),
         Part::End { parts, hash } => Ok(Frame::ShardEnd { parts, hash }),

@@ -6,8 +6,8 @@
 //!
 //! Head, then for each shard: Shard, Rows ..., ShardEnd; Tail at the end
 //! ```
-//! A file without its `Tail` is incomplete. Each `ShardEnd` holds a BLAKE3 hash of that shard's rows. Version 2 has the same
-//! layout. It marks a file with a shard of apply version 3 or more, which release 0.2 must not restore.
+//! A file without its `Tail` is incomplete. Each `ShardEnd` holds a BLAKE3 hash of that shard's rows. Versions 2 and 3 have the
+//! same layout. They mark a file with a shard of apply version 3, which release 0.2 must not restore, or 4, which 0.3 must not.
 //!
 //! Knows: bytes. Must not know: their source or destination.
 
@@ -26,9 +26,9 @@ use super::{Space, layout};
 
 const MAGIC: &[u8; 8] = b"HALOMETA";
 /// The version of a file whose rows need no later one.
-const FIRST_FORMAT: u16 = 1;
+pub(crate) const FIRST_FORMAT: u16 = 1;
 /// The latest version. Raise it only with a reader for every earlier number.
-pub(crate) const BACKUP_FORMAT: u16 = 2;
+const BACKUP_FORMAT: u16 = 3;
 /// The longest body: a part of rows, which holds at least one row of any size a shard takes.
 const FRAME_BYTES_MAX: usize = 32 * 1024 * 1024;
 
@@ -80,20 +80,25 @@ pub(crate) fn write_magic(to: &mut dyn Write) -> io::Result<()> {
     to.write_all(&FIRST_FORMAT.to_le_bytes())
 }
 
-/// Raises the file's version if the frame has a row that release 0.2 would misjudge.
-pub(crate) fn raise_version_for(file: &File, frame: &Frame) -> io::Result<()> {
+/// Raises the file's `version` if the frame has a row that earlier releases would misread. Returns the new one.
+pub(crate) fn raise_version_for(file: &File, version: u16, frame: &Frame) -> io::Result<u16> {
     let Frame::Rows { rows, .. } = frame else {
-        return Ok(());
+        return Ok(version);
     };
-    let is_newer = |row: &PartRow| {
+    let reader = |row: &PartRow| {
+        let (family, key) = layout::in_rows(&row.key).filter(|_| row.space == Space::Rows as u8)?;
         // The kind of shard matters only to release 0.1.
-        let reader = |(family, key)| oldest_reader(ShardKind::Keys, family, key, Some(&row.value));
-        row.space == Space::Rows as u8 && layout::in_rows(&row.key).map(reader) > Some(Release::V0_2)
+        Some(oldest_reader(ShardKind::Keys, family, key, Some(&row.value)))
     };
-    if rows.iter().any(is_newer) {
-        file.write_all_at(&BACKUP_FORMAT.to_le_bytes(), MAGIC.len() as u64)?;
+    let needed = match rows.iter().filter_map(reader).max().unwrap_or_default() {
+        Release::V0_1 | Release::V0_2 => FIRST_FORMAT,
+        Release::V0_3 => 2,
+        Release::V0_4 => BACKUP_FORMAT,
+    };
+    if needed > version {
+        file.write_all_at(&needed.to_le_bytes(), MAGIC.len() as u64)?;
     }
-    Ok(())
+    Ok(needed.max(version))
 }
 
 /// Writes one frame.

@@ -12,7 +12,7 @@ use clock::threads;
 
 use crate::private;
 use crate::shard::DiskSpace;
-use crate::shard::backup_file::{Frame, raise_version_for, write_frame, write_magic};
+use crate::shard::backup_file::{FIRST_FORMAT, Frame, raise_version_for, write_frame, write_magic};
 
 const PART: &str = "part";
 /// Bytes between two syncs, so that no single sync stalls the objects on the same disk.
@@ -26,6 +26,7 @@ pub(super) struct NotWritten(pub(super) String);
 pub(super) struct Output {
     file: PathBuf,
     to: BufWriter<File>,
+    version: u16,
     synced_bytes: u64,
     /// Set for a scheduled backup, which leaves the disk's reserve free.
     scheduled: Option<Arc<()>>,
@@ -49,6 +50,7 @@ impl Output {
             Ok(Self {
                 file,
                 to: BufWriter::new(part),
+                version: FIRST_FORMAT,
                 synced_bytes: 0,
                 scheduled,
             })
@@ -62,7 +64,7 @@ impl Output {
                 keep_reserve(self.to.get_ref())?;
             }
             write_frame(&mut self.to, &frame)?;
-            raise_version_for(self.to.get_ref(), &frame)?;
+            self.version = raise_version_for(self.to.get_ref(), self.version, &frame)?;
             let written = self.to.get_ref().stream_position()?;
             if written - self.synced_bytes >= SYNC_EVERY_BYTES {
                 self.to.get_ref().sync_data()?;

@@ -3,7 +3,8 @@
 //! ```text
 //! version 1 | postcard(StoreIdentity)     every release
 //! version 2 | postcard(StoreIdentity)     a shard has rows that release 0.1 would misinterpret
-//! version 3 | postcard(StoreIdentity)     a shard has apply version 3 or more, which release 0.2 would misinterpret
+//! version 3 | postcard(StoreIdentity)     a shard has apply version 3, which release 0.2 would misinterpret
+//! version 4 | postcard(StoreIdentity)     a shard has apply version 4 or more, which release 0.3 does not know
 //! ```
 //! Every release reads this row first, and refuses to start if it does not know the version. The version is raised in the same
 //! write that adds the first such row (STORE-1), and is never lowered.
@@ -18,12 +19,13 @@ use crate::shard::{ReadSpaces, RowStore, Space, StoreFailed, WriteSet};
 
 const SINCE_0_2: u8 = 2;
 const SINCE_0_3: u8 = 3;
+const SINCE_0_4: u8 = 4;
 
 /// Who the store is; `None` before its birth.
 pub(super) fn read(store: &dyn ReadSpaces) -> Result<Option<StoreIdentity>, StoreFailed> {
     let value = store.get(Space::State, &layout::identity())?;
     let identity = value.map(|value| match value.first() {
-        Some(&(SINCE_0_2 | SINCE_0_3)) => from_value(&with_version(&value, VALUE_FORMAT)),
+        Some(&(SINCE_0_2..=SINCE_0_4)) => from_value(&with_version(&value, VALUE_FORMAT)),
         _ => from_value(&value),
     });
     identity.transpose()
@@ -50,6 +52,7 @@ pub(super) fn write_for(
         Release::V0_1 => return store.write(&set),
         Release::V0_2 => SINCE_0_2,
         Release::V0_3 => SINCE_0_3,
+        Release::V0_4 => SINCE_0_4,
     };
     let raising = lock.lock();
     let value = store.get(Space::State, &layout::identity())?;
@@ -66,7 +69,8 @@ pub(super) fn write_for(
 pub(super) fn oldest_reader(store: &dyn ReadSpaces) -> Result<Release, StoreFailed> {
     let value = store.get(Space::State, &layout::identity())?;
     Ok(match value.and_then(|value| value.first().copied()) {
-        Some(SINCE_0_3..) => Release::V0_3,
+        Some(SINCE_0_4..) => Release::V0_4,
+        Some(SINCE_0_3) => Release::V0_3,
         Some(SINCE_0_2) => Release::V0_2,
         _ => Release::V0_1,
     })

@@ -128,7 +128,7 @@ impl ShardGroup {
         let SnapshotMessage { transfer, part } = message;
         let mut slot = self.receiving.lock().await;
         match part {
-            Part::NotFor0_1 | Part::NotFor0_2 => Ok(SnapshotAnswer {
+            Part::NotFor0_1 | Part::NotFor0_2 | Part::NotFor0_3 => Ok(SnapshotAnswer {
                 vote: self.metrics().vote,
             }),
             Part::Begin { vote, applied } => self.begin_transfer(&mut slot, transfer, vote, applied).await,

@@ -103,7 +103,7 @@ fn receive(
             Source::Received { generation, applied } => Ok(Some((generation, applied))),
             Source::Empty | Source::Live(_) => Ok(None),
         },
-        (Part::NotFor0_1 | Part::NotFor0_2, _) | (_, None) => Ok(None),
+        (Part::NotFor0_1 | Part::NotFor0_2 | Part::NotFor0_3, _) | (_, None) => Ok(None),
     }
 }
 

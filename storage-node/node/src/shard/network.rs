@@ -348,7 +348,7 @@ impl Link {
         let limits = &self.network.node.options.limits;
         let (deadline, attempts) = match message.part {
             Part::End { .. } => (limits.snapshot_install_deadline, 1),
-            Part::NotFor0_1 | Part::NotFor0_2 | Part::Begin { .. } | Part::Rows { .. } => {
+            Part::NotFor0_1 | Part::NotFor0_2 | Part::NotFor0_3 | Part::Begin { .. } | Part::Rows { .. } => {
                 (limits.snapshot_part_deadline, PART_ATTEMPTS)
             }
         };

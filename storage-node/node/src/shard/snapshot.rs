@@ -85,6 +85,8 @@ pub(crate) enum Part {
     NotFor0_1,
     /// In its place, from a store that shuts release 0.2 out too.
     NotFor0_2,
+    /// The same for release 0.3.
+    NotFor0_3,
 }
 
 /// One row in a [`Part`].
@@ -111,6 +113,7 @@ pub(crate) fn read_parts(
                 Release::V0_1 => true,
                 Release::V0_2 => send(Part::NotFor0_1),
                 Release::V0_3 => send(Part::NotFor0_2),
+                Release::V0_4 => send(Part::NotFor0_3),
             };
             if !is_accepted {
                 return Ok(());

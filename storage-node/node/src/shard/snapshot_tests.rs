@@ -55,7 +55,7 @@ fn receive(parts: Vec<Part>) -> Result<(Arc<ShardState>, SnapshotData), ReceiveF
     let mut receiving = Receiving::begin(Arc::clone(&target), Applied::default())?;
     for part in parts {
         match part {
-            Part::NotFor0_1 | Part::NotFor0_2 | Part::Begin { .. } => {}
+            Part::NotFor0_1 | Part::NotFor0_2 | Part::NotFor0_3 | Part::Begin { .. } => {}
             Part::Rows { number, rows } => receiving.rows(number, rows)?,
             Part::End { parts, hash } => return Ok((target, receiving.end(parts, hash)?)),
         }
@@ -165,8 +165,8 @@ fn a_release_gets_no_snapshot_of_a_store_that_shuts_it_out() {
     set.put(Space::State, layout::identity(), vec![layout::VALUE_FORMAT]);
     store.write(&set).unwrap();
     assert!(matches!(first_part(), Part::Begin { .. }));
-    // Release 0.1 knows the kinds of parts from 0 to 2, and release 0.2 also 3.
-    for (reader, kind) in [(Release::V0_2, 3_u8), (Release::V0_3, 4)] {
+    // Release 0.1 knows the kinds of parts from 0 to 2, release 0.2 also 3, and release 0.3 also 4.
+    for (reader, kind) in [(Release::V0_2, 3_u8), (Release::V0_3, 4), (Release::V0_4, 5)] {
         identity_row::write_for(store.as_ref(), &state.writer.identity_lock, WriteSet::new(), reader).unwrap();
         assert_eq!(postcard::to_stdvec(&first_part()).unwrap(), [kind]);
     }

@@ -320,6 +320,19 @@ fn release_0_2_is_shut_out_by_the_write_that_brings_apply_version_3() {
 }
 
 #[test]
+fn release_0_3_is_shut_out_by_apply_version_4_and_not_before() {
+    let store = born();
+    let state = open(&store);
+    for version in [3, 4] {
+        let raise = entry(u64::from(version) - 2, Command::RaiseApplyVersion { version });
+        state.apply(vec![raise]).unwrap();
+        assert_eq!(identity_row::read(store.as_ref()).unwrap(), Some(IDENTITY));
+        let identity = store.get(Space::State, &layout::identity()).unwrap().unwrap();
+        assert_eq!(u32::from(identity[0]), version);
+    }
+}
+
+#[test]
 fn release_0_2_stays_shut_out_after_a_snapshot_with_apply_version_3() {
     let store = born();
     let state = open(&store);
