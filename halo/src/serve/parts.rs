@@ -20,7 +20,7 @@ use identity::{Identity, IdentityOptions};
 use ids::{ClusterId, NodeId, PolicyId};
 use kms::Kms;
 use node::NodeConfig;
-use node::shard::VOTERS_WANTED;
+use node::shard::VOTERS_MIN;
 use proxy::rules::quota::project_quotas;
 use proxy::s3::{S3Edge, S3Options};
 use proxy::swift::{SwiftEdge, SwiftOptions, V1Auth};
@@ -78,7 +78,7 @@ pub(super) fn node_config(
 
 /// The first nodes with the lowest ids; every node of a new cluster names the same.
 pub(super) fn founders(section: &ClusterSection) -> BTreeSet<NodeId> {
-    first_nodes(section).into_iter().take(VOTERS_WANTED).collect()
+    first_nodes(section).into_iter().take(VOTERS_MIN).collect()
 }
 
 /// The nodes that need no token.
@@ -87,7 +87,7 @@ fn first_nodes(section: &ClusterSection) -> BTreeSet<NodeId> {
         return nodes.iter().copied().map(NodeId).collect();
     }
     let all: BTreeSet<NodeId> = section.nodes.iter().map(|node| NodeId(node.id)).collect();
-    all.into_iter().take(VOTERS_WANTED).collect()
+    all.into_iter().take(VOTERS_MIN).collect()
 }
 
 /// Makes the configured ring known to a new cluster; a cluster that has one keeps its own. Tries until somebody has.

@@ -31,6 +31,7 @@ mod system_copy;
 #[cfg(test)]
 mod tests;
 mod timeline_switch;
+mod write_tolerance;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,6 +65,7 @@ pub use rings::{
 pub use stand_in::check_stand_in;
 pub use system_copy::STALENESS_MAX;
 pub use timeline_switch::{TimelineSwitch, timeline_switch};
+pub use write_tolerance::WriteTargets;
 
 /// Why a plane could not answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

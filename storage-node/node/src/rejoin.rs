@@ -26,7 +26,7 @@ use super::node_note::NoteFile;
 use super::recover::others;
 use super::work::{WorkContext, passes};
 use crate::backends::Folders;
-use crate::shard::{Newcomer, RESTORED_KEY, RESTORED_TABLE, VOTERS_WANTED, holds_store};
+use crate::shard::{Newcomer, RESTORED_KEY, RESTORED_TABLE, VOTERS_MIN, holds_store};
 
 /// The pause between two looks.
 const LOOK: Duration = Duration::from_secs(1);
@@ -300,7 +300,7 @@ fn to_be_asked(
     welcoming: &BTreeSet<NodeId>,
     shards: impl Iterator<Item = ShardId>,
 ) -> Result<BTreeSet<NodeId>, String> {
-    let wanting = |led: &&ShardStatus| led.voters.len() < VOTERS_WANTED && !led.voters.contains(&me);
+    let wanting = |led: &&ShardStatus| led.voters.len() < VOTERS_MIN && !led.voters.contains(&me);
     let mut leaders = BTreeSet::new();
     for shard in shards {
         let led = leader_line(lines, shard).ok_or_else(|| format!("shard {shard} has no leader"))?;

@@ -38,6 +38,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
+use node::shard::VOTERS_MIN;
 
 use crate::trace::Trace;
 use crate::world::{Outcome, World};
@@ -63,6 +64,9 @@ struct Args {
     /// Runs only the scenario of backups and a restore, whatever the seed.
     #[arg(long, conflicts_with_all = ["recovery", "locks"])]
     backups: bool,
+    /// Runs only a scenario with five voters, whatever the seed.
+    #[arg(long, conflicts_with_all = ["recovery", "locks", "backups"])]
+    voters: bool,
 }
 
 /// Every so many seeds schedule backups, and end with a restore.
@@ -71,14 +75,29 @@ const BACKUPS_EVERY: u64 = 3;
 const RECOVERY_EVERY: u64 = 5;
 /// Seeds with this last digit end with object lock and lifecycle rules instead. Half of them use erasure coding.
 const LOCKS_DIGIT: u64 = 7;
+/// Seeds with this last digit end with five voters instead.
+const VOTERS_DIGIT: u64 = 2;
+
+/// Changes of their number, or a recovery, by turns.
+fn five_voters(seed: u64, trace: Trace) -> Outcome {
+    let nodes = 5 + seed / 20 % 2;
+    if (seed / 10).is_multiple_of(2) {
+        World::run_voters(seed, nodes, trace)
+    } else {
+        World::run_recovery(seed, nodes, 5, trace)
+    }
+}
 
 fn simulate(seed: u64, args: &Args, trace: Trace) -> Outcome {
     let nodes = 3 + seed % 3;
     if args.locks {
         return World::run_locks(seed, trace);
     }
+    if args.voters {
+        return five_voters(seed, trace);
+    }
     if args.recovery {
-        return World::run_recovery(seed, nodes, trace);
+        return World::run_recovery(seed, nodes, VOTERS_MIN, trace);
     }
     let first = if args.backups || seed.is_multiple_of(BACKUPS_EVERY) {
         World::run_backups(seed, trace.clone())
@@ -89,9 +108,11 @@ fn simulate(seed: u64, args: &Args, trace: Trace) -> Outcome {
         return first;
     }
     let second = if seed.is_multiple_of(RECOVERY_EVERY) {
-        World::run_recovery(seed, nodes, trace)
+        World::run_recovery(seed, nodes, VOTERS_MIN, trace)
     } else if seed % 10 == LOCKS_DIGIT {
         World::run_locks(seed, trace)
+    } else if seed % 10 == VOTERS_DIGIT {
+        five_voters(seed, trace)
     } else {
         return first;
     };

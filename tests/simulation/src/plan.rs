@@ -9,6 +9,8 @@ use crate::rng::SimRng;
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(crate) nodes: u64,
+    /// Of each shard, when the first fault begins.
+    pub(crate) voters: usize,
     pub(crate) devices_per_node: u64,
     pub(crate) proxies: u64,
     pub(crate) clients_per_proxy: u64,
@@ -120,6 +122,7 @@ impl Plan {
         };
         Self {
             nodes,
+            voters: node::shard::VOTERS_MIN,
             devices_per_node: if operator { 2 } else { 1 + rng.below(2) },
             proxies: 2,
             clients_per_proxy: 2 + rng.below(2),

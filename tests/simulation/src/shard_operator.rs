@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use client::MetadataPlane;
 use ids::{NodeId, ShardId};
+use metadata::command::Command;
 use node::Recovery;
 use node::shard::{NoPlan, RecoveryPlan};
 use wire::admin::AdminCall;
@@ -27,6 +29,19 @@ impl Held {
         let call = AdminCall::ChangeVoters { shard, voters };
         let changed = self.client.admin(leader, &call, CHANGE_WITHIN).await;
         format!("{call:?}: {changed:?}")
+    }
+
+    /// Ends when every shard has committed a new entry.
+    pub(crate) async fn commit_in_every_shard(self) {
+        for shard in (0..=KEY_SHARDS).map(ShardId) {
+            let tick = || {
+                self.client
+                    .propose(shard, self.client.request_id(shard), Command::Tick, RECOVERY_WITHIN)
+            };
+            while !matches!(tick().await, Ok(Ok(_))) {
+                tokio::time::sleep(REQUEST_PAUSE).await;
+            }
+        }
     }
 
     /// The plan of a recovery, or the shard that has no replica left.

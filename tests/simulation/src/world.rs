@@ -34,6 +34,7 @@ mod recovery;
 mod replicas;
 mod site;
 mod truth;
+mod voters;
 
 /// How far time moves at once.
 const STEP_MS: u64 = 2;
@@ -77,6 +78,7 @@ enum Due {
     Strike(Fault),
     NextFault,
     NextOrder,
+    NextCopies,
     Site(site::SiteDue),
 }
 
@@ -316,7 +318,8 @@ impl World {
                 let pause = self.rng.below(ORDER_PAUSE_MS * 2);
                 self.schedule(pause, Due::NextOrder);
             }
-            Due::NextFault | Due::NextOrder => {}
+            Due::NextCopies if self.faults_on => self.order_copies(),
+            Due::NextFault | Due::NextOrder | Due::NextCopies => {}
             Due::Site(due) => self.site_happens(due),
         }
     }

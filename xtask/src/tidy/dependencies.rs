@@ -146,6 +146,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "halo-deploy",
         &[
+            "client",
             "http-client",
             "compute-protocol",
             "datapath",

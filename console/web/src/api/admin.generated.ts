@@ -77,6 +77,7 @@ export type FullStatus = {
   lifecycle_moves: number | null;
   warnings: Array<ProblemLine>;
   placement: Array<Placement>;
+  survives: Tolerance | null;
   closed_containers?: ClosedContainers | null;
   cluster: string;
   taken_ms: number;
@@ -92,6 +93,7 @@ export type FullStatus = {
   metadata_backup: BackupState | null;
   last_passes: LastPasses | null;
   lifecycle: LifecycleLine | null;
+  metadata_copies: number | null;
 };
 
 export type HostView = {
@@ -137,6 +139,11 @@ export type LifecycleLine = {
   waiting_s: number;
 };
 
+export type Limit = {
+  nodes: number;
+  limited_by: Array<string>;
+};
+
 export type LiveFigures = {
   agent_version: string;
   age_seconds: number;
@@ -154,6 +161,11 @@ export type MemberLine = {
   role: string;
   applied: number | null;
   behind: number | null;
+};
+
+export type NewCopies = {
+  copies: number;
+  force: boolean;
 };
 
 export type NewQuota = {
@@ -303,6 +315,12 @@ export type ShardLine = {
   problem: string | null;
   quorum_age_ms: number | null;
   deleted_streams: number | null;
+};
+
+export type Tolerance = {
+  writes: Limit;
+  data: Limit;
+  sentence: string;
 };
 
 export type Traffic = {

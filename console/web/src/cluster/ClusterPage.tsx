@@ -6,6 +6,7 @@ import { DiskMap } from "./DiskMap";
 import { type Disk, disksOf, formatShare, STATES, sum } from "./disks";
 import { Health } from "./Health";
 import { Movement } from "./Movement";
+import { Redundancy } from "./Redundancy";
 import { useOverview } from "./requests";
 import { TrafficCharts } from "./TrafficCharts";
 
@@ -28,6 +29,7 @@ export function ClusterPage(): ReactNode {
         // What follows the problems is mounted again with the first data, so that nothing on screen is pushed down.
         <div key={String(!overview)} className={`flex flex-col gap-6 ${error ? "grayscale" : ""}`}>
           <Figures status={overview?.status} disks={disks} />
+          {overview && <Redundancy status={overview.status} canChange={canChange} />}
           {overview && <Movement overview={overview} canChange={canChange} />}
           <DiskMap overview={overview} disks={disks} canChange={canChange} />
           {overview && <TrafficCharts />}

@@ -38,6 +38,7 @@ const CAUSES: Record<string, string> = {
   vms_unconfirmed: "VMs wait for a confirmation after a restore",
   hosts_awaited: "VMs wait for hosts after a restore",
   backup_old: "the metadata backup is old",
+  too_few_voters: "the metadata has too few copies",
   voters_in_one_zone: "metadata depends on one zone",
   not_compared: "disks have just come online",
   short_chunks: "data is under-replicated",

@@ -7,7 +7,7 @@ use client::{ClusterClient, DataPlane, LiveRing};
 use halo_cli::terminal;
 use identity::Identity;
 use ids::DeviceId;
-use node::health::{self, Answers, LifecycleLine};
+use node::health::{self, Answers, LifecycleLine, Status, Tolerance};
 use node::shard::{RESTORED_KEY, RESTORED_TABLE};
 use store::LifecycleBacklog;
 
@@ -40,6 +40,7 @@ pub(super) async fn status_and_answers(parts: &AdminParts) -> (FullStatus, Answe
     status.problems.sort_by_key(|problem| problem.kind == "not_compared");
     status.healthy = status.problems.is_empty();
     let full = FullStatus {
+        survives: tolerance(parts, &answers, &status).await,
         status,
         lifecycle_moves,
         warnings,
@@ -47,6 +48,15 @@ pub(super) async fn status_and_answers(parts: &AdminParts) -> (FullStatus, Answe
         closed_containers: None,
     };
     (full, answers)
+}
+
+async fn tolerance(parts: &AdminParts, answers: &Answers, status: &Status) -> Option<Tolerance> {
+    let client = parts.operator.cluster()?;
+    let named = |policy| Some((parts.store.policies().name_of(policy), client.rings(policy)?));
+    let policies: Vec<_> = client.placed_policies().into_iter().filter_map(named).collect();
+    let (answers, status) = (answers.clone(), status.clone());
+    let computed = tokio::task::spawn_blocking(move || Tolerance::now(&answers, &status, &policies));
+    computed.await.ok()?
 }
 
 fn placement(parts: &AdminParts) -> Vec<Placement> {

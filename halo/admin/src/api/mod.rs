@@ -28,6 +28,7 @@ pub mod hosts;
 mod identity_admin;
 pub(crate) mod leftovers;
 pub mod lifecycle;
+pub mod metadata_copies;
 pub mod model;
 pub mod nodes;
 mod openstack_apis;

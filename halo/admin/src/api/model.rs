@@ -372,6 +372,9 @@ pub struct FullStatus {
     /// Every disk of every ring, as far as this process knows the rings.
     #[serde(default)]
     pub placement: Vec<Placement>,
+    /// How many more nodes may fail. Null while no ring is known.
+    #[serde(default)]
+    pub survives: Option<node::health::Tolerance>,
     /// Public Swift containers that a public access block closes. Null while unknown, and in the overview.
     #[ts(optional = nullable)]
     pub closed_containers: Option<super::access::closed::ClosedContainers>,

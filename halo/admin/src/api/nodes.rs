@@ -193,7 +193,7 @@ fn check_removal(node: NodeId, ring: &Ring, moving: bool, reports: &[NodeStatus]
         None => Ok(()),
         Some(shard) => Err(format!(
             "node {node} votes in shard {shard}: another node with weight replaces it automatically, so add one if \
-             fewer than three remain; pass --wait to wait for the replacement"
+             fewer remain than `halo admin metadata copies` shows; pass --wait to wait for the replacement"
         )),
     }
 }

@@ -7,10 +7,13 @@ use axum::Json;
 use axum::extract::{Path, State};
 use client::erasure::Code;
 use client::{
-    ClusterClient, DEFAULT_POLICY, Phase, PolicyError, PolicyKind, RingChangeError, takes_writes_without_a_node,
+    ClusterClient, DEFAULT_POLICY, DataPlane, Phase, PolicyError, PolicyKind, RingChangeError,
+    takes_writes_without_a_node,
 };
 use http::StatusCode;
 use ids::PolicyId;
+use node::health::Part;
+use node::metadata_copies;
 use ring::Ring;
 use serde::{Deserialize, Serialize};
 
@@ -63,6 +66,9 @@ pub struct PolicyLine {
     /// What an operator should know of it, in words; null when there is nothing.
     #[serde(default)]
     pub note: Option<String>,
+    /// Only when it is created, and if it survives more than the metadata does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
     /// The version of the ring that places its writes; null while it has none.
     pub ring_version: Option<u64>,
     /// Partitions of that ring.
@@ -143,7 +149,17 @@ pub(super) async fn create(State(parts): Parts, Document(wanted): Document<NewPo
     let made = client
         .create_policy(&wanted.name, kind, ring, wanted.accept_fewer_domains, CREATE_MAX)
         .await?;
-    line(client, made.id(), &made.name, Some(made.kind)).await.map(Json)
+    let line = line(client, made.id(), &made.name, Some(made.kind)).await?;
+    let warning = warning(client, made.id()).await;
+    Ok(Json(PolicyLine { warning, ..line }))
+}
+
+async fn warning(client: &ClusterClient, policy: PolicyId) -> Option<String> {
+    let (copies, _) = metadata_copies::read(client, ASK_MAX).await.ok()?;
+    let live = client.rings(policy)?;
+    tokio::task::spawn_blocking(move || Part::warning(&live, copies))
+        .await
+        .ok()?
 }
 
 async fn line(
@@ -187,6 +203,7 @@ async fn line(
         data: code.map(Code::data),
         parity: code.map(Code::parity),
         note,
+        warning: None,
         ring_version: ring.map(Ring::version),
         partitions: ring.map(Ring::partitions),
         devices: ring.map(|ring| ring.devices().filter(|device| device.weight > 0.0).count()),

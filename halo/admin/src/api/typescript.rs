@@ -5,7 +5,7 @@ use std::path::Path;
 
 use ts_rs::{Config, TS, TypeVisitor};
 
-use super::{access, hosts, leftovers, overview, quota, recovery, ring_model};
+use super::{access, hosts, leftovers, metadata_copies, overview, quota, recovery, ring_model};
 use crate::ring_change::model::{ChangeOptions, ChangePlan, Replacement};
 use crate::traffic::Traffic;
 
@@ -48,6 +48,7 @@ fn the_generated_types_are_current() {
     all.visit::<ChangePlan>();
     all.visit::<recovery::Failed>();
     all.visit::<ring_model::NewRate>();
+    all.visit::<metadata_copies::NewCopies>();
     all.visit::<quota::QuotaLine>();
     all.visit::<quota::NewQuota>();
     all.visit::<hosts::HostView>();

@@ -471,6 +471,7 @@ mod tests {
             metadata_backup: None,
             last_passes: None,
             lifecycle: None,
+            metadata_copies: None,
         }
     }
 

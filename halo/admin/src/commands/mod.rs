@@ -15,6 +15,7 @@ mod keys;
 mod leftovers;
 mod lifecycle;
 mod membership;
+mod metadata_copies;
 mod policy;
 mod quota;
 mod recovery;
@@ -123,7 +124,7 @@ enum Action {
     /// Recover shards that have lost their majority.
     #[command(subcommand)]
     Shard(recovery::ShardAction),
-    /// Back up, restore and check the metadata.
+    /// Back up, restore and check the metadata, and set its number of copies.
     #[command(subcommand)]
     Metadata(recovery::MetadataAction),
     /// Manage the certificates of the process that receives the command. In a cluster on several computers, that is the

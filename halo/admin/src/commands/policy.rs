@@ -82,6 +82,9 @@ pub(super) async fn run(client: &AdminClient, action: PolicyAction, shown: &Show
                 if let Some(note) = &made.note {
                     terminal::line(format!("note: {note}"));
                 }
+                if let Some(warning) = &made.warning {
+                    terminal::line(format!("warning: {warning}"));
+                }
             })
         }
         PolicyAction::List => {

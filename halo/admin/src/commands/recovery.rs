@@ -17,7 +17,7 @@ use node::health::first_clause;
 use node::shard::{RecoveryPlan, ShardOptions, restore};
 use serde::Serialize;
 
-use super::Shown;
+use super::{Shown, metadata_copies};
 use crate::address_note::AddressNote;
 use crate::api::model::{Accepted, DoneLine};
 use crate::api::recovery::{BACKUP_MAX, BackUp, JoinToken, NewToken, RECOVERY_WARNINGS, Recover, Recovered};
@@ -119,6 +119,9 @@ pub(super) enum MetadataAction {
     /// Keep the restored or recovered metadata for good. The data of objects that were written after the backup or lost in the recovery
     /// is then deleted, and reclaim resumes.
     Accept,
+    /// Show or set how many nodes keep each shard of the metadata. Three copies survive the loss of any one node, five of any
+    /// two. The cluster keeps serving, and the command waits until every shard has that many voters.
+    Copies(metadata_copies::CopiesArgs),
 }
 
 pub(super) async fn shard(client: &AdminClient, action: ShardAction, shown: &Shown) -> anyhow::Result<()> {
@@ -197,6 +200,7 @@ pub(super) async fn metadata(client: &AdminClient, action: MetadataAction, shown
                 .await?
         }
         MetadataAction::Check { no_wait } => return super::check::run(client, !no_wait, shown).await,
+        MetadataAction::Copies(args) => return metadata_copies::run(client, &args, shown).await.map(|()| true),
         MetadataAction::Accept => {
             let accepted: Accepted = client.post("/v1/metadata/accept", &serde_json::json!({})).await?;
             return shown.show(&accepted, || terminal::line(&accepted.done)).map(|()| true);

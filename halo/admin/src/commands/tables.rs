@@ -23,6 +23,9 @@ pub(super) fn status(full: &FullStatus) {
     for warning in full.warnings.iter().take(PROBLEMS_MAX) {
         terminal::line(format!("warning: {}", warning.sentence));
     }
+    if let Some(survives) = &full.survives {
+        terminal::line(format!("it now survives {}", survives.sentence));
+    }
     status
         .metadata_backup
         .iter()

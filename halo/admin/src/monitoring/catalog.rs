@@ -89,6 +89,7 @@ catalog! {
     Gauge "halo_shard_leads" (shard) "1 on the node that leads the shard";
     Gauge "halo_shard_stopped" (shard) "1 if this replica has stopped";
     Gauge "halo_shard_faulty" (shard) "1 if this replica reports a fault";
+    Gauge "halo_shard_voters" (shard) "Voters of the shard, as far as this replica knows";
     Gauge "halo_shard_term" (shard) "Raft term of the shard, which increases with each election";
     Gauge "halo_shard_log_bytes" (shard) "Size of the shard's log";
     Gauge "halo_shard_last_index" (shard) "Index of the last entry in the shard's log";

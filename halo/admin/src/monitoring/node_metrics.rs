@@ -104,6 +104,7 @@ fn shard(status: &ShardStatus) {
     gauge("halo_shard_leads", u64::from(status.role == ShardRole::Leader));
     gauge("halo_shard_stopped", u64::from(status.role == ShardRole::Stopped));
     gauge("halo_shard_faulty", u64::from(status.fault.is_some()));
+    gauge("halo_shard_voters", status.voters.len() as u64);
     gauge("halo_shard_term", status.term);
     gauge("halo_shard_log_bytes", status.log_bytes);
     gauge("halo_shard_last_index", status.last_index.unwrap_or_default());

@@ -445,3 +445,27 @@ fn a_machine_is_replaced_once_by_the_same_line() {
     let later = first.next(hosts.clone(), &BTreeSet::new()).expect("planned");
     assert_eq!(later.next(hosts, &gone).expect("planned").members["b"].node, Some(5));
 }
+
+#[test]
+fn the_metadata_gets_five_copies_after_nodes_join_and_three_before_they_leave() {
+    let three = PlannedFolder::first();
+    let mut five = hosts(&[
+        "a 10.0.0.1 /d1",
+        "b 10.0.0.2 /d1",
+        "c 10.0.0.3 /d1",
+        "d 10.0.0.4 /d1",
+        "e 10.0.0.5 /d1",
+    ]);
+    five.metadata_copies = 5;
+    let new = PlannedCluster::first("0f".repeat(16), five.clone());
+    let founding = steps(&Difference::new(None, &new), Path::new("cluster"));
+    let founding = Vec::from_iter(founding.into_iter().flat_map(|step| step.commands));
+    assert_order(&founding, &["cluster init", "metadata copies 5"]);
+
+    let grown = three.plan.next(five, &BTreeSet::new()).expect("planned");
+    let grown = PlannedFolder::make(grown, three.files.clone(), NOW_MS).expect("made");
+    assert_order(&grown.commands(&three.plan), &["device add 4", "metadata copies 5"]);
+    let shrunk = grown.next(&["a 10.0.0.1 /d1", "b 10.0.0.2 /d1", "c 10.0.0.3 /d1"], NOW_MS);
+    assert_order(&shrunk.commands(&grown.plan), &["metadata copies 3", "node drain 4"]);
+    assert!(!serde_json::to_string(&shrunk.plan).unwrap().contains("metadata_copies"));
+}

@@ -1,5 +1,7 @@
 //! The difference between a plan and the previous one, per computer: as data for the steps, and as text for the operator.
 
+use node::shard::VOTERS_MIN;
+
 use super::ca_change::CaChange;
 use super::files::{KEY_FILE, of_machine};
 use super::hosts::Machine;
@@ -68,6 +70,10 @@ impl<'a> Difference<'a> {
         for Leaving { node, machine, .. } in &self.leaving {
             said.push(format!("{}: node {node} leaves the cluster", machine.name));
         }
+        said.extend(
+            self.metadata_copies()
+                .map(|copies| format!("the metadata gets {copies} copies")),
+        );
         let Some(before) = self.before else { return said };
         let known = before.hosts.machines.iter();
         for machine in known.filter(|machine| !machine.is_storage()) {
@@ -91,6 +97,12 @@ impl<'a> Difference<'a> {
             said.push("clients/: the client files are regenerated".to_owned());
         }
         said
+    }
+
+    /// The new number of voters, if it changes.
+    pub fn metadata_copies(&self) -> Option<usize> {
+        let before = self.before.map_or(VOTERS_MIN, |plan| plan.hosts.metadata_copies);
+        Some(self.after.hosts.metadata_copies).filter(|after| *after != before)
     }
 
     /// Running proxies that get a root key.

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use halo_config::{Api, KEY_SHARDS_DEFAULT, Role};
+use node::shard::VOTERS_MIN;
 use proxy::s3::S3Options;
 use serde::{Deserialize, Serialize};
 use toml::Table;
@@ -32,6 +33,9 @@ pub struct Hosts {
     pub key_file: Option<PathBuf>,
     /// Copies of every object.
     pub copies: usize,
+    /// Voters of every shard. The default is not saved, because release 0.3 refuses a plan with this key.
+    #[serde(skip_serializing_if = "is_default_copies")]
+    pub metadata_copies: usize,
     /// How many disks the cluster may have one day.
     pub expected_disks: usize,
     /// How many shards keep the names of objects.
@@ -112,6 +116,7 @@ impl Default for Hosts {
             certificate_file: None,
             key_file: None,
             copies: 3,
+            metadata_copies: VOTERS_MIN,
             expected_disks: 0,
             key_shards: KEY_SHARDS_DEFAULT,
             metadata: "/var/lib/halo/metadata".to_owned(),
@@ -123,6 +128,11 @@ impl Default for Hosts {
             machines: Vec::new(),
         }
     }
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_default_copies(copies: &usize) -> bool {
+    *copies == VOTERS_MIN
 }
 
 fn all_roles() -> BTreeSet<Role> {

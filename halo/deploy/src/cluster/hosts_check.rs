@@ -148,6 +148,16 @@ fn check_enough(hosts: &Hosts) -> Result<(), String> {
     if hosts.copies == 0 {
         return Err("copies must be at least 1".to_owned());
     }
+    if !node::metadata_copies::CHOICES.contains(&hosts.metadata_copies) {
+        return Err("metadata_copies must be 3 or 5".to_owned());
+    }
+    if hosts.metadata_copies > storage.max(node::shard::VOTERS_MIN) {
+        return Err(format!(
+            "{} copies of the metadata need as many computers with disks, but the file has {storage}: add more, or set \
+             metadata_copies = 3",
+            hosts.metadata_copies
+        ));
+    }
     if storage < hosts.copies {
         return Err(format!(
             "{} copies of every object need as many computers with disks, but the file has {storage}: add more, or \

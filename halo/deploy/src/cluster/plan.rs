@@ -344,6 +344,9 @@ pub(super) fn notes(args: &PlanArgs, file: &Path, plan: &PlannedCluster, is_new:
         Some(of_steps),
         of_copies,
         left,
+        tolerance::metadata_advice(&plan.hosts)
+            .filter(|_| !steps.is_empty())
+            .map(|advice| format!("\n{advice}")),
         advice.map(|advice| format!("\n{advice}")),
     ]
     .into_iter()

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
 use halo_config::Api;
-use node::shard::VOTERS_WANTED;
+use node::shard::VOTERS_MIN;
 use serde::{Deserialize, Serialize};
 
 use super::ca_change::CaStage;
@@ -217,10 +217,10 @@ impl PlannedCluster {
         let nodes = hosts.machines.iter().filter(|machine| machine.is_storage()).count();
         let mut before = self.nodes().map(|(_, machine)| &machine.name);
         if let Some(name) = before.find(|name| hosts.machine(name).is_none())
-            && nodes < VOTERS_WANTED
+            && nodes < VOTERS_MIN
         {
             bail!(
-                "{name} cannot leave: its metadata replicas need a successor, so {VOTERS_WANTED} computers with disks must \
+                "{name} cannot leave: its metadata replicas need a successor, so {VOTERS_MIN} computers with disks must \
                  remain, and the file has {nodes}. Add one, or keep its name and pass --replaced {name} if it is lost"
             );
         }

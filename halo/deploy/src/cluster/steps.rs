@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use halo_cli::terminal::pasted;
+use node::shard::VOTERS_MIN;
 use serde::Serialize;
 
 use super::authorities::BOTH;
@@ -81,7 +82,13 @@ fn founding(difference: &Difference, folder: &Path) -> Vec<Step> {
             "create the administrator and the first S3 key, on any node",
             machines.first().map(|machine| on(machine, "halo cluster init")),
         ),
+        metadata_copies(difference.metadata_copies(), machines.first().copied()),
     ]
+}
+
+fn metadata_copies(copies: Option<usize>, through: Option<&Machine>) -> Step {
+    let command = |(copies, through)| on(through, &format!("halo admin metadata copies {copies}"));
+    step("set the number of metadata copies", copies.zip(through).map(command))
 }
 
 /// Fails on a machine that has run as a node of a cluster with another id. A plan's folder that is lost, or whose disk is not
@@ -138,7 +145,13 @@ fn changing(difference: &Difference, folder: &Path) -> Vec<Step> {
     let Some(through) = calm.map(|change| change.machine) else {
         return Vec::new();
     };
-    let mut steps = Vec::new();
+    // Fewer copies let nodes leave, and more need the nodes that join.
+    let copies = |fewer| {
+        difference
+            .metadata_copies()
+            .filter(|copies| (*copies == VOTERS_MIN) == fewer)
+    };
+    let mut steps = vec![metadata_copies(copies(true), Some(through))];
     for change in difference.machines.iter().filter(|change| change.joins) {
         steps.push(join(difference, change, through, folder));
     }
@@ -160,6 +173,13 @@ fn changing(difference: &Difference, folder: &Path) -> Vec<Step> {
         ));
     }
     steps.extend(difference.leaving.iter().map(|leaving| leave(leaving, through)));
+    if calm.is_some_and(|change| change.restarts) && copies(false).is_some() {
+        steps.push(step(
+            &format!("wait until {} is ready again", through.name),
+            [serves(through)],
+        ));
+    }
+    steps.push(metadata_copies(copies(false), Some(through)));
     let before = difference.before.iter().flat_map(|plan| &plan.hosts.machines);
     let gone =
         before.filter(|machine| !machine.is_storage() && difference.after.hosts.machine(&machine.name).is_none());

@@ -1,42 +1,55 @@
 //! The fault tolerance of a planned cluster: which computers and zones can fail without a rejected write or a lost object.
 //!
-//! Each metadata shard has three voters, in different zones if there are at least three zones. An acknowledged object has a
+//! A shard's voters are spread as evenly over the zones as their nodes allow. An acknowledged object has a
 //! majority of its copies in different zones, or on different computers if there are fewer zones (DUR-1). This repeats the rule
 //! of `client::Domains` for computers that have no ring yet, so the two must change together.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use node::shard::VOTERS_WANTED;
+use client::{DEFAULT_POLICY, WriteTargets};
+use node::health::{Part, Tolerance};
+use node::shard::VOTERS_MIN;
 
 use super::hosts::{Hosts, Machine};
 
 /// One line about it.
 pub fn sentence(hosts: &Hosts) -> String {
     let storage: Vec<&Machine> = hosts.machines.iter().filter(|machine| machine.is_storage()).collect();
-    if !storage.iter().all(|machine| survives(hosts, &storage, &[machine])) {
-        return match hosts.copies {
-            1 => "there is ONE copy of every object: losing a disk loses its data".to_owned(),
-            _ => "writes need every node to be up; stored data survives the loss of any one node".to_owned(),
-        };
+    if hosts.copies == 1 {
+        return "there is ONE copy of every object: losing a disk loses its data".to_owned();
     }
+    let zones = by_zone(&storage);
+    let targets = match zones.len() >= hosts.copies {
+        true => WriteTargets::of_copies(zones.values().map(Vec::len), hosts.copies / 2 + 1),
+        false => WriteTargets::of_copies(storage.iter().map(|_| 1), hosts.copies / 2 + 1),
+    };
+    let voters = hosts.metadata_copies.min(storage.len());
+    let objects = Part::policy(DEFAULT_POLICY, &targets, hosts.copies - 1);
+    let mut tolerance = Tolerance::of(&[Part::metadata(voters, voters), objects]);
+    if zones.len() < storage.len() && tolerance.writes.nodes > 0 {
+        let fatal = zones
+            .iter()
+            .filter(|(_, machines)| !survives(hosts, &storage, machines));
+        tolerance = tolerance.with_zones(&Vec::from_iter(fatal.map(|(zone, _)| zone)));
+    }
+    format!("it survives {}", tolerance.sentence)
+}
+
+fn by_zone<'a>(machines: &[&'a Machine]) -> BTreeMap<&'a str, Vec<&'a Machine>> {
     let mut zones: BTreeMap<&str, Vec<&Machine>> = BTreeMap::new();
-    for machine in &storage {
+    for machine in machines {
         zones.entry(machine.zone()).or_default().push(machine);
     }
-    let whole = zones.iter().filter(|(_, machines)| machines.len() > 1);
-    let fatal: Vec<&str> = whole
-        .filter(|(_, machines)| !survives(hosts, &storage, machines))
-        .map(|(zone, _)| *zone)
-        .collect();
-    match fatal.as_slice() {
-        [] if zones.len() < storage.len() => "it survives the loss of any one node or zone".to_owned(),
-        [] => "it survives the loss of any one node".to_owned(),
-        [zone] => format!("it survives the loss of any one node, but not of zone {zone}"),
-        zones => format!(
-            "it survives the loss of any one node, but not of a whole zone with several nodes ({})",
-            zones.join(", ")
-        ),
-    }
+    zones
+}
+
+/// Recommends five voters from five nodes on.
+pub fn metadata_advice(hosts: &Hosts) -> Option<&'static str> {
+    let nodes = hosts.machines.iter().filter(|machine| machine.is_storage());
+    (hosts.metadata_copies == VOTERS_MIN && nodes.count() >= 5).then_some(
+        "With three copies of the metadata, two failed nodes can stop some buckets. To survive any two, set metadata_copies = 5 \
+         above the first [[machine]], and plan again.",
+    )
 }
 
 /// Recommends 4+2 erasure coding where it still takes writes while any one node is down: that needs a spare node.
@@ -64,10 +77,13 @@ fn survives(hosts: &Hosts, storage: &[&Machine], gone: &[&Machine]) -> bool {
 }
 
 fn takes_writes(hosts: &Hosts, storage: &[&Machine], gone: &[&Machine]) -> bool {
-    let voters = VOTERS_WANTED.min(storage.len());
+    let (voters, zones) = (hosts.metadata_copies.min(storage.len()), by_zone(storage));
+    let fit = |most: usize| zones.values().map(|zone| zone.len().min(most)).sum::<usize>() >= voters;
+    let most_in_zone = (1..voters).find(|most| fit(*most)).unwrap_or(voters);
+    let lost_voters: usize = by_zone(gone).values().map(|zone| zone.len().min(most_in_zone)).sum();
     let stays = |machine: &&Machine| gone.iter().all(|other| other.name != machine.name);
     let left: Vec<&Machine> = storage.iter().copied().filter(stays).collect();
-    domains(voters, storage, gone) <= (voters - 1) / 2 && domains(hosts.copies, storage, &left) > hosts.copies / 2
+    lost_voters <= (voters - 1) / 2 && domains(hosts.copies, storage, &left) > hosts.copies / 2
 }
 
 /// How many failure domains `some` machines are in, for so many replicas.
@@ -91,13 +107,16 @@ mod tests {
     use super::*;
 
     fn said(copies: usize, zones: &[&str]) -> String {
+        sentence(&hosts(&format!("copies = {copies}"), zones).expect("good"))
+    }
+
+    fn hosts(keys: &str, zones: &[&str]) -> anyhow::Result<Hosts> {
         let machines = (1..).zip(zones).map(|(number, zone)| {
             format!(
                 "[[machine]]\nname = \"m{number}\"\naddress = \"10.0.0.{number}\"\nzone = {zone:?}\ndisks = [\"/d\"]\n"
             )
         });
-        let text = format!("copies = {copies}\n{}", machines.collect::<String>());
-        sentence(&Hosts::read(text.as_bytes()).expect("good"))
+        Hosts::read(format!("{keys}\n{}", machines.collect::<String>()).as_bytes())
     }
 
     #[test]
@@ -115,15 +134,33 @@ mod tests {
     }
 
     #[test]
+    fn five_copies_of_the_metadata_are_recommended_from_five_nodes_on_and_need_them() {
+        let five = |zones: &[&str]| hosts("metadata_copies = 5", zones);
+        let nodes = ["a", "b", "c", "d", "e"];
+        let is_advised = |hosts: anyhow::Result<Hosts>| metadata_advice(&hosts.unwrap()).is_some();
+        assert!(is_advised(hosts("", &nodes)) && !is_advised(hosts("", &nodes[1..])) && !is_advised(five(&nodes)));
+        assert!(five(&nodes[1..]).unwrap_err().to_string().contains("the file has 4"));
+        assert!(hosts("metadata_copies = 4", &nodes).is_err());
+        let said = |zones: &[&str]| sentence(&five(zones).unwrap());
+        assert!(said(&nodes).contains("any 2 nodes for writes and data"));
+        assert!(said(&["a", "a", "a", "b", "b", "c"]).ends_with("or of any one zone"));
+        assert!(said(&["a", "a", "a", "b", "c"]).ends_with("but not of zone a"));
+    }
+
+    #[test]
     fn the_line_says_what_may_be_lost() {
-        assert_eq!(said(3, &["a", "b", "c"]), "it survives the loss of any one node");
         assert_eq!(
-            said(3, &["a", "b", "b"]),
-            "it survives the loss of any one node, but not of zone b"
+            said(3, &["a", "b", "c"]),
+            "it survives the loss of any one node for writes and data (limits: metadata, policy Policy-0)"
         );
-        assert!(said(3, &["a", "a", "b", "b", "c"]).ends_with("any one node or zone"));
-        assert!(said(3, &["a", "a", "b", "b"]).ends_with("not of a whole zone with several nodes (a, b)"));
-        assert!(said(2, &["a", "b"]).starts_with("writes need every node to be up"));
+        assert!(said(3, &["a", "b", "c", "d"]).ends_with("any one node for writes and data (limit: metadata)"));
+        assert!(said(3, &["a", "b", "b"]).ends_with("but not of zone b"));
+        assert!(said(3, &["a", "a", "b", "b", "c"]).ends_with("or of any one zone"));
+        assert!(said(3, &["a", "a", "b", "b"]).ends_with("but not of zones a, b"));
+        assert!(
+            said(2, &["a", "b"])
+                .contains("no node for writes (limits: metadata, policy Policy-0), and of any one node")
+        );
         assert!(said(1, &["a"]).starts_with("there is ONE copy"));
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use halo_config::{Api, Role};
-use node::shard::VOTERS_WANTED;
+use node::shard::VOTERS_MIN;
 use serde::{Deserialize, Serialize};
 
 use super::address::reachable;
@@ -318,9 +318,9 @@ impl ClusterFile {
     /// vote does not grow.
     #[must_use]
     pub fn first_nodes(&self) -> Option<BTreeSet<u64>> {
-        let founders: BTreeSet<u64> = (1..).take(VOTERS_WANTED).collect();
+        let founders: BTreeSet<u64> = (1..).take(VOTERS_MIN).collect();
         let planned: BTreeSet<u64> = self.nodes().filter_map(|process| process.node).collect();
-        let has_moved_up = planned.iter().take(VOTERS_WANTED).any(|node| !founders.contains(node));
+        let has_moved_up = planned.iter().take(VOTERS_MIN).any(|node| !founders.contains(node));
         has_moved_up.then_some(founders)
     }
 

@@ -15,11 +15,12 @@ use super::lines::DELETED_COUNTED_MAX;
 use super::rings::{being_replaced, cannot_receive, holds_partitions};
 use super::summary::{Answers, Rereplication};
 use crate::backups::backup_state;
+use crate::metadata_copies::{self, Copies};
 use crate::node_names;
 use crate::work::compare_partitions::open_jobs;
 use crate::work::moving::{Progress, RING_PROGRESS_TABLE, progress_prefix, receivers};
 use crate::work::passes;
-use crate::work::voters::concentrated_shards;
+use crate::work::voters::{concentrated_shards, eligible_nodes};
 
 /// How long one shard may take to say something of itself.
 const SHARD_ANSWER_MAX: Duration = Duration::from_secs(3);
@@ -35,7 +36,7 @@ pub async fn ask(
     let asked_ms = clock.now_ms();
     let shards = (0..=metadata.key_shards()).map(ShardId);
     let asked = shards.map(|shard| async move { (shard, summary_of(metadata, shard, SHARD_ANSWER_MAX).await) });
-    let (mut nodes, details, shards, members, jobs, (mut made_anew, receiving), names, backups, passes) = tokio::join!(
+    let (mut nodes, details, shards, members, jobs, (mut made_anew, receiving), names, backups, passes, copies) = tokio::join!(
         reports,
         details,
         futures::future::join_all(asked),
@@ -45,6 +46,7 @@ pub async fn ask(
         OptionFuture::from(cluster.map(node_names::all)),
         OptionFuture::from(cluster.map(|cluster| backup_state(cluster, asked_ms))),
         OptionFuture::from(cluster.map(|cluster| passes::read(cluster, SHARD_ANSWER_MAX))),
+        OptionFuture::from(cluster.map(|cluster| metadata_copies::read(cluster, SHARD_ANSWER_MAX))),
     );
     let deleted_bytes = deleted_bytes(metadata, &shards).await;
     let members_unknown = match members {
@@ -64,13 +66,21 @@ pub async fn ask(
     made_anew.waiting = receiving.into_iter().find_map(offline).or(made_anew.waiting);
     let jobs = jobs.and_then(Result::ok);
     let rings = cluster.and_then(|cluster| cluster.rings(PolicyId::default()));
-    let concentrated = rings.map(|rings| concentrated_shards(&rings, reports));
+    let concentrated = rings.as_ref().map(|rings| concentrated_shards(rings, reports));
+    let copies = copies
+        .and_then(Result::ok)
+        .zip(rings)
+        .map(|((wanted, _), rings)| Copies {
+            wanted,
+            eligible_nodes: eligible_nodes(&rings),
+        });
     Answers {
         names: names.unwrap_or_default(),
         placement: Vec::new(),
         backups: backups.flatten().map(|backups| backups.with_held_bytes(&details)),
         passes: passes.and_then(Result::ok),
         concentrated: concentrated.unwrap_or_default(),
+        copies,
         cluster: String::new(),
         asked_ms,
         taken_ms: clock.now_ms(),

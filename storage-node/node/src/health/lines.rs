@@ -48,6 +48,9 @@ pub struct Status {
     /// The backlog of lifecycle rules. Null when a shard could not be asked.
     #[serde(default)]
     pub lifecycle: Option<LifecycleLine>,
+    /// How many voters every shard should have. Null when the system shard could not be asked.
+    #[serde(default)]
+    pub metadata_copies: Option<usize>,
 }
 
 /// The backlog of lifecycle rules.

@@ -13,6 +13,7 @@ mod rings;
 mod stopping;
 mod summary;
 mod timeline_switch;
+mod tolerance;
 mod waiting;
 
 pub use evidence::ask;
@@ -25,3 +26,4 @@ pub use problems::{first_clause, metadata_disk_hangs, metadata_disk_is_full, nam
 pub use rings::{cannot_receive, holds_partitions, replicas_to_drain};
 pub use stopping::against_stopping;
 pub use summary::{Answers, Rereplication, status};
+pub use tolerance::{Limit, Part, Tolerance};

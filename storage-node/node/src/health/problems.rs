@@ -13,7 +13,8 @@ use wire::status::{DISK_FULL, DISK_HANGS, DeviceStatus, NOT_MOUNTED, NodeDetails
 use super::lines::{ProblemLine, ShardHealth, ShardLine};
 use super::summary::{Answers, Rereplication};
 use super::{placement, waiting};
-use crate::shard::CLOCK_SKEW_MAX_MS;
+use crate::metadata_copies::Copies;
+use crate::shard::{CLOCK_SKEW_MAX_MS, VOTERS_MIN};
 
 /// A leader that no majority has answered for longer than this is a problem to tell of, in milliseconds. It decides nothing
 /// after less ([`ShardStatus::decides`](wire::status::ShardStatus::decides)), but a short gap passes by itself.
@@ -57,6 +58,7 @@ pub(super) enum Kind {
     BackupAtRisk,
     BackupOld,
     DrainUnfinished,
+    TooFewVoters,
     VotersInOneZone,
     NotCompared,
     ShortChunks,
@@ -91,6 +93,7 @@ impl Kind {
             Self::Unknown => "unknown",
             Self::Directory => "directory",
             Self::RestoreCheck => "restore_check",
+            Self::TooFewVoters => "too_few_voters",
             Self::VotersInOneZone => "voters_in_one_zone",
             Self::Restored => "restored",
             Self::ClockJump => "clock_jump",
@@ -175,6 +178,7 @@ pub(super) fn problems(answers: &Answers, shards: &[ShardLine]) -> Vec<ProblemLi
     found.extend(metadata_beside_disks(answers));
     found.extend(members(answers, shards));
     found.extend(super::timeline_switch::problems(answers, shards));
+    found.extend(too_few_voters(answers, shards));
     found.extend(concentrated(answers));
     found.extend(super::backups::problems(answers));
     let obstacle = found.iter().find_map(|(kind, _)| kind.repair_waits_for());
@@ -424,6 +428,26 @@ fn missing(answers: &Answers, device: DeviceId) -> Problem {
         Some((other, _)) => (Kind::DeviceElsewhere, answers.label(*other)),
         None => (Kind::DeviceMissing, String::new()),
     }
+}
+
+/// The operator has asked for more than three voters, and does not have them.
+fn too_few_voters(answers: &Answers, shards: &[ShardLine]) -> Option<Problem> {
+    let Copies { wanted, eligible_nodes } = answers.copies.filter(|copies| copies.wanted > VOTERS_MIN)?;
+    let lacking = || shards.iter().filter(|shard| shard.members.len() < wanted);
+    let sentence = if eligible_nodes < wanted {
+        format!(
+            "the metadata should have {wanted} copies, but only {eligible_nodes} nodes have working disks with weight: add a \
+             node, or run `halo admin metadata copies {VOTERS_MIN}`"
+        )
+    } else {
+        lacking().next()?;
+        let which = named("shard", "shards", lacking().map(|shard| shard.shard));
+        format!(
+            "there are fewer than {wanted} voters in {which}: {}",
+            waiting::for_voters(answers)
+        )
+    };
+    Some((Kind::TooFewVoters, sentence))
 }
 
 fn concentrated(answers: &Answers) -> Option<Problem> {

@@ -451,3 +451,15 @@ fn heal_1_a_recovery_is_not_healthy_while_it_is_unaccepted_or_unknown() {
     let unknown = after(|a| a.passes.as_mut().unwrap().timeline_switch.unknown = vec![a.shards[0].0]);
     assert!(!unaccepted.healthy && !unknown.healthy);
 }
+
+#[test]
+fn a_cluster_that_lacks_its_five_voters_is_not_healthy() {
+    let said = |wanted, eligible_nodes| {
+        let copies = Some(crate::metadata_copies::Copies { wanted, eligible_nodes });
+        let problems = after(|answers| answers.copies = copies).problems;
+        problems.into_iter().map(|problem| problem.sentence).collect::<String>()
+    };
+    assert_eq!(said(3, 2), "");
+    assert!(said(5, 5).starts_with("there are fewer than 5 voters in shard 1"));
+    assert!(said(5, 4).ends_with("add a node, or run `halo admin metadata copies 3`"));
+}

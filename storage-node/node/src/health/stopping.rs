@@ -48,22 +48,42 @@ pub fn against_stopping(node: NodeId, answers: &Answers, rings: &[Arc<LiveRings>
     found
 }
 
-/// Shards that would have no majority of members that have caught up.
-fn majorities(node: NodeId, answers: &Answers, shards: &[ShardLine]) -> Option<String> {
-    let has_fault = |member: &MemberLine, shard: u64| {
+/// The voters of a shard that would store its next entry.
+pub(super) fn able_voters<'a>(answers: &'a Answers, shard: &'a ShardLine) -> impl Iterator<Item = u64> + 'a {
+    let has_fault = |member: &MemberLine| {
         let mut said = answers.nodes.iter();
         let report = said.find(|(other, _)| other.0 == member.node);
         let mut replicas = report.iter().filter_map(|(_, said)| said.as_ref().ok());
         replicas.any(|said| {
             let mut lines = said.shards.shards.iter();
-            lines.any(|line| line.shard == ShardId(shard) && line.fault.is_some())
+            lines.any(|line| line.shard == ShardId(shard.shard) && line.fault.is_some())
         })
     };
+    let members = shard.members.iter();
+    let able = members.filter(move |member| keeps_up(member) && !has_fault(member));
+    let able = able.map(|member| member.node);
+    able.filter(|node| shard.health != ShardHealth::Down && !refuses(answers, *node, shard.shard))
+}
+
+/// The devices that accept new blobs, with their nodes.
+pub(super) fn writable_devices(answers: &Answers) -> BTreeSet<(DeviceId, NodeId)> {
+    let reports = answers.nodes.iter();
+    let reports = reports.filter_map(|(node, said)| Some((*node, said.as_ref().ok()?)));
+    reports
+        .flat_map(|(node, report)| report.devices.iter().map(move |device| (node, device)))
+        .filter(|(_, device)| {
+            let usage = device.usage.as_ref();
+            usage.is_ok_and(|usage| usage.state == DeviceState::Ok && !usage.is_full())
+        })
+        .map(|(node, device)| (device.device, node))
+        .collect()
+}
+
+/// Shards that would have no majority of members that have caught up.
+fn majorities(node: NodeId, answers: &Answers, shards: &[ShardLine]) -> Option<String> {
     let goes_on = |shard: &ShardLine| {
-        let others = shard.members.iter().filter(|member| member.node != node.0);
-        let able = others.filter(|member| keeps_up(member) && !has_fault(member, shard.shard));
-        let able = able.filter(|member| !refuses(answers, member.node, shard.shard));
-        shard.health != ShardHealth::Down && able.count() * 2 > shard.members.len()
+        let others = able_voters(answers, shard).filter(|voter| *voter != node.0);
+        others.count() * 2 > shard.members.len()
     };
     let stuck = shards.iter().filter(|shard| !goes_on(shard));
     let stuck: Vec<u64> = stuck.map(|shard| shard.shard).collect();
@@ -77,16 +97,8 @@ fn majorities(node: NodeId, answers: &Answers, shards: &[ShardLine]) -> Option<S
 
 /// Partitions in which writes would find too few disks.
 fn partitions(node: NodeId, answers: &Answers, rings: &[Arc<LiveRings>]) -> Option<String> {
-    let others = answers.nodes.iter().filter(|(other, _)| *other != node);
-    let reports = others.filter_map(|(other, said)| Some((*other, said.as_ref().ok()?)));
-    let serving: BTreeSet<(DeviceId, NodeId)> = reports
-        .flat_map(|(other, report)| report.devices.iter().map(move |device| (other, device)))
-        .filter(|(_, device)| {
-            let usage = device.usage.as_ref();
-            usage.is_ok_and(|usage| usage.state == DeviceState::Ok && !usage.is_full())
-        })
-        .map(|(other, device)| (device.device, other))
-        .collect();
+    let mut serving = writable_devices(answers);
+    serving.retain(|(_, home)| *home != node);
     let (mut stuck, mut out) = (0, BTreeSet::new());
     for live in rings {
         let ring = &live.current.ring;
@@ -115,7 +127,7 @@ fn partitions(node: NodeId, answers: &Answers, rings: &[Arc<LiveRings>]) -> Opti
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use metadata::query::Summary;
     use ring::{Builder, Device};
 
@@ -123,7 +135,7 @@ mod tests {
     use super::*;
 
     /// A ring of one device on each node, named as the reports name them.
-    fn ring(nodes: u32) -> Vec<Arc<LiveRings>> {
+    pub(in crate::health) fn ring(nodes: u32) -> Vec<Arc<LiveRings>> {
         let mut builder = Builder::new(4, 3, 0).unwrap();
         for number in 1..=nodes {
             let device = Device {

@@ -11,6 +11,7 @@ use super::lines::{DeviceLine, LastPasses, LifecycleLine, MemberLine, NodeLine, 
 use super::placement::Placement;
 use super::problems::problems;
 use crate::backups::BackupState;
+use crate::metadata_copies::Copies;
 use crate::work::passes::Passes;
 
 /// How many entries a member may be behind before its shard counts as degraded: more than a busy second of entries.
@@ -63,6 +64,8 @@ pub struct Answers {
     pub passes: Option<Passes>,
     /// Shards whose majority is in one zone, although the ring has enough others.
     pub concentrated: Vec<ShardId>,
+    /// How many voters shards should have; unset when the system shard does not respond, or no ring is known.
+    pub copies: Option<Copies>,
 }
 
 impl Answers {
@@ -124,6 +127,7 @@ pub fn status(answers: &Answers) -> Status {
         metadata_backup: answers.backups.clone(),
         last_passes: answers.passes.as_ref().map(LastPasses::of),
         lifecycle: answers.lifecycle,
+        metadata_copies: answers.copies.map(|copies| copies.wanted),
     }
 }
 

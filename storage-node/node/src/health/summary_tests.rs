@@ -100,6 +100,7 @@ pub(crate) fn answers(nodes: Vec<(NodeId, Result<NodeStatus, String>)>, summary:
             scrub_ended_ms: BTreeMap::new(),
         }),
         concentrated: Vec::new(),
+        copies: None,
     }
 }
 

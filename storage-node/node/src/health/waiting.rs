@@ -46,7 +46,7 @@ pub(super) fn for_lagging(answers: &Answers, behind: &[u64], shards: &[ShardLine
     format!("this lasts until you fix or replace {nodes}")
 }
 
-/// For shards whose majority is in one zone.
+/// For shards that lack voters, or whose majority is in one zone.
 pub(super) fn for_voters(answers: &Answers) -> String {
     let reports = answers.nodes.iter().flat_map(|(_, said)| said);
     let mut lines = reports

@@ -138,7 +138,7 @@ pub use recovery_plan::{
     BackupChoice, BackupSurvey, LogPosition, NoPlan, RecoveryPlan, Replica, ShardRecovery, StoreReport, StoreSurvey,
     plan_recovery, plan_with_backup,
 };
-pub use renewal::{Newcomer, VOTERS_WANTED};
+pub use renewal::{Newcomer, VOTERS_MIN};
 pub(crate) use restore::RECOVERED;
 pub use restore::{RESTORED_KEY, RESTORED_TABLE, Restored, restore};
 pub use retention::LogLimits;

@@ -23,7 +23,7 @@ use super::departure::{Members, reaches};
 use super::group::ShardGroup;
 use super::limits::Limits;
 use super::log::remove_below;
-use super::renewal::VOTERS_WANTED;
+use super::renewal::VOTERS_MIN;
 use super::shard_rows::{applied, generations};
 use super::shards::{Running, Shards};
 use super::types::{LogId, to_value};
@@ -134,7 +134,7 @@ fn are_successors(responses: &[(NodeId, Members)], me: NodeId, at: LogId) -> boo
     let current = responses
         .iter()
         .filter(|(node, members)| members.nodes.contains(node) && reaches(Some(members.at), at));
-    current.count() >= VOTERS_WANTED && responses.iter().all(|(_, members)| !members.nodes.contains(&me))
+    current.count() >= VOTERS_MIN && responses.iter().all(|(_, members)| !members.nodes.contains(&me))
 }
 
 /// Empties a stopped replica. Its rows become a dead generation, which the next start removes. Blocks on the store.

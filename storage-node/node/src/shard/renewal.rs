@@ -43,8 +43,8 @@ use crate::private;
 use crate::shard::node_parts::Node;
 use crate::shard::{ReadSpaces, Space, StoreFailed, WriteSet};
 
-/// How many voters a shard gets, as far as there are nodes.
-pub const VOTERS_WANTED: usize = 3;
+/// How many voters every shard gets if there are enough nodes. `work::voters` adds more if the operator wants five.
+pub const VOTERS_MIN: usize = 3;
 /// How the folders of stores that were set aside begin; the time follows.
 const ASIDE: &str = "damaged-";
 /// What a store has written at most when it has only been born.
@@ -223,7 +223,7 @@ impl Shards {
         peers.replace(node, incarnation).await.map_err(fatal)
     }
 
-    /// Takes a node into every shard this node leads that has fewer than [`VOTERS_WANTED`] voters. Returns how many.
+    /// Takes a node into every shard this node leads that has fewer than [`VOTERS_MIN`] voters. Returns how many.
     ///
     /// # Errors
     /// When the node does not catch up, or a shard does not decide.
@@ -232,7 +232,7 @@ impl Shards {
         let mut changed = 0;
         for group in running.groups.iter().filter(|group| group.leads()) {
             let mut voters = group.voters();
-            if voters.len() >= VOTERS_WANTED || !voters.insert(node) {
+            if voters.len() >= VOTERS_MIN || !voters.insert(node) {
                 continue;
             }
             group.add_learner(node).await?;

@@ -19,6 +19,7 @@ use wire::status::{NodeDetails, NodeStatus, ShardRole, ShardStatus};
 
 use self::placement::{Change, Members, Topology, View, decide};
 use super::{WorkBoard, WorkContext};
+use crate::metadata_copies;
 use crate::shard::SLOW_SYNC;
 
 pub(crate) const NAME: &str = "seats of shards";
@@ -45,6 +46,11 @@ pub(crate) fn concentrated_shards<'a>(
     topology(rings).concentrated(&members(reports))
 }
 
+/// How many nodes can vote.
+pub(crate) fn eligible_nodes(rings: &LiveRings) -> usize {
+    topology(rings).eligible_nodes()
+}
+
 fn topology(rings: &LiveRings) -> Topology {
     Topology::of(rings.current.ring.devices(), &rings.state.current.failed)
 }
@@ -69,7 +75,7 @@ fn members<'a>(reports: impl Iterator<Item = (NodeId, &'a NodeStatus)>) -> Vec<M
 
 /// The cluster, as a round needs it.
 trait Cluster {
-    /// `None` when this node is not in charge, or knows no ring yet.
+    /// `None` when this node is not in charge, or does not know the ring or the number of voters.
     async fn view(&self) -> Option<View>;
     async fn call(&self, node: NodeId, call: AdminCall, deadline: Duration) -> Result<(), String>;
 }
@@ -79,7 +85,8 @@ impl Cluster for WorkContext {
         if !self.leads(ShardId::SYSTEM) {
             return None;
         }
-        let (reports, details) = tokio::join!(
+        let (copies, reports, details) = tokio::join!(
+            metadata_copies::read(&self.client, LOOK_DEADLINE),
             self.client.node_reports(LOOK_DEADLINE),
             self.client.node_details(LOOK_DEADLINE)
         );
@@ -93,6 +100,7 @@ impl Cluster for WorkContext {
         let shards = members(reports);
         Some(View {
             topology: topology(&rings),
+            wanted: copies.ok()?.0,
             up: sound.map(|(node, _)| node).collect(),
             slow: slow.collect(),
             complete: shards.len() as u64 > self.client.key_shards(),

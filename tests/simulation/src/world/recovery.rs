@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ids::{NodeId, ShardId};
-use node::shard::{RecoveryPlan, VOTERS_WANTED};
+use node::shard::RecoveryPlan;
 use parking_lot::Mutex;
 use wire::status::QUORUM_AGE_MAX_MS;
 
@@ -27,10 +27,11 @@ type Required = BTreeMap<ShardId, Numbers>;
 type Slot<T> = Arc<Mutex<Option<T>>>;
 
 impl World {
-    /// Runs the scenario on a new cluster of `nodes` nodes.
-    pub(crate) fn run_recovery(seed: u64, nodes: u64, trace: Trace) -> Outcome {
+    /// Runs the scenario on a new cluster of `nodes` nodes, with so many `voters` in each shard.
+    pub(crate) fn run_recovery(seed: u64, nodes: u64, voters: usize, trace: Trace) -> Outcome {
         let mut plan = Plan::of(seed);
         (plan.nodes, plan.devices_per_node, plan.device_patience_s) = (nodes, 1, 0);
+        plan.voters = voters;
         let mut world = Self::with_plan(seed, plan, trace);
         if let Err(what) = world.lose_and_recover() {
             world.broke(format!("recovery with {nodes} nodes: {what}"));
@@ -40,6 +41,7 @@ impl World {
 
     fn lose_and_recover(&mut self) -> Result<(), String> {
         self.boot();
+        self.start_with_voters()?;
         let ledgers = self.on_proxy(BOOT_MS, |proxy| Ledger::create_all(proxy.held()));
         let ledgers = ledgers.ok_or("no buckets were created")?;
         let proxy = &self.proxies[&PROXY];
@@ -125,8 +127,12 @@ impl World {
             let Some(leader) = self.led(shard).and_then(|line| line.leader) else {
                 continue;
             };
-            let shrinks = self.rng.chance(if self.plan.nodes == 3 { 600 } else { 100 });
-            let voters = ids(&self.draw_nodes(VOTERS_WANTED as u64 - u64::from(shrinks)));
+            let shrinks = self.rng.chance(if self.plan.nodes == self.plan.voters as u64 {
+                600
+            } else {
+                100
+            });
+            let voters = ids(&self.draw_nodes(self.plan.voters as u64 - u64::from(shrinks)));
             let (held, trace) = (self.proxies[&PROXY].held(), self.trace.clone());
             change = self.start_on(PROXY, async move {
                 trace.event(&format!("order {}", held.change_voters(leader, shard, voters).await));
@@ -256,7 +262,7 @@ impl World {
     fn flaw(&self) -> Option<String> {
         let ails = |(id, node): (&MachineId, &NodeMachine)| Some(format!("node {id}: {}", node.ails(false)?));
         let shard_flaw = |shard| {
-            let Some(led) = self.led(shard).filter(|led| led.voters.len() >= VOTERS_WANTED) else {
+            let Some(led) = self.led(shard).filter(|led| led.voters.len() >= self.plan.voters) else {
                 return Some(format!("shard {shard} lacks a leader or voters: {:?}", self.led(shard)));
             };
             let is_member = |node| led.voters.contains(&node) || led.learners.contains(&node);

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ids::{NodeId, ShardId};
 use ring::Device;
 
-use crate::shard::VOTERS_WANTED;
+use crate::shard::VOTERS_MIN;
 
 /// Where a node is. Zones of different regions are different zones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,6 +43,8 @@ pub(super) struct Members {
 #[derive(Clone, Debug)]
 pub(super) struct View {
     pub(super) topology: Topology,
+    /// How many voters each shard should have.
+    pub(super) wanted: usize,
     /// Nodes that respond and whose stores are sound.
     pub(super) up: BTreeSet<NodeId>,
     /// Nodes whose metadata disks sync slowly.
@@ -59,7 +61,7 @@ pub(super) enum Reason {
     TooFew,
     /// A voter is down, and its disks have failed over or are drained.
     Lost,
-    /// A change was interrupted while old and new voters both counted.
+    /// The operator wants fewer, or a change was interrupted while old and new voters both counted.
     TooMany,
     Drained,
     Spread,
@@ -104,7 +106,11 @@ impl Topology {
         topology
     }
 
-    /// The shards that lose their majority with one zone or region, although there are enough others to prevent that.
+    pub(super) fn eligible_nodes(&self) -> usize {
+        self.eligible.len()
+    }
+
+    /// The shards that lose their majority with one zone or region, although the others have enough nodes to prevent that.
     pub(super) fn concentrated(&self, shards: &[Members]) -> Vec<ShardId> {
         let levels: [fn(&Location) -> Location; 2] = [|at| Location { zone: 0, ..*at }, |at| *at];
         let sizes = |nodes: &BTreeSet<NodeId>, level: fn(&Location) -> Location| {
@@ -114,13 +120,16 @@ impl Topology {
             }
             sizes.into_values()
         };
-        let levels = levels.into_iter();
-        let levels: Vec<_> = levels
-            .filter(|level| sizes(&self.eligible, *level).len() >= VOTERS_WANTED)
-            .collect();
         let is_concentrated = |voters: &BTreeSet<NodeId>| {
-            let mut sizes = levels.iter().flat_map(|level| sizes(voters, *level));
-            voters.len() >= VOTERS_WANTED && sizes.any(|size| 2 * size > voters.len())
+            let minority = voters.len() / 2;
+            let can_spread = |level| {
+                sizes(&self.eligible, level)
+                    .map(|size| size.min(minority))
+                    .sum::<usize>()
+                    >= voters.len()
+            };
+            let has_majority = |level| sizes(voters, level).any(|size| size > minority);
+            voters.len() >= VOTERS_MIN && levels.into_iter().any(|level| has_majority(level) && can_spread(level))
         };
         let found = shards.iter().filter(|members| is_concentrated(&members.voters));
         found.map(|members| members.shard).collect()
@@ -230,7 +239,9 @@ impl<'a> Planner<'a> {
 
     /// The change that a shard needs to have the right number of voters, all eligible.
     fn repair(&self, members: &Members) -> Option<Change> {
-        let View { topology, up, .. } = self.view;
+        let View {
+            topology, up, wanted, ..
+        } = self.view;
         let change = |reason, joins: Option<Fit>, leaves| Change {
             shard: members.shard,
             reason,
@@ -238,14 +249,14 @@ impl<'a> Planner<'a> {
             leaves,
         };
         let voters = members.voters.iter().copied();
-        if members.voters.len() > VOTERS_WANTED {
+        if members.voters.len() > *wanted {
             let worst = |voter: &NodeId| {
                 let unwanted = !topology.eligible.contains(voter);
                 (!up.contains(voter), unwanted, self.fit(members, *voter))
             };
             return Some(change(Reason::TooMany, None, voters.max_by_key(worst)));
         }
-        if members.voters.len() < VOTERS_WANTED.min(topology.eligible.len()) {
+        if members.voters.len() < topology.eligible.len().min(*wanted) {
             let joins = self.newcomer(members, None, true)?;
             return Some(change(Reason::TooFew, Some(joins), None));
         }

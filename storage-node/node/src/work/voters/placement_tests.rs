@@ -23,6 +23,7 @@ pub(crate) fn view(zones: &[u32], shards: &[&[u64]]) -> View {
     View {
         up: topology.eligible.clone(),
         slow: BTreeSet::new(),
+        wanted: VOTERS_MIN,
         topology,
         shards: (0..).zip(shards).map(members).collect(),
         complete: true,
@@ -71,13 +72,14 @@ fn step(view: &mut View) -> Option<Change> {
     let after = change.applied_to(&before);
     let live = |voters: &BTreeSet<NodeId>| voters.intersection(&view.up).count();
     assert!(2 * live(&before) > before.len(), "{change:?} {view:?}");
-    assert!(after.len() >= before.len().min(VOTERS_WANTED), "{change:?} {view:?}");
-    assert!(live(&after) >= live(&before).min(VOTERS_WANTED), "{change:?} {view:?}");
+    assert!(after.len() >= before.len().min(view.wanted), "{change:?} {view:?}");
+    assert!(live(&after) >= live(&before).min(view.wanted), "{change:?} {view:?}");
     let may_join = |node| view.up.contains(&node) && view.topology.eligible.contains(&node);
     assert!(change.joins.is_none_or(may_join), "{change:?} {view:?}");
     if !change.reason.is_urgent() {
         let (was, is) = (spread(view, &before), spread(view, &after));
-        assert!(is.0 >= was.0 && is.1 >= was.1, "{change:?} {view:?}");
+        assert!(is.0 >= was.0, "{change:?} {view:?}");
+        assert!(is.1 >= was.1 || view.wanted > 3 && is.0 > 1, "{change:?} {view:?}");
         assert!(before.is_subset(&view.up), "{change:?} {view:?}");
     }
     view.shards[at].voters = after;
@@ -86,7 +88,7 @@ fn step(view: &mut View) -> Option<Change> {
 
 /// Makes changes until there are none, and returns their number.
 fn settle(view: &mut View) -> usize {
-    let most = 6 * view.shards.len();
+    let most = 2 * view.wanted * view.shards.len();
     let count = std::iter::from_fn(|| step(view)).take(most + 1).count();
     assert!(count <= most, "the voters never come to rest: {view:?}");
     count
@@ -96,14 +98,15 @@ fn below(rng: &SeededRng, end: u64) -> u64 {
     rng.u64() % end
 }
 
-/// Up to three regions of four zones, some nodes drained, and shards with one to four voters anywhere.
+/// Up to three regions of four zones, some nodes drained, and shards with one to six voters anywhere.
 fn random(rng: &SeededRng) -> View {
     let (count, regions, zones) = (1 + below(rng, 12), 1 + below(rng, 3), 1 + below(rng, 4));
     let zone = |_| u32::try_from(100 * below(rng, regions) + below(rng, zones)).expect("small");
     let zones: Vec<u32> = (0..count).map(zone).collect();
-    let voters = |_| (0..=below(rng, 4)).map(|_| 1 + below(rng, count)).collect();
+    let voters = |_| (0..=below(rng, 6)).map(|_| 1 + below(rng, count)).collect();
     let shards: Vec<Vec<u64>> = (0..=below(rng, 20)).map(voters).collect();
     let mut view = view(&zones, &shards.iter().map(Vec::as_slice).collect::<Vec<_>>());
+    view.wanted = if below(rng, 2) == 0 { 3 } else { 5 };
     for node in (1..=count).filter(|_| below(rng, 6) == 0) {
         drain(&mut view, node);
     }
@@ -112,14 +115,21 @@ fn random(rng: &SeededRng) -> View {
 
 fn assert_is_best(view: &View) {
     let eligible = &view.topology.eligible;
-    assert_eq!(view.topology.concentrated(&view.shards), [], "{view:?}");
-    if eligible.len() < VOTERS_WANTED {
+    let wanted = view.wanted;
+    if eligible.len() < wanted {
         return;
     }
+    assert_eq!(view.topology.concentrated(&view.shards), [], "{view:?}");
     let (regions, zones) = spread(view, eligible);
     for shard in &view.shards {
-        assert!(shard.voters.len() == 3 && shard.voters.is_subset(eligible), "{view:?}");
-        assert_eq!(spread(view, &shard.voters), (regions.min(3), zones.min(3)), "{view:?}");
+        assert!(
+            shard.voters.len() == wanted && shard.voters.is_subset(eligible),
+            "{view:?}"
+        );
+        let found = spread(view, &shard.voters);
+        assert_eq!(found.0, regions.min(wanted), "{view:?}");
+        // Five voters are spread evenly over regions first, also where that puts two in one zone.
+        assert!(found.1 == zones.min(wanted) || wanted > 3 && regions > 1, "{view:?}");
     }
     let mut by_zone: BTreeMap<Location, BTreeSet<usize>> = BTreeMap::new();
     for ((node, zone), votes) in view.topology.locations.iter().zip(votes(view)) {
@@ -164,7 +174,7 @@ fn nodes_that_come_and_go_neither_undo_moves_nor_cause_any_afterwards() {
         assert_is_best(&view);
         for _ in 0..10 {
             view.up = some();
-            let repairs_are_possible = view.topology.eligible.len() >= VOTERS_WANTED;
+            let repairs_are_possible = view.topology.eligible.len() >= view.wanted;
             assert!(next(&view).is_none() || !repairs_are_possible, "seed {seed}");
         }
     }
@@ -264,4 +274,35 @@ fn only_shards_that_could_survive_a_zone_or_region_are_named() {
             "{zones:?}"
         );
     }
+}
+
+#[test]
+fn five_voters_come_and_go_one_at_a_time_and_no_zone_of_three_gets_a_majority() {
+    let mut view = founded(&[1, 2, 3, 1, 1, 2, 3]);
+    for wanted in [5, 3] {
+        view.wanted = wanted;
+        settle(&mut view);
+        assert_is_best(&view);
+        for shard in &view.shards {
+            let zones = view.topology.others(&shard.voters, None);
+            assert!(zones.iter().all(|zone| overlap(Some(*zone), &zones).1 <= wanted / 2));
+        }
+    }
+}
+
+#[test]
+fn going_back_to_three_voters_removes_those_that_are_down() {
+    let mut view = view(&[1, 2, 3, 4, 5], &[&[1, 2, 3, 4, 5]]);
+    view.up = nodes(&[1, 4, 5]);
+    settle(&mut view);
+    assert_eq!(view.shards[0].voters, view.up);
+}
+
+#[test]
+fn a_majority_in_one_zone_is_not_reported_if_the_others_lack_nodes() {
+    let named = |zones: &[u32]| {
+        let view = view(zones, &[&[1, 2, 3, 4, 5]]);
+        view.topology.concentrated(&view.shards).len()
+    };
+    assert_eq!((named(&[1, 1, 1, 2, 3, 1]), named(&[1, 1, 1, 2, 3, 3])), (0, 1));
 }
