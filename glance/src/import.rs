@@ -1,10 +1,11 @@
 //! Imports staged data. One log entry activates the image, records the task and releases the quota. No data is copied.
 
+use ledger::ATTEMPTS_MAX;
 use openstack::Refusal;
 
 use crate::image::{Content, Image};
 use crate::rows;
-use crate::service::{Images, TRIES_MAX, busy};
+use crate::service::{Images, busy};
 use crate::state::Event;
 use crate::task::{Task, TaskId, noted};
 
@@ -17,7 +18,7 @@ impl Images {
         check: impl Fn(&Image) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
         let id = image.id;
-        for _ in 0..TRIES_MAX {
+        for _ in 0..ATTEMPTS_MAX {
             check(&image)?;
             let state = image.content.state.after(Event::Import);
             let state = state.map_err(|_| not_staged(&image))?;

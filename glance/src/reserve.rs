@@ -6,6 +6,7 @@
 //! ```
 
 use futures::{StreamExt, stream};
+use ledger::ATTEMPTS_MAX;
 use openstack::Refusal;
 use store::{Body, BodyError, RecordCondition, RecordRefusal, StoreError};
 use tokio::sync::{mpsc, oneshot};
@@ -20,8 +21,6 @@ use crate::upload::Upload;
 const AHEAD_FROM: u64 = 1 << 20;
 /// The same after so many steps: each is an entry in the log that all images share, and a piece may be one byte.
 const EXACT_STEPS_MAX: u64 = 64;
-/// How often one step is tried with less, when others take what room there was.
-const TRIES_MAX: usize = 8;
 
 /// A piece waits for room.
 pub(crate) struct RoomRequest {
@@ -87,7 +86,7 @@ impl Images {
     /// Claims at least `needed` bytes, and `ahead` more where there is room; answers how many.
     async fn claim(&self, upload: &Upload, limits: &Limits, needed: u64, ahead: u64) -> Result<u64, Refusal> {
         let mut wanted = needed + ahead;
-        for _ in 0..TRIES_MAX {
+        for _ in 0..ATTEMPTS_MAX {
             let now = upload.claim();
             let then = Claim::new(&now.owner, upload.way, wanted);
             let mut changes = vec![rows::under_way(&upload.image)];

@@ -9,6 +9,7 @@ use clock::{Rng, WallClock};
 use http_server::{Admission, AdmissionOptions};
 use identity::Identity;
 use inspector::{DiskFormat, Inspector};
+use ledger::{ATTEMPTS_MAX, retry_or};
 use openstack::Refusal;
 use serde::{Deserialize, Serialize};
 use store::{
@@ -35,8 +36,6 @@ const PROJECT: &str = ":images";
 const BUCKET: &str = "images";
 /// How long the cluster may take to answer.
 const DEADLINE: Duration = Duration::from_secs(10);
-/// How often a change or a removal begins anew because the image changed meanwhile.
-pub(crate) const TRIES_MAX: usize = 8;
 
 /// What operators set of the image service, under these names.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -244,35 +243,38 @@ impl Images {
         id: ImageId,
         check: impl Fn(&Image) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
-        for _ in 0..TRIES_MAX {
-            let image = self.find(id).await?.ok_or_else(|| no_such(&id.to_string()))?;
-            check(&image)?;
-            let object = image
-                .content
-                .state
-                .stored()
-                .map(|_| ObjectChange::Delete { key: key_of(id) });
-            let mut changes = rows::removed(&image);
-            if image.content.state.holder().is_some() {
-                changes.extend(self.released(id).await?);
-            }
-            // The lease goes with the image, so nobody would end the task of an import whose process is gone.
-            if image.content.state.way() == Some(Way::Import)
-                && let Some((task_id, task)) = self.processing_task(id).await?
-            {
-                let why = format!("Image {id} was deleted during its upload; the data was discarded.");
-                changes.push(Report::new(task_id, task).failed(&why, self.clock.now_ms()));
-            }
-            match self.change(changes, object).await {
-                Ok(_) => return Ok(()),
-                Err(StoreError::RecordRefused {
-                    why: RecordRefusal::Version(_),
-                    ..
-                }) => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Err(busy(id))
+        retry_or(
+            || busy(id),
+            || async {
+                let image = self.find(id).await?.ok_or_else(|| no_such(&id.to_string()))?;
+                check(&image)?;
+                let object = image
+                    .content
+                    .state
+                    .stored()
+                    .map(|_| ObjectChange::Delete { key: key_of(id) });
+                let mut changes = rows::removed(&image);
+                if image.content.state.holder().is_some() {
+                    changes.extend(self.released(id).await?);
+                }
+                // The lease goes with the image, so nobody would end the task of an import whose process is gone.
+                if image.content.state.way() == Some(Way::Import)
+                    && let Some((task_id, task)) = self.processing_task(id).await?
+                {
+                    let why = format!("Image {id} was deleted during its upload; the data was discarded.");
+                    changes.push(Report::new(task_id, task).failed(&why, self.clock.now_ms()));
+                }
+                match self.change(changes, object).await {
+                    Ok(_) => Ok(Some(())),
+                    Err(StoreError::RecordRefused {
+                        why: RecordRefusal::Version(_),
+                        ..
+                    }) => Ok(None),
+                    Err(error) => Err(error.into()),
+                }
+            },
+        )
+        .await
     }
 
     /// Says something else about an image: `change` makes it of what the image is, as often as others change it meanwhile.
@@ -282,7 +284,7 @@ impl Images {
         change: impl Fn(&Image) -> Result<About, Refusal>,
     ) -> Result<Image, Refusal> {
         let id = image.id;
-        for _ in 0..TRIES_MAX {
+        for _ in 0..ATTEMPTS_MAX {
             let about = change(&image)?;
             if about == image.about {
                 return Ok(image);
@@ -321,7 +323,7 @@ impl Images {
         check: impl Fn(&Image) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
         let id = image.id;
-        for _ in 0..TRIES_MAX {
+        for _ in 0..ATTEMPTS_MAX {
             check(&image)?;
             let status = image.content.state.status();
             let state = image.content.state.after(event.clone()).map_err(|_| {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ledger::ATTEMPTS_MAX;
+use ledger::retry;
 use openstack::Refusal;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
@@ -31,20 +31,17 @@ impl Compute {
     /// it never started, or its host is forced down.
     pub(crate) async fn delete(&self, id: Uuid, origin: &Origin) -> Result<(), Refusal> {
         let mut gone = self.gone.subscribe();
-        for _ in 0..ATTEMPTS_MAX {
+        let waits = retry(|| async {
             let server = self.server(id).await?.ok_or_else(|| no_such(id))?;
             let mut entry = Entry::default();
             let waits = self.delete_in(&mut entry, &server, origin).await?;
-            if !self.committed(entry).await? {
-                continue;
-            }
-            if waits {
-                // Told or not, it is under way.
-                let _late = tokio::time::timeout(GONE_WITHIN, told(&mut gone, id)).await;
-            }
-            return Ok(());
+            Ok::<_, Refusal>(self.committed(entry).await?.then_some(waits))
+        });
+        if waits.await? {
+            // The deletion continues after a timeout.
+            let _late = tokio::time::timeout(GONE_WITHIN, told(&mut gone, id)).await;
         }
-        Err(Refusal::Unavailable)
+        Ok(())
     }
 
     /// Returns whether a host that is up will report the deletion.

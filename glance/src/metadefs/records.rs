@@ -8,6 +8,7 @@
 //! A namespace is one record, so creation and renaming are atomic, and deletion leaves nothing behind. The counter bounds how
 //! much a listing reads (MEM-1).
 
+use ledger::retry_or;
 use openstack::Refusal;
 use store::{RecordChange, RecordCondition, RecordRefusal, StoreError};
 
@@ -23,8 +24,6 @@ const BYTES: &[u8] = &[b'd', 1];
 const NAMESPACE_BYTES_MAX: usize = 64 << 10;
 /// The most bytes of all namespaces: fifty times those that OpenStack comes with.
 const ALL_BYTES_MAX: u64 = 4 << 20;
-/// How often a change begins anew because the namespace changed meanwhile.
-const TRIES_MAX: usize = 16;
 
 /// A namespace's record as it was read: what a change expects.
 struct Held {
@@ -115,14 +114,16 @@ impl Images {
         name: &str,
         change: impl Fn(&mut Namespace) -> Result<T, Refusal>,
     ) -> Result<(Namespace, T), Refusal> {
-        for _ in 0..TRIES_MAX {
-            let (mut namespace, held) = self.found_namespace(name).await?;
-            let answer = change(&mut namespace)?;
-            if self.write_namespace(Some(&held), Some(&namespace)).await? {
-                return Ok((namespace, answer));
-            }
-        }
-        Err(busy(name))
+        retry_or(
+            || busy(name),
+            || async {
+                let (mut namespace, held) = self.found_namespace(name).await?;
+                let answer = change(&mut namespace)?;
+                let written = self.write_namespace(Some(&held), Some(&namespace)).await?;
+                Ok(written.then_some((namespace, answer)))
+            },
+        )
+        .await
     }
 
     /// Removes a namespace with all that is in it, if `check` lets it go.
@@ -131,14 +132,15 @@ impl Images {
         name: &str,
         check: impl Fn(&Namespace) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
-        for _ in 0..TRIES_MAX {
-            let (namespace, held) = self.found_namespace(name).await?;
-            check(&namespace)?;
-            if self.write_namespace(Some(&held), None).await? {
-                return Ok(());
-            }
-        }
-        Err(busy(name))
+        retry_or(
+            || busy(name),
+            || async {
+                let (namespace, held) = self.found_namespace(name).await?;
+                check(&namespace)?;
+                Ok(self.write_namespace(Some(&held), None).await?.then_some(()))
+            },
+        )
+        .await
     }
 
     async fn found_namespace(&self, name: &str) -> Result<(Namespace, Held), Refusal> {

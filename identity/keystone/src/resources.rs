@@ -2,15 +2,13 @@
 
 use identity::IdentityError;
 use identity::registry::names;
+use ledger::retry_or;
 use openstack::form::{Document, inner, text};
 use openstack::{Answer, Refusal, Target};
 use serde_json::{Value, json};
 
 use crate::Call;
 use crate::kinds::{Kind, shown};
-
-/// How often a change is tried again when somebody else changed the same row.
-const CHANGE_TRIES_MAX: usize = 8;
 
 /// Fields every listing may be filtered by, if rows have them.
 const FILTERS: &[&str] = &[
@@ -154,7 +152,13 @@ pub(crate) async fn change(
     change: impl Fn(&Document) -> Result<Document, Refusal>,
 ) -> Result<Document, Refusal> {
     let records = call.service.records();
-    for _ in 0..CHANGE_TRIES_MAX {
+    let contended = || {
+        Refusal::Conflict(format!(
+            "Conflict occurred attempting to update {} - too many concurrent changes.",
+            kind.form.called
+        ))
+    };
+    retry_or(contended, || async {
         let (version, before) = fetch(call, kind, id).await?;
         let after = change(&before)?;
         let (old, new) = (text(&before, "name"), text(&after, "name"));
@@ -165,19 +169,16 @@ pub(crate) async fn change(
         }
         match records.replace(kind.table, id, version, &after).await {
             Ok(()) => {}
-            Err(IdentityError::Taken) => continue,
+            Err(IdentityError::Taken) => return Ok(None),
             Err(other) => return Err(other.into()),
         }
         if let Some(old) = old.filter(|_| old != new) {
             names::give_back(records, kind.table, within, old, id).await?;
         }
         records.settle().await;
-        return Ok(after);
-    }
-    Err(Refusal::Conflict(format!(
-        "Conflict occurred attempting to update {} - too many concurrent changes.",
-        kind.form.called
-    )))
+        Ok(Some(after))
+    })
+    .await
 }
 
 /// Ends the tokens of a user, domain or project that a change disables, for good.

@@ -17,9 +17,17 @@ impl From<Contended> for StoreError {
 
 /// Runs `attempt` until it has a result. It reads its records, commits on the condition that they are unchanged, and returns
 /// `None` if they were not.
-pub async fn retry<T, E, F>(mut attempt: impl FnMut() -> F) -> Result<T, E>
+pub async fn retry<T, E, F>(attempt: impl FnMut() -> F) -> Result<T, E>
 where
     E: From<Contended>,
+    F: Future<Output = Result<Option<T>, E>>,
+{
+    retry_or(|| Contended.into(), attempt).await
+}
+
+/// As [`retry`], for an API that has its own error for too many conflicts.
+pub async fn retry_or<T, E, F>(contended: impl FnOnce() -> E, mut attempt: impl FnMut() -> F) -> Result<T, E>
+where
     F: Future<Output = Result<Option<T>, E>>,
 {
     for _ in 0..ATTEMPTS_MAX {
@@ -27,7 +35,7 @@ where
             return Ok(done);
         }
     }
-    Err(Contended.into())
+    Err(contended())
 }
 
 #[cfg(test)]

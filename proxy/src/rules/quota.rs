@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use ledger::retry_or;
 use store::{Bucket, ProjectQuotas, Quota, QuotaScope, RequestContext, Store, StoreError};
 
 use super::settings::{self, Changes, Settings, SettingsError};
@@ -20,9 +21,6 @@ pub(crate) const ACCOUNT_BYTES: &str = "x-account-quota-bytes";
 pub(crate) const ACCOUNT_BYTES_OLD: &str = "x-account-meta-quota-bytes";
 /// The account's limit of objects.
 pub(crate) const ACCOUNT_COUNT: &str = "x-account-quota-count";
-
-/// How often a shard is told anew because another change came first.
-const ATTEMPTS: usize = 16;
 
 /// The limit of one storage policy.
 pub(crate) fn of_policy(name: &str, policy: &str) -> String {
@@ -89,24 +87,27 @@ pub(crate) async fn follow(
 /// Tells a container's shard what its settings limit. It ends with a look that shows both to agree, so that of two changes
 /// at once the later one stays.
 pub(crate) async fn tell_shard(store: &Store, cx: &RequestContext, bucket: &Bucket) -> Result<(), StoreError> {
-    for _ in 0..ATTEMPTS {
-        let (config, _) = store.bucket_state(cx, bucket).await?;
-        let Ok(settings) = Settings::of_container(&config) else {
-            return Ok(());
-        };
-        let (told, wanted) = (config.documents.get(Quota::DOCUMENT), of_container(&settings).encode());
-        if told == wanted.as_ref() {
-            return Ok(());
-        }
-        match store
-            .swap_document(cx, bucket, Quota::DOCUMENT, told.cloned(), wanted)
-            .await
-        {
-            Ok(()) | Err(StoreError::PreconditionFailed) => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Err(StoreError::BucketBusy)
+    retry_or(
+        || StoreError::BucketBusy,
+        || async {
+            let (config, _) = store.bucket_state(cx, bucket).await?;
+            let Ok(settings) = Settings::of_container(&config) else {
+                return Ok(Some(()));
+            };
+            let (told, wanted) = (config.documents.get(Quota::DOCUMENT), of_container(&settings).encode());
+            if told == wanted.as_ref() {
+                return Ok(Some(()));
+            }
+            match store
+                .swap_document(cx, bucket, Quota::DOCUMENT, told.cloned(), wanted)
+                .await
+            {
+                Ok(()) | Err(StoreError::PreconditionFailed) => Ok(None),
+                Err(error) => Err(error),
+            }
+        },
+    )
+    .await
 }
 
 /// Adds changes of an account's quotas. A byte limit under the old name is dropped, or it would outlive a removal.

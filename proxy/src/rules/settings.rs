@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use ledger::retry_or;
 use store::{Bucket, BucketConfig, RecordCondition, RequestContext, Store, StoreError, Totals};
 
 use super::archive::{self, HISTORY, STACK};
@@ -23,8 +24,6 @@ pub(crate) const DOCUMENT: &str = "swift";
 pub(crate) const ACCOUNTS: &str = "swift-accounts";
 /// When a container's PUT or POST was last answered. No header has such a name, so it is never told as one.
 const MODIFIED: &str = "swift/modified";
-/// How often a change begins anew because another one came first.
-const ATTEMPTS: usize = 16;
 
 /// Why the settings of a bucket or project cannot be read or changed.
 #[derive(Debug, thiserror::Error)]
@@ -132,29 +131,31 @@ impl Settings {
             let announced = archive::announce(store, cx, &bucket.info.project);
             announced.await?;
         }
-        for _ in 0..ATTEMPTS {
-            let (config, _) = store.bucket_state(cx, bucket).await?;
-            let mut settings = Self::of_container(&config)?;
-            let noted = settings.modified_ms().unwrap_or(bucket.info.created_ms);
-            if changes.is_empty() && noted / 1000 >= now / 1000 {
-                return Ok(());
-            }
-            settings.apply(changes, Subject::Container)?;
-            settings.0.insert(MODIFIED.to_owned(), now.max(noted).to_string());
-            let (expect, document) = (config.documents.get(DOCUMENT).cloned(), settings.encode());
-            match store.swap_document(cx, bucket, DOCUMENT, expect, document).await {
-                // Somebody else sets them at this moment, and notes it.
-                Err(StoreError::PreconditionFailed) if changes.is_empty() => return Ok(()),
-                Err(StoreError::PreconditionFailed) => {}
-                Ok(()) => {
-                    return quota::follow(store, cx, bucket, changes)
-                        .await
-                        .map_err(SettingsError::Store);
+        retry_or(
+            || SettingsError::Contended,
+            || async {
+                let (config, _) = store.bucket_state(cx, bucket).await?;
+                let mut settings = Self::of_container(&config)?;
+                let noted = settings.modified_ms().unwrap_or(bucket.info.created_ms);
+                if changes.is_empty() && noted / 1000 >= now / 1000 {
+                    return Ok(Some(()));
                 }
-                Err(error) => return Err(SettingsError::Store(error)),
-            }
-        }
-        Err(SettingsError::Contended)
+                settings.apply(changes, Subject::Container)?;
+                settings.0.insert(MODIFIED.to_owned(), now.max(noted).to_string());
+                let (expect, document) = (config.documents.get(DOCUMENT).cloned(), settings.encode());
+                match store.swap_document(cx, bucket, DOCUMENT, expect, document).await {
+                    // A concurrent change has set the time.
+                    Err(StoreError::PreconditionFailed) if changes.is_empty() => Ok(Some(())),
+                    Err(StoreError::PreconditionFailed) => Ok(None),
+                    Ok(()) => quota::follow(store, cx, bucket, changes)
+                        .await
+                        .map(Some)
+                        .map_err(SettingsError::Store),
+                    Err(error) => Err(SettingsError::Store(error)),
+                }
+            },
+        )
+        .await
     }
 
     /// Those of the account that `cx` acts in, by a linearizable read.
@@ -178,21 +179,24 @@ impl Settings {
         if changes.is_empty() {
             return Ok(());
         }
-        for _ in 0..ATTEMPTS {
-            let record = store.record(cx, ACCOUNTS, &cx.project).await?;
-            let mut settings = record
-                .as_ref()
-                .map_or(Ok(Self::default()), |record| Self::decode(&record.value))?;
-            settings.apply(changes, Subject::Account)?;
-            let expect = record.map_or(RecordCondition::Absent, |record| {
-                RecordCondition::Version(record.version)
-            });
-            let value = settings.encode().unwrap_or_else(|| Bytes::from_static(b"{}"));
-            match store.put_record(cx, ACCOUNTS, &cx.project, expect, value).await {
-                Err(StoreError::RecordConflict { .. }) => {}
-                done => return done.map(drop).map_err(SettingsError::Store),
-            }
-        }
-        Err(SettingsError::Contended)
+        retry_or(
+            || SettingsError::Contended,
+            || async {
+                let record = store.record(cx, ACCOUNTS, &cx.project).await?;
+                let mut settings = record
+                    .as_ref()
+                    .map_or(Ok(Self::default()), |record| Self::decode(&record.value))?;
+                settings.apply(changes, Subject::Account)?;
+                let expect = record.map_or(RecordCondition::Absent, |record| {
+                    RecordCondition::Version(record.version)
+                });
+                let value = settings.encode().unwrap_or_else(|| Bytes::from_static(b"{}"));
+                match store.put_record(cx, ACCOUNTS, &cx.project, expect, value).await {
+                    Err(StoreError::RecordConflict { .. }) => Ok(None),
+                    done => done.map(|_| Some(())).map_err(SettingsError::Store),
+                }
+            },
+        )
+        .await
     }
 }

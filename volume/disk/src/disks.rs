@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clock::{Rng, WallClock};
-use ledger::{ATTEMPTS_MAX, Contended, LeaseWatch, Stored, retry};
+use ledger::{LeaseWatch, Stored, retry};
 use parking_lot::Mutex;
 use store::RecordCondition::{Absent, Any, Version};
 use store::{PolicyId, Record, RecordChange, RequestContext, RequestId, Store};
@@ -367,19 +367,20 @@ async fn update(
     id: DiskId,
     change: impl Fn(&mut DiskRecord) -> Result<(), DiskError>,
 ) -> Result<State, DiskError> {
-    for _ in 0..ATTEMPTS_MAX {
+    retry(|| async {
         let mut state = state(pool, id).await?;
         if state.disk.row.snapshot {
             return Err(DiskError::ReadOnly);
         }
         change(&mut state.disk.row)?;
         let write = put(names::disk(id), state.disk.unchanged(), encode(&state.disk.row));
-        if let Commit::Applied(version) = commit(pool, vec![write]).await? {
-            state.disk.version = version;
-            return Ok(state);
-        }
-    }
-    Err(Contended.into())
+        let Commit::Applied(version) = commit(pool, vec![write]).await? else {
+            return Ok(None);
+        };
+        state.disk.version = version;
+        Ok(Some(state))
+    })
+    .await
 }
 
 /// For changes that are safe to repeat when their outcome is unknown.

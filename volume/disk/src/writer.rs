@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ledger::{ATTEMPTS_MAX, Contended};
+use ledger::retry;
 use tokio::sync::oneshot;
 
 use crate::batch::{Batch, Plan};
@@ -78,7 +78,7 @@ impl OpenDisk {
         } else {
             Slot::Unwritten
         };
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async {
             map.check_open()?;
             let current = map.pages(batch.pages()).await?;
             let (record, object) = (map.record(), pool.disks.rng.u64());
@@ -106,12 +106,13 @@ impl OpenDisk {
                         },
                     );
                 }
-                return Ok(());
+                return Ok(Some(()));
             }
             // A new epoch ends the loop here. A snapshot, an extension or maintenance only needs a new plan.
             map.cache.forget(batch.pages());
             map.refresh().await?;
-        }
-        Err(Contended.into())
+            Ok(None)
+        })
+        .await
     }
 }

@@ -73,7 +73,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("access-policy", &[]),
     ("iam", &["clock", "store", "audit", "identity", "access-policy"]),
     ("iam-api", &["http-client", "text", "identity", "access-policy", "iam"]),
-    ("keystone", &["identity", "openstack"]),
+    ("keystone", &["ledger", "identity", "openstack"]),
     (
         "proxy",
         &[

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use access_policy::PublicAccessBlock;
 use bytes::Bytes;
+use ledger::ATTEMPTS_MAX;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use store::{Bucket, BucketConfig, BucketId, RecordCondition, RequestContext, ShardId, Store, StoreError};
@@ -18,8 +19,6 @@ use super::settings::{AccessSettings, BLOCK_DOCUMENT, block_document, stored_blo
 const CACHE_BYTES: u64 = 8 << 20;
 /// The expected number of entries. A small one keeps the cache's shards larger than any record.
 const CACHE_ENTRIES: usize = 256;
-/// How often a change starts again because another one came first.
-const ATTEMPTS: usize = 16;
 
 type Entry = (Bytes, Arc<BucketAccess>);
 
@@ -115,7 +114,7 @@ impl AccessRecords {
         mut edit: impl FnMut(&mut AccessSettings) -> Result<(), E> + Send,
     ) -> Result<Result<(), E>, StoreError> {
         let mut wrote_document = false;
-        for _ in 0..ATTEMPTS {
+        for _ in 0..ATTEMPTS_MAX {
             let is_upgraded = self.store.is_upgraded(cx, ShardId::SYSTEM).await?;
             let (old, expect) = self.load(cx, bucket).await?;
             let mut new = old.clone();

@@ -6,6 +6,7 @@ mod requested;
 
 use access_policy::{Acl, Grantee};
 use http::HeaderMap;
+use ledger::retry_or;
 use s3s::{S3Request, S3Response, S3Result, dto};
 use store::{ObjectRow, StoreError};
 
@@ -18,9 +19,6 @@ use super::request::Caller;
 use super::service::Edge;
 use crate::rules::access::AccessSettings;
 use crate::rules::object_acl;
-
-/// How often PutObjectAcl starts again because the object changed after it was authorized.
-const ATTEMPTS_MAX: usize = 8;
 
 /// Refuses malformed ACL headers.
 pub(crate) fn check_headers(headers: &HeaderMap) -> S3Result<()> {
@@ -169,7 +167,8 @@ pub(crate) async fn put_object(
     let caller = Caller::of(&request)?;
     let bucket = caller.bucket()?;
     let (bucket_owner, document) = (&bucket.info.project, request.input.access_control_policy.as_ref());
-    for _ in 0..ATTEMPTS_MAX {
+    let contended = || error_with("OperationAborted", "The object keeps changing. Try again.");
+    retry_or(contended, || async {
         let object = edge.object(&caller).await?.object;
         let current = in_effect(&caller, &object)?;
         let requested = Requested::replacement(&request.headers, document, &current.owner, bucket_owner)?;
@@ -180,11 +179,11 @@ pub(crate) async fn put_object(
             let (key, stored) = (request.input.key.clone().into(), object_acl::encode(&acl, bucket_owner));
             let set = edge.store.set_object_access(&caller.cx, &bucket, key, &object, stored);
             match set.await {
-                Err(StoreError::PreconditionFailed) => continue,
+                Err(StoreError::PreconditionFailed) => return Ok(None),
                 done => done.map_err(from_store)?,
             }
         }
-        return Ok(S3Response::new(dto::PutObjectAclOutput::default()));
-    }
-    Err(error_with("OperationAborted", "The object keeps changing. Try again."))
+        Ok(Some(S3Response::new(dto::PutObjectAclOutput::default())))
+    })
+    .await
 }

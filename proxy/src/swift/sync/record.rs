@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use http::StatusCode;
+use ledger::retry_or;
 use serde::{Deserialize, Serialize};
 use store::{Bucket, BucketConfig, BucketId, Record, RecordCondition, RequestContext, ShardId, StoreError};
 
@@ -20,8 +21,6 @@ use crate::swift::reply::{Refused, from_store, refuse, refuse_with};
 
 /// The table of records.
 pub(super) const TABLE: &str = "swift-sync";
-/// How often a change of a record begins anew because another one came first.
-const ATTEMPTS: usize = 16;
 /// How long a record may be there without its container saying where it is sent to, in milliseconds.
 pub(super) const UNUSED_MS: u64 = 3_600_000;
 
@@ -170,26 +169,29 @@ pub(crate) async fn arrange(
 
 /// Makes the record, or tells whoever is about to drop it or waits with it that somebody wants it now.
 async fn enter(swift: &Swift, cx: &RequestContext, fresh: Synced) -> Result<(), Refused> {
-    for _ in 0..ATTEMPTS {
-        let there = swift.store.record(cx, TABLE, &fresh.name()).await.map_err(from_store)?;
-        let (expect, synced) = match there {
-            None => (RecordCondition::Absent, fresh.clone()),
-            Some(record) => {
-                let mut synced = Synced::decode(&record).unwrap_or_else(|| fresh.clone());
-                (synced.made_ms, synced.retry_ms, synced.skip_until_ms) = (fresh.made_ms, 0, 0);
-                (RecordCondition::Version(record.version), synced)
+    retry_or(
+        || refuse(StatusCode::CONFLICT),
+        || async {
+            let there = swift.store.record(cx, TABLE, &fresh.name()).await.map_err(from_store)?;
+            let (expect, synced) = match there {
+                None => (RecordCondition::Absent, fresh.clone()),
+                Some(record) => {
+                    let mut synced = Synced::decode(&record).unwrap_or_else(|| fresh.clone());
+                    (synced.made_ms, synced.retry_ms, synced.skip_until_ms) = (fresh.made_ms, 0, 0);
+                    (RecordCondition::Version(record.version), synced)
+                }
+            };
+            let done = swift
+                .store
+                .put_record(cx, TABLE, &fresh.name(), expect, synced.encode())
+                .await;
+            match done {
+                Err(StoreError::RecordConflict { .. }) => Ok(None),
+                done => done.map(|_| Some(())).map_err(from_store),
             }
-        };
-        let done = swift
-            .store
-            .put_record(cx, TABLE, &fresh.name(), expect, synced.encode())
-            .await;
-        match done {
-            Err(StoreError::RecordConflict { .. }) => {}
-            done => return done.map(drop).map_err(from_store),
-        }
-    }
-    Err(refuse(StatusCode::CONFLICT))
+        },
+    )
+    .await
 }
 
 #[cfg(test)]
