@@ -98,7 +98,13 @@ fn is_admin_route(method: &str, route: &[&str]) -> bool {
         ("GET", ["buckets" | "overview" | "quota" | "traffic"] | ["compute", "copies" | "hosts"]) => true,
         ("GET", ["access", "public"]) => true,
         ("DELETE", ["compute", "copies", _, _]) => true,
-        ("POST", ["quota"] | ["metadata", "copies"] | ["ring", "pause" | "resume" | "throttle" | "abort"]) => true,
+        (
+            "POST",
+            ["quota"]
+            | ["metadata", "copies"]
+            | ["shards", "count"]
+            | ["ring", "pause" | "resume" | "throttle" | "abort"],
+        ) => true,
         ("POST", ["devices", number, "failed" | "drain" | "replace"]) => {
             number.bytes().all(|byte| byte.is_ascii_digit())
         }

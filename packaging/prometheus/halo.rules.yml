@@ -95,6 +95,15 @@ groups:
           summary: The newest metadata backup is {{ $value | humanizeDuration }} old
           description: Run "halo admin status" to see why backups fail. A restore would lose all changes since, and the data that it names takes space. See docs/disaster-recovery.md#backups
 
+      - alert: HaloContinuousBackupBehind
+        expr: max by (job, place) (halo_continuous_backup_lag_seconds) > 120
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The continuous backup of the metadata ({{ $labels.place }}) is {{ $value | humanizeDuration }} behind
+          description: Run "halo admin status" to see why. A restore from it would lose all changes since. See docs/metadata-backups.md
+
       - alert: HaloMetadataBackupUnprotected
         expr: max by (job) (halo_metadata_backup_unprotected) > 0
         labels:
@@ -104,7 +113,7 @@ groups:
           description: A restore would damage volumes. Run "halo admin status" to see why new backups fail, and fix that or add disks. See docs/disaster-recovery.md#backups
 
       - alert: HaloMetadataBackupMissing
-        expr: max by (job) (halo_metadata_backup_nodes) == 0 unless max by (job) (halo_metadata_backup_age_seconds) < 86400
+        expr: max by (job) (halo_metadata_backup_nodes) == 0 unless max by (job) (halo_metadata_backup_age_seconds) < 86400 unless max by (job) (halo_continuous_backup_lag_seconds)
         for: 1h
         labels:
           severity: warning

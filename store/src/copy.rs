@@ -119,7 +119,7 @@ impl Store {
             length,
             bytes_max: self.inner.options.body_bytes_max,
             digests,
-            inline_max: Some(self.inline_bytes_max()),
+            inline_max: Some(self.inline_bytes_max(&destination.bucket)),
             taps: Vec::new(),
             noted: false,
             frees_space: false,

@@ -3,14 +3,14 @@
 //! DUR-1: it returns `Succeed` when the synced fragments satisfy the [`FragmentRule`], and `GiveUp` as soon as the quorum can no
 //! longer be reached.
 //!
-//! Fragment i goes to the device of slot i. A device that is down or slow is replaced by the next handoff, which gets the same
-//! fragment. No device is ever sent two fragments of a chunk. A device that is believed to be down is tried only if the quorum
+//! Fragment i goes to the device of slot i. A device that is down or slow is replaced by a handoff from the failure domain with
+//! the fewest fragments, which gets the same fragment. No device is ever sent two fragments of a chunk. A device that is believed to be down is tried only if the quorum
 //! cannot be reached without it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use client::Domain;
-use client::erasure::FragmentRule;
+use client::erasure::{FragmentRule, take_handoff};
 use ids::DeviceId;
 
 use crate::placement::Candidate;
@@ -20,6 +20,8 @@ use crate::quorum::{Command, Decides, Event, Phase};
 pub(crate) struct FragmentQuorum<S> {
     rule: FragmentRule,
     spares: S,
+    /// Those that were taken from `spares`, are thought to be up, and were not used yet.
+    unused: Vec<Candidate>,
     /// Devices of slots that are thought to be down.
     doubtful: VecDeque<(u8, Candidate)>,
     in_flight: Vec<Sent>,
@@ -42,6 +44,7 @@ impl<S: Iterator<Item = Candidate>> FragmentQuorum<S> {
         let mut quorum = Self {
             rule,
             spares,
+            unused: Vec::new(),
             doubtful: VecDeque::new(),
             in_flight: Vec::with_capacity(slots.len()),
             stored: Vec::with_capacity(slots.len()),
@@ -68,9 +71,15 @@ impl<S: Iterator<Item = Candidate>> FragmentQuorum<S> {
         commands.push(Command::SendTo(to.device));
     }
 
-    /// Sends a fragment to the next handoff that is thought to be up, if there is one.
+    /// Sends a fragment to the best handoff that is thought to be up, if there is one.
     fn replace(&mut self, fragment: u8, commands: &mut Vec<Command>) -> bool {
-        let next = self.spares.by_ref().find(|spare| spare.ready);
+        let used: Vec<Domain> = self.possible().map(|(_, domain)| domain).collect();
+        self.replace_beside(&used, fragment, commands)
+    }
+
+    fn replace_beside(&mut self, used: &[Domain], fragment: u8, commands: &mut Vec<Command>) -> bool {
+        self.unused.extend(self.spares.by_ref().filter(|spare| spare.ready));
+        let next = take_handoff(&mut self.unused, |spare| spare.domain, used);
         if let Some(spare) = next {
             self.send(fragment, spare, commands);
         }
@@ -118,8 +127,20 @@ impl<S: Iterator<Item = Candidate>> FragmentQuorum<S> {
                 sent.fragment
             })
             .collect();
+        for fragment in &slow {
+            self.replace(*fragment, commands);
+        }
+        // Those handoffs avoid the slow domains, where a whole node may hang. But the quorum may need one.
         for fragment in slow {
-            self.replace(fragment, commands);
+            let timely = self.in_flight.iter().filter(|sent| !sent.late);
+            let timely: Vec<_> = timely
+                .map(|sent| (sent.fragment, sent.to.domain))
+                .chain(self.held())
+                .collect();
+            if !self.rule.met(timely.iter().copied()) {
+                let used: Vec<Domain> = timely.into_iter().map(|(_, domain)| domain).collect();
+                self.replace_beside(&used, fragment, commands);
+            }
         }
     }
 }
@@ -146,7 +167,7 @@ impl<S: Iterator<Item = Candidate> + Send> Decides for FragmentQuorum<S> {
                     return commands;
                 };
                 let sent = self.in_flight.remove(at);
-                if !sent.late {
+                if !sent.late || (self.phase == Phase::Open && !self.rule.met(self.possible())) {
                     self.replace(sent.fragment, &mut commands);
                 }
                 self.keep_possible(&mut commands);
@@ -257,5 +278,25 @@ mod tests {
         assert_eq!(stored(&mut quorum, 12), [Command::Succeed]);
         quorum.on(Event::Laggard);
         assert!(quorum.settled());
+    }
+
+    #[test]
+    fn dur_1_the_handoff_of_a_failed_node_comes_from_the_domain_that_lost_its_fragment() {
+        let slots = [candidate(0, 0, true), candidate(1, 1, true), candidate(2, 2, false)];
+        let spares = vec![candidate(10, 0, true), candidate(11, 1, true), candidate(12, 2, true)];
+        let rule = FragmentRule::new(Code::new(2, 1).unwrap(), 3);
+        let (_, commands): (Quorum, _) = FragmentQuorum::start(rule, &slots, spares.into_iter());
+        assert_eq!(sent(&commands), [0, 1, 12]);
+    }
+
+    #[test]
+    fn dur_1_a_hanging_device_gets_a_handoff_in_its_own_domain_if_the_quorum_needs_that() {
+        let slots = [0, 1, 2].map(|n| candidate(n, n.into(), true));
+        let spares = vec![candidate(10, 0, true), candidate(11, 1, true), candidate(12, 2, true)];
+        let rule = FragmentRule::new(Code::new(2, 1).unwrap(), 3);
+        let (mut quorum, _): (Quorum, _) = FragmentQuorum::start(rule, &slots, spares.into_iter());
+        assert_eq!((stored(&mut quorum, 0), stored(&mut quorum, 1)), (vec![], vec![]));
+        assert_eq!(sent(&quorum.on(Event::Laggard)), [10, 12]);
+        assert_eq!(stored(&mut quorum, 12), [Command::Succeed]);
     }
 }

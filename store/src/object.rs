@@ -135,7 +135,7 @@ impl Store {
             length,
             bytes_max: bytes_max.map_or(body_bytes_max, |most| most.min(STREAM_BYTES_MAX)),
             digests,
-            inline_max: Some(self.inline_bytes_max()),
+            inline_max: Some(self.inline_bytes_max(bucket)),
             taps,
             noted,
             frees_space,
@@ -237,7 +237,12 @@ impl Store {
         })
     }
 
-    pub(crate) fn inline_bytes_max(&self) -> usize {
+    /// `bucket` has the policy of the object's storage class.
+    pub(crate) fn inline_bytes_max(&self, bucket: &Bucket) -> usize {
+        let policies = self.inner.planes.data.policies();
+        if policies.get(bucket.info.policy).is_some_and(|policy| policy.no_inline) {
+            return 0;
+        }
         self.inner.options.inline_bytes_max.min(metadata::INLINE_BYTES_MAX)
     }
 

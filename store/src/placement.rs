@@ -14,8 +14,6 @@ use client::{Domain, Domains, LiveRings, PartitionRole, Slot};
 use ids::DeviceId;
 use ring::Ring;
 
-/// Handoffs offered to one chunk's write or asked by one chunk's read first, for each replica.
-const HANDOFFS_PER_REPLICA: usize = 2;
 /// Devices without a claim on a chunk that are asked for it when all others failed.
 pub(crate) const SEARCHED_DEVICES_MAX: usize = 64;
 
@@ -141,7 +139,7 @@ impl Placement {
     /// The devices that stand in for primaries, best first.
     pub(crate) fn handoffs(&self, placement: u64) -> Vec<DeviceId> {
         let partition = self.ring.partition_of(placement);
-        let most = HANDOFFS_PER_REPLICA * self.ring.replicas();
+        let most = client::HANDOFFS_PER_REPLICA * self.ring.replicas();
         self.ring.handoffs(partition).take(most).collect()
     }
 

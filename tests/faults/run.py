@@ -12,7 +12,9 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 
 from cases import (  # noqa: E402
+    added_shards,
     backups,
+    continuous,
     cuts,
     disks,
     expiring_keys,
@@ -94,6 +96,10 @@ CASES = {
     "backup_holds_one_version": held_data.bounded,
     "backup_released": held_data.released,
     **{f"full_cluster_trimmed_of_{nodes}": held_data.trimmed(nodes) for nodes in (3, 4, 5)},
+    **{f"continuous_restored_of_{nodes}": continuous.restored(nodes) for nodes in (1, 3, 4)},
+    "continuous_destination": continuous.destination,
+    "continuous_bad_files": continuous.bad_files,
+    "continuous_shard_lost": continuous.shard_lost,
     "cut_leader": cuts.leader_alone,
     "cut_two": cuts.two_apart,
     "cut_one_way": cuts.one_way,
@@ -118,6 +124,10 @@ CASES = {
     "five_voters_lose_any_two": five_voters.any_two,
     "five_voters_recovered": five_voters.recovered,
     "upgrade_five_voters": five_voters.after_upgrade,
+    **{f"shards_added_to_{nodes}": added_shards.added(nodes) for nodes in (1, 3, 5)},
+    "shards_by_size": added_shards.by_size,
+    "upgrade_added_shards": added_shards.after_upgrade,
+    "many_nodes": added_shards.many_nodes,
     "zone_lost": zones.zone_lost,
     "grow": growth.grow,
     "rebalance": rebalance.rebalance,

@@ -18,7 +18,7 @@ from kit import apart, packages, runner  # noqa: E402
 from world import World  # noqa: E402
 
 SMALL = ("from_nothing",)
-CHANGES = ("replaced", "grown", "upgraded", "own_certificate", "new_ca", "by_name", "reinstalled", "disaster", "vm_host")
+CHANGES = ("replaced", "grown", "upgraded", "own_certificate", "new_ca", "by_name", "reinstalled", "disaster", "continuous", "vm_host")
 MISTAKES = ("cannot_start", "foreign_secret", "wrong_machine", "two_inits", "wrong_clock", "ended_certificate", "swapped_disks", "emptied", "removed")
 CASES = SMALL + CHANGES + MISTAKES
 

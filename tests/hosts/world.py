@@ -103,11 +103,11 @@ class World(runner.World):
             printed = self.type_in(self.sections[heading], self.page_of[heading])
         return printed
 
-    def recover(self, *headings: str, names: Sequence[str] = "abc") -> None:
-        """Runs sections of the page on disaster recovery, for a cluster of these machines."""
-        sections = page.sections(RECOVERY_PAGE.read_text().replace("in a b c;", f"in {' '.join(names)};"))
+    def recover(self, *headings: str, names: Sequence[str] = "abc", of: Path = RECOVERY_PAGE) -> None:
+        """Runs sections of the page on disaster recovery, or of another, for a cluster of these machines."""
+        sections = page.sections(of.read_text().replace("in a b c;", f"in {' '.join(names)};"))
         for heading in headings:
-            self.type_in(sections[heading], RECOVERY_PAGE)
+            self.type_in(sections[heading], of)
 
     def repeat(self, heading: str) -> None:
         """Runs the commands of a section that were run before, all or some: they may print something else."""

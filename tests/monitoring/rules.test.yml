@@ -25,6 +25,9 @@ tests:
       - { series: 'halo_metadata_backup_age_limit_seconds{job="halo", instance="a"}', values: "3600x60" }
       - { series: 'halo_metadata_backup_unprotected{job="halo", instance="a"}', values: "1x60" }
       - { series: 'halo_metadata_backup_nodes{job="halo-b", instance="x"}', values: "0x60" }
+      - { series: 'halo_metadata_backup_nodes{job="halo-d", instance="z"}', values: "0x60" }
+      - { series: 'halo_continuous_backup_lag_seconds{job="halo-d", instance="z", place="nodes"}', values: "15x60" }
+      - { series: 'halo_continuous_backup_lag_seconds{job="halo-d", instance="z", place="destination"}', values: "0+60x60" }
       - { series: 'halo_metadata_backup_nodes{job="halo-c", instance="y"}', values: "0x60" }
       - { series: 'halo_metadata_backup_age_seconds{job="halo-c", instance="y"}', values: "0+60x60" }
       - { series: 'halo_device_state{job="halo", instance="a", device="0"}', values: "0x60" }
@@ -55,6 +58,7 @@ tests:
           - { labels: '{alertname="HaloMetadataDiskFull"}', value: 1 }
           - { labels: '{alertname="HaloMetadataBackupOld"}', value: 1 }
           - { labels: '{alertname="HaloMetadataBackupMissing"}', value: 1 }
+          - { labels: '{alertname="HaloContinuousBackupBehind"}', value: 1 }
           - { labels: '{alertname="HaloMetadataBackupUnprotected"}', value: 1 }
           - { labels: '{alertname="HaloDiskFailed"}', value: 2 }
           - { labels: '{alertname="HaloDiskFillsUp"}', value: 1 }

@@ -22,6 +22,7 @@ const FRESH: u64 = 20;
 const FEWER: u64 = 10;
 /// A seed that runs longer hangs.
 const SEED_SECONDS_MAX: u32 = 300;
+const LARGE_SECONDS_MAX: u32 = 1800;
 /// Failures shown in full; more are counted.
 const SHOWN_MAX: usize = 5;
 
@@ -74,7 +75,15 @@ pub fn verify(full: bool, report: &mut Report) {
     let seeds = (1..=fixed).chain(fresh..fresh + FRESH / fewer).collect();
     let done = program(profile).and_then(|program| many(&program, seeds, None));
     report.add("simulation", &format!("seeds 1 to {fixed} and new ones"), done);
-    if !full {
+    let large = || {
+        let mut command = Command::new(program(profile)?);
+        let said = within(LARGE_SECONDS_MAX, command.args(["--seed", "1", "--nodes", "100"])).output();
+        failure(1, said).map_or(Ok(()), |failure| bail!(failure))
+    };
+    if full {
+        report.add("simulation", "100 nodes", large());
+    } else {
+        report.add("simulation", "100 nodes", Outcome::Skipped(ONLY_FULL.to_owned()));
         let rest = format!("seeds {} to {FIXED}", fixed + 1);
         report.add("simulation", &rest, Outcome::Skipped(ONLY_FULL.to_owned()));
     }

@@ -47,6 +47,8 @@ pub enum Keep {
     Nothing,
     /// It is kept, and may have up to 1 GiB.
     Everything,
+    /// It is kept, and may have so many bytes.
+    AtMost(usize),
 }
 
 /// The server of a URL. Without `ca_file`, the system's CAs are trusted.
@@ -94,8 +96,13 @@ impl Connection {
 
 async fn read(response: Response<Incoming>, keep: Keep) -> Result<Answer, Error> {
     let status = response.status();
-    if keep == Keep::Everything {
-        let body = Vec::from(read_body(response.into_body(), BODY_BYTES_MAX).await?);
+    if keep != Keep::Nothing {
+        let bytes_max = if let Keep::AtMost(bytes) = keep {
+            bytes
+        } else {
+            BODY_BYTES_MAX
+        };
+        let body = Vec::from(read_body(response.into_body(), bytes_max).await?);
         let bytes = body.len() as u64;
         return Ok(Answer { status, bytes, body });
     }

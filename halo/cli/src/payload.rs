@@ -4,9 +4,11 @@ use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use clock::Rng;
 use hyper::body::{Body, Frame, SizeHint};
+use md5::{Digest, Md5};
 
 /// The block that is repeated. Its length is odd, so that no two chunks or fragments of a body are the same: the parity of equal
 /// fragments is zeros, which are not written.
@@ -17,6 +19,8 @@ const BLOCK_BYTES: usize = 1024 * 1024 + 1;
 pub struct Payload {
     block: Bytes,
     left: u64,
+    /// The value of `Content-MD5`.
+    pub(crate) md5: Option<String>,
 }
 
 impl Payload {
@@ -26,6 +30,7 @@ impl Payload {
         Self {
             block: Bytes::new(),
             left: 0,
+            md5: None,
         }
     }
 
@@ -35,6 +40,16 @@ impl Payload {
         Self {
             left: bytes.len() as u64,
             block: bytes,
+            md5: None,
+        }
+    }
+
+    /// A given body that the server verifies.
+    #[must_use]
+    pub fn checked(bytes: Bytes) -> Self {
+        Self {
+            md5: Some(BASE64_STANDARD.encode(Md5::digest(&bytes))),
+            ..Self::of(bytes)
         }
     }
 
@@ -47,6 +62,7 @@ impl Payload {
         Self {
             block: Bytes::from(bytes),
             left: size,
+            md5: None,
         }
     }
 

@@ -62,11 +62,13 @@ impl S3Client {
     pub async fn send(&mut self, call: Call<'_>) -> Result<Answer, http_client::Error> {
         let time = amz_time(self.clock.now_ms());
         let path = encode(call.path, Slash::Kept);
-        let mut headers = vec![
+        let md5 = call.payload.md5.clone();
+        let mut headers = Vec::from_iter(md5.as_deref().map(|md5| ("content-md5", md5)));
+        headers.extend([
             ("host", self.authority.as_str()),
             ("x-amz-content-sha256", UNSIGNED),
             ("x-amz-date", &time),
-        ];
+        ]);
         if let Some(token) = &self.session_token {
             headers.push(("x-amz-security-token", token.as_str()));
         }

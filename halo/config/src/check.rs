@@ -125,6 +125,13 @@ impl Faults {
             let named = proxy.oidc_issuers.iter().flat_map(|issuer| &issuer.ca_file);
             found.files(named, || proxy.sts().map(drop));
         }
+        let storage = config.storage.iter().filter(|_| config.has(Role::Storage));
+        for section in storage.flat_map(|storage| &storage.metadata_backup_destination) {
+            let named = section.secret_key_file.iter().chain(&section.ca_file);
+            found.files(named, || {
+                section.destination(std::sync::Arc::new(clock::SystemClock)).map(drop)
+            });
+        }
         if let Some(vault) = config.vault() {
             found.files(&vault.ca_file, || vault.client().map(drop));
         }

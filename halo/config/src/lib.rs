@@ -33,6 +33,7 @@
 
 mod apis;
 mod audit_section;
+pub mod backup_destination;
 pub mod certificates;
 pub mod check;
 mod compute_section;
@@ -82,7 +83,7 @@ pub const DRAIN_MAX: Duration = Duration::from_secs(15);
 /// How many key shards a cluster gets at its birth unless told otherwise.
 pub const KEY_SHARDS_DEFAULT: u64 = 8;
 /// The most key shards that may be asked for.
-pub const KEY_SHARDS_MAX: u64 = 256;
+pub const KEY_SHARDS_MAX: u64 = node::key_shards::KEY_SHARDS_MAX;
 
 /// What a process does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -150,7 +151,7 @@ pub struct ClusterSection {
     pub secret_file: FilePath,
     /// File with the key under which S3 secret keys are encrypted at rest.
     pub at_rest_key_file: FilePath,
-    /// How many key shards the cluster has; fixed at its creation.
+    /// How many key shards the cluster began with.
     #[serde(default = "usual::<KEY_SHARDS_DEFAULT>")]
     pub key_shards: u64,
     /// The ring file the cluster starts with.
@@ -200,7 +201,11 @@ pub struct StorageSection {
     pub metadata_dir: FilePath,
     /// Folder for scheduled backups of the metadata. Unset: an object disk that does not hold the metadata.
     pub metadata_backup_dir: Option<FilePath>,
-    /// Their schedule.
+    /// A second destination for continuous backups, outside the cluster.
+    pub metadata_backup_destination: Option<backup_destination::BackupDestinationSection>,
+    /// How long the overwritten blocks of volumes stay, so that a restore to an earlier time has them. Unset: a few seconds.
+    pub volume_reclaim_delay_s: Option<u64>,
+    /// The schedule of backups.
     #[serde(flatten)]
     pub backups: BackupSettings,
     /// The disks.

@@ -64,6 +64,12 @@ pub(super) fn node_config(
     });
     settings.backups = section.backups;
     settings.backup_dir = section.metadata_backup_dir.as_ref().map(|dir| dir.to_path_buf());
+    let second = section.metadata_backup_destination.as_ref();
+    let second = second.map(|second| second.destination(Arc::new(clock::SystemClock)));
+    settings.backup_destination = second.transpose()?;
+    if let Some(seconds) = section.volume_reclaim_delay_s {
+        settings.work.volume_reclaim_delay = settings.work.volume_reclaim_delay.max(Duration::from_secs(seconds));
+    }
     settings.book = book;
     settings.welcome = shared.open || first_nodes(shared).contains(&node);
     settings.tls = tls;

@@ -28,6 +28,7 @@ use super::proposals::Proposals;
 use super::ring_state::RING_STATE_TABLE;
 use super::rings::{LiveRings, NODES_TABLE, NodeRecord, RINGS_TABLE, Rings, below_level};
 use super::shard_caller::ShardCaller;
+use super::shard_layout::{KnownLayout, ShardLayout};
 use super::shard_times::ShardTimes;
 use super::system_copy::{STALENESS_MAX, SystemCopy, Watcher};
 use super::{BlobError, DataPlane, MetadataPlane, PlaneError, Planes};
@@ -42,7 +43,7 @@ pub struct ClientConfig {
     pub credentials: Credentials,
     /// Where nodes are reached, as configured; the system shard's records are added.
     pub book: AddressBook,
-    /// How many key shards the cluster has.
+    /// How many key shards the cluster was created with.
     pub key_shards: u64,
     /// Set in a process that is a storage node itself.
     pub local: Option<LocalNode>,
@@ -56,7 +57,6 @@ pub(crate) const VOTE_PAUSE: Duration = Duration::from_secs(60);
 pub struct ClusterClient(Arc<Inner>);
 
 struct Inner {
-    key_shards: u64,
     caller: SharedCaller,
     book: AddressBook,
     shards: Arc<ShardCaller>,
@@ -109,7 +109,13 @@ impl ClusterClient {
             SystemCopy::new(),
         );
         let caller: SharedCaller = Arc::new(LocalFirst::new(local.clone(), remote));
-        let shards = ShardCaller::new(Arc::clone(&caller), book.clone(), Arc::clone(&hints), Arc::clone(&rng));
+        let shards = ShardCaller::new(
+            Arc::clone(&caller),
+            book.clone(),
+            Arc::clone(&hints),
+            Arc::clone(&rng),
+            key_shards,
+        );
         let shards = Arc::new(shards);
         let times = Arc::new(ShardTimes::new(
             Arc::clone(&shards),
@@ -119,15 +125,22 @@ impl ClusterClient {
         let watcher = Watcher {
             copy: Arc::clone(&copy),
             caller: Arc::clone(&caller),
-            book: book.clone(),
             shards: Arc::clone(&shards),
-            hints: Arc::clone(&hints),
             local: local.as_ref().map(|local| local.node),
         };
         let policies = Arc::new(KnownPolicies::default());
         let derive = {
             let (copy, rings, policies, book) = (copy.clone(), rings.clone(), policies.clone(), book.clone());
-            move || derive(copy.clone(), rings.clone(), policies.clone(), book.clone())
+            let shards = Arc::clone(&shards);
+            move || {
+                derive(
+                    copy.clone(),
+                    rings.clone(),
+                    policies.clone(),
+                    book.clone(),
+                    shards.clone(),
+                )
+            }
         };
         let health = Health {
             caller: Arc::clone(&caller),
@@ -140,13 +153,12 @@ impl ClusterClient {
             tokio::spawn(supervise("system shard copy", move || watcher.clone().run())).abort_handle(),
             tokio::spawn(supervise("ring updates", derive)).abort_handle(),
             tokio::spawn(supervise("node health checks", move || health.clone().run())).abort_handle(),
-            tokio::spawn(supervise("shard clocks", move || shard_times.clone().run(key_shards))).abort_handle(),
+            tokio::spawn(supervise("shard clocks", move || shard_times.clone().run())).abort_handle(),
         ];
         let service = local.as_ref().map(|local| Arc::clone(&local.service));
         let blobs = Blobs::new(local, remote_blobs, Arc::clone(&rings), hints);
         let proposals = Proposals::new(Arc::clone(&shards));
         Self(Arc::new(Inner {
-            key_shards,
             caller,
             book,
             shards,
@@ -183,6 +195,16 @@ impl ClusterClient {
     #[must_use]
     pub fn caller(&self) -> &SharedCaller {
         &self.0.caller
+    }
+
+    /// The key shards, by this process's copy of the system shard.
+    #[must_use]
+    pub fn layout(&self) -> Arc<ShardLayout> {
+        self.known_layout().get()
+    }
+
+    pub(super) fn known_layout(&self) -> &KnownLayout {
+        &self.0.shards.layout
     }
 
     pub(super) fn shard_caller(&self) -> &ShardCaller {
@@ -291,9 +313,16 @@ impl ClusterClient {
 }
 
 /// Reads rings and nodes anew whenever the copy changed.
-async fn derive(copy: Arc<SystemCopy>, rings: Arc<Rings>, policies: Arc<KnownPolicies>, book: AddressBook) {
+async fn derive(
+    copy: Arc<SystemCopy>,
+    rings: Arc<Rings>,
+    policies: Arc<KnownPolicies>,
+    book: AddressBook,
+    shards: Arc<ShardCaller>,
+) {
     let mut changes = copy.changes();
     loop {
+        shards.layout.take(&copy);
         let records = |table: &str| copy.records_stale(table, RECORDS_MAX);
         let fetch = |table: &str, key: &str| {
             let (table, key) = (table.to_owned(), key.to_owned());
@@ -378,7 +407,7 @@ impl MetadataPlane for ClusterClient {
     }
 
     fn key_shards(&self) -> u64 {
-        self.0.key_shards
+        self.layout().shards.count
     }
 
     fn date_ms(&self, shard: ShardId, own_ms: u64) -> u64 {

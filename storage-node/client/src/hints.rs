@@ -42,6 +42,11 @@ impl Hints {
         self.nodes.lock().remove(&node);
     }
 
+    /// Whether it has not responded since its last failure, however long ago that was.
+    pub(super) fn node_has_failed(&self, node: NodeId) -> bool {
+        self.nodes.lock().contains_key(&node)
+    }
+
     pub(super) fn node_is_down(&self, node: NodeId) -> bool {
         self.nodes
             .lock()

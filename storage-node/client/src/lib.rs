@@ -25,6 +25,7 @@ mod ring_state;
 mod rings;
 mod route;
 mod shard_caller;
+mod shard_layout;
 mod shard_times;
 mod stand_in;
 mod system_copy;
@@ -51,8 +52,8 @@ pub use local::{LocalFirst, LocalNode};
 pub use operations::{RecordError, summary_of};
 pub use placement::{EXTENT_BYTES, chunk_key, chunk_len, placement};
 pub use policies::{AWS_CLASSES, DEFAULT_POLICY, POLICIES_TABLE, Policy, PolicyKind, PolicyList, policy_key};
-pub use policy_admin::{PolicyError, takes_writes_without_a_node};
-pub use quorum_reach::partitions_without_quorum;
+pub use policy_admin::{PolicyError, PolicyOptions, takes_writes_without_a_node};
+pub use quorum_reach::{HANDOFFS_PER_REPLICA, partitions_without_quorum};
 pub use ring_admin::{Applied, ApplyOptions, FULL_PERCENT_MAX, Facts, RingChangeError, check_ring};
 pub use ring_state::{
     LiveFile, Phase, RING_FILES_TABLE, RING_STATE_TABLE, Reason, ReportedBy, RingRefusal, RingState, piece_key,
@@ -62,6 +63,7 @@ pub use rings::{
     LEVEL_OF_POLICIES, LEVEL_OF_RECORDS, LiveRing, LiveRings, NODES_TABLE, NodeRecord, PartitionRole, RINGS_TABLE,
     Slot, below_level, copies_run,
 };
+pub use shard_layout::{LayoutVersions, ShardCount, ShardLayout, ShardNodes};
 pub use stand_in::check_stand_in;
 pub use system_copy::STALENESS_MAX;
 pub use timeline_switch::{TimelineSwitch, timeline_switch};

@@ -116,6 +116,9 @@ pub struct Policy {
     pub name: String,
     /// How it keeps chunks.
     pub kind: PolicyKind,
+    /// Small objects go to the disks too, and not into the metadata. Release 0.3 ignores it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_inline: bool,
 }
 
 impl Policy {
@@ -145,6 +148,7 @@ impl Policy {
             id: id.0,
             name: name.to_owned(),
             kind,
+            no_inline: false,
         })
     }
 
@@ -160,7 +164,7 @@ impl Policy {
             _ => return Err("a newer release created this policy".to_owned()),
         }
         let policy: Self = serde_json::from_value(fields).map_err(|e| e.to_string())?;
-        Self::new(policy.id(), &policy.name, policy.kind)
+        Self::new(policy.id(), &policy.name, policy.kind).map(|_| policy)
     }
 
     /// The record.

@@ -103,6 +103,15 @@ pub fn takes_writes_without_a_node(code: Code, ring: &Ring) -> bool {
         .all(|down| partitions_without_quorum(ring, Some(code), |id| !is_on(id, down)) == 0)
 }
 
+/// The rarer choices for a new policy.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PolicyOptions {
+    /// One failure may take all copies.
+    pub accept_fewer_domains: bool,
+    /// See [`Policy::no_inline`].
+    pub no_inline: bool,
+}
+
 impl ClusterClient {
     /// The policies as the system shard has them, linearizably; the default one is not among them.
     ///
@@ -123,7 +132,7 @@ impl ClusterClient {
         name: &str,
         kind: PolicyKind,
         ring: Option<Ring>,
-        accept_fewer_domains: bool,
+        options: PolicyOptions,
         deadline: Duration,
     ) -> Result<Policy, PolicyError> {
         let nodes = self.node_records(deadline).await?;
@@ -142,8 +151,8 @@ impl ClusterClient {
             .iter()
             .flat_map(|node| node.devices.iter().map(|device| (device.0, node.node.0)))
             .collect();
-        check_first_ring(kind, &ring, &homes, accept_fewer_domains)?;
-        let policy = self.claim(name, kind, deadline).await?;
+        check_first_ring(kind, &ring, &homes, options.accept_fewer_domains)?;
+        let policy = self.claim(name, kind, options.no_inline, deadline).await?;
         match self.install_ring(policy.id(), &ring, deadline).await {
             Ok(()) | Err(RecordError::NotNewer { .. }) => {}
             Err(error) => return Err(error.into()),
@@ -153,7 +162,13 @@ impl ClusterClient {
     }
 
     /// Takes the next number for a policy; the one it has when it is there without a ring.
-    async fn claim(&self, name: &str, kind: PolicyKind, deadline: Duration) -> Result<Policy, PolicyError> {
+    async fn claim(
+        &self,
+        name: &str,
+        kind: PolicyKind,
+        no_inline: bool,
+        deadline: Duration,
+    ) -> Result<Policy, PolicyError> {
         loop {
             let records = self.records(POLICIES_TABLE, "", deadline).await?;
             let list = PolicyList::read(&records);
@@ -165,7 +180,7 @@ impl ClusterClient {
                     self.ring_state(there.id(), deadline).await,
                     Err(RingChangeError::NoRing(_))
                 );
-                return if unfinished && there.kind == kind {
+                return if unfinished && (there.kind, there.no_inline) == (kind, no_inline) {
                     Ok(there.clone())
                 } else {
                     Err(PolicyError::Exists(there.name.clone()))
@@ -175,6 +190,7 @@ impl ClusterClient {
             let last = records.iter().filter_map(|(key, _)| key.parse::<u16>().ok()).max();
             let id = PolicyId(last.unwrap_or(0) + 1);
             let policy = Policy::new(id, name, kind).map_err(PolicyError::Unfit)?;
+            let policy = Policy { no_inline, ..policy };
             let (key, value) = (policy_key(id), policy.encode().into());
             match self
                 .put_record(POLICIES_TABLE, &key, RecordCondition::Absent, value, deadline)

@@ -7,7 +7,10 @@ use ids::DeviceId;
 use ring::Ring;
 
 use crate::domains::{Domain, Domains};
-use crate::erasure::{Code, FragmentRule};
+use crate::erasure::{Code, FragmentRule, take_handoff};
+
+/// Handoffs that a chunk's write may use and its read asks first, for each replica.
+pub const HANDOFFS_PER_REPLICA: usize = 2;
 
 /// In how many partitions a write would be refused if only the devices were there of which `serves` says so. `code` is
 /// that of a policy which keeps fragments. Plain function.
@@ -24,15 +27,17 @@ pub fn partitions_without_quorum(ring: &Ring, code: Option<Code>, serves: impl F
             }
             return homes.len() >= domains.required;
         };
-        // They are put in order for it, so only where a primary is away.
-        let mut spares = std::iter::once_with(|| ring.handoffs(partition))
-            .flatten()
-            .filter(|id| serves(*id));
-        let held = (0_u8..).zip(row).filter_map(|(number, id)| {
-            let home = Some(*id).filter(|id| serves(*id)).or_else(|| spares.next());
-            Some((number, domain_of(home?)?))
-        });
-        FragmentRule::new(code, domains.count).met(held.collect::<Vec<_>>())
+        let serving = |id: &DeviceId| domain_of(*id).filter(|_| serves(*id));
+        let mut held: Vec<Domain> = row.iter().filter_map(serving).collect();
+        // Handoffs take long to put in order.
+        if held.len() < row.len() {
+            let spares = ring.handoffs(partition).take(HANDOFFS_PER_REPLICA * row.len());
+            let mut spares: Vec<Domain> = spares.filter_map(|id| serving(&id)).collect();
+            for _ in held.len()..row.len() {
+                held.extend(take_handoff(&mut spares, |domain| *domain, &held));
+            }
+        }
+        FragmentRule::new(code, domains.count).met((0_u8..).zip(held))
     };
     ring.partition_ids()
         .filter(|partition| !takes_writes(*partition))

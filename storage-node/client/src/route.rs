@@ -6,6 +6,8 @@ use ids::NodeId;
 
 /// How often a request follows a node's word about who leads without a pause in between.
 const HOPS_MAX: u32 = 3;
+/// How many nodes that are not thought to be voters are asked between two pauses.
+const OTHERS_MAX: usize = 8;
 /// The first pause after every node was asked in vain.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 /// The longest pause.
@@ -26,6 +28,8 @@ pub(super) enum NodeReply {
 #[derive(Debug)]
 pub(super) struct Route {
     nodes: Vec<NodeId>,
+    /// So many at their start are asked after every pause, and the others in turn.
+    likely: usize,
     /// Asked first; a hint of the cache or of a node.
     favourite: Option<NodeId>,
     /// Nodes that failed since the last pause.
@@ -49,9 +53,10 @@ pub(super) enum Next {
 
 impl Route {
     /// A search among `nodes` (in the order to be tried) that begins at `leader`, when one is believed to lead.
-    pub(super) fn new(nodes: Vec<NodeId>, leader: Option<NodeId>) -> Self {
+    pub(super) fn new(nodes: Vec<NodeId>, likely: usize, leader: Option<NodeId>) -> Self {
         Self {
             nodes,
+            likely,
             favourite: leader,
             failed: Vec::new(),
             asked: Vec::new(),
@@ -68,12 +73,16 @@ impl Route {
         if self.nodes.is_empty() && self.asked.is_empty() {
             return Next::Nobody;
         }
-        match self.nodes.iter().find(|node| !self.asked.contains(node)) {
+        let mut due = self.nodes.iter().take(self.likely + OTHERS_MAX);
+        match due.find(|node| !self.asked.contains(node)) {
             Some(&node) => {
                 self.asked.push(node);
                 Next::Ask(node)
             }
             None => {
+                if self.nodes.len() > self.likely + OTHERS_MAX {
+                    self.nodes[self.likely..].rotate_left(OTHERS_MAX);
+                }
                 self.asked.clear();
                 self.failed.clear();
                 self.hops = 0;
@@ -112,7 +121,7 @@ mod tests {
 
     #[test]
     fn the_cached_leader_is_asked_first_and_its_successor_followed() {
-        let mut route = Route::new(vec![A, B, C], Some(B));
+        let mut route = Route::new(vec![A, B, C], 0, Some(B));
         assert_eq!(route.next(), Next::Ask(B));
         route.said(B, NodeReply::NotLeader(Some(C)));
         assert_eq!(route.next(), Next::Ask(C));
@@ -120,7 +129,7 @@ mod tests {
 
     #[test]
     fn a_dead_leader_named_by_the_others_is_not_asked_again_before_a_pause() {
-        let mut route = Route::new(vec![A, B, C], Some(A));
+        let mut route = Route::new(vec![A, B, C], 0, Some(A));
         assert_eq!(route.next(), Next::Ask(A));
         route.said(A, NodeReply::Failed);
         assert_eq!(route.next(), Next::Ask(B));
@@ -133,7 +142,7 @@ mod tests {
 
     #[test]
     fn nodes_that_name_each_other_do_not_keep_a_request_running_in_circles() {
-        let mut route = Route::new(vec![A, B], None);
+        let mut route = Route::new(vec![A, B], 0, None);
         let mut asks = 0;
         loop {
             match route.next() {
@@ -149,8 +158,27 @@ mod tests {
     }
 
     #[test]
+    fn in_a_large_cluster_the_voters_are_asked_after_every_pause_and_the_others_in_turn() {
+        let mut route = Route::new((1..=100).map(NodeId).collect(), 3, None);
+        let mut all = std::collections::BTreeSet::new();
+        for _ in 0..97_usize.div_ceil(OTHERS_MAX) {
+            let asked = std::iter::from_fn(|| {
+                if let Next::Ask(node) = route.next() {
+                    Some(node)
+                } else {
+                    None
+                }
+            });
+            let asked: Vec<_> = asked.collect();
+            assert_eq!((&asked[..3], asked.len()), (&[A, B, C][..], 3 + OTHERS_MAX));
+            all.extend(asked);
+        }
+        assert_eq!(all.len(), 100);
+    }
+
+    #[test]
     fn pauses_grow_to_their_bound_and_nobody_is_said_at_once() {
-        let mut route = Route::new(vec![A], None);
+        let mut route = Route::new(vec![A], 0, None);
         let mut pauses = Vec::new();
         while pauses.len() < 20 {
             match route.next() {
@@ -161,6 +189,6 @@ mod tests {
         }
         assert!(pauses.is_sorted());
         assert_eq!(pauses[19], PAUSE_MAX);
-        assert_eq!(Route::new(Vec::new(), None).next(), Next::Nobody);
+        assert_eq!(Route::new(Vec::new(), 0, None).next(), Next::Nobody);
     }
 }

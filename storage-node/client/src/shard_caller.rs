@@ -19,6 +19,7 @@ use wire::{AddressBook, CallKind, Channel, SharedCaller, WireError};
 use super::PlaneError;
 use super::hints::Hints;
 use super::route::{Next, NodeReply, Route};
+use super::shard_layout::KnownLayout;
 
 /// How long one node may take before the next is asked: about as long as an election.
 const ATTEMPT_MAX: Duration = Duration::from_millis(1500);
@@ -34,6 +35,7 @@ pub(super) struct ShardCaller {
     hints: Arc<Hints>,
     rng: Arc<dyn Rng>,
     leaders: Mutex<HashMap<ShardId, NodeId>>,
+    pub(super) layout: KnownLayout,
 }
 
 /// One node's verdict, sorted by what to do next.
@@ -70,13 +72,20 @@ impl<A> Call<A> {
 }
 
 impl ShardCaller {
-    pub(super) fn new(caller: SharedCaller, book: AddressBook, hints: Arc<Hints>, rng: Arc<dyn Rng>) -> Self {
+    pub(super) fn new(
+        caller: SharedCaller,
+        book: AddressBook,
+        hints: Arc<Hints>,
+        rng: Arc<dyn Rng>,
+        key_shards: u64,
+    ) -> Self {
         Self {
             caller,
             book,
             hints,
             rng,
             leaders: Mutex::default(),
+            layout: KnownLayout::new(key_shards),
         }
     }
 
@@ -94,7 +103,8 @@ impl ShardCaller {
         deadline: Duration,
     ) -> Result<A, PlaneError> {
         let until = Instant::now() + deadline;
-        let mut route = Route::new(self.candidates(), self.leader(shard));
+        let (nodes, likely) = self.candidates(shard);
+        let mut route = Route::new(nodes, likely, self.leader(shard));
         let mut reason = "no node is known".to_owned();
         let mut busy = 0;
         let mut perhaps_done = false;
@@ -189,15 +199,20 @@ impl ShardCaller {
         }
     }
 
-    /// All known nodes in random order, those that failed lately last.
-    fn candidates(&self) -> Vec<NodeId> {
+    /// All known nodes in random order, and how many of them may be the shard's voters. Those come first, and in each part
+    /// the nodes that failed lately come last.
+    pub(super) fn candidates(&self, shard: ShardId) -> (Vec<NodeId>, usize) {
         let mut nodes = self.book.nodes();
         if !nodes.is_empty() {
             let first = usize::try_from(self.rng.u64() % nodes.len() as u64).unwrap_or(0);
             nodes.rotate_left(first);
         }
-        nodes.sort_by_key(|node| self.hints.node_is_down(*node));
-        nodes
+        let layout = self.layout.get();
+        let voters = layout.nodes.voters.get(&shard.0);
+        let is_other = |node: &NodeId| voters.is_some_and(|voters| !voters.contains(&node.0));
+        nodes.sort_by_cached_key(|node| (is_other(node), self.hints.node_is_down(*node)));
+        let likely = nodes.partition_point(|node| !is_other(node));
+        (nodes, likely)
     }
 
     /// Between half of `pause` and all of it, so that callers do not come in step.

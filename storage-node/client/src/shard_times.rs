@@ -192,11 +192,12 @@ impl ShardTimes {
         self.now_ms(shard).is_none() || !self.heard.lock().get(&shard).is_some_and(recent)
     }
 
-    /// Keeps the times of all shards, up to `last`, until the task is dropped.
-    pub(super) async fn run(self: Arc<Self>, last: u64) {
+    /// Keeps the times of all shards until the task is dropped.
+    pub(super) async fn run(self: Arc<Self>) {
         let times = self.as_ref();
         tokio::time::sleep(FIRST_LOOK).await;
         loop {
+            let last = times.shards.layout.get().shards.count;
             let shards = (0..=last).map(ShardId).filter(|shard| times.is_to_be_asked(*shard));
             let asked = shards.map(|shard| async move { (shard, times.ask(shard).await) });
             for (shard, answered) in futures::future::join_all(asked).await {

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ids::NodeId;
+use ids::{NodeId, ShardId};
 use metadata::model::Record;
 use metadata::query::{Answer, Found, Query, answer};
 use metadata::rows::{Family, MemoryRows, RowChange};
@@ -15,9 +15,8 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use wire::calls::{ShardFault, WatchAnswer, WatchCall, WatchFrom, WatchPage, decode, encode};
-use wire::{AddressBook, CallKind, Channel, SharedCaller};
+use wire::{CallKind, Channel, SharedCaller};
 
-use super::hints::Hints;
 use super::shard_caller::ShardCaller;
 
 /// A copy without news for this long is not used.
@@ -131,9 +130,7 @@ impl SystemCopy {
 pub(super) struct Watcher {
     pub(super) copy: Arc<SystemCopy>,
     pub(super) caller: SharedCaller,
-    pub(super) book: AddressBook,
     pub(super) shards: Arc<ShardCaller>,
-    pub(super) hints: Arc<Hints>,
     /// The own node, asked first.
     pub(super) local: Option<NodeId>,
 }
@@ -141,14 +138,17 @@ pub(super) struct Watcher {
 impl Watcher {
     /// Keeps the copy until the task is dropped.
     pub(super) async fn run(self) {
-        let mut turn = 0_usize;
+        let mut left = None;
         loop {
-            let Some(node) = self.pick(turn) else {
-                tokio::time::sleep(POLL_WAIT).await;
-                continue;
-            };
-            while self.poll(node).await {}
-            turn += 1;
+            for node in self.candidates(left.take()) {
+                while self.poll(node).await {
+                    left = Some(node);
+                }
+                if left.is_some() {
+                    break;
+                }
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
@@ -185,13 +185,11 @@ impl Watcher {
         }
     }
 
-    /// The own node first, then whoever leads, then all in turn.
-    fn pick(&self, turn: usize) -> Option<NodeId> {
-        let mut nodes = self.book.nodes();
-        nodes.sort_by_key(|node| self.hints.node_is_down(*node));
-        let leader = self.shards.leader(ids::ShardId::SYSTEM);
-        let favourites = self.local.into_iter().chain(leader);
-        let candidates: Vec<NodeId> = favourites.chain(nodes).collect();
-        candidates.get(turn % candidates.len().max(1)).copied()
+    /// The own node first, then whoever leads, then the voters and the rest; the node that was just `left` last.
+    fn candidates(&self, left: Option<NodeId>) -> Vec<NodeId> {
+        let favourites = self.local.into_iter().chain(self.shards.leader(ShardId::SYSTEM));
+        let mut nodes: Vec<NodeId> = favourites.chain(self.shards.candidates(ShardId::SYSTEM).0).collect();
+        nodes.sort_by_key(|node| Some(*node) == left);
+        nodes
     }
 }

@@ -3,7 +3,7 @@
 //! Handoffs come from the domains with the fewest copies, so the result does not depend on the partition. This assumes that the
 //! ring spreads fragments as far as its domains allow; one whose weights prevent that may survive less.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use ring::{Device, Ring};
 
@@ -21,8 +21,6 @@ pub struct WriteTargets {
     /// With disks in so many domains every write succeeds.
     enough_domains: usize,
     fragments: Option<(Code, FragmentRule)>,
-    /// No more failures than these are promised.
-    failures_max: usize,
 }
 
 impl WriteTargets {
@@ -33,7 +31,6 @@ impl WriteTargets {
             domains: nodes.map(|count| vec![1; count]).collect(),
             enough_domains: required,
             fragments: None,
-            failures_max: FAILURES_MAX,
         }
     }
 
@@ -57,9 +54,6 @@ impl WriteTargets {
             domains: domains.into_values().map(largest_first).collect(),
             enough_domains: code.map_or(rule.required, |code| code.data() + 1),
             fragments: code.map(|code| (code, FragmentRule::new(code, rule.count))),
-            failures_max: code
-                .and_then(|code| certain_in_shared_zones(ring, code, &writable))
-                .unwrap_or(FAILURES_MAX),
         }
     }
 
@@ -69,7 +63,7 @@ impl WriteTargets {
         let mut failed = vec![0; self.domains.len()];
         let survives =
             |count: &usize| self.domains.len() >= self.enough_domains + count || self.survives(&mut failed, 0, *count);
-        (0..=self.failures_max).take_while(survives).last()
+        (0..=FAILURES_MAX).take_while(survives).last()
     }
 
     /// Whether writes succeed without the `failed` largest nodes of each domain, and `more` in the domains `from` on.
@@ -98,36 +92,10 @@ impl WriteTargets {
     }
 }
 
-/// A handoff comes from the zone with the fewest fragments, counting those on failed nodes. Where nodes share zones, it can be in a
-/// domain that has one already. Returns the failures that are certain to be survived there; `None` for other rings.
-fn certain_in_shared_zones(ring: &Ring, code: Code, writable: impl Fn(&Device) -> bool) -> Option<usize> {
-    let (mut zones, mut nodes) = (BTreeMap::<_, BTreeSet<u64>>::new(), BTreeSet::new());
-    for device in ring.devices().filter(|device| device.weight > 0.0) {
-        nodes.insert(device.node);
-        let zone = zones.entry((device.region, device.zone)).or_default();
-        zone.extend(writable(device).then_some(device.node));
-    }
-    let regions = BTreeSet::from_iter(zones.keys().map(|(region, _)| region)).len();
-    let shares_regions = (2..nodes.len()).contains(&regions);
-    if !shares_regions && !(2..nodes.len()).contains(&zones.len()) {
-        return None;
-    }
-    let down = nodes.len() - zones.values().map(BTreeSet::len).sum::<usize>();
-    let without_handoffs = match nodes.len() >= code.fragments() {
-        true => code.parity().saturating_sub(1 + down),
-        false => 0,
-    };
-    let smallest = zones.values().map(BTreeSet::len).min()?;
-    let with_handoffs = match zones.len().checked_sub(code.fragments()) {
-        _ if shares_regions => 0,
-        Some(free_zones) => free_zones.saturating_sub(down),
-        None => smallest.saturating_sub(code.fragments().div_ceil(zones.len())),
-    };
-    Some(without_handoffs.max(with_handoffs).min(FAILURES_MAX))
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
     use crate::partitions_without_quorum;
 
@@ -175,9 +143,8 @@ mod tests {
                 let fatal: BTreeSet<u32> = sets.filter(fails).map(u32::count_ones).collect();
                 let spare = fatal.first().map_or(Some(3), |count| (*count as usize).checked_sub(1));
                 let found = WriteTargets::of_ring(&ring, code, |_| true).spare_nodes();
-                let is_bound = code.is_some_and(|code| certain_in_shared_zones(&ring, code, |_| true).is_some());
                 assert!(
-                    found == spare || is_bound && found < spare,
+                    found == spare,
                     "{zones:?} with {disks} disks, {code:?}: {found:?}, not {spare:?}"
                 );
             }

@@ -66,6 +66,14 @@ pub fn decode_batch(bytes: &[u8]) -> Result<Batch, CodecError> {
     Ok(Batch { stamp_ms, commands })
 }
 
+/// The time of an encoded batch, without decoding its commands.
+///
+/// # Errors
+/// When the bytes do not begin like a batch of this format.
+pub fn stamp_of(bytes: &[u8]) -> Result<u64, CodecError> {
+    Ok(take(body(BATCH_FORMAT, bytes)?)?.0)
+}
+
 /// Encodes a row's value.
 #[must_use]
 pub fn encode_row<T: Serialize + ?Sized>(value: &T) -> Bytes {

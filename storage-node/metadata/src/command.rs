@@ -233,8 +233,8 @@ pub enum Command {
     /// Moves shard time forward, drops what is past its window; the leader sends it when idle.
     Tick,
 
-    /// Takes a name in a project and, when `global`, the global S3 name, and picks the key shard with the fewest
-    /// buckets among `1..=key_shards`.
+    /// Takes a name in a project and, when `global`, the global S3 name, and picks the lightest key shard: by the
+    /// record of weights, or else the one with the fewest buckets among `1..=key_shards`.
     CreateBucket {
         project: ProjectId,
         name: String,

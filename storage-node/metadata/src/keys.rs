@@ -80,7 +80,7 @@ pub fn oldest_reader(shard: ShardKind, family: Family, key: &[u8], value: Option
     match family {
         Family::Meta if key == APPLY_VERSION => match value.map(crate::codec::decode_row::<u32>) {
             Some(Ok(version)) if version < crate::LOCK_AND_LIFECYCLE_SINCE => Release::V0_2,
-            Some(Ok(version)) if version < crate::FIVE_VOTERS_SINCE => Release::V0_3,
+            Some(Ok(version)) if version < crate::RELEASE_0_4_SINCE => Release::V0_3,
             _ => Release::V0_4,
         },
         Family::Records if shard == ShardKind::Keys => Release::V0_2,
@@ -406,7 +406,8 @@ pub(crate) fn shard_of_count(row: &[u8]) -> Option<ShardId> {
 }
 
 /// A record; with an empty key the start of its table.
-pub(crate) fn record(table: &str, key: &str) -> Vec<u8> {
+#[must_use]
+pub fn record(table: &str, key: &str) -> Vec<u8> {
     let mut row = Vec::with_capacity(table.len() + key.len() + 2);
     escape(&mut row, table.as_bytes());
     row.extend_from_slice(&END);

@@ -29,6 +29,7 @@ mod quota;
 mod read;
 pub mod reply;
 pub mod rows;
+pub mod shard_weights;
 mod skip_ids;
 mod values;
 
@@ -48,10 +49,10 @@ pub use skip_ids::skip_lost_ids;
 /// | 1 | what ends and has many rows is taken apart by several entries; parts can be read until their blobs are gone |
 /// | 2 | a bucket's quota holds |
 /// | 3 | object lock, lifecycle rules, encryption, storage classes and [access] settings; rows may have [extensions]; jumps of shard time are recorded |
-/// | 4 | the same outcomes; shards may have five voters, which release 0.3 would reduce to three |
+/// | 4 | new buckets are placed by the [weights](shard_weights) of the shards; shards may have five voters, which release 0.3 would reduce to three |
 pub const APPLY_VERSION: u32 = 4;
-/// The apply version of release 0.4, from which shards may have five voters.
-pub const FIVE_VOTERS_SINCE: u32 = 4;
+/// The apply version of release 0.4, from which shards may have five voters, be added, and be backed up continuously.
+pub const RELEASE_0_4_SINCE: u32 = 4;
 /// The apply version from which a shard may be sent the commands and queries of object lock and lifecycle.
 pub const LOCK_AND_LIFECYCLE_SINCE: u32 = 3;
 /// The project of the buckets that hold the blocks of volumes. No project of a user has a colon in its id.

@@ -18,6 +18,7 @@ mod device_folder;
 mod device_opening;
 mod first_start;
 pub mod health;
+pub mod key_shards;
 pub mod metadata_copies;
 mod node_core;
 mod node_names;

@@ -27,7 +27,7 @@ use super::storage_node::{STOP_EACH, StartError};
 use super::watchers::Watchers;
 use super::work::{self, Approvals, Runner, WorkBoard, WorkContext};
 use super::{device_care, first_start, node_names};
-use crate::backups::{Holds, Scheduler};
+use crate::backups::{Continuous, Holds, Scheduler};
 use crate::shard::{RocksMemory, ShardOptions, Shards};
 
 /// How long a start waits for the devices, so that a node that says it has started serves them. What takes longer goes
@@ -98,7 +98,7 @@ impl NodeCore {
             if let Some(founders) = &config.founders {
                 bootstrap(&shards, founders).await?;
             }
-            let client = client(config, &service, links, Arc::clone(&clock), rng);
+            let client = client(config, &service, links, Arc::clone(&clock), Arc::clone(&rng));
             let holds = Arc::new(Holds::new(client.clone(), config.work.settings.reclaim_delay_s));
             service.holds.get_or_init(|| Arc::downgrade(&holds));
             let mut core = Self {
@@ -124,20 +124,7 @@ impl NodeCore {
             core.look_after_itself(&runner, config, address, note);
             core.devices.decided(DEVICES_WITHIN).await;
             core.tasks.extend(work::start(&context, &core.stop));
-            // Simulated disks cannot hold a backup.
-            if config.shards.backends.is_none() || config.backup_dir.is_some() {
-                let (config, stop) = (config.clone(), stop.clone());
-                core.tasks.push(runner.start("metadata backups", move |context| {
-                    let WorkContext {
-                        holds,
-                        shards,
-                        devices,
-                        clock,
-                        ..
-                    } = context;
-                    Scheduler::new(&config, holds, shards, devices, clock).run(stop.clone())
-                }));
-            }
+            core.start_backups(&runner, config, rng);
             Ok(core)
         })
     }
@@ -153,6 +140,30 @@ impl NodeCore {
             holds,
             clock,
             options: config.work,
+        }
+    }
+
+    /// Simulated disks cannot hold a backup.
+    fn start_backups(&mut self, runner: &Runner<'_>, config: &NodeConfig, rng: Arc<dyn Rng>) {
+        let has_real_disks = config.shards.backends.is_none();
+        if has_real_disks || config.backup_dir.is_some() {
+            let (config, stop) = (config.clone(), self.stop.clone());
+            self.tasks.push(runner.start("metadata backups", move |context| {
+                let WorkContext {
+                    holds,
+                    shards,
+                    devices,
+                    clock,
+                    ..
+                } = context;
+                Scheduler::new(&config, holds, shards, devices, clock).run(stop.clone())
+            }));
+        }
+        if has_real_disks {
+            let config = config.clone();
+            self.tasks.push(runner.start("continuous backups", move |context| {
+                Continuous::new(&config, context, Arc::clone(&rng)).run()
+            }));
         }
     }
 
@@ -282,6 +293,7 @@ async fn open_shards(
         node: config.node,
         memory,
         sync_delay: config.sync_delay,
+        secret: Some(config.secret.clone()),
         expected,
         own_disk: first_start::own_disk(config, noted),
         replaced: noted.replaced(),

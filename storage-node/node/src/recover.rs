@@ -80,7 +80,10 @@ impl Coordinator {
         let _turn = self.turn.try_acquire().map_err(busy)?;
         let backup = match backup {
             Some(BackupChoice { file, preferred }) => {
-                if let Some(shard) = preferred.iter().find(|shard| !(1..=self.key_shards).contains(&shard.0)) {
+                if let Some(shard) = preferred
+                    .iter()
+                    .find(|shard| !(1..=self.shards.key_shards()).contains(&shard.0))
+                {
                     return Err(format!(
                         "shard {shard} is not a key shard, so it cannot come from a backup alone"
                     ));
@@ -110,7 +113,7 @@ impl Coordinator {
         backup: Option<&BackupSurvey>,
     ) -> Result<Recovery, String> {
         let (mut done, accepted) = (Recovery::default(), plan.given_up.keys().copied().collect());
-        for _ in 0..=self.key_shards {
+        for _ in 0..=crate::key_shards::KEY_SHARDS_MAX {
             let first = plan.shards.iter().min_by_key(|one| (one.damaged, one.source));
             let Some(source) = first.map(|one| one.source) else {
                 break;

@@ -14,7 +14,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::MetadataPlane;
 use clock::threads;
 use ids::{NodeId, ShardId};
 use tokio::time::Instant;
@@ -152,7 +151,7 @@ async fn look(
             }
             let reports = reports(context).await;
             let lines = lines_of(&reports).collect::<Vec<_>>();
-            let mut all = (0..=context.client.key_shards()).map(ShardId);
+            let mut all = shards_of(context, &reports);
             if let Err(why) = all.try_for_each(|shard| led_without(&lines, shard).map(drop)) {
                 store.spared_since = None;
                 return Err(why);
@@ -192,7 +191,7 @@ async fn leave_damaged_out(context: &WorkContext) -> bool {
     let reports = reports(context).await;
     let lines = reports.iter().filter(|report| report.shards.takes_part());
     let lines = lines.flat_map(|report| report.shards.shards.iter().map(move |line| (report.node, line)));
-    let shards = (0..=context.client.key_shards()).map(ShardId);
+    let shards = shards_of(context, &reports);
     let spared = can_spare(&lines.collect::<Vec<_>>(), context.node, shards);
     if spared {
         context.shards.leave_damaged_out();
@@ -219,13 +218,21 @@ fn can_spare(lines: &[(NodeId, &ShardStatus)], me: NodeId, mut shards: impl Iter
     })
 }
 
+/// The shards that can count this node. One that is being added may have no members, and this node's copy of the system shard
+/// may not know the added ones yet.
+fn shards_of(context: &WorkContext, reports: &[NodeStatus]) -> impl Iterator<Item = ShardId> + use<> {
+    let founded = lines_of(reports).filter(|line| !line.voters.is_empty());
+    let ready = (0..=context.client.layout().ready()).map(ShardId);
+    BTreeSet::from_iter(ready.chain(founded.map(|line| line.shard))).into_iter()
+}
+
 /// Has every shard count without this node.
 async fn leave(context: &WorkContext) -> Result<(), String> {
     dismiss(context).await?;
     let me = context.node;
     let reports = reports(context).await;
     let lines = lines_of(&reports).collect::<Vec<_>>();
-    for shard in (0..=context.client.key_shards()).map(ShardId) {
+    for shard in shards_of(context, &reports) {
         let led = led_without(&lines, shard)?;
         if led.voters.contains(&me) || led.learners.contains(&me) {
             return Err(format!("shard {shard} still lists this node as a member"));
@@ -272,7 +279,7 @@ async fn enter(context: &WorkContext) -> Result<(), String> {
     // Who was taken in may lead already, before all others have taken it in.
     let own = context.shards.status().shards;
     let lines = lines_of(&reports).chain(&own).collect::<Vec<_>>();
-    let shards = (0..=context.client.key_shards()).map(ShardId);
+    let shards = shards_of(context, &reports);
     let leaders = to_be_asked(&lines, me, &welcoming, shards)?;
     for leader in &leaders {
         match context

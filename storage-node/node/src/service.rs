@@ -174,6 +174,8 @@ impl NodeService {
             backup_held_bytes: self.holds().map_or(0, |holds| holds.held_bytes()),
             metadata_sync_ms: self.shards.sync_time().map(clock::milliseconds),
             refused_appends: self.shards.refused_appends(),
+            loads: self.shards.loads(),
+            continuous_backups: self.holds().map(|holds| holds.reports.all()).unwrap_or_default(),
         }
     }
 }

@@ -32,7 +32,7 @@ impl Secret {
 
     /// A key for one use, so that what one protocol shows tells nothing to another.
     #[must_use]
-    pub(crate) fn derive(&self, label: &str) -> [u8; 32] {
+    pub fn derive(&self, label: &str) -> [u8; 32] {
         mac(&self.0, &[label.as_bytes()])
     }
 }

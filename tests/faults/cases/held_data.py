@@ -26,7 +26,7 @@ class Schedule:
         self.folder.mkdir()
 
     def settings(self, interval_s=5, **more):
-        settings = {"METADATA_BACKUP_DIR": self.folder, "METADATA_BACKUP_INTERVAL_S": interval_s, **more}
+        settings = {"METADATA_BACKUP_DIR": self.folder, "METADATA_BACKUP_INTERVAL_S": interval_s, "METADATA_BACKUP_MODE": "files", **more}
         return variables({f"HALO_STORAGE__{key}": str(value) for key, value in settings.items()})
 
     def wait_next(self):

@@ -87,7 +87,7 @@ def failed(cluster):
     return cluster.ring("status")["failed_devices"]
 
 
-def wait_settled(cluster):
+def wait_settled(cluster, seconds=SETTLE_SECONDS_MAX):
     """One ring of each policy is live."""
     moving = lambda: [p["name"] for p in cluster.admin("policy", "list")["policies"] if p["moving"]]  # noqa: E731
-    wait_for(lambda: not moving(), SETTLE_SECONDS_MAX, "one ring to be live", moving)
+    wait_for(lambda: not moving(), seconds, "one ring to be live", moving)

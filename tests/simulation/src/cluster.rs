@@ -459,7 +459,10 @@ impl Held {
     pub(crate) async fn coded_policy(&self) -> PolicyId {
         let mut policy = PolicyId(0);
         while policy == PolicyId(0) {
-            let made = self.client.create_policy("coded", CODED, None, false, DEADLINE).await;
+            let made = self
+                .client
+                .create_policy("coded", CODED, None, client::PolicyOptions::default(), DEADLINE)
+                .await;
             let known = self.client.policies();
             policy = match made {
                 Ok(policy) => policy.id(),

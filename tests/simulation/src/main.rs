@@ -67,6 +67,9 @@ struct Args {
     /// Runs only a scenario with five voters, whatever the seed.
     #[arg(long, conflicts_with_all = ["recovery", "locks", "backups"])]
     voters: bool,
+    /// Runs only the changes of voters and shards, with this many nodes.
+    #[arg(long, conflicts_with_all = ["recovery", "locks", "backups", "voters"])]
+    nodes: Option<u64>,
 }
 
 /// Every so many seeds schedule backups, and end with a restore.
@@ -89,6 +92,9 @@ fn five_voters(seed: u64, trace: Trace) -> Outcome {
 }
 
 fn simulate(seed: u64, args: &Args, trace: Trace) -> Outcome {
+    if let Some(nodes) = args.nodes {
+        return World::run_voters(seed, nodes, trace);
+    }
     let nodes = 3 + seed % 3;
     if args.locks {
         return World::run_locks(seed, trace);

@@ -25,7 +25,7 @@ use crate::trace::Trace;
 /// A machine: storage nodes have the number of their node, proxies numbers from [`PROXY`] on.
 pub(crate) type MachineId = u64;
 /// The number of the first proxy.
-pub(crate) const PROXY: MachineId = 100;
+pub(crate) const PROXY: MachineId = 1000;
 
 /// What the network does to messages.
 #[derive(Clone, Copy, Debug)]

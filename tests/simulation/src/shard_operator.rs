@@ -33,7 +33,7 @@ impl Held {
 
     /// Ends when every shard has committed a new entry.
     pub(crate) async fn commit_in_every_shard(self) {
-        for shard in (0..=KEY_SHARDS).map(ShardId) {
+        for shard in (0..=self.client.key_shards()).map(ShardId) {
             let tick = || {
                 self.client
                     .propose(shard, self.client.request_id(shard), Command::Tick, RECOVERY_WITHIN)

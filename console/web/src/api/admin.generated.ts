@@ -21,6 +21,8 @@ export type BackupState = {
   errors: { [key in number]: string };
   protection: Protection;
   held_bytes: number;
+  continuous: ContinuousState | null;
+  destination: ContinuousState | null;
 };
 
 export type ChangeOptions = {
@@ -47,6 +49,14 @@ export type ClosedContainer = {
 export type ClosedContainers = {
   count: number;
   containers: Array<ClosedContainer>;
+};
+
+export type ContinuousState = {
+  since_ms: number;
+  from_ms: number | null;
+  until_ms: number | null;
+  bytes: number;
+  error: string | null;
 };
 
 export type DeviceChanged = {
@@ -76,6 +86,7 @@ export type Failed = {
 export type FullStatus = {
   lifecycle_moves: number | null;
   warnings: Array<ProblemLine>;
+  advice: Array<ProblemLine>;
   placement: Array<Placement>;
   survives: Tolerance | null;
   closed_containers?: ClosedContainers | null;
@@ -166,6 +177,10 @@ export type MemberLine = {
 export type NewCopies = {
   copies: number;
   force: boolean;
+};
+
+export type NewKeyShards = {
+  key_shards: number;
 };
 
 export type NewQuota = {

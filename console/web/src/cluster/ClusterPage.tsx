@@ -2,6 +2,7 @@ import { type ReactNode, useMemo } from "react";
 import { messageOf, useCan } from "../api";
 import type { FullStatus } from "../api/admin.generated";
 import { Amount, Bytes, formatBytes, formatDuration, Page, plural, Stat, Stats, Time } from "../ui";
+import { Advice } from "./Advice";
 import { DiskMap } from "./DiskMap";
 import { type Disk, disksOf, formatShare, STATES, sum } from "./disks";
 import { Health } from "./Health";
@@ -29,6 +30,7 @@ export function ClusterPage(): ReactNode {
         // What follows the problems is mounted again with the first data, so that nothing on screen is pushed down.
         <div key={String(!overview)} className={`flex flex-col gap-6 ${error ? "grayscale" : ""}`}>
           <Figures status={overview?.status} disks={disks} />
+          {overview && <Advice status={overview.status} canChange={canChange} />}
           {overview && <Redundancy status={overview.status} canChange={canChange} />}
           {overview && <Movement overview={overview} canChange={canChange} />}
           <DiskMap overview={overview} disks={disks} canChange={canChange} />
@@ -68,8 +70,11 @@ function Figures({ status, disks }: { status?: FullStatus; disks: Disk[] }): Rea
   );
 }
 
-function backupAge({ metadata_backup: backup }: FullStatus): string {
+function backupAge({ metadata_backup: backup, taken_ms }: FullStatus): string {
   if (!backup) return "Unknown";
+  const until = Math.max(backup.continuous?.until_ms ?? 0, backup.destination?.until_ms ?? 0);
+  const lag = Math.max(0, taken_ms - until) / 1000;
+  if (until && !(backup.newest && backup.age_s !== null && backup.age_s < lag)) return `${formatDuration(lag)} ago`;
   return backup.newest && backup.age_s !== null ? `${formatDuration(backup.age_s)} ago` : "None yet";
 }
 
@@ -79,6 +84,10 @@ function backupNote({ metadata_backup: backup }: FullStatus): string {
   if (backup.protection === "at_risk") return "At risk: the disks are filling";
   const [failure] = Object.entries(backup.errors);
   if (failure) return `The last attempt on node ${failure[0]} failed`;
+  const continuous = [backup.continuous, backup.destination].filter((one) => one !== null);
+  if (continuous.some((one) => one.error)) return "A continuous backup is failing";
+  if (continuous.some((one) => !one.until_ms)) return "The first full copies are being made";
+  if (continuous.length > 0) return backup.destination ? "Continuous, with a second destination" : "Continuous";
   if (backup.scheduled_on.length === 0) return "Manual: halo admin metadata backup";
   if (!backup.newest) return `Scheduled on ${plural(backup.scheduled_on.length, "node")}`;
   const held = backup.held_bytes > 0 ? `, keeps ${formatBytes(backup.held_bytes)} of deleted data` : "";

@@ -37,6 +37,8 @@ const CAUSES: Record<string, string> = {
   backup_unprotected: "the metadata backup no longer covers all data",
   vms_unconfirmed: "VMs wait for a confirmation after a restore",
   hosts_awaited: "VMs wait for hosts after a restore",
+  backup_destination: "the backup at the second destination is behind",
+  continuous_backup: "the continuous backup is behind",
   backup_old: "the metadata backup is old",
   too_few_voters: "the metadata has too few copies",
   voters_in_one_zone: "metadata depends on one zone",

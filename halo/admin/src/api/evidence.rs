@@ -44,6 +44,7 @@ pub(super) async fn status_and_answers(parts: &AdminParts) -> (FullStatus, Answe
         status,
         lifecycle_moves,
         warnings,
+        advice: health::advice(&answers),
         placement: answers.placement.clone(),
         closed_containers: None,
     };

@@ -4,11 +4,7 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use client::{MetadataPlane, RecordError};
 use http::StatusCode;
-use ids::ShardId;
-use metadata::FIVE_VOTERS_SINCE;
-use metadata::query::{Found, Query};
 use node::health::{self, Answers, Placement};
 use node::metadata_copies::{self, Copies, Facts, Refusal};
 use node::shard::{RESTORED_KEY, RESTORED_TABLE};
@@ -55,8 +51,7 @@ pub(super) async fn set(State(parts): Parts, Document(new): Document<NewCopies>)
     let client = cluster(&parts)?;
     // First, so that one of two concurrent changes fails.
     let (wanted, unchanged) = metadata_copies::read(client, RESPONSE_MAX).await?;
-    let version = client.query(ShardId::SYSTEM, Query::ApplyVersion, RESPONSE_MAX).await;
-    let version = version.map_err(RecordError::from)?;
+    let is_upgraded = node::work::apply_version::is_upgraded(client).await?;
     let restored = client.record(RESTORED_TABLE, RESTORED_KEY, RESPONSE_MAX).await?;
     let answers = evidence::gather(&parts).await;
     let copies = Copies {
@@ -68,7 +63,7 @@ pub(super) async fn set(State(parts): Parts, Document(new): Document<NewCopies>)
     let facts = Facts {
         copies,
         is_changing: before.shards_done < before.shards,
-        is_upgraded: matches!(version, Ok(Found::ApplyVersion(FIVE_VOTERS_SINCE..))),
+        is_upgraded,
         is_restoring: restored.is_some(),
         is_draining: answers.placement.iter().any(drains),
     };

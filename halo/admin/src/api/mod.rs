@@ -42,6 +42,7 @@ mod repairs;
 pub mod ring_model;
 mod rings;
 mod routes;
+pub(crate) mod shard_count;
 pub mod stopping;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -369,6 +369,9 @@ pub struct FullStatus {
     /// Problems that do not affect `healthy`: VM hosts that are down.
     #[serde(default)]
     pub warnings: Vec<ProblemLine>,
+    /// Settings that the cluster has outgrown.
+    #[serde(default)]
+    pub advice: Vec<ProblemLine>,
     /// Every disk of every ring, as far as this process knows the rings.
     #[serde(default)]
     pub placement: Vec<Placement>,

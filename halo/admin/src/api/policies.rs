@@ -7,13 +7,14 @@ use axum::Json;
 use axum::extract::{Path, State};
 use client::erasure::Code;
 use client::{
-    ClusterClient, DEFAULT_POLICY, DataPlane, Phase, PolicyError, PolicyKind, RingChangeError,
+    ClusterClient, DEFAULT_POLICY, DataPlane, Phase, Policy, PolicyError, PolicyKind, PolicyOptions, RingChangeError,
     takes_writes_without_a_node,
 };
 use http::StatusCode;
 use ids::PolicyId;
 use node::health::Part;
-use node::metadata_copies;
+use node::work::apply_version;
+use node::{key_shards, metadata_copies};
 use ring::Ring;
 use serde::{Deserialize, Serialize};
 
@@ -63,6 +64,9 @@ pub struct PolicyLine {
     /// Fragments of each chunk that may be lost; null for another kind.
     #[serde(default)]
     pub parity: Option<usize>,
+    /// Objects of up to 4 KiB go to the disks too, and not into the metadata.
+    #[serde(default)]
+    pub no_inline: bool,
     /// What an operator should know of it, in words; null when there is nothing.
     #[serde(default)]
     pub note: Option<String>,
@@ -98,6 +102,9 @@ pub struct NewPolicy {
     /// One failure may take all copies.
     #[serde(default)]
     pub accept_fewer_domains: bool,
+    /// Objects of up to 4 KiB go to the disks too. Not sent unless set, because release 0.3 does not know it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_inline: bool,
 }
 
 impl From<PolicyError> for ApiError {
@@ -117,7 +124,7 @@ pub(super) async fn list(State(parts): Parts) -> Answer<Policies> {
     let known = client.policy_list(ASK_MAX).await?;
     let mut policies = vec![line(client, PolicyId::default(), DEFAULT_POLICY, None).await?];
     for policy in known.iter() {
-        policies.push(line(client, policy.id(), &policy.name, Some(policy.kind)).await?);
+        policies.push(line(client, policy.id(), &policy.name, Some(policy)).await?);
     }
     Ok(Json(Policies { policies }))
 }
@@ -146,10 +153,20 @@ pub(super) async fn create(State(parts): Parts, Document(wanted): Document<NewPo
         (None, Some(data), Some(parity)) => PolicyKind::ErasureCoded { data, parity },
         _ => return Err(bad("a policy has either copies, or data and parity".to_owned())),
     };
+    if wanted.no_inline && !apply_version::is_upgraded(client).await? {
+        return Err(ApiError::new(
+            StatusCode::CONFLICT,
+            key_shards::Refusal::Upgrade.to_string(),
+        ));
+    }
+    let options = PolicyOptions {
+        accept_fewer_domains: wanted.accept_fewer_domains,
+        no_inline: wanted.no_inline,
+    };
     let made = client
-        .create_policy(&wanted.name, kind, ring, wanted.accept_fewer_domains, CREATE_MAX)
+        .create_policy(&wanted.name, kind, ring, options, CREATE_MAX)
         .await?;
-    let line = line(client, made.id(), &made.name, Some(made.kind)).await?;
+    let line = line(client, made.id(), &made.name, Some(&made)).await?;
     let warning = warning(client, made.id()).await;
     Ok(Json(PolicyLine { warning, ..line }))
 }
@@ -166,7 +183,7 @@ async fn line(
     client: &ClusterClient,
     id: PolicyId,
     name: &str,
-    kind: Option<PolicyKind>,
+    policy: Option<&Policy>,
 ) -> Result<PolicyLine, ApiError> {
     let live = match client.ring_state(id, ASK_MAX).await {
         Ok((state, _)) => {
@@ -177,7 +194,7 @@ async fn line(
         Err(error) => return Err(error.into()),
     };
     let ring = live.as_ref().map(|(_, ring)| ring.clone());
-    let kind = kind.or_else(|| {
+    let kind = policy.map(|policy| policy.kind).or_else(|| {
         let copies = ring.as_ref()?.replicas();
         Some(PolicyKind::Replicated { copies })
     });
@@ -202,6 +219,7 @@ async fn line(
         copies,
         data: code.map(Code::data),
         parity: code.map(Code::parity),
+        no_inline: policy.is_some_and(|policy| policy.no_inline),
         note,
         warning: None,
         ring_version: ring.map(Ring::version),

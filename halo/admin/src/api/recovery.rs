@@ -29,7 +29,7 @@ const ACCEPT_MAX: Duration = Duration::from_secs(15);
 
 /// What an operator must know before a recovery.
 pub const RECOVERY_WARNINGS: [&str; 2] = [
-    "retention, legal holds and lifecycle rules go back in time too, so repeat later changes to them at once",
+    "keys, passwords, permissions, retention, legal holds and lifecycle rules go back in time too, so repeat later changes to them at once",
     "volumes go back in time too, and may lose blocks: `halo admin metadata check` lists them afterwards",
 ];
 

@@ -14,7 +14,7 @@ use super::refusal::ApiError;
 use super::{
     AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, access, certificates, classes, copies, disks, doctor_vm, encryption,
     handlers, health, hosts, identity_admin, leftovers, lifecycle, metadata_copies, nodes, overview, policies,
-    public_network, quota, recovery, repairs, rings, stopping, upgrade, uploads, volumes,
+    public_network, quota, recovery, repairs, rings, shard_count, stopping, upgrade, uploads, volumes,
 };
 
 /// One endpoint, for the test that walks them.
@@ -100,6 +100,8 @@ routes! {
     post "/v1/shards/recovery-plan" ClusterWrite => recovery::recovery_plan; // opens quarantined stores
     post "/v1/shards/recover" ClusterWrite => recovery::recover; // each shard continues from its newest replica
     post "/v1/metadata/backup" ClusterWrite => recovery::back_up;
+    get "/v1/shards/count" ClusterRead => shard_count::show;
+    post "/v1/shards/count" ClusterWrite => shard_count::set;
     get "/v1/metadata/copies" ClusterRead => metadata_copies::show;
     post "/v1/metadata/copies" ClusterWrite => metadata_copies::set;
     get "/v1/metadata/check" ClusterRead => recovery::check::state; // of restored metadata against the disks

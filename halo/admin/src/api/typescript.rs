@@ -5,7 +5,7 @@ use std::path::Path;
 
 use ts_rs::{Config, TS, TypeVisitor};
 
-use super::{access, hosts, leftovers, metadata_copies, overview, quota, recovery, ring_model};
+use super::{access, hosts, leftovers, metadata_copies, overview, quota, recovery, ring_model, shard_count};
 use crate::ring_change::model::{ChangeOptions, ChangePlan, Replacement};
 use crate::traffic::Traffic;
 
@@ -49,6 +49,7 @@ fn the_generated_types_are_current() {
     all.visit::<recovery::Failed>();
     all.visit::<ring_model::NewRate>();
     all.visit::<metadata_copies::NewCopies>();
+    all.visit::<shard_count::NewKeyShards>();
     all.visit::<quota::QuotaLine>();
     all.visit::<quota::NewQuota>();
     all.visit::<hosts::HostView>();

@@ -54,6 +54,9 @@ pub(super) async fn run(client: &AdminClient, args: &CopiesArgs, shown: &Shown) 
             "metadata copies: {}; {done} of {shards} shards have that many voters",
             state.copies
         ));
+        if state.eligible_nodes < state.copies {
+            terminal::line(format!("nodes that can be voters: {}", state.eligible_nodes));
+        }
         if let Some(survives) = status.survives {
             terminal::line(format!("the cluster now survives {}", survives.sentence));
         }

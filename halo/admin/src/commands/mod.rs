@@ -23,7 +23,9 @@ mod redaction;
 mod removal;
 mod repair;
 mod report;
+mod restore;
 mod ring_builders;
+mod shard_count;
 mod tables;
 mod traffic;
 mod volumes;
@@ -121,7 +123,7 @@ enum Action {
     /// Add, drain and remove nodes.
     #[command(subcommand)]
     Node(membership::NodeAction),
-    /// Recover shards that have lost their majority.
+    /// Add shards, and recover those that have lost their majority.
     #[command(subcommand)]
     Shard(recovery::ShardAction),
     /// Back up, restore and check the metadata, and set its number of copies.
@@ -282,8 +284,8 @@ enum DeviceAction {
 /// With a sentence for people.
 pub async fn run(args: AdminArgs) -> anyhow::Result<bool> {
     let shown = Shown { json: args.json };
-    if let Action::Metadata(recovery::MetadataAction::Restore { from, config }) = &args.action {
-        let done = recovery::restored(from, config)?;
+    if let Action::Metadata(recovery::MetadataAction::Restore(wanted)) = &args.action {
+        let done = restore::run(wanted).await?;
         shown.show(&done, || terminal::line(&done.done))?;
         return Ok(true);
     }

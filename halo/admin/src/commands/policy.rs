@@ -35,6 +35,9 @@ pub(super) enum PolicyAction {
         /// Accept a ring with so few failure domains that a single failure can lose data.
         #[arg(long)]
         accept_fewer_domains: bool,
+        /// Store objects of up to 4 KiB on the disks too, and not in the metadata. They are slower, and the metadata stays small.
+        #[arg(long)]
+        no_inline: bool,
     },
     /// List all policies with their rings.
     List,
@@ -54,6 +57,7 @@ pub(super) async fn run(client: &AdminClient, action: PolicyAction, shown: &Show
             parity,
             ring,
             accept_fewer_domains,
+            no_inline,
         } => {
             let ring = match ring {
                 Some(file) => {
@@ -69,15 +73,21 @@ pub(super) async fn run(client: &AdminClient, action: PolicyAction, shown: &Show
                 parity,
                 ring,
                 accept_fewer_domains,
+                no_inline,
             };
             let made: PolicyLine = client.post("/v1/policies", &wanted).await?;
+            anyhow::ensure!(
+                made.no_inline == no_inline,
+                "this process runs an earlier release, and has created the policy without --no-inline: upgrade the cluster, then create another"
+            );
             shown.show(&made, || {
                 terminal::line(format!(
-                    "policy {} ({}) keeps {} on {} devices",
+                    "policy {} ({}) keeps {} on {} devices{}",
                     made.name,
                     made.id,
                     made.keeps,
-                    made.devices.unwrap_or_default()
+                    made.devices.unwrap_or_default(),
+                    if made.no_inline { ", also of small objects" } else { "" }
                 ));
                 if let Some(note) = &made.note {
                     terminal::line(format!("note: {note}"));
@@ -106,6 +116,9 @@ fn table(policies: &[PolicyLine]) {
         let mut notes = Vec::new();
         if policy.default {
             notes.push("default");
+        }
+        if policy.no_inline {
+            notes.push("small objects on disks");
         }
         if policy.moving {
             notes.push("moving");

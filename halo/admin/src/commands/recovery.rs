@@ -1,40 +1,37 @@
 //! `halo admin shard` and `halo admin metadata`: commands to recover from the loss of metadata stores.
 
-use std::fs::File;
-use std::io::{BufReader, IsTerminal};
-use std::path::{Path, PathBuf};
+use std::io::IsTerminal;
+use std::path::PathBuf;
 
 use anyhow::{Context, bail};
 use clap::Subcommand;
-use clock::{SystemClock, SystemRng, WallClock};
+use clock::{SystemClock, WallClock};
 use halo_cli::admin_client::AdminClient;
 use halo_cli::secret::write_private;
 use halo_cli::terminal;
-use halo_config::load::load;
-use ids::{ClusterId, NodeId};
 use node::RECOVERY_WITHIN;
 use node::health::first_clause;
-use node::shard::{RecoveryPlan, ShardOptions, restore};
+use node::shard::RecoveryPlan;
 use serde::Serialize;
 
-use super::{Shown, metadata_copies};
-use crate::address_note::AddressNote;
+use super::{Shown, metadata_copies, restore, shard_count};
 use crate::api::model::{Accepted, DoneLine};
 use crate::api::recovery::{BACKUP_MAX, BackUp, JoinToken, NewToken, RECOVERY_WARNINGS, Recover, Recovered};
 
-const LOCKS_GO_BACK: &str = RECOVERY_WARNINGS[0];
-
 #[derive(Subcommand, Debug)]
 pub(super) enum ShardAction {
+    /// Add key shards, so that more nodes lead one. New buckets go to the emptiest shards; existing ones stay. Shards cannot be
+    /// removed.
+    Add(shard_count::AddArgs),
     /// Recover each shard that has lost its majority from its newest surviving replica, or from a backup. Prints the plan
     /// first. The recovered metadata is then checked against the disks.
     Recover {
         /// Prefer this node among equally new replicas, and over the damaged stores of other nodes.
         #[arg(long, value_name = "NODE")]
         from: Option<u64>,
-        /// Take the key shards that have no newer replica from this backup. The file must keep its name, and be on the
-        /// computer of a running node that still has a metadata store.
-        #[arg(long, value_name = "FILE")]
+        /// Take the key shards that have no newer replica from this backup. The file or `continuous-…` folder must keep its
+        /// name, and be on the computer of a running node that still has a metadata store.
+        #[arg(long, value_name = "PATH")]
         backup: Option<PathBuf>,
         /// Take this key shard from the backup even if a replica is newer, unless it has a majority. May be repeated.
         #[arg(long, value_name = "SHARD", requires = "backup")]
@@ -99,16 +96,9 @@ pub(super) enum MetadataAction {
         #[arg(long)]
         node: Option<u64>,
     },
-    /// Make one node's metadata store from a backup, after all of them were lost. The node must not run; the other nodes
-    /// join it again by themselves when their stores are empty.
-    Restore {
-        /// The backup.
-        #[arg(long, value_name = "FILE")]
-        from: PathBuf,
-        /// The configuration of the node.
-        #[arg(long, value_name = "NODE.TOML")]
-        config: PathBuf,
-    },
+    /// Restore the metadata from a backup, to its newest or a chosen time. First stop all nodes and empty their `metadata_dir`;
+    /// the other nodes then join this one by themselves.
+    Restore(restore::RestoreArgs),
     /// List the objects, volumes and snapshots whose data is gone. After a restore or a recovery, first waits until the metadata has been checked against the
     /// disks. Exits with 1 if there are any.
     Check {
@@ -125,12 +115,15 @@ pub(super) enum MetadataAction {
 }
 
 pub(super) async fn shard(client: &AdminClient, action: ShardAction, shown: &Shown) -> anyhow::Result<()> {
-    let ShardAction::Recover {
-        from,
-        backup,
-        prefer_backup,
-        accept_data_loss,
-    } = action;
+    let (from, backup, prefer_backup, accept_data_loss) = match action {
+        ShardAction::Add(args) => return shard_count::add(client, &args, shown).await,
+        ShardAction::Recover {
+            from,
+            backup,
+            prefer_backup,
+            accept_data_loss,
+        } => (from, backup, prefer_backup, accept_data_loss),
+    };
     let backup = backup.map(std::path::absolute).transpose().context("--backup")?;
     let mut wanted = Recover {
         node: from,
@@ -205,34 +198,7 @@ pub(super) async fn metadata(client: &AdminClient, action: MetadataAction, shown
             let accepted: Accepted = client.post("/v1/metadata/accept", &serde_json::json!({})).await?;
             return shown.show(&accepted, || terminal::line(&accepted.done)).map(|()| true);
         }
-        MetadataAction::Restore { from, config } => restored(&from, &config)?,
+        MetadataAction::Restore(args) => restore::run(&args).await?,
     };
     shown.show(&done, || terminal::line(&done.done)).map(|()| true)
-}
-
-/// Restores without the cluster: nobody runs.
-pub(super) fn restored(from: &Path, config: &Path) -> anyhow::Result<DoneLine> {
-    let addresses = AddressNote::path_beside(config);
-    let config = load(config, std::env::vars())?.config;
-    let section = config.storage.context("the configuration has no section [storage]")?;
-    let cluster: ClusterId = config.cluster.id.parse().context("cluster.id")?;
-    let mut options = ShardOptions::new(cluster, NodeId(section.node), section.metadata_dir.to_path_buf());
-    options.key_shards = config.cluster.key_shards;
-    let file = File::open(from).with_context(|| format!("cannot open {}", from.display()))?;
-    // A node that joined later may be in neither the backup nor the configuration, and its store would overrule this one.
-    let note = AddressNote::read(&addresses, cluster)
-        .with_context(|| format!("cannot read {} (delete it if it is damaged)", addresses.display()))?;
-    let mut nodes: Vec<NodeId> = config.cluster.nodes.iter().map(|node| NodeId(node.id)).collect();
-    nodes.extend(note.iter().flat_map(|note| &note.nodes).map(|node| NodeId(node.id)));
-    let restored = restore(&options, &nodes, &mut BufReader::new(file), &SystemRng)
-        .with_context(|| format!("{} was not restored", from.display()))?;
-    Ok(DoneLine {
-        done: format!(
-            "node {} has the metadata of {} shards as of {}; start the cluster, run `halo admin metadata check` to \
-             list the objects whose data is gone, then run `halo admin metadata accept`\nwarning: {LOCKS_GO_BACK}",
-            section.node,
-            restored.shards,
-            terminal::date(restored.taken_ms)
-        ),
-    })
 }

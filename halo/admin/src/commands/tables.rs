@@ -1,7 +1,7 @@
 //! Formats responses of the admin API as tables.
 
 use halo_cli::terminal::{self, Colour, coloured};
-use node::backups::BackupState;
+use node::backups::{BackupState, ContinuousState};
 use node::health::first_clause;
 
 use crate::api::model::{
@@ -22,6 +22,9 @@ pub(super) fn status(full: &FullStatus) {
     }
     for warning in full.warnings.iter().take(PROBLEMS_MAX) {
         terminal::line(format!("warning: {}", warning.sentence));
+    }
+    for advice in &full.advice {
+        terminal::line(format!("advice: {}", advice.sentence));
     }
     if let Some(survives) = &full.survives {
         terminal::line(format!("it now survives {}", survives.sentence));
@@ -164,11 +167,35 @@ fn backups(status: &Status, state: &BackupState) -> String {
             terminal::bytes(state.held_bytes)
         );
     }
-    if state.scheduled_on.is_empty() {
-        text += "; none is scheduled, see docs/disaster-recovery.md";
+    let continuous = [
+        ("", &state.continuous),
+        (" at the second destination", &state.destination),
+    ];
+    let line = |(place, one): &(&str, &Option<_>)| {
+        Some(format!("\ncontinuous backup{place}: {}", reach(one.as_ref()?, status)))
+    };
+    let continuous: String = continuous.iter().filter_map(line).collect();
+    match (state.scheduled_on.is_empty(), continuous.strip_prefix('\n')) {
+        (true, None) => text += "; none is scheduled, see docs/disaster-recovery.md",
+        (true, Some(lines)) if state.newest.is_none() => return lines.to_owned(),
+        _ => {}
     }
     let failed = |(node, why): (&u64, &String)| format!("\nlast attempt on node {}: {why}", label(status, *node));
-    text + &state.errors.iter().take(PROBLEMS_MAX).map(failed).collect::<String>()
+    text + &state.errors.iter().take(PROBLEMS_MAX).map(failed).collect::<String>() + &continuous
+}
+
+fn reach(state: &ContinuousState, status: &Status) -> String {
+    let ago = |ms: u64| age(status.taken_ms.saturating_sub(ms) / 1000);
+    let times = match state.from_ms.zip(state.until_ms) {
+        Some((from_ms, until_ms)) => format!(
+            "any time from {} to {} ago",
+            terminal::date(from_ms.saturating_add(999)),
+            ago(until_ms)
+        ),
+        None => "the first full copies are not complete".to_owned(),
+    };
+    let error = state.error.as_ref().map(|why| format!("; {why}")).unwrap_or_default();
+    format!("{times}, {}{error}", terminal::bytes(state.bytes))
 }
 
 pub(super) fn age(seconds: u64) -> String {

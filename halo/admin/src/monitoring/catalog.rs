@@ -83,6 +83,10 @@ catalog! {
     Gauge "halo_restore_check_running" () "1 until restored metadata has been checked against the disks";
     Gauge "halo_check_pass_age_seconds" (check) "Time since scrub, or the search for missing copies, last completed a pass on all disks or shards";
 
+    Gauge "halo_continuous_backup_lag_seconds" (place) "Age of the newest time that the continuous backup on the nodes or at the destination can restore; before the first, of its start. Only the system shard's leader reports this and the size";
+    Gauge "halo_continuous_backup_bytes" (place) "Size of its files";
+    Counter "halo_continuous_backup_written_bytes_total" (kind) "Bytes that this node has written to continuous backups: log or full";
+
     Gauge "halo_shard_short_chunks" (shard) "Under-replicated chunks, including lost ones. Only the shard's leader reports it, so the sum across processes is the cluster's total";
     Gauge "halo_shard_lost_chunks" (shard) "Chunks with no known copy. Only the shard's leader reports it, so the sum across processes is the cluster's total";
     Gauge "halo_shard_led" (shard) "1 if this replica knows of a working leader. The shard has no leader if the maximum across processes is 0";

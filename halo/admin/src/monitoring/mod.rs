@@ -106,7 +106,9 @@ impl Monitoring {
             }
             asked.hosts.iter().for_each(host_metrics::record);
             asked.volumes.iter().for_each(volume_metrics::record);
-            asked.backups.iter().for_each(node_metrics::record_backups);
+            if let Some(backups) = &asked.backups {
+                node_metrics::record_backups(backups, asked.now_ms);
+            }
         });
         self.counted.render() + &read.handle().render()
     }

@@ -38,7 +38,13 @@ pub(super) fn record_led(led: &[(ShardId, Summary)]) {
     }
 }
 
-pub(super) fn record_backups(state: &BackupState) {
+pub(super) fn record_backups(state: &BackupState, now_ms: u64) {
+    for (place, one) in [("nodes", &state.continuous), ("destination", &state.destination)] {
+        let Some(one) = one else { continue };
+        let lag_ms = now_ms.saturating_sub(one.until_ms.unwrap_or(one.since_ms));
+        gauge!("halo_continuous_backup_lag_seconds", "place" => place).set(lag_ms as f64 / 1000.0);
+        gauge!("halo_continuous_backup_bytes", "place" => place).set(one.bytes as f64);
+    }
     gauge!("halo_metadata_backup_nodes").set(state.scheduled_on.len() as f64);
     gauge!("halo_metadata_backup_failing_nodes").set(state.errors.len() as f64);
     gauge!("halo_metadata_backup_held_bytes").set(state.held_bytes as f64);

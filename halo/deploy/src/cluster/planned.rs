@@ -197,7 +197,7 @@ impl PlannedCluster {
         if (before.key_shards, before.expected_disks) != (hosts.key_shards, hosts.expected_disks) {
             bail!(
                 "the cluster was created with key_shards = {} and expected_disks = {}, which cannot change: restore \
-                 those values",
+                 those values. To add shards, run `halo admin shard add`",
                 before.key_shards,
                 before.expected_disks
             );

@@ -16,7 +16,7 @@ use super::cluster_file::{WrittenAddresses, WrittenCluster};
 /// The newest version of `cluster.json`. Raise it only with a reader for every earlier number.
 pub const CLUSTER_FILE_VERSION: u32 = 2;
 /// The most node processes on one machine.
-pub const NODES_MAX: u64 = 32;
+pub const NODES_MAX: u64 = 64;
 /// The most folders a node process keeps data in.
 pub const DEVICES_MAX: u32 = 16;
 /// Copies of every object, as far as there are nodes to hold them.

@@ -27,7 +27,7 @@ use bytes::Bytes;
 use ids::BlobId;
 use reed_solomon_simd::ReedSolomonEncoder;
 
-pub use quorum::FragmentRule;
+pub use quorum::{FragmentRule, take_handoff};
 
 /// The code works on blocks of so many bytes.
 pub const BLOCK_BYTES: u32 = 64;

@@ -45,6 +45,18 @@ impl FragmentRule {
     }
 }
 
+/// Takes the first of the `handoffs` whose domain has the fewest fragments. `used` has the domain of each fragment that is stored or
+/// being sent. The ring's own order counts those on failed devices too, so its next handoff may not complete a quorum.
+pub fn take_handoff<H, D: Eq>(handoffs: &mut Vec<H>, domain_of: impl Fn(&H) -> D, used: &[D]) -> Option<H> {
+    let fragments = |at: &usize| {
+        used.iter()
+            .filter(|domain| **domain == domain_of(&handoffs[*at]))
+            .count()
+    };
+    let best = (0..handoffs.len()).min_by_key(fragments)?;
+    Some(handoffs.remove(best))
+}
+
 /// How many domains can each contribute a different fragment. A slow device and its handoff both get the same one.
 fn spanned<D: Ord + Copy>(held: &BTreeSet<(u8, D)>, domains: &BTreeSet<D>) -> usize {
     let mut contributors = BTreeMap::new();

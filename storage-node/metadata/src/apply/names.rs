@@ -6,9 +6,10 @@ use ids::{BlobId, BucketId, PolicyId, ShardId};
 use super::access;
 use super::shard::{Fault, Shard};
 use crate::command::RecordCondition;
-use crate::model::{BucketInfo, BucketState};
+use crate::model::{BucketInfo, BucketState, Record};
 use crate::reply::{Done, Refusal};
 use crate::rows::{Family, RowsError};
+use crate::shard_weights::{KEY_SHARDS_TABLE, ShardWeights, WEIGHTS_KEY};
 use crate::{keys, read};
 
 /// The longest bucket or project name, in bytes (Swift's containers: 256; S3's buckets: 63, checked by the edge).
@@ -39,7 +40,7 @@ pub(crate) fn create(
     if global {
         check_global_name(shard, name)?;
     }
-    let home = emptiest_shard(shard, key_shards)?;
+    let home = lightest_shard(shard, key_shards)?;
     let info = BucketInfo {
         id: BucketId(shard.counters.next_bucket),
         name: name.to_owned(),
@@ -83,8 +84,19 @@ fn check_global_name(shard: &Shard<'_>, name: &str) -> Result<(), Fault> {
     }
 }
 
-/// The key shard with the fewest buckets; the lowest of equals.
-fn emptiest_shard(shard: &Shard<'_>, key_shards: u64) -> Result<ShardId, RowsError> {
+/// The key shard that weighs least, or else the one with the fewest buckets; the lowest of equals.
+fn lightest_shard(shard: &Shard<'_>, key_shards: u64) -> Result<ShardId, RowsError> {
+    let record: Option<Record> = read::get(
+        &shard.rows,
+        Family::Records,
+        &keys::record(KEY_SHARDS_TABLE, WEIGHTS_KEY),
+    )?;
+    let record = record.filter(|_| shard.applies(crate::RELEASE_0_4_SINCE));
+    if let Some(weights) = record.and_then(|record| ShardWeights::decode(&record.value)) {
+        let count = |id| Ok(read::get(&shard.rows, Family::Names, &keys::buckets_in_shard(ShardId(id)))?.unwrap_or(0));
+        let buckets: Result<Vec<u64>, RowsError> = (1..=weights.0.len() as u64).map(count).collect();
+        return Ok(weights.lightest(&buckets?));
+    }
     let mut best = (u64::MAX, ShardId(1));
     let mut next = 1;
     let (from, until) = (

@@ -39,6 +39,10 @@ impl Holds {
         })
     }
 
+    async fn ready_shards(&self) -> Option<u64> {
+        Some(self.client.read_layout(LEADER_WITHIN).await.ok()?.0.ready())
+    }
+
     /// Writes a backup that an operator asked for. It is written even if its data cannot be held, and then says so.
     pub(crate) async fn manual_backup(
         &self,
@@ -56,7 +60,7 @@ impl Holds {
         let done = shards.manual_backup(folder, others, &holder).await;
         if done.is_err() {
             // A hold that stays expires.
-            drop(self.remove_manual(&holder.key).await);
+            drop(self.remove(&holder.key).await);
         }
         let not_held = holder.hold.into_inner().err();
         done.map(|done| BackedUp { not_held, ..done })
@@ -85,6 +89,10 @@ impl DataHolder for ScheduledHolder<'_> {
         // The completion of the backup records it again.
         drop(self.holds.update(|all| all.narrow(&hold)).await);
     }
+
+    async fn ready_shards(&self) -> Option<u64> {
+        self.holds.ready_shards().await
+    }
 }
 
 struct ManualHolder<'a> {
@@ -108,10 +116,10 @@ impl ManualHolder<'_> {
                     .is_none()
             };
             if hold.shards.iter().all(has_expired) {
-                holds.remove_manual(&key).await?;
+                holds.remove(&key).await?;
             }
         }
-        holds.put_manual(&self.key, &hold).await?;
+        holds.put(&self.key, &hold).await?;
         Ok(hold)
     }
 }
@@ -128,6 +136,10 @@ impl DataHolder for ManualHolder<'_> {
         let Ok(mut hold) = self.hold.lock().clone() else { return };
         hold.shards.extend(shards);
         // The wide hold protects the backup too.
-        drop(self.holds.put_manual(&self.key, &hold).await);
+        drop(self.holds.put(&self.key, &hold).await);
+    }
+
+    async fn ready_shards(&self) -> Option<u64> {
+        self.holds.ready_shards().await
     }
 }

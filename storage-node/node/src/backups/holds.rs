@@ -4,6 +4,7 @@
 //! table "backup_holds"; JSON, version 1:
 //! key "scheduled":   {"version": 1, "newest": HOLD or null, "running": [HOLD], "request": null,
 //!                     "at_risk": false, "released": false}
+//! key "continuous":  see `continuous::progress`
 //! key "manual-ID":   {"version": 1, ...HOLD}
 //! HOLD = {"node": 3, "path": "/disk/...", "shards": {"1": {"ended_from_ms": 5, "written_until_ms": 6}}}
 //! ```
@@ -24,6 +25,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use wire::status::NodeDetails;
 
+use super::continuous::{KEY as CONTINUOUS, Progress, Reports};
 use crate::shard::Coverage;
 
 const TABLE: &str = "backup_holds";
@@ -117,6 +119,7 @@ pub(crate) struct AllHolds {
     pub(crate) scheduled: Scheduled,
     /// By key.
     pub(super) manual: BTreeMap<String, Hold>,
+    pub(super) continuous: Progress,
 }
 
 /// The holds in one shard.
@@ -136,6 +139,7 @@ impl AllHolds {
         ShardHolds {
             scheduled: scheduled
                 .filter_map(|hold| hold.shards.get(&shard.0).copied())
+                .chain(self.continuous.coverage())
                 .collect(),
             manual: manual
                 .filter_map(|hold| hold.as_manual(shard.0, time_ms, delay_ms))
@@ -149,6 +153,7 @@ pub(crate) struct Holds {
     pub(super) client: ClusterClient,
     pub(super) reclaim_delay_ms: u64,
     held_bytes: AtomicU64,
+    pub(crate) reports: Reports,
 }
 
 impl Holds {
@@ -157,6 +162,7 @@ impl Holds {
             client,
             reclaim_delay_ms: reclaim_delay_s.saturating_mul(1000),
             held_bytes: AtomicU64::new(0),
+            reports: Reports::default(),
         }
     }
 
@@ -176,6 +182,8 @@ impl Holds {
         for (key, record) in records.map_err(|e| e.to_string())? {
             if key == SCHEDULED {
                 all.scheduled = decode(&record.value)?;
+            } else if key == CONTINUOUS {
+                all.continuous = decode(&record.value)?;
             } else {
                 all.manual.insert(key, decode(&record.value)?);
             }
@@ -185,11 +193,27 @@ impl Holds {
 
     /// The open request for a backup, by this process's copy of the system shard.
     pub(super) fn request(&self) -> Option<u64> {
-        let (table, key) = (TABLE.to_owned(), SCHEDULED.to_owned());
+        self.copied::<Scheduled>(SCHEDULED)?.request
+    }
+
+    /// The progress of continuous backups, by the same copy.
+    pub(crate) fn continuous(&self) -> Option<Progress> {
+        self.copied(CONTINUOUS)
+    }
+
+    fn copied<T: DeserializeOwned>(&self, key: &str) -> Option<T> {
+        let (table, key) = (TABLE.to_owned(), key.to_owned());
         let Found::Record(record) = self.client.query_system_copy(&Query::GetRecord { table, key })?.ok()? else {
             return None;
         };
-        decode::<Scheduled>(&record?.value).ok()?.request
+        decode(&record?.value).ok()
+    }
+
+    pub(super) async fn set_continuous(&self, progress: Option<&Progress>) -> Result<(), String> {
+        match progress {
+            Some(progress) => self.put(CONTINUOUS, progress).await,
+            None => self.remove(CONTINUOUS).await,
+        }
     }
 
     /// Changes the holds of scheduled backups atomically.
@@ -228,14 +252,14 @@ impl Holds {
         format!("{MANUAL}{id:032x}")
     }
 
-    pub(super) async fn put_manual(&self, key: &str, hold: &Hold) -> Result<(), String> {
+    pub(super) async fn put(&self, key: &str, hold: &impl Serialize) -> Result<(), String> {
         let put = self
             .client
             .put_record(TABLE, key, RecordCondition::Any, encode(hold)?, RESPONSE_WITHIN);
         put.await.map(drop).map_err(|e| e.to_string())
     }
 
-    pub(super) async fn remove_manual(&self, key: &str) -> Result<(), String> {
+    pub(super) async fn remove(&self, key: &str) -> Result<(), String> {
         let removed = self.client.delete_record(TABLE, key, RESPONSE_WITHIN).await;
         removed.map_err(|e| e.to_string())
     }
@@ -248,6 +272,12 @@ pub(super) async fn scheduled(client: &ClusterClient) -> Result<(Scheduled, Reco
         Some(record) => Ok((decode(&record.value)?, RecordCondition::Version(record.version))),
         None => Ok((Scheduled::default(), RecordCondition::Absent)),
     }
+}
+
+pub(super) async fn continuous(client: &ClusterClient) -> Result<Progress, String> {
+    let record = client.record(TABLE, CONTINUOUS, RESPONSE_WITHIN).await;
+    let record = record.map_err(|e| e.to_string())?;
+    record.map_or_else(|| Ok(Progress::default()), |record| decode(&record.value))
 }
 
 /// The sum of [`Holds::held_bytes`] over the nodes that have responded.

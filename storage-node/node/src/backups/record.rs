@@ -17,7 +17,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use ts_rs::TS;
 use wire::status::NodeDetails;
 
-use super::holds;
+use super::{ContinuousState, holds};
 
 const TABLE: &str = "metadata_backups";
 const MANUAL: &str = "manual";
@@ -105,6 +105,12 @@ pub struct BackupState {
     /// The disk space that reclaim would free without scheduled backups, with all copies.
     #[serde(default)]
     pub held_bytes: u64,
+    /// The continuous backup on the nodes' disks; null if no node makes one.
+    #[serde(default)]
+    pub continuous: Option<ContinuousState>,
+    /// The one at the second destination.
+    #[serde(default)]
+    pub destination: Option<ContinuousState>,
 }
 
 impl BackupState {
@@ -168,7 +174,9 @@ impl Records {
 /// The state of the backups; `None` when the system shard does not respond.
 pub async fn backup_state(client: &ClusterClient, now_ms: u64) -> Option<BackupState> {
     let holds = tokio::time::timeout(RESPONSE_WITHIN, holds::scheduled(client));
-    let (records, holds) = tokio::join!(Records::read(client), holds);
+    let progress = tokio::time::timeout(RESPONSE_WITHIN, holds::continuous(client));
+    let (records, holds, progress) = tokio::join!(Records::read(client), holds, progress);
+    let progress = progress.ok()?.ok()?;
     let (holds, _) = holds.ok()?.ok()?;
     let protection = match (holds.released, holds.at_risk) {
         (true, _) => Protection::Released,
@@ -177,6 +185,8 @@ pub async fn backup_state(client: &ClusterClient, now_ms: u64) -> Option<BackupS
     };
     Some(BackupState {
         protection,
+        continuous: progress.nodes,
+        destination: progress.destination,
         ..records.ok()?.state(now_ms)
     })
 }

@@ -1,19 +1,18 @@
 //! One node's part in the schedule: waits for its turn, writes a backup, records the outcome, and deletes old files.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use blobs::{BACKUPS_FOLDER, DeviceState};
 use client::ClusterClient;
-use clock::{WallClock, threads};
+use clock::WallClock;
 use futures::future::join_all;
 use ids::{ClusterId, NodeId};
 use tokio_util::sync::CancellationToken;
 use wire::AddressBook;
 
+use super::candidates::BackupFolders;
 use super::folder::{self, Candidate};
 use super::holder::ScheduledHolder;
 use super::holds::{self, Hold, Holds};
@@ -24,8 +23,6 @@ use crate::open_devices::OpenDevices;
 use crate::shard::{DataHolder, RESTORED_KEY, RESTORED_TABLE, Shards};
 
 const STEP_MIN: Duration = Duration::from_secs(1);
-/// How long a disk may take to list a folder or delete a file.
-const DISK_WITHIN: Duration = Duration::from_secs(30);
 const RECORD_WITHIN: Duration = Duration::from_secs(5);
 
 pub(crate) struct Scheduler {
@@ -34,16 +31,12 @@ pub(crate) struct Scheduler {
     interval: Option<Duration>,
     kept: usize,
     reclaim_delay_s: u64,
-    metadata_dir: PathBuf,
-    configured: Option<PathBuf>,
+    folders: BackupFolders,
     book: AddressBook,
     client: ClusterClient,
     holds: Arc<Holds>,
     shards: Shards,
-    devices: Arc<OpenDevices>,
     clock: Arc<dyn WallClock>,
-    /// Each job on a folder holds a clone until it returns, so a disk that hangs blocks only one thread.
-    in_use: parking_lot::Mutex<BTreeMap<PathBuf, Arc<()>>>,
 }
 
 impl Scheduler {
@@ -61,15 +54,12 @@ impl Scheduler {
             interval: config.backups.interval(reclaim_delay_s),
             kept: config.backups.metadata_backups_kept,
             reclaim_delay_s,
-            metadata_dir: config.shards.dir.clone(),
-            configured: config.backup_dir.clone(),
+            folders: BackupFolders::new(config, devices),
             book: config.book.clone(),
             client: holds.client.clone(),
             holds,
             shards,
-            devices,
             clock,
-            in_use: parking_lot::Mutex::default(),
         }
     }
 
@@ -106,7 +96,7 @@ impl Scheduler {
     async fn step(&self, step: Duration, waited: &mut u64) -> Result<(), String> {
         let records = Records::read(&self.client).await?.nodes;
         let own = records.get(&self.node).cloned();
-        let folders = self.folders().await;
+        let folders = self.folders.candidates().await;
         let (Some(interval), Some(folders)) = (self.interval, folders) else {
             return match own {
                 Some(_) => record::remove(&self.client, self.node).await,
@@ -117,7 +107,7 @@ impl Scheduler {
         let own = match own {
             Some(own) if own.limit_s == self.reclaim_delay_s => own,
             // Whether a node without a working disk belongs to the schedule is not known.
-            None if folders.is_err() && self.configured.is_none() => return Ok(()),
+            None if folders.is_err() && self.folders.configured.is_none() => return Ok(()),
             own => {
                 let joined = Attempts {
                     limit_s: self.reclaim_delay_s,
@@ -185,7 +175,7 @@ impl Scheduler {
     async fn has_file(&self, hold: &Hold) -> Result<bool, String> {
         let file = PathBuf::from(&hold.path);
         let exists = move |folder: &Path| folder.metadata().and_then(|_| file.try_exists());
-        self.on_disk(hold.folder(), exists).await
+        self.folders.on_disk(hold.folder(), exists).await
     }
 
     /// Ends the hold of an attempt that failed or was killed. Its file may have been completed all the same.
@@ -196,38 +186,6 @@ impl Scheduler {
             // The next backup ends it.
             Err(_) => Ok(()),
         }
-    }
-
-    /// The folders that can take a backup, or why there is none. `None`: all disks share the metadata's file system.
-    async fn folders(&self) -> Option<Result<Vec<Candidate>, String>> {
-        if let Some(path) = &self.configured {
-            let found = self.look(path.clone(), path.clone()).await;
-            return Some(
-                found
-                    .map(|one| vec![one])
-                    .map_err(|why| format!("`metadata_backup_dir`: {why}")),
-            );
-        }
-        let devices = self.devices.report();
-        let working = devices
-            .iter()
-            .filter(|(_, _, usage)| usage.as_ref().is_ok_and(|usage| usage.state == DeviceState::Ok));
-        let looks = working.map(|(_, path, _)| self.look(path.into(), Path::new(path).join(BACKUPS_FOLDER)));
-        let found = join_all(looks).await.into_iter().flatten();
-        let (shared, apart): (Vec<_>, Vec<_>) = found.partition(|one| one.on_metadata_disk);
-        match (apart.is_empty(), shared.len() == devices.len()) {
-            (true, true) => None,
-            (true, false) => Some(Err(
-                "the node has no working disk other than its metadata disk".to_owned()
-            )),
-            (false, _) => Some(Ok(apart)),
-        }
-    }
-
-    async fn look(&self, disk: PathBuf, path: PathBuf) -> Result<Candidate, String> {
-        let metadata_dir = self.metadata_dir.clone();
-        let job = move |path: &Path| folder::look(&disk, path.to_owned(), &metadata_dir);
-        self.on_disk(&path, job).await
     }
 
     async fn attempt(
@@ -288,7 +246,7 @@ impl Scheduler {
         let to = to.ok_or("the node has no folder for backups")?;
         let mut others = self.book.nodes();
         others.retain(|node| *node != self.node);
-        let (ending, in_use) = (folder::ending(self.node, accepted), self.claim(&to.path)?);
+        let (ending, in_use) = (folder::ending(self.node, accepted), self.folders.claim(&to.path)?);
         let holder = accepted.then(|| ScheduledHolder {
             holds: &self.holds,
             node: self.node,
@@ -304,7 +262,9 @@ impl Scheduler {
         {
             // As the newest file it would be restored.
             let file = done.file;
-            self.on_disk(&to.path, move |_| std::fs::remove_file(file)).await?;
+            self.folders
+                .on_disk(&to.path, move |_| std::fs::remove_file(file))
+                .await?;
             return Err("the backup was deleted, because a later one was faster or the disks were full".to_owned());
         }
         Ok(Backup {
@@ -323,7 +283,7 @@ impl Scheduler {
         }
         for file in expired {
             let folder = file.parent().unwrap_or(&file).to_owned();
-            if let Err(error) = self.on_disk(&folder, move |_| std::fs::remove_file(file)).await {
+            if let Err(error) = self.folders.on_disk(&folder, move |_| std::fs::remove_file(file)).await {
                 tracing::warn!(error, "an old backup of the metadata was not deleted");
             }
         }
@@ -332,36 +292,11 @@ impl Scheduler {
     async fn list(&self, folders: &[Candidate], accepted: bool) -> Vec<(u64, PathBuf)> {
         let (cluster, node) = (self.cluster, self.node);
         let list = move |path: &Path| folder::list(path, cluster, &folder::ending(node, accepted));
-        let lists = join_all(folders.iter().map(|one| self.on_disk(&one.path, list))).await;
+        let lists = join_all(folders.iter().map(|one| self.folders.on_disk(&one.path, list))).await;
         lists.into_iter().flatten().flatten().collect()
     }
 
     async fn record(&self, own: &Attempts) -> Result<(), String> {
         record::write(&self.client, &self.node.to_string(), own.clone()).await
-    }
-
-    fn claim(&self, folder: &Path) -> Result<Arc<()>, String> {
-        let mut in_use = self.in_use.lock();
-        let token = in_use.entry(folder.to_owned()).or_default();
-        match Arc::strong_count(token) {
-            1 => Ok(Arc::clone(token)),
-            _ => Err(format!("{} does not respond", folder.display())),
-        }
-    }
-
-    async fn on_disk<T: Send + 'static>(
-        &self,
-        folder: &Path,
-        job: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
-    ) -> Result<T, String> {
-        let (in_use, path) = (self.claim(folder)?, folder.to_owned());
-        let done = threads::blocking(move || {
-            let _in_use = in_use;
-            job(&path)
-        });
-        match tokio::time::timeout(DISK_WITHIN, done).await {
-            Ok(Ok(done)) => done.map_err(|error| format!("{}: {error}", folder.display())),
-            Ok(Err(_)) | Err(_) => Err(format!("{} does not respond", folder.display())),
-        }
     }
 }

@@ -195,6 +195,15 @@ async fn change_unchanged(
     updated.await.map(drop)
 }
 
+/// Whether the data of a continuous backup that has stopped must go: early if there is a scheduled one, else only when writes fail.
+pub(super) async fn must_release(context: &WorkContext, has_other: bool) -> bool {
+    match measure(context).await {
+        Pressure::None => false,
+        Pressure::Filling => has_other,
+        Pressure::Full => true,
+    }
+}
+
 async fn measure(context: &WorkContext) -> Pressure {
     let held_bytes = holds::held_bytes(&context.client.node_details(RESPONSE_WITHIN).await);
     if held_bytes == 0 {

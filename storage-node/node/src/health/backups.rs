@@ -4,10 +4,12 @@ use ids::NodeId;
 
 use super::problems::{Kind, Problem};
 use super::summary::Answers;
-use crate::backups::{BackupState, Protection};
+use crate::backups::{BackupState, ContinuousState, Protection};
 
 /// A younger backup is no problem, however short `reclaim_delay_s` is.
 const AGE_REPORTED_S: u64 = 600;
+/// A continuous backup that is less behind is no problem.
+const BEHIND_REPORTED_MS: u64 = 120_000;
 const NOT_COVERED: &str = "blocks of volumes that were overwritten or repacked since, and objects that were deleted, overwritten or moved to \
      another class more than `reclaim_delay_s` ago";
 
@@ -21,10 +23,41 @@ pub(super) fn problems(answers: &Answers) -> Vec<Problem> {
                  raised if it takes that long"
             .to_owned(),
     };
+    let continuous = [
+        (Kind::ContinuousBackup, "on the nodes", &backups.continuous),
+        (
+            Kind::BackupDestination,
+            "at the second destination",
+            &backups.destination,
+        ),
+    ];
+    // Restored shards are not backed up before `accept`, which has its own problem.
+    let continuous = continuous.into_iter().filter(|_| answers.restored.is_none());
+    let behind =
+        continuous.filter_map(|(kind, place, state)| Some((kind, behind(state.as_ref()?, place, answers.taken_ms)?)));
     protection(backups, &fix)
         .into_iter()
         .chain(age(backups, &fix))
+        .chain(behind)
         .collect()
+}
+
+/// A first full copy may take hours, and is no problem unless something fails.
+fn behind(state: &ContinuousState, place: &str, now_ms: u64) -> Option<String> {
+    let behind_ms = now_ms.saturating_sub(state.until_ms.unwrap_or(state.since_ms));
+    let (minutes, why) = (behind_ms / 60_000, state.error.as_deref());
+    let sentence = match state.until_ms {
+        _ if behind_ms <= BEHIND_REPORTED_MS => return None,
+        Some(_) => format!(
+            "the continuous backup {place} is {minutes} min behind: {}",
+            why.unwrap_or("it is slow, a shard has no majority, or a new full copy is being written")
+        ),
+        None => format!(
+            "the continuous backup {place} is not complete after {minutes} min: {}",
+            why?
+        ),
+    };
+    Some(sentence)
 }
 
 fn protection(backups: &BackupState, fix: &str) -> Option<Problem> {

@@ -3,6 +3,7 @@
 //! A missing response never counts as healthy. Knows: what nodes and shards report about themselves. Must not know: how the
 //! status is displayed.
 
+mod advice;
 mod backups;
 mod evidence;
 mod lines;
@@ -16,6 +17,7 @@ mod timeline_switch;
 mod tolerance;
 mod waiting;
 
+pub use advice::advice;
 pub use evidence::ask;
 pub use lines::{
     DELETED_COUNTED_MAX, DeviceLine, LastPasses, LifecycleLine, MemberLine, NodeLine, ProblemLine, ShardHealth,

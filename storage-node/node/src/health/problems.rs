@@ -57,6 +57,8 @@ pub(super) enum Kind {
     BackupUnprotected,
     BackupAtRisk,
     BackupOld,
+    ContinuousBackup,
+    BackupDestination,
     DrainUnfinished,
     TooFewVoters,
     VotersInOneZone,
@@ -102,6 +104,8 @@ impl Kind {
             Self::BackupUnprotected => "backup_unprotected",
             Self::BackupAtRisk => "backup_at_risk",
             Self::BackupOld => "backup_old",
+            Self::ContinuousBackup => "continuous_backup",
+            Self::BackupDestination => "backup_destination",
             Self::NotCompared => "not_compared",
             Self::ShortChunks => "short_chunks",
         }

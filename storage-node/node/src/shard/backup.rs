@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use clock::threads;
-use futures::future::{join_all, try_join_all};
+use futures::future::{OptionFuture, join_all, try_join_all};
 use ids::{NodeId, ShardId};
 use tokio::time::Instant;
 use wire::CallKind;
@@ -71,6 +71,9 @@ pub(crate) trait DataHolder: Sync {
 
     /// Called once the key shards' views are open. A shard that a node of release 0.3 exports is missing.
     async fn hold_only(&self, shards: BTreeMap<u64, Coverage>);
+
+    /// How many key shards take buckets, by a linearizable read.
+    async fn ready_shards(&self) -> Option<u64>;
 }
 
 impl fmt::Display for BackedUp {
@@ -161,11 +164,12 @@ impl Shards {
         let mut attempts = 1;
         loop {
             let (taken_ms, id) = (self.inner.clock.now_ms(), self.inner.rng.u128());
+            let key_shards = self.key_shards();
             let head = Frame::Head {
                 cluster: identity.cluster,
                 node: identity.node,
                 taken_ms,
-                key_shards: self.inner.options.key_shards,
+                key_shards,
             };
             let file = folder.join(format!("metadata-{}-{taken_ms}{ending}", identity.cluster));
             let views = parking_lot::Mutex::default();
@@ -175,7 +179,7 @@ impl Shards {
                 if let Some(holder) = holder {
                     holder.hold_all(&file).await.map_err(Failure::Final)?;
                 }
-                self.attempt(output, &nodes, id, &views, holder).await
+                self.attempt(output, key_shards, &nodes, id, &views, holder).await
             };
             let failure = match written.await {
                 Ok((bytes, shards)) => {
@@ -207,6 +211,7 @@ impl Shards {
     async fn attempt(
         &self,
         mut output: Output,
+        key_shards: u64,
         nodes: &[NodeId],
         id: u128,
         open: &parking_lot::Mutex<Vec<View>>,
@@ -217,13 +222,17 @@ impl Shards {
             open.lock().push(view);
             Ok::<_, Failure>((view, first))
         };
-        let mut views = try_join_all((1..=self.inner.options.key_shards).map(ShardId).map(begin)).await?;
+        let mut views = try_join_all((1..=key_shards).map(ShardId).map(begin)).await?;
         // Before the system shard's view, so that restored metadata has the exact hold of its own backup.
         if let Some(holder) = holder {
             let coverages = join_all(views.iter().map(|(view, _)| self.coverage(*view))).await;
             holder.hold_only(coverages.into_iter().flatten().collect()).await;
         }
         views.insert(0, begin(ShardId::SYSTEM).await?);
+        let ready = OptionFuture::from(holder.map(DataHolder::ready_shards)).await;
+        if self.key_shards() != key_shards || ready.flatten() > Some(key_shards) {
+            return Err(Failure::Source("shards are being added".to_owned()));
+        }
         let shards = views.len() as u64;
         let mut kept_open = Instant::now();
         for (at, (view, first)) in views.iter().enumerate() {

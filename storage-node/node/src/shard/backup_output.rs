@@ -102,7 +102,7 @@ impl Output {
     }
 }
 
-fn keep_reserve(file: &File) -> io::Result<()> {
+pub(super) fn keep_reserve(file: &File) -> io::Result<()> {
     let stat = rustix::fs::fstatvfs(file)?;
     let space = DiskSpace {
         free_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),

@@ -18,20 +18,31 @@ use super::snapshot::{Receiving, Source};
 use super::state::ShardState;
 use super::types::{Applied, LogId};
 
-/// A backup whose header was read.
+/// A file or a continuous backup, shard by shard.
+pub(super) trait BackupSource {
+    /// Changes after this time may be missing, in milliseconds since the Unix epoch.
+    fn taken_ms(&self) -> u64;
+    /// The same for the shard that [`Self::next_shard`] has just returned.
+    fn shard_ms(&self) -> u64 {
+        self.taken_ms()
+    }
+    /// The next shard, whose rows the caller loads or skips; `None` at the end of a complete backup.
+    fn next_shard(&mut self) -> io::Result<Option<ShardId>>;
+    /// Verifies the shard's rows, and returns its last entry.
+    fn skip_rows(&mut self) -> io::Result<LogId>;
+    /// Fills a new generation with the shard's rows. It counts as dead until it is switched to.
+    fn load_rows(&mut self, state: Arc<ShardState>) -> io::Result<(u32, Applied)>;
+}
+
+/// A file whose header was read.
 pub(super) struct BackupReader<'a, R> {
     from: R,
     options: &'a ShardOptions,
     seen: BTreeSet<ShardId>,
-    /// When it was taken, in milliseconds since the Unix epoch.
-    pub(super) taken_ms: u64,
-}
-
-/// A shard in a backup; its rows follow.
-pub(super) struct BackedUpShard {
-    pub(super) shard: ShardId,
-    pub(super) last: LogId,
-    pub(super) applied: Applied,
+    taken_ms: u64,
+    key_shards: u64,
+    /// Of the shard whose rows follow.
+    applied: Applied,
 }
 
 impl<'a> BackupReader<'a, BufReader<File>> {
@@ -41,7 +52,8 @@ impl<'a> BackupReader<'a, BufReader<File>> {
         let (path, cluster) = (Path::new(file), options.cluster);
         if !has_backup_name(path, cluster) {
             return Err(invalid(format!(
-                "it is not named like a backup of this cluster: give the full path of a file `metadata-{cluster}-….halo`"
+                "it is not named like a backup of this cluster: give the full path of a file `metadata-{cluster}-….halo`, \
+                 or of a folder `continuous-{cluster}`"
             )));
         }
         // Without NONBLOCK, opening a named pipe would never return.
@@ -77,7 +89,8 @@ impl<'a, R: Read> BackupReader<'a, R> {
                 options.cluster
             )));
         }
-        if key_shards != options.key_shards {
+        // It has more once shards were added.
+        if key_shards < options.key_shards {
             return Err(invalid(format!(
                 "the backup has {key_shards} key shards, the configuration {}: set cluster.key_shards",
                 options.key_shards
@@ -88,57 +101,71 @@ impl<'a, R: Read> BackupReader<'a, R> {
             options,
             seen: BTreeSet::new(),
             taken_ms,
+            key_shards,
+            applied: Applied::default(),
         })
     }
+}
 
-    /// The next shard, whose rows the caller loads or skips; `None` at the end of a complete file.
-    pub(super) fn next_shard(&mut self) -> io::Result<Option<BackedUpShard>> {
-        let key_shards = self.options.key_shards;
+impl<R: Read> BackupSource for BackupReader<'_, R> {
+    fn taken_ms(&self) -> u64 {
+        self.taken_ms
+    }
+
+    fn next_shard(&mut self) -> io::Result<Option<ShardId>> {
         match read_frame(&mut self.from)? {
-            Frame::Shard { shard, applied } if shard.0 <= key_shards && self.seen.insert(shard) => {
-                let last = applied.last.ok_or_else(|| damaged("a shard was never initialized"))?;
-                Ok(Some(BackedUpShard { shard, last, applied }))
+            Frame::Shard { shard, applied } if shard.0 <= self.key_shards && self.seen.insert(shard) => {
+                applied.last.ok_or_else(|| damaged("a shard was never initialized"))?;
+                self.applied = applied;
+                Ok(Some(shard))
             }
-            Frame::Tail { shards } if shards == self.seen.len() as u64 && shards == key_shards + 1 => Ok(None),
+            Frame::Tail { shards }
+                if shards == self.seen.len() as u64 && shards.checked_sub(1) == Some(self.key_shards) =>
+            {
+                Ok(None)
+            }
             _ => Err(out_of_order()),
         }
     }
 
-    /// Verifies the frames of a shard's rows.
-    pub(super) fn skip_rows(&mut self) -> io::Result<()> {
+    fn skip_rows(&mut self) -> io::Result<LogId> {
         let mut next = 0;
         loop {
             match read_frame(&mut self.from)? {
                 Frame::Rows { number, .. } if number == next => next += 1,
-                Frame::ShardEnd { parts, .. } if parts == next => return Ok(()),
+                Frame::ShardEnd { parts, .. } if parts == next => return self.applied.last.ok_or_else(out_of_order),
                 _ => return Err(out_of_order()),
             }
         }
     }
 
-    /// Fills a new generation with a shard's rows, and returns its number. It counts as dead until it is switched to.
-    pub(super) fn load_rows(&mut self, state: Arc<ShardState>) -> io::Result<u32> {
-        let mut receiving = Receiving::begin(state, Applied::default()).map_err(io::Error::other)?;
-        let filled = self.fill(&mut receiving);
-        filled.inspect_err(|_| drop(receiving.give_up()))
+    fn load_rows(&mut self, state: Arc<ShardState>) -> io::Result<(u32, Applied)> {
+        Ok((load_frames(&mut self.from, self.options, state)?, self.applied.clone()))
     }
+}
 
-    fn fill(&mut self, receiving: &mut Receiving) -> io::Result<u32> {
-        let data = loop {
-            if is_spent(self.options) {
-                let full = "the metadata disk has no space for the backup's rows: free some space";
-                return Err(io::Error::new(io::ErrorKind::StorageFull, full));
-            }
-            match read_frame(&mut self.from)? {
-                Frame::Rows { number, rows } => receiving.rows(number, rows).map_err(io::Error::other)?,
-                Frame::ShardEnd { parts, hash } => break receiving.end(parts, hash).map_err(io::Error::other)?,
-                _ => return Err(out_of_order()),
-            }
-        };
-        match data.0 {
-            Source::Received { generation, .. } => Ok(generation),
-            Source::Empty | Source::Live(_) => Err(damaged("a shard has no rows")),
+/// Fills a new generation with the frames of one shard's rows, and returns its number.
+pub(super) fn load_frames(from: &mut dyn Read, options: &ShardOptions, state: Arc<ShardState>) -> io::Result<u32> {
+    let mut receiving = Receiving::begin(state, Applied::default()).map_err(io::Error::other)?;
+    let filled = fill(from, options, &mut receiving);
+    filled.inspect_err(|_| drop(receiving.give_up()))
+}
+
+fn fill(from: &mut dyn Read, options: &ShardOptions, receiving: &mut Receiving) -> io::Result<u32> {
+    let data = loop {
+        if is_spent(options) {
+            let full = "the metadata disk has no space for the backup's rows: free some space";
+            return Err(io::Error::new(io::ErrorKind::StorageFull, full));
         }
+        match read_frame(from)? {
+            Frame::Rows { number, rows } => receiving.rows(number, rows).map_err(io::Error::other)?,
+            Frame::ShardEnd { parts, hash } => break receiving.end(parts, hash).map_err(io::Error::other)?,
+            _ => return Err(out_of_order()),
+        }
+    };
+    match data.0 {
+        Source::Received { generation, .. } => Ok(generation),
+        Source::Empty | Source::Live(_) => Err(damaged("a shard has no rows")),
     }
 }
 
@@ -150,7 +177,7 @@ fn has_backup_name(path: &Path, cluster: ClusterId) -> bool {
         && (ending == "halo" || ending == "unaccepted")
 }
 
-fn invalid(sentence: String) -> io::Error {
+pub(super) fn invalid(sentence: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidInput, sentence)
 }
 

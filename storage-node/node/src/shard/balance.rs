@@ -1,7 +1,7 @@
 //! Decides which leader transfers which shard to which voter, so that leaders are spread evenly. It performs no transfer itself.
 //!
-//! Every shard has a *home*: one of its voters, chosen by the shard's number, so all nodes agree on it without communication. For
-//! balance, a leader transfers a shard only to its home, and only if it leads more than its fair share or the home has been
+//! Every shard has a *home*: one of its voters, chosen by the shard's number, or else by the system shard's leader
+//! (`work::shard_balance`). For balance, a leader transfers a shard only to its home, and only if it leads more than its fair share or the home has been
 //! healthy for a while. The home never transfers the shard back, so leadership does not flap.
 //!
 //! A leader with a skewed clock transfers to another healthy voter. If there is none it stays leader, because shard time does not
@@ -29,6 +29,8 @@ pub(crate) fn home(shard: ShardId, voters: &[NodeId]) -> Option<NodeId> {
 pub(crate) struct Led {
     pub(crate) shard: ShardId,
     pub(crate) voters: Vec<NodeId>,
+    /// The home that replaces the one by number, if it is a voter.
+    pub(crate) chosen: Option<NodeId>,
     /// Voters that answered lately, have all but the last few entries, a clock that is not off and room on their disks.
     pub(crate) well: Vec<NodeId>,
     /// This node's clock is off.
@@ -47,8 +49,10 @@ impl Led {
     /// Who should lead instead of `me`.
     fn successor(&self, me: NodeId) -> Option<NodeId> {
         let well: Vec<NodeId> = self.well.iter().copied().filter(|node| *node != me).collect();
-        let at_home =
-            home(self.shard, &self.voters).filter(|home| well.contains(home) && !self.disks.slow.contains(home));
+        let chosen = self.chosen.filter(|chosen| self.voters.contains(chosen));
+        let at_home = chosen
+            .or(home(self.shard, &self.voters))
+            .filter(|home| well.contains(home) && !self.disks.slow.contains(home));
         let stands_in = || home(self.shard, &well).filter(|_| self.clock_off);
         let fast: Vec<NodeId> = well
             .iter()

@@ -8,6 +8,7 @@ fn nodes(ids: &[u64]) -> Vec<NodeId> {
 
 fn led(shard: u64, well: &[u64]) -> Led {
     Led {
+        chosen: None,
         shard: ShardId(shard),
         voters: nodes(&[3, 1, 2]),
         well: nodes(well),

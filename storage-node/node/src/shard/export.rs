@@ -26,7 +26,7 @@ use super::types::Vote;
 use crate::shard::ReadPurpose;
 
 /// Views of one replica that may be open at once; each holds a thread.
-const OPEN_MAX: usize = 3;
+const OPEN_MAX: usize = 5;
 /// How long a view stays open without a request.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 const UNREADABLE: &str = "its rows cannot be read";
@@ -54,6 +54,10 @@ pub(crate) struct Exports(Mutex<BTreeMap<u128, (OpenView, Instant)>>);
 impl Exports {
     pub(super) fn close_idle(&self) {
         self.0.lock().retain(|_, (_, asked)| asked.elapsed() < IDLE_MAX);
+    }
+
+    pub(super) fn close(&self, id: u128) {
+        self.0.lock().remove(&id);
     }
 
     pub(super) fn close_all(&self) {
@@ -96,8 +100,7 @@ impl ShardGroup {
     }
 
     async fn open_view(&self) -> Result<OpenView, String> {
-        let votes = self.voters().contains(&self.node.identity.node);
-        if !votes || self.node.departures.of(self.shard).is_some() {
+        if !self.votes() {
             return Err("the node is not a voter".to_owned());
         }
         self.catch_up().await.map_err(|e| e.to_string())?;

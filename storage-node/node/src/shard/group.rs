@@ -28,6 +28,7 @@ use super::founding::Founding;
 use super::freshness::Freshness;
 use super::handover::Handover;
 use super::leadership::Leadership;
+use super::load::Load;
 use super::log::{LogParts, ShardLog};
 use super::machine::{ShardMachine, clean_up};
 use super::network::{Contacts, ShardNetwork};
@@ -67,6 +68,7 @@ pub(crate) struct ShardGroup {
     pub(crate) receiving: tokio::sync::Mutex<Option<super::incoming::Transfer>>,
     pub(crate) comparison: Comparison,
     pub(crate) exports: Exports,
+    pub(super) load: Load,
     pub(crate) time: Arc<ShardTime>,
     packer: Packer,
     leadership: Arc<Leadership>,
@@ -145,6 +147,7 @@ impl ShardGroup {
             receiving: tokio::sync::Mutex::new(None),
             comparison: Comparison::default(),
             exports: Exports::default(),
+            load: Load::default(),
             proposed: Mutex::new(Instant::now()),
             founding,
             node,
@@ -171,6 +174,7 @@ impl ShardGroup {
         self.check_leads()?;
         self.check_room(&envelopes).await?;
         *self.proposed.lock() = Instant::now();
+        self.load.count(envelopes.len());
         self.packer.propose(envelopes).await
     }
 
@@ -191,6 +195,7 @@ impl ShardGroup {
             ReadFrom::Local => None,
         };
         if let Some(index) = index {
+            self.load.count(1);
             self.applied(index).await?;
         }
         if let Some(answer) = self.answer_from_memory(&query) {
@@ -396,6 +401,19 @@ impl ShardGroup {
     /// Who votes, as far as this replica knows.
     pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
         self.metrics().membership_config.voter_ids().map(NodeId).collect()
+    }
+
+    /// Whether this replica is a voter, and is not known to have been left behind.
+    pub(crate) fn votes(&self) -> bool {
+        let me = self.node.identity.node.0;
+        let is_listed = self
+            .raft
+            .metrics()
+            .borrow()
+            .membership_config
+            .voter_ids()
+            .any(|voter| voter == me);
+        is_listed && self.node.departures.of(self.shard).is_none()
     }
 
     /// Stops this replica for good, with a reason for the operator.

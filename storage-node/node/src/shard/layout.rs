@@ -6,6 +6,7 @@
 //!          0x02       node u64                                          -> incarnation of that peer's store, u128
 //!          0x03                                                         -> version 1 | postcard(Newcomer)
 //!          0x04       node u64                                          -> incarnations of its abandoned stores (see `peers`)
+//!          0x05                                                         -> version 1 | postcard(KeyShards), unless that is the configured number
 //!          0x10       shard u64                                         -> version 1 | postcard(Generations)
 //!          0x11       shard u64                                         -> version 1 | postcard(Vote)
 //!          0x12       shard u64                                         -> version 1 | postcard(LogId): last purged
@@ -70,6 +71,11 @@ pub(crate) fn peer_node(key: &[u8]) -> Option<NodeId> {
 /// Whether the store came to a cluster that existed.
 pub(crate) fn newcomer() -> Vec<u8> {
     vec![0x03]
+}
+
+/// How many key shards the store knows of.
+pub(crate) fn key_shards() -> Vec<u8> {
+    vec![0x05]
 }
 
 /// A shard's live and dead generations.

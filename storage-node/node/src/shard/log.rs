@@ -224,7 +224,7 @@ impl ShardLog {
     }
 
     /// The first index that was not purged.
-    fn first(&self) -> u64 {
+    pub(super) fn first(&self) -> u64 {
         self.inner.tail.lock().purged.map_or(0, |purged| purged.index + 1)
     }
 

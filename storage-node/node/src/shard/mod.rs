@@ -50,6 +50,8 @@
 //! [`ShardFault::Fatal`]: wire::calls::ShardFault::Fatal
 //! [`ShardFault::Quarantined`]: wire::calls::ShardFault::Quarantined
 
+pub(crate) mod added_id;
+mod adding;
 mod backup;
 mod backup_file;
 mod backup_output;
@@ -57,6 +59,7 @@ mod backup_reader;
 mod balance;
 mod commit_notice;
 mod comparing;
+pub mod continuous;
 mod coverage;
 mod damage;
 mod departure;
@@ -80,6 +83,7 @@ mod late_store;
 mod layout;
 mod leadership;
 mod limits;
+mod load;
 mod log;
 mod machine;
 mod memory;
@@ -126,6 +130,7 @@ mod writer;
 
 pub(crate) use backup::DataHolder;
 pub use backup::{BackedUp, ON_METADATA_DISK};
+pub(crate) use balance::home;
 pub(crate) use coverage::Coverage;
 pub use faulty::{FaultyStore, StoreFaults};
 pub(crate) use late_store::holds_store;
@@ -140,7 +145,7 @@ pub use recovery_plan::{
 };
 pub use renewal::{Newcomer, VOTERS_MIN};
 pub(crate) use restore::RECOVERED;
-pub use restore::{RESTORED_KEY, RESTORED_TABLE, Restored, restore};
+pub use restore::{RESTORED_KEY, RESTORED_TABLE, Restored, check_no_store, restore, restore_continuous};
 pub use retention::LogLimits;
 pub use rocks::{OpenFailed, RocksMemory, RocksStore};
 pub use room::DiskSpace;

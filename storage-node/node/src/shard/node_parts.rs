@@ -1,6 +1,6 @@
 //! What all shards of a node share: its store, its threads, its peers, its clock.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Semaphore, watch};
 use wire::{CallKind, Channel, SharedCaller, WireError};
 
+use super::adding::KeyShards;
 use super::departure::Departures;
 use super::envelope::{self, AnswerHeader, Header, RaftFault, UpkeepAnswer, UpkeepMessage};
 use super::options::ShardOptions;
@@ -42,6 +43,11 @@ pub(crate) struct Node {
     pub(crate) refusals: Refusals,
     pub(crate) departures: Departures,
     pub(crate) rooms: Rooms,
+    pub(crate) key_shards: parking_lot::Mutex<KeyShards>,
+    /// The voters that should lead, where the system shard's leader has chosen them.
+    pub(crate) homes: parking_lot::Mutex<BTreeMap<ShardId, NodeId>>,
+    /// The store was in use when the cluster's first shards were complete.
+    pub(crate) is_past_bootstrap: bool,
     pub(crate) clock: Arc<dyn WallClock>,
     pub(crate) rng: Arc<dyn Rng>,
     pub(crate) caller: SharedCaller,

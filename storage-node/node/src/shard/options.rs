@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ids::{ClusterId, NodeId};
+use wire::Secret;
 
 use super::faulty::StoreFaults;
 use super::limits::Limits;
@@ -22,8 +23,10 @@ pub struct ShardOptions {
     pub node: NodeId,
     /// The folder of the metadata store; made when absent.
     pub dir: PathBuf,
-    /// How many key shards the cluster has; the system shard comes on top. Fixed at the cluster's creation.
+    /// How many key shards the cluster began with, beside the system shard.
     pub key_shards: u64,
+    /// The cluster's secret, which encrypts continuous backups.
+    pub secret: Option<Secret>,
     /// The database's memory.
     pub memory: RocksMemory,
     /// When log entries may go.
@@ -162,6 +165,7 @@ impl ShardOptions {
             node,
             dir,
             key_shards: 8,
+            secret: None,
             memory: RocksMemory::default(),
             log_limits: LogLimits::default(),
             log_cache_bytes: 4 * 1024 * 1024,

@@ -92,6 +92,7 @@ impl Shards {
                 replicas,
                 left,
                 marks_shards: true,
+                key_shards: running.node.key_shards.lock().ready,
             }),
             Err(why) => StoreReport::Hidden(format!("node {me}: {why}")),
         };

@@ -11,12 +11,14 @@ use clock::threads;
 use ids::ShardId;
 use wire::calls::ShardFault;
 
-use super::backup_reader::BackupReader;
+use super::backup_reader::{BackupReader, BackupSource};
+use super::continuous::ContinuousBackup;
 use super::options::ShardOptions;
 use super::recovery::position;
 use super::recovery_plan::{BackupSurvey, ShardRecovery};
 use super::shards::{Running, Shards};
 use super::state::ShardState;
+use super::types::Applied;
 
 /// A shard's rows from a backup, in a generation that is not live yet.
 pub(super) struct Loaded {
@@ -36,38 +38,46 @@ impl Shards {
     }
 }
 
+fn open<'a>(path: &str, options: &'a ShardOptions) -> io::Result<Box<dyn BackupSource + 'a>> {
+    Ok(match ContinuousBackup::of_request(path, options) {
+        Some(continuous) => Box::new(continuous?),
+        None => Box::new(BackupReader::of_request(path, options)?),
+    })
+}
+
 fn survey(file: String, options: &ShardOptions) -> io::Result<BackupSurvey> {
-    let (mut reader, mut shards) = (BackupReader::of_request(&file, options)?, BTreeMap::new());
-    while let Some(found) = reader.next_shard()? {
-        reader.skip_rows()?;
-        shards.insert(found.shard, position(found.last));
+    let (mut reader, mut shards, mut ends_ms) = (open(&file, options)?, BTreeMap::new(), BTreeMap::new());
+    while let Some(shard) = reader.next_shard()? {
+        ends_ms.insert(shard, reader.shard_ms());
+        shards.insert(shard, position(reader.skip_rows()?));
     }
     Ok(BackupSurvey {
         node: options.node,
         file,
-        taken_ms: reader.taken_ms,
+        taken_ms: reader.taken_ms(),
         preferred: BTreeSet::new(),
         shards,
+        ends_ms,
     })
 }
 
 /// Loads those of the shards that are taken from a backup: all of them, or none.
 pub(super) async fn load(running: &Running, shards: &[ShardRecovery]) -> Result<BTreeMap<ShardId, Loaded>, ShardFault> {
-    let Some((file, taken_ms)) = shards.iter().find_map(|one| Some((one.backup.clone()?, one.as_of_ms))) else {
+    let Some(file) = shards.iter().find_map(|one| one.backup.clone()) else {
         return Ok(BTreeMap::new());
     };
     let mut states = BTreeMap::new();
     for one in shards.iter().filter(|one| one.backup.is_some()) {
         let group = running.groups.get(one.shard).ok_or(ShardFault::NoSuchShard)?;
-        states.insert(one.shard, Arc::clone(&group.state));
+        states.insert(one.shard, (Arc::clone(&group.state), one.as_of_ms));
     }
     tracing::warn!(file, shards = ?states.keys(), "loading shards from a backup");
     let options = running.node.options.clone();
     let loading = threads::blocking(move || {
         let mut loaded = BTreeMap::new();
-        if let Err(why) = fill(&file, taken_ms, &options, &states, &mut loaded) {
+        if let Err(why) = fill(&file, &options, &states, &mut loaded) {
             for (shard, rows) in loaded {
-                drop(states[&shard].give_up_generation(rows.generation));
+                drop(states[&shard].0.give_up_generation(rows.generation));
             }
             return Err(ShardFault::Unavailable(format!("{file} was not loaded: {why}")));
         }
@@ -78,22 +88,25 @@ pub(super) async fn load(running: &Running, shards: &[ShardRecovery]) -> Result<
 
 fn fill(
     file: &str,
-    taken_ms: u64,
     options: &ShardOptions,
-    states: &BTreeMap<ShardId, Arc<ShardState>>,
+    states: &BTreeMap<ShardId, (Arc<ShardState>, u64)>,
     loaded: &mut BTreeMap<ShardId, Loaded>,
 ) -> io::Result<()> {
-    let mut reader = BackupReader::of_request(file, options)?;
-    if reader.taken_ms != taken_ms {
-        return Err(io::Error::other("it has changed since the recovery was planned"));
-    }
-    while let Some(found) = reader.next_shard()? {
-        let Some(state) = states.get(&found.shard) else {
+    let mut reader = open(file, options)?;
+    while let Some(shard) = reader.next_shard()? {
+        let Some((state, _)) = states
+            .get(&shard)
+            .filter(|(_, planned_ms)| *planned_ms == reader.shard_ms())
+        else {
             reader.skip_rows()?;
             continue;
         };
-        let (generation, digest) = (reader.load_rows(Arc::clone(state))?, found.applied.digest);
-        loaded.insert(found.shard, Loaded { generation, digest });
+        let (generation, Applied { digest, .. }) = reader.load_rows(Arc::clone(state))?;
+        loaded.insert(shard, Loaded { generation, digest });
+    }
+    // Without its rows, a shard would continue from this node's own replica, which may be empty.
+    if loaded.len() < states.len() {
+        return Err(io::Error::other("it has changed since the recovery was planned"));
     }
     Ok(())
 }

@@ -64,6 +64,9 @@ pub struct StoreSurvey {
     /// The node marks the shards that it recovers, which starts the check against the disks. Release 0.3 does not.
     #[serde(default)]
     pub marks_shards: bool,
+    /// How many key shards may have buckets, as far as it knows.
+    #[serde(default)]
+    pub key_shards: u64,
 }
 
 /// The backup that an operator gives to a recovery.
@@ -90,6 +93,9 @@ pub struct BackupSurvey {
     /// As in [`BackupChoice`].
     #[serde(default)]
     pub preferred: BTreeSet<ShardId>,
+    /// Each shard's own `taken_ms`, which differ in a continuous backup.
+    #[serde(default)]
+    pub ends_ms: BTreeMap<ShardId, u64>,
 }
 
 /// What is known of one node's store.
@@ -237,7 +243,7 @@ impl Candidate<'_> {
     }
 }
 
-/// Plans the recovery of the shards up to `key_shards`. The node `from` wins among equally new replicas, and no other
+/// Plans the recovery of the shards up to `key_shards`, and of added ones. The node `from` wins among equally new replicas, and no other
 /// node's damaged store replaces a replica in which `from` votes.
 ///
 /// # Errors
@@ -262,7 +268,11 @@ pub fn plan_with_backup(
 ) -> Result<RecoveryPlan, NoPlan> {
     let stores = usable_stores(reports);
     let (mut plan, mut obstacle) = (RecoveryPlan::default(), None);
-    for shard in (0..=key_shards).map(ShardId) {
+    // A shard that was being added, and has no replica, has no buckets either.
+    let ready = stores.values().map(|store| store.key_shards).fold(key_shards, u64::max);
+    let replicas = stores.values().flat_map(|store| store.replicas.keys().copied());
+    let shards: BTreeSet<ShardId> = (0..=ready).map(ShardId).chain(replicas).collect();
+    for shard in shards {
         let planned = plan_shard(shard, &stores, from);
         let taken = backup.and_then(|backup| take_from(backup, shard, &planned, &stores));
         match taken.map_or(planned, |taken| Ok(Some(taken))) {
@@ -416,10 +426,11 @@ fn take_from(
     stores: &BTreeMap<NodeId, &StoreSurvey>,
 ) -> Option<ShardRecovery> {
     let saved = *backup.shards.get(&shard).filter(|_| shard != ShardId::SYSTEM)?;
+    let as_of_ms = backup.ends_ms.get(&shard).copied().unwrap_or(backup.taken_ms);
     let is_better = match planned {
         Ok(Some(best)) => {
             // Two restores of one backup give two logs with the same positions, so the time must agree.
-            let is_newer = rank(saved) > rank(best.last) && backup.taken_ms > best.as_of_ms;
+            let is_newer = rank(saved) > rank(best.last) && as_of_ms > best.as_of_ms;
             is_newer || backup.preferred.contains(&shard) || stores[&best.source].replicas[&shard].unreadable
         }
         Ok(None) => false,
@@ -438,7 +449,7 @@ fn take_from(
         shard,
         source: backup.node,
         last,
-        as_of_ms: backup.taken_ms,
+        as_of_ms,
         outdated: last != saved,
         damaged: stores.get(&backup.node).is_some_and(|store| store.doubt.is_some()),
         backup: Some(backup.file.clone()),

@@ -174,6 +174,7 @@ fn with_backup(first: StoreReport) -> Result<Vec<ShardRecovery>, NoPlan> {
         node: NodeId(1),
         file: "file".into(),
         taken_ms: 50,
+        ends_ms: BTreeMap::new(),
         preferred: BTreeSet::new(),
         shards: (0..3).map(|shard| (ShardId(shard), at(1, 50))).collect(),
     };
@@ -216,6 +217,7 @@ fn a_backup_on_a_node_whose_store_is_given_up_is_refused() {
         node: NodeId(2),
         file: "file".into(),
         taken_ms: 50,
+        ends_ms: BTreeMap::new(),
         preferred: BTreeSet::new(),
         shards: [(ShardId(1), at(1, 50))].into(),
     };
@@ -233,6 +235,7 @@ fn a_backup_can_be_preferred_to_a_newer_replica_and_the_plan_says_what_it_passes
         node: NodeId(1),
         file: "file".into(),
         taken_ms: 50,
+        ends_ms: BTreeMap::new(),
         preferred: [ShardId(1)].into(),
         shards: (0..3).map(|shard| (ShardId(shard), at(1, 50))).collect(),
     };

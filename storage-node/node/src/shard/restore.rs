@@ -14,23 +14,28 @@
 //!
 //! Knows: frames, rows. Must not know: devices.
 
+use std::collections::BTreeSet;
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use client::TimelineSwitch;
+use client::{ShardLayout, TimelineSwitch};
 use clock::Rng;
 use devices::RealDisk;
 use ids::{ClusterId, NodeId, ShardId};
 use metadata::command::{Command, RecordCondition};
 
-use super::backup_reader::BackupReader;
+use super::adding::{KeyShards, layout_in};
+use super::backup_file::damaged;
+use super::backup_reader::{BackupReader, BackupSource};
+use super::continuous::{ContinuousBackup, date};
 use super::earlier_state::EarlierState;
 use super::identity_row;
 use super::options::ShardOptions;
 use super::peers::lost;
 use super::rocks::RocksStore;
+use super::shard_rows::ShardRows;
 use super::state::ShardState;
 use super::store_identity::StoreIdentity;
 use super::synced_note::SyncedNote;
@@ -63,8 +68,30 @@ pub struct Restored {
 /// # Errors
 /// When there is a store already, the backup is damaged or of another cluster, or the disk fails.
 pub fn restore(options: &ShardOptions, nodes: &[NodeId], from: &mut dyn Read, rng: &dyn Rng) -> io::Result<Restored> {
-    let (place, building) = (options.dir.join("db"), options.dir.join("restoring"));
-    if place.exists() || options.dir.join("synced").exists() {
+    check_no_store(options)?;
+    build(options, nodes, &mut BackupReader::new(from, options)?, rng)
+}
+
+/// As [`restore`], from a continuous backup.
+///
+/// # Errors
+/// The same.
+pub fn restore_continuous(
+    options: &ShardOptions,
+    nodes: &[NodeId],
+    mut from: ContinuousBackup<'_>,
+    rng: &dyn Rng,
+) -> io::Result<Restored> {
+    check_no_store(options)?;
+    build(options, nodes, &mut from, rng)
+}
+
+/// Whether a restore may write to the node's `metadata_dir`.
+///
+/// # Errors
+/// When there is a store.
+pub fn check_no_store(options: &ShardOptions) -> io::Result<()> {
+    if options.dir.join("db").exists() || options.dir.join("synced").exists() {
         return Err(io::Error::new(
             io::ErrorKind::AlreadyExists,
             format!(
@@ -73,6 +100,11 @@ pub fn restore(options: &ShardOptions, nodes: &[NodeId], from: &mut dyn Read, rn
             ),
         ));
     }
+    Ok(())
+}
+
+fn build(options: &ShardOptions, nodes: &[NodeId], from: &mut dyn BackupSource, rng: &dyn Rng) -> io::Result<Restored> {
+    let (place, building) = (options.dir.join("db"), options.dir.join("restoring"));
     if building.exists() {
         std::fs::remove_dir_all(&building)?;
     }
@@ -133,16 +165,22 @@ struct Restoring<'a> {
 }
 
 impl Restoring<'_> {
-    async fn all(&self, from: &mut dyn Read) -> io::Result<Restored> {
-        let mut reader = BackupReader::new(from, self.options)?;
-        let (me, taken_ms) = (self.options.node, reader.taken_ms);
-        while let Some(found) = reader.next_shard()? {
-            let state = ShardState::open(found.shard, Arc::clone(&self.store), self.writer.clone(), None);
+    async fn all(&self, reader: &mut dyn BackupSource) -> io::Result<Restored> {
+        let (me, taken_ms) = (self.options.node, reader.taken_ms());
+        let (mut shards, mut layout) = (BTreeSet::new(), None);
+        while let Some(shard) = reader.next_shard()? {
+            let state = ShardState::open(shard, Arc::clone(&self.store), self.writer.clone(), None);
+            let (generation, applied) = reader.load_rows(Arc::new(state.map_err(io::Error::other)?))?;
+            shards.insert(shard.0);
+            if shard == ShardId::SYSTEM {
+                let rows = ShardRows::new(self.store.as_ref(), shard, generation);
+                layout = layout_in(&rows, self.options.key_shards);
+            }
             let earlier = EarlierState {
-                shard: found.shard,
-                generation: reader.load_rows(Arc::new(state.map_err(io::Error::other)?))?,
-                last: found.last,
-                digest: found.applied.digest,
+                shard,
+                generation,
+                last: applied.last.unwrap_or_default(),
+                digest: applied.digest,
                 mark: TimelineSwitch {
                     id: self.rng.u128(),
                     // The clock of the computer that restores may be wrong.
@@ -151,22 +189,45 @@ impl Restoring<'_> {
                     from_backup: true,
                 },
             };
-            let record = (found.shard == ShardId::SYSTEM).then(|| Command::PutRecord {
+            let record = (shard == ShardId::SYSTEM).then(|| Command::PutRecord {
                 table: RESTORED_TABLE.to_owned(),
                 key: RESTORED_KEY.to_owned(),
                 expect: RecordCondition::Any,
                 value: Bytes::from(taken_ms.to_string()),
             });
             earlier.write(&self.writer, me, record).map_err(io::Error::other)?;
-            let members = found.applied.membership.nodes().map(|(id, _)| NodeId(*id));
+            let members = applied.membership.nodes().map(|(id, _)| NodeId(*id));
             let others = members.chain(self.nodes.iter().copied()).filter(|node| *node != me);
             let given_up = self.writer.write(lost(others), Durability::Synced).await;
             given_up.map_err(io::Error::other)?;
         }
+        let layout = layout.ok_or_else(|| damaged("its number of shards cannot be read"))?;
+        self.note_key_shards(&layout, &shards).await?;
         Ok(Restored {
             cluster: self.options.cluster,
             taken_ms,
-            shards: self.options.key_shards + 1,
+            shards: shards.len() as u64,
         })
+    }
+
+    /// Shards that took no buckets yet need no backup: the cluster founds them again.
+    async fn note_key_shards(&self, layout: &ShardLayout, restored: &BTreeSet<u64>) -> io::Result<()> {
+        if let Some(shard) = (1..=layout.ready()).find(|shard| !restored.contains(shard)) {
+            return Err(damaged(&format!(
+                "it lacks shard {shard}: gather the backups of all nodes, or stop before the last shards were added, at {}",
+                date(layout.shards.added_ms)
+            )));
+        }
+        let known = KeyShards {
+            count: layout.shards.count.max(restored.last().copied().unwrap_or_default()),
+            ready: layout.ready(),
+        };
+        if known.count == self.options.key_shards {
+            return Ok(());
+        }
+        self.writer
+            .write(known.row(), Durability::Synced)
+            .await
+            .map_err(io::Error::other)
     }
 }

@@ -197,10 +197,19 @@ impl RowStore for RocksStore {
     }
 
     fn bytes_between(&self, space: Space, from: &[u8], until: &[u8]) -> u64 {
+        let family = self.family(space);
         let sizes = self
             .db
-            .get_approximate_sizes_cf(&self.family(space), &[rocksdb::Range::new(from, until)]);
-        sizes.first().copied().unwrap_or(0)
+            .get_approximate_sizes_cf(&family, &[rocksdb::Range::new(from, until)]);
+        let tables = sizes.first().copied().unwrap_or(0);
+        // Blob files have no index, so a range gets the share that it has of the tables.
+        let bytes = |name| self.db.property_int_value_cf(&family, name).ok().flatten().unwrap_or(0);
+        let (blobs, all) = (
+            bytes("rocksdb.live-blob-file-size"),
+            bytes("rocksdb.live-sst-files-size"),
+        );
+        let share = u128::from(blobs) * u128::from(tables.min(all)) / u128::from(all.max(1));
+        tables.saturating_add(u64::try_from(share).unwrap_or_default())
     }
 }
 

@@ -395,6 +395,7 @@ mod tests {
     #[test]
     fn a_leader_without_room_looks_for_a_voter_that_has_some() {
         let led = |shard, well: &[u64]| Led {
+            chosen: None,
             shard: ShardId(shard),
             voters: [1, 2, 3].map(NodeId).to_vec(),
             clock_off: false,

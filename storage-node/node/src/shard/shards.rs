@@ -11,6 +11,7 @@ use clock::{Rng, WallClock, threads};
 use futures::future::BoxFuture;
 use ids::{NodeId, ShardId};
 use metadata::command::Envelope;
+use metadata::keys::Release;
 use metadata::query::{Answer, Query};
 use metadata::reply::Reply;
 use openraft::ServerState;
@@ -23,6 +24,7 @@ use wire::SharedCaller;
 use wire::calls::{ReadFrom, ShardFault, WatchCall, WatchPage};
 use wire::status::ShardsStatus;
 
+use super::adding::KeyShards;
 use super::balance::{Balance, home};
 use super::departure::Departures;
 use super::feed::SystemFeed;
@@ -40,7 +42,7 @@ use super::store_identity::StoreIdentity;
 use super::sync_times::PeerSyncTimes;
 use super::types::{RaftMetrics, known_leader};
 use super::writer::Writer;
-use super::{damage, elections, late_store, replication_report, watch as watching};
+use super::{damage, elections, identity_row, late_store, replication_report, watch as watching};
 use crate::open_files::wait_until_closed;
 use crate::shard::StoreFailed;
 use crate::shard::node_parts::{Node, Pools};
@@ -56,6 +58,8 @@ const APPLY_THREADS: usize = 2;
 const BULK_THREADS: usize = 3;
 /// Jobs that may wait for a thread of each kind.
 const POOL_QUEUE_MAX: usize = 4096;
+/// With more key shards a node's status omits its empty replicas, so that its size does not grow with the cluster.
+const EMPTY_LISTED_MAX: u64 = 16;
 /// How long the former users of a store may take to let go of it.
 const CLOSED_WITHIN: Duration = Duration::from_secs(20);
 /// How long a shard's home gets to initialize it before any other member does.
@@ -192,10 +196,14 @@ impl Shards {
             applies: Pool::start("shard-apply", APPLY_THREADS, POOL_QUEUE_MAX).map_err(thread)?,
             bulk: Pool::start("shard-bulk", BULK_THREADS, POOL_QUEUE_MAX).map_err(thread)?,
         };
+        let key_shards = KeyShards::load(store.as_ref(), options.key_shards)?;
         let node = Node {
+            key_shards: Mutex::new(key_shards),
+            homes: Mutex::default(),
+            is_past_bootstrap: identity_row::oldest_reader(store.as_ref())? >= Release::V0_4,
             identity,
             peers: Peers::load(&store, writer.clone())?,
-            departures: Departures::load(store.as_ref(), writer.clone(), options.key_shards)?,
+            departures: Departures::load(store.as_ref(), writer.clone(), key_shards.count)?,
             newcomer: watch::Sender::new(renewal::newcomer(store.as_ref())?),
             peer_syncs: PeerSyncTimes::default(),
             refusals: Refusals::default(),
@@ -264,9 +272,14 @@ impl Shards {
             // A store that came later never founds a cluster.
             return Ok(());
         }
+        if running.node.is_past_bootstrap {
+            // DUR-5: an empty replica is then of an added shard, which has other founders, whatever the configuration says.
+            return Ok(());
+        }
         let all: Vec<NodeId> = members.iter().copied().collect();
         let mut at_home = Vec::new();
-        for group in running.groups.iter() {
+        let configured = self.inner.options.key_shards;
+        for group in running.groups.iter().filter(|group| group.shard.0 <= configured) {
             if home(group.shard, &all) == Some(running.node.identity.node) {
                 at_home.push(async move { group.initialize(members).await });
                 continue;
@@ -376,6 +389,12 @@ impl Shards {
         self.group(shard).map(|group| group.voters()).unwrap_or_default()
     }
 
+    /// Whether this node votes in a shard, as far as it knows.
+    #[must_use]
+    pub fn is_voter(&self, shard: ShardId) -> bool {
+        self.group(shard).is_ok_and(|group| group.votes())
+    }
+
     /// The shards to which this node gave their first members, until [`Self::end_founding`]; a restart changes nothing.
     #[must_use]
     pub fn founded(&self) -> Vec<ShardId> {
@@ -465,7 +484,8 @@ impl Running {
     pub(super) async fn start(node: Arc<Node>) -> Result<Self, OpenError> {
         let feed = Arc::new(SystemFeed::new(&node.options.limits));
         let groups = Arc::new(Groups::default());
-        for shard in (0..=node.options.key_shards).map(ShardId) {
+        let count = node.key_shards.lock().count;
+        for shard in (0..=count).map(ShardId) {
             let feed = (shard == ShardId::SYSTEM).then(|| Arc::clone(&feed));
             groups.insert(Arc::new(ShardGroup::open(Arc::clone(&node), shard, feed).await?));
         }
@@ -519,6 +539,9 @@ impl Running {
     }
 
     fn status(&self) -> ShardsStatus {
+        let lists_all = self.node.key_shards.lock().count <= EMPTY_LISTED_MAX;
+        let is_listed = |group: &Arc<ShardGroup>| lists_all || group.shard == ShardId::SYSTEM || group.is_initialized();
+        let listed = self.groups.iter().filter(is_listed);
         ShardsStatus {
             node: self.node.identity.node,
             incarnation: format!("{:032x}", self.node.identity.incarnation),
@@ -527,7 +550,7 @@ impl Running {
             syncs: self.node.writer.syncs(),
             synced_jobs: self.node.writer.jobs(),
             clock_offsets_ms: self.node.peers.clock_offsets(self.node.clock.now_ms()),
-            shards: self.groups.iter().map(|group| group.status()).collect(),
+            shards: listed.map(|group| group.status()).collect(),
         }
     }
 }

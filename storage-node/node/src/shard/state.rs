@@ -143,18 +143,7 @@ impl ShardState {
             lay(&mut overlay, changes);
             replies.push(answer);
         }
-        let prefix = layout::generation(self.shard, generation);
-        let mut set = WriteSet::new();
-        let mut reader = Release::default();
-        for change in overlay.into_changes() {
-            reader = reader.max(oldest_reader(
-                self.kind(),
-                change.family,
-                &change.key,
-                change.value.as_deref(),
-            ));
-            set.push(space_row(&prefix, change));
-        }
+        let (mut set, reader) = self.rows_of(generation, overlay.into_changes());
         set.put(Space::State, layout::applied(self.shard), to_value(&applied));
         self.write_for(set, reader)?;
         self.note_applied(applied, digests);
@@ -162,6 +151,38 @@ impl ShardState {
             fed.into_iter().for_each(|(index, changes)| feed.push(index, changes));
         }
         Ok(replies)
+    }
+
+    /// Applies entries of a backup to a generation that is not live, whose rows are at `applied`.
+    pub(crate) fn replay(
+        &self,
+        generation: u32,
+        applied: &mut Applied,
+        entries: Vec<Entry>,
+    ) -> Result<(), StoreFailed> {
+        let rows = ShardRows::new(self.store.as_ref(), self.shard, generation);
+        let mut overlay = Overlay::new(&rows);
+        for entry in entries {
+            let log_id = entry.log_id;
+            let (_, changes) = decide(&overlay, self.kind(), entry, &mut applied.membership)?;
+            applied.digest = digest(applied.digest, log_id.index, &changes);
+            applied.last = Some(log_id);
+            lay(&mut overlay, changes);
+        }
+        let (set, reader) = self.rows_of(generation, overlay.into_changes());
+        self.write_for(set, reader)
+    }
+
+    /// The write of `changes`, and the oldest release that can read them.
+    fn rows_of(&self, generation: u32, changes: Vec<RowChange>) -> (WriteSet, Release) {
+        let prefix = layout::generation(self.shard, generation);
+        let (mut set, mut reader) = (WriteSet::new(), Release::default());
+        for change in changes {
+            let value = change.value.as_deref();
+            reader = reader.max(oldest_reader(self.kind(), change.family, &change.key, value));
+            set.push(space_row(&prefix, change));
+        }
+        (set, reader)
     }
 
     fn note_applied(&self, applied: Applied, new: Vec<(u64, [u8; 32])>) {

@@ -29,8 +29,12 @@ impl ShardGroup {
         let metrics = self.metrics();
         let leads = metrics.state == ServerState::Leader;
         self.purge_log(&metrics).await;
-        if let Ok(Ok(Found::Summary(summary))) = self.query(Query::Summary, ReadFrom::Local).await {
+        // In a large cluster most replicas are empty.
+        if self.state.next_index() > 0
+            && let Ok(Ok(Found::Summary(summary))) = self.query(Query::Summary, ReadFrom::Local).await
+        {
             self.time.look(summary.time_ms, leads);
+            self.measure_load();
         }
         let left_behind = self.is_left_behind().await;
         self.allow_elections(!left_behind && self.may_stand());
@@ -108,10 +112,10 @@ impl ShardGroup {
 
     /// What the balance of leaders needs to know, when this node leads the shard.
     pub(crate) fn led(&self) -> Option<Led> {
-        let metrics = self.metrics();
-        if metrics.state != ServerState::Leader || self.check_runs().is_err() {
+        if self.raft.metrics().borrow().state != ServerState::Leader || self.check_runs().is_err() {
             return None;
         }
+        let metrics = self.metrics();
         let (clocks, shown) = (self.time.clocks(), self.node.peers.clocks());
         let matched = metrics.replication.as_ref()?;
         let last = metrics.last_log_index.unwrap_or(0);
@@ -139,6 +143,7 @@ impl ShardGroup {
         Some(Led {
             disks,
             shard: self.shard,
+            chosen: self.node.homes.lock().get(&self.shard).copied(),
             voters,
             well,
             clock_off: self.time.own_clock_is_off(),

@@ -18,6 +18,12 @@ const WAIT_MAX: Duration = Duration::from_millis(500);
 /// One page for a watcher.
 pub(crate) async fn page(group: &ShardGroup, feed: &SystemFeed, call: WatchCall) -> Result<WatchPage, ShardFault> {
     group.check_runs()?;
+    // The watcher should try another node at once, and keep its copy.
+    if group.state.next_index() == 0 {
+        return Err(ShardFault::Unavailable(
+            "this node has no copy of the system shard".to_owned(),
+        ));
+    }
     if group.rows_fault().is_some() {
         return Ok(to_be_made_anew());
     }

@@ -15,10 +15,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use client::{ClusterClient, LEVEL_OF_APPLY_VERSION, MetadataPlane, NodeRecord, below_level, summary_of};
+use client::{ClusterClient, LEVEL_OF_APPLY_VERSION, MetadataPlane, NodeRecord, RecordError, below_level, summary_of};
 use ids::{NodeId, ShardId};
-use metadata::APPLY_VERSION;
 use metadata::command::{Command, RecordCondition};
+use metadata::query::{Found, Query};
+use metadata::{APPLY_VERSION, RELEASE_0_4_SINCE};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -47,6 +48,17 @@ enum Step {
     /// Every node knows the version from now on.
     Note,
     Use,
+}
+
+/// Whether the system shard has the apply version of release 0.4.
+///
+/// # Errors
+/// When it does not respond.
+pub async fn is_upgraded(client: &ClusterClient) -> Result<bool, RecordError> {
+    let version = client
+        .query(ShardId::SYSTEM, Query::ApplyVersion, SHARD_DEADLINE)
+        .await?;
+    Ok(matches!(version, Ok(Found::ApplyVersion(RELEASE_0_4_SINCE..))))
 }
 
 /// Decides. Plain function.
@@ -191,7 +203,7 @@ async fn system_time_ms(client: &ClusterClient) -> Result<u64, String> {
     Ok(summary_of(client, ShardId::SYSTEM, SHARD_DEADLINE).await?.time_ms)
 }
 
-async fn raise(client: &ClusterClient, shard: ShardId) -> Result<(), String> {
+pub(crate) async fn raise(client: &ClusterClient, shard: ShardId) -> Result<(), String> {
     let command = Command::RaiseApplyVersion { version: APPLY_VERSION };
     let reply = client
         .propose(shard, client.request_id(shard), command, SHARD_DEADLINE)

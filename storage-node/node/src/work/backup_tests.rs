@@ -14,7 +14,7 @@ use metadata::reply::Done;
 use wire::admin::{AdminAnswer, AdminCall};
 
 use super::test_bench::{Bench, DEADLINE, tell};
-use crate::backups::backup_state;
+use crate::backups::{BackupMode, backup_state};
 use crate::start_tests::until;
 use crate::{NodeConfig, WorkOptions};
 
@@ -30,6 +30,7 @@ async fn start(reclaim_delay_s: u64, interval_s: Option<u64>) -> Bench {
     work.settings.reclaim_delay_s = reclaim_delay_s;
     let schedule = |config: &mut NodeConfig| {
         config.backups.metadata_backup_interval_s = interval_s.unwrap_or(0);
+        config.backups.metadata_backup_mode = BackupMode::Files;
         config.backup_dir = config.shards.dir.parent().map(Into::into);
     };
     let mut bench = Bench::start_configured(work, schedule).await;
@@ -47,7 +48,7 @@ async fn start(reclaim_delay_s: u64, interval_s: Option<u64>) -> Bench {
 }
 
 /// Overwrites the one object, by a writer whose clock is `ahead_ms` ahead of the shard.
-async fn overwrite(bench: &Bench, ahead_ms: u64) -> Copy {
+pub(super) async fn overwrite(bench: &Bench, ahead_ms: u64) -> Copy {
     let (mut stream, blob, _) = bench.blob();
     let shard_ms = match bench.summary().await.time_ms {
         // A shard has no time before its first command.

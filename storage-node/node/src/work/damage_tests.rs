@@ -141,7 +141,16 @@ async fn heal_1_a_stray_fragment_stays_until_the_rotten_one_at_its_home_is_rebui
     let kind = PolicyKind::ErasureCoded { data: 2, parity: 1 };
     let client = bench.client();
     let policy = client
-        .create_policy("ec-2-1", kind, None, true, DEADLINE)
+        .create_policy(
+            "ec-2-1",
+            kind,
+            None,
+            client::PolicyOptions {
+                accept_fewer_domains: true,
+                no_inline: false,
+            },
+            DEADLINE,
+        )
         .await
         .unwrap()
         .id();

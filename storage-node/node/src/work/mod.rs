@@ -16,6 +16,8 @@ mod buckets;
 mod check_tests;
 pub mod compare_partitions;
 mod comparisons;
+#[cfg(test)]
+mod continuous_tests;
 mod copies;
 #[cfg(test)]
 mod damage_tests;
@@ -37,6 +39,7 @@ mod repair_chunk;
 mod repaired;
 pub mod restore_check;
 pub mod scrub;
+mod shard_balance;
 mod short_queue;
 #[cfg(test)]
 mod supervision_tests;
@@ -120,6 +123,8 @@ pub(crate) fn start(context: &WorkContext, stop: &CancellationToken) -> Vec<Join
         runner.start("search for copies of emptied disks", emptied::run),
         runner.start("restore check", restore_check::run),
         runner.start("voter placement", voters::run),
+        runner.start("added shards", crate::key_shards::follow),
+        runner.start("shard balance", shard_balance::run),
         runner.start("replica removal", departed::run),
         runner.start("disk failover", lost_devices::run),
     ]
@@ -168,7 +173,7 @@ where
 
 /// Runs a task for each that is `wanted`, beside each other: a disk that hangs stops nothing but its own. A task that ended
 /// is begun again: its device was closed, and may be opened anew. One that panicked starts again after its backoff.
-async fn beside<K, T>(
+pub(crate) async fn beside<K, T>(
     context: &WorkContext,
     name: impl Fn(K) -> String,
     wanted: impl Fn() -> Vec<K>,
@@ -244,7 +249,7 @@ impl WorkBoard {
         change(line);
     }
 
-    fn state(&self, name: &str, state: impl Into<String>) {
+    pub(crate) fn state(&self, name: &str, state: impl Into<String>) {
         self.change(name, |line| line.state = state.into());
     }
 
@@ -252,7 +257,7 @@ impl WorkBoard {
         self.change(name, |line| line.done += count);
     }
 
-    fn failed(&self, name: &str, why: impl std::fmt::Display) {
+    pub(crate) fn failed(&self, name: &str, why: impl std::fmt::Display) {
         tracing::debug!(work = name, %why, "background work failed and will be tried again");
         self.change(name, |line| {
             line.failed += 1;
@@ -289,7 +294,7 @@ impl WorkContext {
     }
 
     /// Asks a shard; the text of a failure is for the status line.
-    async fn ask(&self, shard: ShardId, query: Query) -> Result<Found, String> {
+    pub(crate) async fn ask(&self, shard: ShardId, query: Query) -> Result<Found, String> {
         let answer = self
             .client
             .query(shard, query, SHARD_DEADLINE)
@@ -307,7 +312,7 @@ impl WorkContext {
             .map_err(|refusal| refusal.to_string())
     }
 
-    async fn tell(&self, shard: ShardId, command: Command) -> Result<Done, String> {
+    pub(crate) async fn tell(&self, shard: ShardId, command: Command) -> Result<Done, String> {
         let request = self.client.request_id(shard);
         let reply = self
             .client

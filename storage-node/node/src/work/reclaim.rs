@@ -43,8 +43,6 @@ const WAITING_PAUSE: Duration = Duration::from_secs(30);
 const HELD_PAUSE: Duration = Duration::from_secs(600);
 /// A device that has not confirmed is left alone so many times as long as that took: one that hangs would hold up all others.
 const SILENT_FACTOR: u32 = 10;
-/// Handoffs that are told, for each replica.
-const HANDOFFS_PER_REPLICA: usize = 2;
 
 /// Works on the queues of the shards this node leads.
 pub(super) async fn run(context: WorkContext) {
@@ -224,7 +222,10 @@ impl Reclaim {
         }
         let options = self.context.options;
         let delay_ms = options.settings.reclaim_delay_s.saturating_mul(1000);
-        let until_ms = summary.time_ms.saturating_sub(delay_ms);
+        let backed_up = self.context.holds.continuous();
+        let backed_up_ms = backed_up.and_then(|progress| progress.reclaim_until(summary.time_ms));
+        let backed_up_ms = backed_up_ms.unwrap_or(u64::MAX);
+        let until_ms = summary.time_ms.saturating_sub(delay_ms).min(backed_up_ms);
         let mut due = Due {
             shard,
             scope: Scope::All,
@@ -235,6 +236,7 @@ impl Reclaim {
         let mut more = self.turn(due).await?;
         let past = self.volume_times.entry(shard).or_default();
         let past_ms = past.advance(summary.time_ms, Instant::now(), options.volume_reclaim_delay);
+        let past_ms = past_ms.min(backed_up_ms);
         if past_ms > until_ms && !volume_buckets.is_empty() {
             (due.scope, due.until_ms) = (Scope::Volumes, past_ms);
             more |= self.turn(due).await?;
@@ -397,7 +399,8 @@ impl Reclaim {
                 // A surplus copy that nobody removes now would wait for the collector of orphans. A write may have failed
                 // over to a device that has been drained since.
                 let rings = [&live.current].into_iter().chain(&live.previous).chain(&live.retired);
-                let of_ring = |ring: &Ring| handoffs(ring, blob.placement, HANDOFFS_PER_REPLICA * ring.replicas());
+                let of_ring =
+                    |ring: &Ring| handoffs(ring, blob.placement, client::HANDOFFS_PER_REPLICA * ring.replicas());
                 let mut extra: BTreeSet<DeviceId> = rings.flat_map(|live| of_ring(&live.ring)).collect();
                 extra.extend(live.left(blob));
                 extra.retain(|device| !primaries.contains(device));

@@ -220,7 +220,7 @@ impl WorkContext {
     }
 
     /// [`Check::marks`] by this process's copy of the system shard; none while the copy is out of date.
-    pub(super) fn checked_marks(&self) -> BTreeMap<ShardId, u128> {
+    pub(crate) fn checked_marks(&self) -> BTreeMap<ShardId, u128> {
         let record = self.copied_record(CHECK_TABLE, CHECK_KEY).flatten();
         record
             .map(|record| decode::<Check>(&record.value).marks)
@@ -248,7 +248,7 @@ impl WorkContext {
 
     /// Whether a restore has not been accepted yet, or that is not known. The operator may still restore another backup, which
     /// refers to other data.
-    pub(super) fn awaits_accept(&self) -> bool {
+    pub(crate) fn awaits_accept(&self) -> bool {
         self.copied_record(RESTORED_TABLE, RESTORED_KEY) != Some(None)
     }
 

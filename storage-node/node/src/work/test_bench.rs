@@ -23,6 +23,7 @@ use crate::start_tests::until;
 use crate::{DeviceConfig, FolderRule, NodeConfig, StorageNode, WorkOptions};
 
 pub(super) const CLUSTER: ClusterId = ClusterId(0xc1);
+pub(super) const SECRET: &[u8] = b"the secret of a test's own cluster";
 pub(super) const DEADLINE: Duration = Duration::from_secs(20);
 pub(super) const CHUNK: u32 = 128 * 1024;
 /// Four are in the first ring; three copies of each chunk.
@@ -175,7 +176,7 @@ impl Bench {
 
     pub(super) async fn start_configured(work: WorkOptions, configure: impl FnOnce(&mut NodeConfig)) -> Self {
         let (dir, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(1_700_000_000_000));
-        let secret = Secret::new(b"the secret of a test's own cluster").unwrap();
+        let secret = Secret::new(SECRET).unwrap();
         let mut config = NodeConfig::new(CLUSTER, NodeId(1), dir.path().join("metadata"), secret);
         config.founders = Some([NodeId(1)].into());
         config.shards.key_shards = 1;

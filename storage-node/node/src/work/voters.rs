@@ -17,10 +17,11 @@ use tokio::time::Instant;
 use wire::admin::{AdminAnswer, AdminCall};
 use wire::status::{NodeDetails, NodeStatus, ShardRole, ShardStatus};
 
-use self::placement::{Change, Members, Topology, View, decide};
+use self::placement::{Change, Topology, View, decide};
+pub(super) use self::placement::{Members, units};
 use super::{WorkBoard, WorkContext};
 use crate::metadata_copies;
-use crate::shard::SLOW_SYNC;
+use crate::shard::{SLOW_SYNC, VOTERS_MIN};
 
 pub(crate) const NAME: &str = "seats of shards";
 /// How long the nodes may take to report.
@@ -51,12 +52,30 @@ pub(crate) fn eligible_nodes(rings: &LiveRings) -> usize {
     topology(rings).eligible_nodes()
 }
 
+/// The first voters of `new` shards, among the nodes that have reported.
+pub(crate) fn founders(
+    rings: &LiveRings,
+    reports: &BTreeMap<NodeId, NodeStatus>,
+    new: &[ShardId],
+) -> BTreeMap<ShardId, BTreeSet<NodeId>> {
+    let view = View {
+        topology: topology(rings),
+        wanted: VOTERS_MIN,
+        up: reports.keys().copied().collect(),
+        slow: BTreeSet::new(),
+        shards: members(reports.iter().map(|(node, report)| (*node, report))),
+        units: BTreeMap::new(),
+        complete: false,
+    };
+    placement::founders(&view, new)
+}
+
 fn topology(rings: &LiveRings) -> Topology {
     Topology::of(rings.current.ring.devices(), &rings.state.current.failed)
 }
 
 /// What the leaders say; a shard without one is left out.
-fn members<'a>(reports: impl Iterator<Item = (NodeId, &'a NodeStatus)>) -> Vec<Members> {
+pub(super) fn members<'a>(reports: impl Iterator<Item = (NodeId, &'a NodeStatus)>) -> Vec<Members> {
     let mut leaders: BTreeMap<ShardId, (NodeId, &ShardStatus)> = BTreeMap::new();
     for (node, report) in reports {
         for led in report.shards.shards.iter().filter(|one| one.role == ShardRole::Leader) {
@@ -103,6 +122,7 @@ impl Cluster for WorkContext {
             wanted: copies.ok()?.0,
             up: sound.map(|(node, _)| node).collect(),
             slow: slow.collect(),
+            units: units(&self.client.layout().weights),
             complete: shards.len() as u64 > self.client.key_shards(),
             shards,
         })

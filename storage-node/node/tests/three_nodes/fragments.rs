@@ -31,7 +31,7 @@ fn options() -> WorkOptions {
 async fn coded(cluster: &Cluster) -> Policy {
     let made = cluster
         .client
-        .create_policy("ec-4-2", CODED, None, false, DEADLINE)
+        .create_policy("ec-4-2", CODED, None, client::PolicyOptions::default(), DEADLINE)
         .await;
     let policy = made.unwrap();
     until("every process knows the policy and its ring", async || {
@@ -261,12 +261,15 @@ async fn reb_1_fragments_follow_the_slots_of_a_new_ring() {
 async fn a_ring_that_would_put_too_many_fragments_on_a_node_is_refused() {
     let cluster = Cluster::start_with(quick(), EACH).await;
     let one = PolicyKind::ErasureCoded { data: 5, parity: 1 };
-    let refused = cluster.client.create_policy("ec-5-1", one, None, false, DEADLINE).await;
+    let refused = cluster
+        .client
+        .create_policy("ec-5-1", one, None, client::PolicyOptions::default(), DEADLINE)
+        .await;
     assert!(matches!(refused, Err(PolicyError::Ring(_))), "{refused:?}");
     let wide = PolicyKind::ErasureCoded { data: 5, parity: 2 };
     let refused = cluster
         .client
-        .create_policy("ec-5-2", wide, None, false, DEADLINE)
+        .create_policy("ec-5-2", wide, None, client::PolicyOptions::default(), DEADLINE)
         .await;
     assert!(matches!(refused, Err(PolicyError::Unfit(_))), "{refused:?}");
     let policy = coded(&cluster).await.id();

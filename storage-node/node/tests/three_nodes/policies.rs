@@ -13,7 +13,10 @@ use super::node_kit::{Cluster, DEADLINE, quick, until};
 const PAIR: PolicyKind = PolicyKind::Replicated { copies: 2 };
 
 async fn pair(cluster: &Cluster) -> Policy {
-    let made = cluster.client.create_policy("pair", PAIR, None, false, DEADLINE).await;
+    let made = cluster
+        .client
+        .create_policy("pair", PAIR, None, client::PolicyOptions::default(), DEADLINE)
+        .await;
     let pair = made.unwrap();
     until("every process knows the policy and its ring", async || {
         cluster.everybody().all(|client| {
@@ -92,16 +95,22 @@ async fn a_policy_s_name_is_taken_once_and_its_ring_must_fit() {
     let made = pair(&cluster).await;
     assert_eq!(made.id(), PolicyId(1));
     for taken in ["PAIR", "policy-0"] {
-        let again = cluster.client.create_policy(taken, PAIR, None, false, DEADLINE).await;
+        let again = cluster
+            .client
+            .create_policy(taken, PAIR, None, client::PolicyOptions::default(), DEADLINE)
+            .await;
         assert!(matches!(again, Err(PolicyError::Exists(_))), "{again:?}");
     }
     let many = PolicyKind::Replicated { copies: 4 };
-    let refused = cluster.client.create_policy("many", many, None, false, DEADLINE).await;
+    let refused = cluster
+        .client
+        .create_policy("many", many, None, client::PolicyOptions::default(), DEADLINE)
+        .await;
     assert!(matches!(refused, Err(PolicyError::Unfit(_))), "{refused:?}");
     let wrong = cluster.client.rings(PolicyId(0)).unwrap().current.ring.as_ref().clone();
     let refused = cluster
         .client
-        .create_policy("wrong", PAIR, Some(wrong), false, DEADLINE)
+        .create_policy("wrong", PAIR, Some(wrong), client::PolicyOptions::default(), DEADLINE)
         .await;
     assert!(matches!(refused, Err(PolicyError::Unfit(_))), "{refused:?}");
     let names = cluster.client.policy_list(DEADLINE).await.unwrap();

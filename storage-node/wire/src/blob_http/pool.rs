@@ -22,6 +22,8 @@ use crate::{AddressBook, Channel, Credentials, Greeting, connect_and_greet};
 const CONNECTIONS_MAX: usize = 64;
 /// Connections to one node that are kept while nobody uses them.
 const IDLE_MAX: usize = 32;
+/// The same for all nodes together, which share it. Every node then has about as many idle ones from the others.
+const ALL_IDLE_MAX: usize = super::server::CONNECTIONS_MAX / 2;
 /// How often the kept connections to all nodes are looked at: nobody else notices that the other side has closed one.
 pub(super) const SWEEP_EVERY: Duration = Duration::from_secs(10);
 
@@ -104,7 +106,8 @@ impl Pool {
             length.ok_or_else(|| BlobClientError::Broken("the response has no length, or is too long".to_owned()))?;
         let body = connection.read_exact(length).await;
         let body = body.map_err(|e| BlobClientError::Broken(format!("the response was interrupted: {e}")))?;
-        node.keep(connection);
+        let nodes = self.nodes.lock().len();
+        node.keep(connection, (ALL_IDLE_MAX / nodes.max(1)).clamp(2, IDLE_MAX));
         Ok(answer.map(|()| body))
     }
 
@@ -152,9 +155,9 @@ impl Node {
         idle.find_map(|mut connection| connection.is_idle().then_some(connection))
     }
 
-    fn keep(&self, connection: Connection) {
+    fn keep(&self, connection: Connection, idle_max: usize) {
         let mut idle = self.idle.lock();
-        if idle.len() < IDLE_MAX {
+        if idle.len() < idle_max {
             idle.push(connection);
         }
     }

@@ -1,19 +1,22 @@
 //! The server side of blob transfer: passes the requests of authenticated connections to the [`Handlers`].
 //!
 //! Bounds (MEM-1): the number of connections is limited, and a peer that neither sends nor receives bytes for
-//! [`STALL_MAX`](super::connection::STALL_MAX) is disconnected.
+//! [`STALL_MAX`](super::connection::STALL_MAX) is disconnected. At the limit an idle connection is closed for each new one; its
+//! client opens another when it needs one.
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use blobs::DeviceSet;
 use clock::Rng;
+use futures::future::OptionFuture;
 use http::Request;
 use ids::NodeId;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -23,7 +26,7 @@ use super::handlers::Handlers;
 use crate::{Channel, Credentials, Door, Handshakes, ListenError, accepted, listen};
 
 /// Open connections whose other side has proven itself; one more waits.
-const CONNECTIONS_MAX: usize = 1024;
+pub(super) const CONNECTIONS_MAX: usize = 1024;
 /// How long a connection may be idle or take for the head of a request.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 /// The pause after a failed accept (out of file descriptors).
@@ -111,7 +114,11 @@ impl BoundBlobs {
             rng: self.rng,
             handlers: Handlers::new(devices, admission),
             handshakes: Handshakes::default(),
-            places: Semaphore::new(CONNECTIONS_MAX),
+            places: Places {
+                free: Semaphore::new(CONNECTIONS_MAX),
+                waiting: AtomicUsize::new(0),
+                wanted: Notify::new(),
+            },
         });
         let listener = self.listener;
         let accepting = accept(listener, server, tasks.clone(), stop);
@@ -150,7 +157,35 @@ struct Server {
     rng: Arc<dyn Rng>,
     handlers: Handlers,
     handshakes: Handshakes,
-    places: Semaphore,
+    places: Places,
+}
+
+struct Places {
+    free: Semaphore,
+    /// Connections that wait for a place.
+    waiting: AtomicUsize,
+    /// Wakes the connection that has been idle longest.
+    wanted: Notify,
+}
+
+impl Places {
+    async fn take(&self) -> Option<SemaphorePermit<'_>> {
+        if let Ok(place) = self.free.try_acquire() {
+            return Some(place);
+        }
+        self.waiting.fetch_add(1, Ordering::SeqCst);
+        self.wanted.notify_one();
+        let place = self.free.acquire().await;
+        self.waiting.fetch_sub(1, Ordering::SeqCst);
+        place.ok()
+    }
+
+    /// Returns when an idle connection should make room.
+    async fn wanted(&self) {
+        while self.waiting.load(Ordering::SeqCst) == 0 {
+            self.wanted.notified().await;
+        }
+    }
 }
 
 async fn accept(listener: TcpListener, server: Arc<Server>, tasks: TaskTracker, stop: CancellationToken) {
@@ -180,27 +215,34 @@ async fn connection(tcp: TcpStream, server: Arc<Server>, stop: CancellationToken
         Ok(_) => return tracing::debug!("RPC requests use another port"),
         Err(why) => return tracing::debug!(%why, "a blob connection was refused"),
     };
-    let Some(Ok(_place)) = stop.run_until_cancelled(server.places.acquire()).await else {
+    let Some(Some(_place)) = stop.run_until_cancelled(server.places.take()).await else {
         return;
     };
-    if let Err(e) = converse(Connection::new(socket), &server.handlers, &stop).await {
+    if let Err(e) = converse(Connection::new(socket), &server, &stop).await {
         tracing::debug!(error = %e, "a blob connection closed");
     }
 }
 
 /// Answers one request after the other. When the server stops, one that has begun is still answered.
-async fn converse(mut connection: Connection, handlers: &Handlers, stop: &CancellationToken) -> io::Result<()> {
-    while let Some(request) = stop.run_until_cancelled(next_request(&mut connection)).await {
-        let Some(reply) = handlers.answer(&request?, &mut connection).await else {
+async fn converse(mut connection: Connection, server: &Server, stop: &CancellationToken) -> io::Result<()> {
+    // A client repeats a request only on a connection that it has used before.
+    let mut places = None;
+    while let Some(request) = stop.run_until_cancelled(next_request(&mut connection, places)).await {
+        let Some(reply) = server.handlers.answer(&request?, &mut connection).await else {
             break;
         };
+        places = Some(&server.places);
         connection.answer(&reply.response).await?;
     }
     Ok(())
 }
 
-async fn next_request(connection: &mut Connection) -> io::Result<Request<()>> {
+async fn next_request(connection: &mut Connection, places: Option<&Places>) -> io::Result<Request<()>> {
     // The sender of a body that was refused reads its answer only when it has sent everything.
     connection.skip_body(BODY_BYTES_MAX).await?;
-    tokio::time::timeout(IDLE_MAX, connection.read_request()).await?
+    tokio::select! {
+        biased;
+        request = tokio::time::timeout(IDLE_MAX, connection.read_request()) => request?,
+        Some(()) = OptionFuture::from(places.map(Places::wanted)) => Err(io::Error::other("another connection needs its place")),
+    }
 }

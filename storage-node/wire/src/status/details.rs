@@ -24,6 +24,42 @@ pub struct NodeDetails {
     /// The followers that keep refusing its log entries.
     #[serde(default)]
     pub refused_appends: Vec<RefusedAppends>,
+    /// The continuous backups that it writes.
+    #[serde(default)]
+    pub continuous_backups: Vec<BackupProgress>,
+    /// The shards that it leads.
+    #[serde(default)]
+    pub loads: Vec<ShardLoad>,
+}
+
+/// How large and how busy a shard is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ShardLoad {
+    /// The shard.
+    pub shard: u64,
+    /// The disk space of one replica's rows.
+    pub bytes: u64,
+    /// Commands and queries.
+    pub requests_per_s: u64,
+}
+
+/// One node's continuous backup of one shard. Times are in milliseconds since the Unix epoch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BackupProgress {
+    /// The shard.
+    pub shard: u64,
+    /// It goes to the second destination.
+    pub is_destination: bool,
+    /// The oldest time that it can restore; null without a full copy.
+    pub from_ms: Option<u64>,
+    /// The newest.
+    pub until_ms: Option<u64>,
+    /// The size of its files.
+    pub bytes: u64,
+    /// Why its last write failed.
+    pub error: Option<String>,
 }
 
 /// A follower that keeps refusing its leader's log entries.

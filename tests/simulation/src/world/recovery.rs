@@ -8,7 +8,6 @@ use node::shard::RecoveryPlan;
 use parking_lot::Mutex;
 use wire::status::QUORUM_AGE_MAX_MS;
 
-use super::replicas::shards;
 use super::{BOOT_MS, LOOK_MS, Outcome, SETTLE_MS, World};
 use crate::backends::Death;
 use crate::cluster::{KEY_SHARDS, NodeMachine};
@@ -59,7 +58,7 @@ impl World {
     /// False if a shard has lost all its replicas, so that only a backup would help.
     fn recovery_round(&mut self, ledgers: &[Ledger]) -> Result<bool, String> {
         let last_change = self.change_members();
-        let voters: BTreeMap<ShardId, Nodes> = shards().map(|shard| (shard, self.voters(shard))).collect();
+        let voters: BTreeMap<ShardId, Nodes> = self.shards().map(|shard| (shard, self.voters(shard))).collect();
         let lost = self.draw_lost(&voters);
         let survivors: Nodes = self.nodes.keys().copied().filter(|id| !lost.contains(id)).collect();
         self.trace.event(&format!("lose  {lost:?} of {voters:?}"));
@@ -273,7 +272,7 @@ impl World {
         self.nodes
             .iter()
             .find_map(ails)
-            .or_else(|| shards().find_map(shard_flaw))
+            .or_else(|| self.shards().find_map(shard_flaw))
     }
 
     /// By the running replica with the longest log.

@@ -6,11 +6,14 @@ use wire::status::ShardStatus;
 use super::{LOOK_MS, SETTLE_MS, World};
 use crate::cluster::{KEY_SHARDS, NodeMachine};
 
-pub(super) fn shards() -> impl Iterator<Item = ShardId> {
-    (0..=KEY_SHARDS).map(ShardId)
-}
-
 impl World {
+    /// With those that any running node has added.
+    pub(super) fn shards(&self) -> impl Iterator<Item = ShardId> + use<> {
+        let statuses = self.nodes.values().filter_map(NodeMachine::shards_status);
+        let known = statuses.flat_map(|status| status.shards).map(|line| line.shard.0);
+        (0..=known.fold(KEY_SHARDS, u64::max)).map(ShardId)
+    }
+
     pub(super) fn replicas(&self, shard: ShardId) -> impl Iterator<Item = (NodeId, ShardStatus)> {
         let statuses = self.nodes.values().filter_map(NodeMachine::shards_status);
         statuses.filter_map(move |status| {
@@ -29,7 +32,7 @@ impl World {
     /// another node fails.
     pub(super) fn replicas_catch_up(&mut self) -> Result<(), String> {
         let until = self.now_ms + SETTLE_MS;
-        for shard in shards() {
+        for shard in self.shards() {
             let applied = self.replicas(shard).filter_map(|(_, line)| line.applied_index).max();
             while let Some(why) = self.lags(shard, applied).filter(|_| !self.is_broken()) {
                 if self.now_ms >= until {

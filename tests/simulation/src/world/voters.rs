@@ -1,15 +1,15 @@
-//! An operator switches between three and five voters during faults and ring changes. Afterwards every shard must have the number
-//! that was set, and survive the loss of any minority.
+//! An operator switches between three and five voters, and adds shards, during faults and ring changes. Afterwards every shard
+//! must have the number that was set, and survive the loss of any minority.
 
 use std::collections::BTreeSet;
 
-use client::DataPlane;
+use client::{DataPlane, MetadataPlane};
 use ids::PolicyId;
 use metadata::command::RecordCondition;
+use node::key_shards;
 use node::metadata_copies::{self, CHOICES};
 use node::shard::VOTERS_MIN;
 
-use super::replicas::shards;
 use super::{Due, LOOK_MS, Outcome, SETTLE_MS, World};
 use crate::backends::Death;
 use crate::cluster::{DEADLINE, Held};
@@ -20,6 +20,7 @@ use crate::trace::Trace;
 /// Voters are looked at every ten seconds, so a shorter pause would mostly undo changes before they begin.
 const ORDER_PAUSE_MS: u64 = 12_000;
 const ROUND_MS: u64 = 25_000;
+const KEY_SHARDS_ADDED_UP_TO: u64 = 6;
 
 impl World {
     /// Runs the scenario on a new cluster of `nodes` nodes.
@@ -44,6 +45,7 @@ impl World {
         if self.is_broken() {
             return Ok(());
         }
+        self.add_shards()?;
         for copies in CHOICES {
             self.set_copies(copies)?;
         }
@@ -58,7 +60,7 @@ impl World {
         }
     }
 
-    /// Asks once for the other number, without the checks of the admin API.
+    /// Asks once for the other number, without the checks of the admin API, and for one more shard.
     pub(super) fn order_copies(&mut self) {
         if let Some(machine) = self.proxies.values().find(|machine| machine.store().is_some()) {
             let (Held { client, .. }, trace) = (machine.held(), self.trace.clone());
@@ -68,9 +70,28 @@ impl World {
                     let done = metadata_copies::write(&client, other, unchanged, DEADLINE).await;
                     trace.event(&format!("order {other} copies: {done:?}"));
                 }
+                let count = KEY_SHARDS_ADDED_UP_TO.min(client.key_shards() + 1);
+                let done = key_shards::add(&client, count, 0).await;
+                trace.event(&format!("order {count} key shards: {done:?}"));
             });
         }
         self.schedule(ORDER_PAUSE_MS / 2 + self.rng.below(ORDER_PAUSE_MS), Due::NextCopies);
+    }
+
+    /// Adds the remaining shards, and waits until they take buckets.
+    fn add_shards(&mut self) -> Result<(), String> {
+        let added = self.on_proxy(self.with_slow_syncs(SETTLE_MS), |proxy| {
+            let Held { client, .. } = proxy.held();
+            async move {
+                while client.layout().ready() < KEY_SHARDS_ADDED_UP_TO {
+                    // Refused while earlier ones are being added.
+                    drop(key_shards::add(&client, KEY_SHARDS_ADDED_UP_TO, 0).await);
+                    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+                }
+            }
+        });
+        let layout = || self.proxies[&PROXY].held().client.layout();
+        added.ok_or_else(|| format!("the shards were not added in time: {:?}", layout()))
     }
 
     /// Sets the number, and waits until every shard has it as far as there are nodes.
@@ -96,7 +117,7 @@ impl World {
         let until = self.now_ms + self.with_slow_syncs(SETTLE_MS);
         loop {
             let is_done = |shard| self.led(shard).is_some_and(|led| allowed.contains(&led.voters.len()));
-            let Some(shard) = shards().find(|shard| !is_done(*shard)) else {
+            let Some(shard) = self.shards().find(|shard| !is_done(*shard)) else {
                 return self.replicas_catch_up();
             };
             if self.now_ms >= until || self.is_broken() {
@@ -112,7 +133,10 @@ impl World {
     /// Cuts the power of as many nodes as every shard should survive. Each must commit an entry afterwards.
     fn lose_minority(&mut self) -> Result<(), String> {
         self.run_for(self.with_slow_syncs(0) / 10 + 1_000);
-        let voters = shards().filter_map(|shard| Some(self.led(shard)?.voters.len())).min();
+        let voters = self
+            .shards()
+            .filter_map(|shard| Some(self.led(shard)?.voters.len()))
+            .min();
         let first = self.rng.below(self.plan.nodes);
         for offset in 0..(voters.unwrap_or(1) as u64 - 1) / 2 {
             self.die(1 + (first + offset) % self.plan.nodes, Death::PowerCut);

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use client::{
-    DataPlane, LEVEL_OF_FENCES, LiveFile, LiveRings, MetadataPlane, Phase, RING_FILES_TABLE, RING_STATE_TABLE,
-    RingState, below_level, piece_key,
+    DataPlane, LEVEL_OF_FENCES, LiveFile, LiveRings, Phase, RING_FILES_TABLE, RING_STATE_TABLE, RingState, below_level,
+    piece_key,
 };
 use ids::{DeviceId, PolicyId, ShardId};
 use metadata::command::Command;
@@ -136,7 +136,9 @@ async fn raise_fences(context: &WorkContext, policy: PolicyId, epoch: u64) -> Re
         ));
     }
     context.board.state(&name(policy), "raising the fence in every shard");
-    for shard in (1..=context.client.key_shards()).map(ShardId) {
+    // Not from the copy: a shard that was added just now may have got its fence before this phase.
+    let layout = context.client.read_layout(SHARD_DEADLINE).await;
+    for shard in (1..=layout.map_err(|e| e.to_string())?.0.shards.count).map(ShardId) {
         let ring_version = epoch;
         context
             .tell(shard, Command::RaiseFence { policy, ring_version })

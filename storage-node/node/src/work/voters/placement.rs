@@ -5,16 +5,20 @@
 //! vote in every shard.
 //!
 //! Placement does not flap: while the ring stays the same, every change repairs a shard, spreads it further, or keeps its spread
-//! and evens out the nodes' counts. None of that depends on which nodes are up, which only determines the changes that can be
+//! and evens out the nodes' loads. None of that depends on which nodes are up, which only determines the changes that can be
 //! made now.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ids::{NodeId, ShardId};
+use metadata::shard_weights::ShardWeights;
 use ring::Device;
 
 use crate::shard::VOTERS_MIN;
+
+/// One GiB of rows.
+const WEIGHT_STEP_MIN: u64 = 64;
 
 /// Where a node is. Zones of different regions are different zones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,10 +37,10 @@ pub(super) struct Topology {
 
 /// One shard as its leader sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Members {
-    pub(super) shard: ShardId,
-    pub(super) leader: NodeId,
-    pub(super) voters: BTreeSet<NodeId>,
+pub(in crate::work) struct Members {
+    pub(in crate::work) shard: ShardId,
+    pub(in crate::work) leader: NodeId,
+    pub(in crate::work) voters: BTreeSet<NodeId>,
 }
 
 /// The cluster at one moment.
@@ -51,8 +55,46 @@ pub(super) struct View {
     pub(super) slow: BTreeSet<NodeId>,
     /// The shards that have a leader.
     pub(super) shards: Vec<Members>,
-    /// Whether those are all. Otherwise the nodes' counts are wrong.
+    /// What a vote in each shard adds to a node's load; 1 if it is missing.
+    pub(super) units: BTreeMap<ShardId, usize>,
+    /// Whether every shard has a leader. Otherwise the nodes' counts are wrong.
     pub(super) complete: bool,
+}
+
+impl View {
+    fn unit(&self, shard: ShardId) -> usize {
+        self.units.get(&shard).copied().unwrap_or(1)
+    }
+}
+
+/// Rounds the weights to a few steps, so that small shards count as equal and noise moves nothing: an average shard has 5 units.
+pub(in crate::work) fn units(weights: &ShardWeights) -> BTreeMap<ShardId, usize> {
+    let sum = weights.0.iter().fold(0_u64, |sum, weight| sum.saturating_add(*weight));
+    let step = (sum / weights.0.len().max(1) as u64 / 4).max(WEIGHT_STEP_MIN);
+    let unit = |weight: &u64| 1 + usize::try_from(weight / step).unwrap_or_default();
+    (1..).map(ShardId).zip(weights.0.iter().map(unit)).collect()
+}
+
+/// The voters of `new` shards, chosen as for shards that have too few.
+pub(super) fn founders(view: &View, new: &[ShardId]) -> BTreeMap<ShardId, BTreeSet<NodeId>> {
+    let mut planner = Planner::new(view);
+    let found = |&shard: &ShardId| {
+        let mut members = Members {
+            shard,
+            leader: NodeId(0),
+            voters: BTreeSet::new(),
+        };
+        while let Some(fit) = planner
+            .newcomer(&members, None, true)
+            .filter(|_| members.voters.len() < view.wanted)
+        {
+            members.voters.insert(fit.node);
+            let chosen = planner.candidates.iter_mut().filter(|(node, ..)| *node == fit.node);
+            chosen.for_each(|(_, _, votes, _)| *votes += 1);
+        }
+        (shard, members.voters)
+    };
+    new.iter().map(found).collect()
 }
 
 /// Why voters change, the most pressing first.
@@ -163,7 +205,7 @@ fn overlap(location: Option<Location>, others: &[Location]) -> Overlap {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Fit {
     overlap: Overlap,
-    /// In how many shards it votes.
+    /// The units of the shards in which it votes.
     votes: usize,
     node: NodeId,
 }
@@ -192,8 +234,10 @@ struct Planner<'a> {
 impl<'a> Planner<'a> {
     fn new(view: &'a View) -> Self {
         let mut votes: BTreeMap<NodeId, usize> = BTreeMap::new();
-        for voter in view.shards.iter().flat_map(|members| &members.voters) {
-            *votes.entry(*voter).or_default() += 1;
+        for members in &view.shards {
+            for voter in &members.voters {
+                *votes.entry(*voter).or_default() += view.unit(members.shard);
+            }
         }
         let located = view.topology.locations.iter();
         let eligible = located.filter(|(node, _)| view.topology.eligible.contains(node));
@@ -284,7 +328,7 @@ impl<'a> Planner<'a> {
             let gap = leaves.votes.saturating_sub(joins.votes);
             let reason = if joins.overlap < leaves.overlap {
                 Reason::Spread
-            } else if joins.overlap == leaves.overlap && gap >= 2 && view.complete {
+            } else if joins.overlap == leaves.overlap && gap >= 2 * view.unit(members.shard) && view.complete {
                 Reason::Balance
             } else {
                 return None;

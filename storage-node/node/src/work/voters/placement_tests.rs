@@ -21,6 +21,7 @@ pub(crate) fn view(zones: &[u32], shards: &[&[u64]]) -> View {
         voters: nodes(voters),
     };
     View {
+        units: BTreeMap::new(),
         up: topology.eligible.clone(),
         slow: BTreeSet::new(),
         wanted: VOTERS_MIN,

@@ -220,3 +220,27 @@ async fn mem_1_an_answer_that_is_too_long_or_breaks_off_is_none() {
         );
     }
 }
+
+/// With 32 idle connections from each of 33 nodes, the next one waited a minute for its place.
+#[tokio::test]
+async fn idle_connections_make_room_for_a_new_one() {
+    use rustix::process::{Resource, getrlimit, setrlimit};
+    let mut files = getrlimit(Resource::Nofile);
+    files.current = files.maximum;
+    setrlimit(Resource::Nofile, files).unwrap();
+    let (pair, stored) = (pair().await, blob(0, 10));
+    let mut idle = Vec::new();
+    for _ in 0..crate::blob_http::server::CONNECTIONS_MAX + 3 {
+        let mut socket = raw(&pair.server).await;
+        socket.write_all(&put_of(&stored)).await.unwrap();
+        let mut connection = Connection::new(socket);
+        let answered = tokio::time::timeout(Duration::from_secs(30), status(&mut connection)).await;
+        assert!(answered.is_ok_and(|status| status < 300), "connection {}", idle.len());
+        idle.push(connection);
+    }
+    assert!(
+        idle[0].read_answer(&Method::PUT).await.is_err(),
+        "the oldest was closed"
+    );
+    assert!(idle[3].is_idle());
+}

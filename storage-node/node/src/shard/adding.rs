@@ -1,0 +1,127 @@
+//! Opens the replicas of shards that were added to the cluster, and remembers their number.
+//!
+//! A node has a replica of every shard, which stays empty unless it becomes a member. The number is kept in the store, because
+//! a node must open its replicas before the system shard has a majority.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use client::ShardLayout;
+use ids::{NodeId, ShardId};
+use metadata::rows::{Family, ReadRows};
+use metadata::shard_weights::KEY_SHARDS_TABLE;
+use metadata::{codec, keys};
+use serde::{Deserialize, Serialize};
+use wire::calls::ShardFault;
+
+use super::layout;
+use super::renewal::fatal;
+use super::shards::{Running, Shards};
+use super::types::{from_value, to_value};
+use super::writer::Durability;
+use crate::shard::{ReadSpaces, Space, StoreFailed, WriteSet};
+
+/// The key shards that a store knows of.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct KeyShards {
+    pub(crate) count: u64,
+    /// How many of them may have buckets.
+    pub(crate) ready: u64,
+}
+
+impl KeyShards {
+    /// Blocks on the store.
+    pub(super) fn load(store: &dyn ReadSpaces, configured: u64) -> Result<Self, StoreFailed> {
+        let stored = store.get(Space::State, &layout::key_shards())?;
+        let initial = Self {
+            count: configured,
+            ready: configured,
+        };
+        stored.map_or(Ok(initial), |value| from_value(&value))
+    }
+
+    pub(super) fn row(self) -> WriteSet {
+        let mut set = WriteSet::new();
+        set.put(Space::State, layout::key_shards(), to_value(&self));
+        set
+    }
+}
+
+/// What the rows of a system shard say.
+pub(super) fn layout_in(rows: &dyn ReadRows, configured: u64) -> Option<ShardLayout> {
+    ShardLayout::of(configured, |key| {
+        let row = rows.get(Family::Records, &keys::record(KEY_SHARDS_TABLE, key)).ok()??;
+        Some(codec::decode_row::<metadata::model::Record>(&row).ok()?.value)
+    })
+}
+
+impl Shards {
+    /// How many key shards this node has opened.
+    pub(crate) fn key_shards(&self) -> u64 {
+        let known = self.running().map(|running| running.node.key_shards.lock().count);
+        known.unwrap_or(self.inner.options.key_shards)
+    }
+
+    pub(crate) fn set_homes(&self, layout: &ShardLayout) {
+        if let Ok(running) = self.running() {
+            let leaders = layout.nodes.leaders.iter();
+            *running.node.homes.lock() = leaders.map(|(shard, home)| (ShardId(*shard), NodeId(*home))).collect();
+        }
+    }
+
+    /// Whether [`Self::set_count`] would change anything.
+    pub(crate) fn has_other_count(&self, layout: &ShardLayout) -> bool {
+        let differs = |running: Arc<Running>| wanted(&running, layout) != *running.node.key_shards.lock();
+        self.running().is_ok_and(differs)
+    }
+
+    /// Stores the number of shards, and opens those that this node lacks.
+    pub(crate) async fn set_count(&self, layout: &ShardLayout) -> Result<(), ShardFault> {
+        let Some((_turn, running)) = self.undisturbed()? else {
+            return Ok(());
+        };
+        let (node, wanted) = (&running.node, wanted(&running, layout));
+        let written = node.writer.write(wanted.row(), Durability::Synced);
+        written.await.map_err(fatal)?;
+        for shard in (1..=wanted.count).map(ShardId) {
+            if running.groups.get(shard).is_none() {
+                running.open_group(shard).await.map_err(fatal)?;
+            }
+        }
+        *node.key_shards.lock() = wanted;
+        Ok(())
+    }
+
+    /// Initializes the new shards whose founder this node's store is.
+    pub(crate) async fn found(&self, layout: &ShardLayout) -> Result<(), ShardFault> {
+        let Some((_turn, running)) = self.undisturbed()? else {
+            return Ok(());
+        };
+        let (identity, known) = (running.node.identity, *running.node.key_shards.lock());
+        let store = format!("{:032x}", identity.incarnation);
+        // DUR-5: every founder names the same members, and a store that has replaced a founder's knows nothing of its votes.
+        let is_own = |founders: &BTreeMap<u64, String>| founders.get(&identity.node.0) == Some(&store);
+        let pending = layout.shards.founders.range(known.ready.max(layout.ready()) + 1..);
+        for (shard, founders) in pending.filter(|(_, founders)| is_own(founders)) {
+            let members: BTreeSet<NodeId> = founders.keys().copied().map(NodeId).collect();
+            let group = running.groups.get(ShardId(*shard)).ok_or(ShardFault::NoSuchShard)?;
+            group.initialize(&members).await?;
+        }
+        Ok(())
+    }
+
+    /// `None` while the store is quarantined, or a recovery or renewal is waiting for it.
+    fn undisturbed(&self) -> Result<Option<(impl Sized + Send, Arc<Running>)>, ShardFault> {
+        let (turn, running) = (self.inner.renewing.try_lock().ok(), self.running()?);
+        Ok(turn.filter(|_| running.node.quarantined().is_none()).zip(Some(running)))
+    }
+}
+
+/// The number falls after a restore, or if the node's configuration was wrong, but never below a shard with rows here.
+fn wanted(running: &Running, layout: &ShardLayout) -> KeyShards {
+    let used = running.groups.iter().filter(|group| group.is_initialized());
+    KeyShards {
+        count: used.map(|group| group.shard.0).fold(layout.shards.count, u64::max),
+        ready: layout.ready(),
+    }
+}
