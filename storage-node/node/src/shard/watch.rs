@@ -18,16 +18,14 @@ const WAIT_MAX: Duration = Duration::from_millis(500);
 /// One page for a watcher.
 pub(crate) async fn page(group: &ShardGroup, feed: &SystemFeed, call: WatchCall) -> Result<WatchPage, ShardFault> {
     group.check_runs()?;
-    // The watcher should try another node at once, and keep its copy.
-    if group.state.next_index() == 0 {
-        return Err(ShardFault::Unavailable(
-            "this node has no copy of the system shard".to_owned(),
-        ));
-    }
     if group.rows_fault().is_some() {
         return Ok(to_be_made_anew());
     }
     match call.from {
+        // The watcher should try another node at once, and keep its copy.
+        WatchFrom::Nothing | WatchFrom::Index(_) if group.state.next_index() == 0 => Err(ShardFault::Unavailable(
+            "this node has no copy of the system shard".to_owned(),
+        )),
         WatchFrom::Nothing => dump(group, feed, None).await,
         // An outdated or removed replica would end another one's dump with rows missing.
         WatchFrom::Dump { index, .. } if group.state.next_index() <= index => Ok(to_be_made_anew()),

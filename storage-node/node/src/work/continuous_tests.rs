@@ -87,7 +87,10 @@ impl World {
 
     /// Returns a time after all writes so far, once the backup reaches it. Later writes get later times.
     async fn backed_up(&self) -> u64 {
-        let written_ms = self.bench.summary().await.time_ms.max(self.bench.clock.now_ms());
+        let (client, mut written_ms) = (self.bench.client(), self.bench.clock.now_ms());
+        for shard in (0..=client.key_shards()).map(ShardId) {
+            written_ms = written_ms.max(client::summary_of(client, shard, DEADLINE).await.unwrap().time_ms);
+        }
         self.bench.clock.advance_ms(written_ms + 1 - self.bench.clock.now_ms());
         until("the backup has all writes", async || {
             self.state()
@@ -179,7 +182,7 @@ async fn a_restore_stops_at_any_time_in_all_shards_also_in_added_ones() {
     world.remote.is_gone.store(true, Ordering::SeqCst);
     std::fs::remove_dir_all(world.remote.dir.path().join(format!("continuous-{CLUSTER}/shard-2"))).unwrap();
     let lacking = world.restored(Until::Newest).await.unwrap_err();
-    assert!(lacking.contains("it lacks shard 2"), "{lacking}");
+    assert!(lacking.contains("shard 2 has no complete full copy"), "{lacking}");
     world.bench.end().await;
 }
 

@@ -64,7 +64,7 @@ async fn search(context: WorkContext, shard: ShardId, pauses: Turns) {
         Err(why) => return context.board.failed(NAME, why),
     };
     let options = context.options;
-    let pass_s = options.settings.search_pass_s();
+    let pass_s = options.settings.check_pass_s;
     let interval = rest(pass_s, options.missing_interval);
     let mut begins = Instant::now() + rest_left(&bookmark.note, interval, context.clock.now_ms());
     let (mut schedule, mut limit) = (Schedule::new(pass_s), STREAMS_PER_STEP);

@@ -173,7 +173,8 @@ async fn scrub_device(context: WorkContext, device: DeviceId, turns: Turns) {
             None => tokio::time::sleep(context.options.idle_pause).await,
         }
     };
-    let (rate, pass_s) = context.options.settings.scrub_pace();
+    let settings = context.options.settings;
+    let (rate, pass_s) = (settings.scrub_bytes_per_s.max(1), settings.check_pass_s);
     let usual = |bytes: u64| Duration::from_millis(bytes.saturating_mul(1000) / rate);
     let (mut begun, mut schedule) = (Instant::now(), Schedule::new(pass_s));
     while let Some(disk) = disk(&context, device) {

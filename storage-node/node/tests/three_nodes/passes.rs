@@ -62,8 +62,8 @@ async fn heal_1_the_next_leader_continues_the_search_for_missing_copies() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn check_pass_s_overrides_the_usual_pace_of_search_and_scrub() {
     let settings = WorkSettings {
-        scrub_bytes_per_s: Some(1),
-        check_pass_s: Some(1),
+        scrub_bytes_per_s: 1,
+        check_pass_s: 1,
         ..WorkSettings::default()
     };
     let cluster = Cluster::start(WorkOptions {
