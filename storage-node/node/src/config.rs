@@ -123,35 +123,10 @@ pub struct WorkSettings {
     pub device_patience_s: u64,
     /// The same for the devices of a node that does not answer.
     pub node_patience_s: u64,
-    /// Bytes that scrub reads on each device in a second. Unset: 4 MiB, with which 4 TB take eleven days, or more if needed.
-    #[serde(serialize_with = "rate_or_default")]
-    pub scrub_bytes_per_s: Option<u64>,
+    /// Bytes that scrub reads on each device in a second: 4 TB take eleven days.
+    pub scrub_bytes_per_s: u64,
     /// Scrub and the search for missing copies speed up as needed to finish a pass in this time, in seconds; 0: they do not.
-    /// Unset: 30 days, except that a scrub rate which is set is kept.
-    pub check_pass_s: Option<u64>,
-}
-
-const SCRUB_BYTES_PER_S: u64 = 4 * 1024 * 1024;
-const CHECK_PASS_S: u64 = 30 * 86_400;
-
-#[allow(clippy::ref_option, reason = "serde passes a reference")]
-fn rate_or_default<S: serde::Serializer>(rate: &Option<u64>, to: S) -> Result<S::Ok, S::Error> {
-    to.serialize_u64(rate.unwrap_or(SCRUB_BYTES_PER_S))
-}
-
-impl WorkSettings {
-    /// The time within which the search for missing copies ends a pass; 0 for none.
-    pub(crate) fn search_pass_s(&self) -> u64 {
-        self.check_pass_s.unwrap_or(CHECK_PASS_S)
-    }
-
-    /// Scrub's rate, and the time within which it ends a pass.
-    pub(crate) fn scrub_pace(&self) -> (u64, u64) {
-        match self.scrub_bytes_per_s {
-            Some(rate) => (rate.max(1), self.check_pass_s.unwrap_or(0)),
-            None => (SCRUB_BYTES_PER_S, self.search_pass_s()),
-        }
-    }
+    pub check_pass_s: u64,
 }
 
 impl Default for WorkSettings {
@@ -160,8 +135,8 @@ impl Default for WorkSettings {
             reclaim_delay_s: 3600,
             device_patience_s: 300,
             node_patience_s: 3600,
-            scrub_bytes_per_s: None,
-            check_pass_s: None,
+            scrub_bytes_per_s: 4 * 1024 * 1024,
+            check_pass_s: 0,
         }
     }
 }
@@ -296,22 +271,5 @@ impl NodeConfig {
             secret: self.secret.clone(),
             tls: self.tls.clone(),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn checks_end_within_a_month_unless_the_operator_has_set_their_pace() {
-        let pace = |json: &str| {
-            let settings: WorkSettings = serde_json::from_str(json).unwrap();
-            (settings.scrub_pace(), settings.search_pass_s())
-        };
-        assert_eq!(pace("{}"), ((4 << 20, 2_592_000), 2_592_000));
-        assert_eq!(pace(r#"{"scrub_bytes_per_s": 4194304}"#), ((4 << 20, 0), 2_592_000));
-        assert_eq!(pace(r#"{"check_pass_s": 0}"#), ((4 << 20, 0), 0));
-        assert_eq!(pace(r#"{"scrub_bytes_per_s": 9, "check_pass_s": 60}"#), ((9, 60), 60));
     }
 }
