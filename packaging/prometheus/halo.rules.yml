@@ -102,7 +102,7 @@ groups:
           severity: warning
         annotations:
           summary: The continuous backup of the metadata ({{ $labels.place }}) is {{ $value | humanizeDuration }} behind
-          description: Run "halo admin status" to see why. A restore from it would lose all changes since. See docs/metadata-backups.md
+          description: Run "halo admin status" to see why. A restore from it would lose all changes since. See docs/metadata-backups.md#check-the-backup
 
       - alert: HaloMetadataBackupUnprotected
         expr: max by (job) (halo_metadata_backup_unprotected) > 0
