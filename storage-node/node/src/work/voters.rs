@@ -232,8 +232,11 @@ async fn carry_out(cluster: &impl Cluster, known: &mut Known, change: Change) ->
         // Without a handover, clients would wait for an election. The voters change right after it, or the leaders' own
         // balancing would hand the shard back.
         let hand_over = AdminCall::HandOver { shard, target };
-        cluster.call(members.leader, hand_over, CHANGE_DEADLINE).await?;
-        members.leader = target;
+        match cluster.call(members.leader, hand_over, CHANGE_DEADLINE).await {
+            Ok(()) => members.leader = target,
+            // Among five voters the old leader can win every election, so it removes itself.
+            Err(why) => tracing::info!(%shard, why, "the handover failed"),
+        }
     }
     let replace = AdminCall::ChangeVoters {
         shard,
