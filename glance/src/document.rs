@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use inspector::DiskFormat;
 use openstack::Refusal;
+use openstack::fields::value::{BadText, integer, text};
 use openstack::form::{Document, moment_seconds};
 use serde_json::{Value, json};
 
@@ -181,14 +182,14 @@ fn say_more(properties: &mut BTreeMap<String, String>, name: &str, value: &Value
 }
 
 fn text_or_null(name: &str, value: &Value) -> Result<Option<String>, Refusal> {
-    match value {
-        Value::Null => Ok(None),
-        Value::String(text) if text.chars().count() <= NAME_CHARS_MAX => Ok(Some(text.clone())),
-        Value::String(_) => Err(Refusal::invalid(
+    match text(value, 0..=NAME_CHARS_MAX) {
+        Ok(text) => Ok(Some(text.to_owned())),
+        Err(_) if value.is_null() => Ok(None),
+        Err(BadText::TooLong) => Err(Refusal::invalid(
             name,
             &format!("it has more than {NAME_CHARS_MAX} characters"),
         )),
-        _ => Err(Refusal::invalid(name, "it must be a string")),
+        Err(_) => Err(Refusal::invalid(name, "it must be a string")),
     }
 }
 
@@ -199,9 +200,8 @@ fn flag(name: &str, value: &Value) -> Result<bool, Refusal> {
 }
 
 fn need(name: &str, value: &Value) -> Result<u32, Refusal> {
-    let need = value.as_u64().and_then(|need| u32::try_from(need).ok());
-    let need = need.filter(|need| *need <= NEED_MAX);
-    need.ok_or_else(|| Refusal::invalid(name, &format!("it is not a whole number from 0 to {NEED_MAX}")))
+    integer(value, 0..=NEED_MAX)
+        .ok_or_else(|| Refusal::invalid(name, &format!("it is not a whole number from 0 to {NEED_MAX}")))
 }
 
 fn container_format(value: &Value) -> Result<Option<String>, Refusal> {

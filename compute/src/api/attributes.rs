@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use openstack::Refusal;
 use openstack::fields::ReadField;
+use openstack::fields::value;
 use serde_json::Value;
 
 use super::check::{Fields, is_label, name, printable};
@@ -147,9 +148,9 @@ pub(super) fn metadata_items(value: &Value) -> Result<BTreeMap<String, String>, 
                 "a key must be 1 to 255 letters, digits, '-', '_', ':', '.' and ' '",
             ));
         }
-        match value.as_str().filter(|text| text.chars().count() <= TEXT_CHARS_MAX) {
-            Some(text) => Ok((key.clone(), text.to_owned())),
-            None => Err(refuse("a value must be a string of at most 255 characters")),
+        match value::text(value, 0..=TEXT_CHARS_MAX) {
+            Ok(text) => Ok((key.clone(), text.to_owned())),
+            Err(_) => Err(refuse("a value must be a string of at most 255 characters")),
         }
     };
     value
@@ -161,7 +162,7 @@ pub(super) fn metadata_items(value: &Value) -> Result<BTreeMap<String, String>, 
 }
 
 pub(super) fn tag(text: &str) -> Result<String, Refusal> {
-    match (1..=TAG_CHARS_MAX).contains(&text.chars().count()) && !text.contains([',', '/']) {
+    match value::is_tag(text, TAG_CHARS_MAX) {
         true => Ok(text.to_owned()),
         false => Err(Refusal::invalid(
             "tags",

@@ -1,7 +1,7 @@
 //! Validates request values against Nova's schemas.
 
 use openstack::Refusal;
-use openstack::fields::boolean_word;
+use openstack::fields::value::{BadText, boolean, count, text};
 use serde_json::{Map, Value};
 
 /// An object of a request.
@@ -25,38 +25,28 @@ pub(crate) fn printable(c: char) -> bool {
 
 /// A name: 1 to 255 printable characters, no space at either end.
 pub(crate) fn name(field: &str, value: &Value) -> Result<String, Refusal> {
-    let text = value
-        .as_str()
-        .ok_or_else(|| Refusal::invalid(field, "it must be a string"))?;
-    match text.chars().count() {
-        0 => Err(Refusal::invalid(field, "'' is too short")),
-        256.. => Err(Refusal::invalid(field, "it has more than 255 characters")),
-        _ if !text.chars().all(printable) => Err(Refusal::invalid(field, "it contains unprintable characters")),
-        _ if text.trim() != text => Err(Refusal::invalid(field, "it begins or ends with a space")),
-        _ => Ok(text.to_owned()),
-    }
+    let why = match text(value, 1..=255) {
+        Err(BadText::WrongType) => "it must be a string",
+        Err(BadText::TooShort) => "'' is too short",
+        Err(BadText::TooLong) => "it has more than 255 characters",
+        Ok(name) if !name.chars().all(printable) => "it contains unprintable characters",
+        Ok(name) if name.trim() != name => "it begins or ends with a space",
+        Ok(name) => return Ok(name.to_owned()),
+    };
+    Err(Refusal::invalid(field, why))
 }
 
 /// A number or a text of digits, at least `least`.
 pub(crate) fn number(field: &str, value: &Value, least: u64) -> Result<u64, Refusal> {
-    let digits = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-    let read = match value {
-        Value::Number(number) => number.as_u64(),
-        Value::String(text) if digits(text) => text.parse().ok(),
-        _ => None,
-    };
-    read.filter(|number| *number >= least)
+    let has_sign = value.as_str().is_some_and(|text| text.starts_with('+'));
+    count(value)
+        .filter(|number| *number >= least && !has_sign)
         .ok_or_else(|| Refusal::invalid(field, &format!("it must be an integer of at least {least}")))
 }
 
 /// Yes or no, in any of the words that OpenStack has for them.
 pub(crate) fn truth(field: &str, value: &Value) -> Result<bool, Refusal> {
-    let read = match value {
-        Value::Bool(truth) => Some(*truth),
-        Value::String(text) => boolean_word(text),
-        _ => None,
-    };
-    read.ok_or_else(|| Refusal::invalid(field, "it is neither true nor false"))
+    boolean(value).ok_or_else(|| Refusal::invalid(field, "it is neither true nor false"))
 }
 
 /// One part of a host name.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use openstack::Refusal;
-use openstack::fields::boolean_word;
+use openstack::fields::value::boolean_word;
 use openstack::form::{moment_seconds, parse_moment};
 use regex::Regex;
 

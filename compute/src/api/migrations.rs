@@ -77,7 +77,7 @@ fn filter(list: &mut Vec<Migration>, name: &str, wanted: &str) -> Result<(), Ref
         return Err(Refusal::invalid(name, "it is not a valid timestamp"));
     }
     list.retain(|migration| match name {
-        "hidden" => openstack::fields::boolean_word(wanted) != Some(true),
+        "hidden" => openstack::fields::value::boolean_word(wanted) != Some(true),
         "host" => migration.source == wanted || migration.destination == wanted,
         "instance_uuid" => wanted.parse() == Ok(migration.server),
         "migration_type" => kind(migration) == wanted,

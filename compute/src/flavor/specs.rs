@@ -143,7 +143,7 @@ fn number<T: std::str::FromStr + std::fmt::Display + PartialOrd>(
 }
 
 fn switch(value: &str) -> Result<bool, &'static str> {
-    openstack::fields::boolean_word(value).ok_or("it must be true or false")
+    openstack::fields::value::boolean_word(value).ok_or("it must be true or false")
 }
 
 fn watchdog(value: &str) -> Result<Option<WatchdogAction>, &'static str> {

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use openstack::Refusal;
+use openstack::fields::value::{BadText, text};
 use openstack::form::Document;
 use serde_json::Value;
 
@@ -305,7 +306,7 @@ impl Field {
     fn read(&self, value: &Value) -> Result<Value, Refusal> {
         let refused = |why: &str| Err(Refusal::invalid(self.name, why));
         match (self.shape, value) {
-            (Text(most), Value::String(text)) if text.chars().count() > most => {
+            (Text(most), _) if text(value, 0..=most) == Err(BadText::TooLong) => {
                 refused(&format!("it has more than {most} characters"))
             }
             (OneOf(known), Value::String(text)) if !known.contains(&text.as_str()) => {

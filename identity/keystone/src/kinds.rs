@@ -1,11 +1,10 @@
 //! The API's resource types, their fields, and how clients see them.
 
 use identity::registry::tables;
+use openstack::fields::schema::{Field, Form, Given, Shape};
 use openstack::form::Document;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
-
-use crate::form::{Field, Form, Given, Shape};
 
 /// One kind of thing.
 pub(crate) struct Kind {

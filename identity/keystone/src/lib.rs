@@ -15,7 +15,6 @@ mod credential_bounds;
 mod credentials;
 mod ec2;
 mod endpoints;
-mod form;
 mod groups;
 mod kinds;
 mod limits;

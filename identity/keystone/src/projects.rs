@@ -5,12 +5,12 @@ use std::sync::Arc;
 use http::StatusCode;
 use identity::policy::is_service_project;
 use identity::registry::rights::{self, Actor, PROJECT_DEPTH_MAX, Place};
+use openstack::fields::schema::check_tags;
 use openstack::form::{Document, text};
 use openstack::{Answer, Refusal, Target};
 use serde_json::{Value, json};
 
 use crate::Call;
-use crate::form::check_tags;
 use crate::kinds::{DOMAIN, GROUP, Kind, PROJECT, USER, shown};
 use crate::manager_bounds::refuse_admin_project;
 use crate::resources::{

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use identity::NewLimit;
 use openstack::fields::quota;
+use openstack::fields::value::boolean;
 use openstack::{Answer, Target};
 use serde_json::{Value, json};
 
@@ -81,11 +82,11 @@ pub(super) async fn details(call: Arc<Call>) -> Result<Answer> {
 pub(super) async fn update(call: Arc<Call>) -> Result<Answer> {
     let project = named_project(&call)?;
     let fields = openstack::form::inner(&call.body, "quota")?;
-    let force = fields.get("force").is_some_and(|force| *force == true);
+    let force = fields.get("force").and_then(boolean) == Some(true);
     let (current, defaults) = (resources(&call, project).await?, resources(&call, DEFAULTS).await?);
     let mut limits = Vec::new();
     for (name, value) in fields {
-        if matches!(name.as_str(), "force" | "check_limit") && value.is_boolean() {
+        if matches!(name.as_str(), "force" | "check_limit") && boolean(value).is_some() {
             continue;
         }
         let known = current.iter().zip(&defaults).find(|((known, ..), _)| known == name);

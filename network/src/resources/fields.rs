@@ -5,7 +5,8 @@ use std::net::Ipv4Addr;
 
 use compute_protocol::Cidr;
 use openstack::Refusal;
-use openstack::fields::{Wording, asks_for_nothing};
+use openstack::fields::Wording;
+use openstack::fields::value::asks_for_nothing;
 use serde_json::Value;
 
 use crate::errors::{Result, invalid};

@@ -1,7 +1,8 @@
 //! The values that request bodies have, with Cinder's errors.
 
 use openstack::Refusal;
-use openstack::fields::{ReadField, asks_for_nothing, boolean_word};
+use openstack::fields::ReadField;
+use openstack::fields::value::{self, asks_for_nothing, boolean_word};
 use openstack::form::{Document, inner};
 use serde_json::Value;
 use uuid::Uuid;
@@ -32,9 +33,9 @@ pub(super) fn label(given: &Document, name: &str) -> Result<Option<String>, Refu
 }
 
 pub(super) fn text(name: &str, value: &Value) -> Result<String, Refusal> {
-    let text = value.as_str().filter(|text| text.chars().count() <= TEXT_CHARS_MAX);
-    text.map(str::to_owned)
-        .ok_or_else(|| Refusal::invalid(name, "it must be a string of at most 255 characters"))
+    value::text(value, 0..=TEXT_CHARS_MAX)
+        .map(str::to_owned)
+        .map_err(|_| Refusal::invalid(name, "it must be a string of at most 255 characters"))
 }
 
 pub(super) fn id(name: &str, value: &Value) -> Result<Uuid, Refusal> {
@@ -43,14 +44,11 @@ pub(super) fn id(name: &str, value: &Value) -> Result<Uuid, Refusal> {
 }
 
 pub(super) fn number(name: &str, value: &Value) -> Result<u64, Refusal> {
-    let number = value.as_u64().or_else(|| value.as_str()?.parse().ok());
-    number.ok_or_else(|| Refusal::invalid(name, "it must be a positive integer"))
+    value::count(value).ok_or_else(|| Refusal::invalid(name, "it must be a positive integer"))
 }
 
 pub(super) fn boolean(name: &str, value: &Value) -> Result<bool, Refusal> {
-    let read = value
-        .as_str()
-        .map_or_else(|| boolean_word(&value.to_string()), boolean_word);
+    let read = value::boolean(value).or_else(|| boolean_word(&value.as_u64()?.to_string()));
     read.ok_or_else(|| Refusal::invalid(name, "it must be true or false"))
 }
 

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use openstack::fields::boolean_word;
+use openstack::fields::value::boolean_word;
 use openstack::{Answer, Refusal};
 use serde_json::{Value, json};
 

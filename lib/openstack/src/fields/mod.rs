@@ -1,4 +1,10 @@
 //! Reads the fields of a request's body. Each service chooses the words of its errors.
+//!
+//! [`value`] checks single values for all services. A handler reads its fields with [`Fields`] or [`ReadField`]; a document that
+//! is stored as it was sent is checked against a [`schema`].
+
+pub mod schema;
+pub mod value;
 
 use std::marker::PhantomData;
 
@@ -142,22 +148,6 @@ impl<W: Wording> Fields<W> {
             .keys()
             .next()
             .map_or(Ok(()), |name| Err(W::unknown(quoted(name))))
-    }
-}
-
-/// Whether the value of a missing feature's field can be ignored.
-#[must_use]
-pub fn asks_for_nothing(value: &Value) -> bool {
-    value.is_null() || value == false || value == "" || value.as_object().is_some_and(Document::is_empty)
-}
-
-/// Any of the words that OpenStack has for true and false.
-#[must_use]
-pub fn boolean_word(text: &str) -> Option<bool> {
-    match text.to_ascii_lowercase().as_str() {
-        "true" | "1" | "on" | "yes" | "t" | "y" => Some(true),
-        "false" | "0" | "off" | "no" | "f" | "n" => Some(false),
-        _ => None,
     }
 }
 

@@ -2,9 +2,11 @@
 //!
 //! Fields whose names begin with `_` are internal: rows have them, but clients never see or set them.
 
-use openstack::Refusal;
-use openstack::form::{Document, is_id};
 use serde_json::Value;
+
+use super::value::{BadText, integer, is_tag, text};
+use crate::Refusal;
+use crate::form::{Document, is_id};
 
 /// The longest text of a field, in bytes.
 const TEXT_BYTES_MAX: usize = 65_535;
@@ -17,7 +19,7 @@ const URL_BYTES_MAX: usize = 2048;
 
 /// What a field may hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shape {
+pub enum Shape {
     /// 1 to so many characters, not only blanks.
     Name(usize),
     /// Any text of bounded length, or null.
@@ -42,7 +44,7 @@ pub(crate) enum Shape {
 
 /// Whether a field must, may or cannot be given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Given {
+pub enum Given {
     /// At creation; may be changed.
     Required,
     /// At creation only.
@@ -53,29 +55,30 @@ pub(crate) enum Given {
 
 /// One field.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Field {
+pub struct Field {
     /// Its name.
-    pub(crate) name: &'static str,
+    pub name: &'static str,
     /// What it may hold.
-    pub(crate) shape: Shape,
+    pub shape: Shape,
     /// When it may be given.
-    pub(crate) given: Given,
+    pub given: Given,
 }
 
 /// The form of one kind of documents.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Form {
-    /// What sentences call one.
-    pub(crate) called: &'static str,
+pub struct Form {
+    /// Its name in errors.
+    pub called: &'static str,
     /// Its fields.
-    pub(crate) fields: &'static [Field],
-    /// Whether fields nobody knows are kept, as Keystone does for some kinds.
-    pub(crate) keeps_unknown: bool,
+    pub fields: &'static [Field],
+    /// Whether unknown fields are kept, as Keystone does for some kinds.
+    pub keeps_unknown: bool,
 }
 
+#[allow(clippy::missing_errors_doc, reason = "each error is the 400 for a field")]
 impl Form {
     /// A new row out of a body.
-    pub(crate) fn created(&self, given: &Document) -> Result<Document, Refusal> {
+    pub fn created(&self, given: &Document) -> Result<Document, Refusal> {
         for field in self.fields {
             if field.given == Given::Required && !given.contains_key(field.name) {
                 return Err(Refusal::required(field.name));
@@ -87,7 +90,7 @@ impl Form {
     }
 
     /// A row changed as a body says; what may not change must be as it is.
-    pub(crate) fn patched(&self, row: &Document, given: &Document) -> Result<Document, Refusal> {
+    pub fn patched(&self, row: &Document, given: &Document) -> Result<Document, Refusal> {
         for field in self.fields.iter().filter(|field| field.given == Given::Fixed) {
             let same = given
                 .get(field.name)
@@ -124,11 +127,11 @@ impl Form {
 fn check(field: &Field, value: &Value) -> Result<(), Refusal> {
     let refused = |why: &str| Err(Refusal::invalid(field.name, why));
     match (field.shape, value) {
-        (Shape::Name(most), Value::String(text)) => match text.chars().count() {
-            0 => refused("'' is too short"),
-            count if count > most => refused("it is too long"),
-            _ if text.trim().is_empty() => refused("it does not match '[\\S]+'"),
-            _ => Ok(()),
+        (Shape::Name(most), Value::String(_)) => match text(value, 1..=most) {
+            Err(BadText::TooShort) => refused("'' is too short"),
+            Err(_) => refused("it is too long"),
+            Ok(name) if name.trim().is_empty() => refused("it does not match '[\\S]+'"),
+            Ok(_) => Ok(()),
         },
         (Shape::Text, Value::String(text)) if text.len() > TEXT_BYTES_MAX => refused("it is too long"),
         (Shape::Text, Value::String(_) | Value::Null) | (Shape::Bool, Value::Bool(_)) => Ok(()),
@@ -140,9 +143,9 @@ fn check(field: &Field, value: &Value) -> Result<(), Refusal> {
                 refused("it does not match '^[a-zA-Z0-9-_.]+$'")
             }
         }
-        (Shape::Number(least, most), Value::Number(number)) => match number.as_i64() {
-            Some(number) if (least..=most).contains(&number) => Ok(()),
-            _ => refused(&format!("it is not between {least} and {most}")),
+        (Shape::Number(least, most), Value::Number(_)) => match integer(value, least..=most) {
+            Some(_) => Ok(()),
+            None => refused(&format!("it is not between {least} and {most}")),
         },
         (Shape::OneOf(known), Value::String(text)) if known.contains(&text.as_str()) => Ok(()),
         (Shape::OneOf(known), Value::String(_)) => refused(&format!("it is not one of ['{}']", known.join("', '"))),
@@ -159,23 +162,21 @@ fn check(field: &Field, value: &Value) -> Result<(), Refusal> {
     }
 }
 
-/// Whether these are tags, and not too many; `field` is where they stand.
-pub(crate) fn check_tags(field: &str, tags: &[Value]) -> Result<(), Refusal> {
+/// Checks the tags in `field`.
+///
+/// # Errors
+/// When there are too many, or one is no tag.
+pub fn check_tags(field: &str, tags: &[Value]) -> Result<(), Refusal> {
     if tags.len() > TAGS_MAX {
         return Err(Refusal::invalid(field, "there are too many"));
     }
     tags.iter().try_for_each(|tag| match tag.as_str() {
-        Some(tag) if is_tag(tag) => Ok(()),
+        Some(tag) if is_tag(tag, TAG_CHARS_MAX) => Ok(()),
         _ => Err(Refusal::invalid(
             field,
             "a tag must have 1 to 255 characters, without ',' and '/'",
         )),
     })
-}
-
-/// Whether a text has the form of a tag: 1 to 255 characters, without `,` and `/`.
-fn is_tag(tag: &str) -> bool {
-    (1..=TAG_CHARS_MAX).contains(&tag.chars().count()) && !tag.contains([',', '/'])
 }
 
 #[cfg(test)]
@@ -205,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_that_is_refused_hears_why() {
+    fn a_refusal_names_the_field_and_the_reason() {
         for (given, wanted) in [
             (json!({}), "'name' is a required property"),
             (json!({ "name": "123456789" }), "'name': it is too long"),
