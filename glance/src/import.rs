@@ -1,6 +1,8 @@
 //! Imports staged data. One log entry activates the image, records the task and releases the quota. No data is copied.
 
-use ledger::ATTEMPTS_MAX;
+use std::ops::ControlFlow::{Break, Continue};
+
+use ledger::retry_from;
 use openstack::Refusal;
 
 use crate::image::{Content, Image};
@@ -13,12 +15,12 @@ impl Images {
     /// Makes a staged image active, if `check` allows it.
     pub(crate) async fn import_staged(
         &self,
-        mut image: Image,
+        image: Image,
         task: &Task,
         check: impl Fn(&Image) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
-        let id = image.id;
-        for _ in 0..ATTEMPTS_MAX {
+        let (id, check) = (image.id, &check);
+        let attempt = |image: Image| async move {
             check(&image)?;
             let state = image.content.state.after(Event::Import);
             let state = state.map_err(|_| not_staged(&image))?;
@@ -27,11 +29,11 @@ impl Images {
             changes.extend(self.released(id).await?);
             changes.extend(noted(TaskId::draw(since_ms, &*self.rng), id, task));
             match self.change(changes, None).await {
-                Ok(_) => return Ok(()),
-                Err(error) => image = self.found_again(id, error).await?,
+                Ok(_) => Ok(Break(())),
+                Err(error) => self.found_again(id, error).await.map(Continue),
             }
-        }
-        Err(busy(id))
+        };
+        retry_from(image, || busy(id), attempt).await
     }
 }
 

@@ -6,7 +6,9 @@
 //! ```
 
 use futures::{StreamExt, stream};
-use ledger::ATTEMPTS_MAX;
+use std::ops::ControlFlow::{Break, Continue};
+
+use ledger::retry_from;
 use openstack::Refusal;
 use store::{Body, BodyError, RecordCondition, RecordRefusal, StoreError};
 use tokio::sync::{mpsc, oneshot};
@@ -85,8 +87,7 @@ impl Images {
 
     /// Claims at least `needed` bytes, and `ahead` more where there is room; answers how many.
     async fn claim(&self, upload: &Upload, limits: &Limits, needed: u64, ahead: u64) -> Result<u64, Refusal> {
-        let mut wanted = needed + ahead;
-        for _ in 0..ATTEMPTS_MAX {
+        let attempt = |wanted| async move {
             let now = upload.claim();
             let then = Claim::new(&now.owner, upload.way, wanted);
             let mut changes = vec![rows::under_way(&upload.image)];
@@ -95,15 +96,15 @@ impl Images {
             match self.change(changes, None).await {
                 Ok(_) => {
                     upload.set_claim(then);
-                    return Ok(wanted);
+                    Ok(Break(wanted))
                 }
                 Err(error) => match room(&error).map(|room| now.bytes + room) {
-                    Some(most) if most >= needed => wanted = most,
-                    _ => return Err(over(&error).unwrap_or_else(|| upload.ended(error))),
+                    Some(most) if most >= needed => Ok(Continue(most)),
+                    _ => Err(over(&error).unwrap_or_else(|| upload.ended(error))),
                 },
             }
-        }
-        Err(Refusal::Unavailable)
+        };
+        retry_from(needed + ahead, || Refusal::Unavailable, attempt).await
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod turns;
 
+use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use clock::{Rng, WallClock};
 use http_server::{Admission, AdmissionOptions};
 use identity::Identity;
 use inspector::{DiskFormat, Inspector};
-use ledger::{ATTEMPTS_MAX, retry_or};
+use ledger::{retry_from, retry_or};
 use openstack::Refusal;
 use serde::{Deserialize, Serialize};
 use store::{
@@ -280,14 +281,14 @@ impl Images {
     /// Says something else about an image: `change` makes it of what the image is, as often as others change it meanwhile.
     pub(crate) async fn retell(
         &self,
-        mut image: Image,
+        image: Image,
         change: impl Fn(&Image) -> Result<About, Refusal>,
     ) -> Result<Image, Refusal> {
-        let id = image.id;
-        for _ in 0..ATTEMPTS_MAX {
+        let (id, change) = (image.id, &change);
+        let attempt = |image: Image| async move {
             let about = change(&image)?;
             if about == image.about {
-                return Ok(image);
+                return Ok(Break(image));
             }
             let changed_ms = self.clock.now_ms();
             let about = About { changed_ms, ..about };
@@ -303,27 +304,27 @@ impl Images {
                         about: version,
                         content: if both { version } else { image.versions.content },
                     };
-                    return Ok(Image {
+                    Ok(Break(Image {
                         about,
                         versions,
                         ..image
-                    });
+                    }))
                 }
-                Err(error) => image = self.found_again(id, error).await?,
+                Err(error) => self.found_again(id, error).await.map(Continue),
             }
-        }
-        Err(busy(id))
+        };
+        retry_from(image, || busy(id), attempt).await
     }
 
     /// Lets something happen to an image's bytes that leaves them as they are, if `check` allows it.
     pub(crate) async fn turn(
         &self,
-        mut image: Image,
+        image: Image,
         event: &Event,
         check: impl Fn(&Image) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
-        let id = image.id;
-        for _ in 0..ATTEMPTS_MAX {
+        let (id, check) = (image.id, &check);
+        let attempt = |image: Image| async move {
             check(&image)?;
             let status = image.content.state.status();
             let state = image.content.state.after(event.clone()).map_err(|_| {
@@ -332,18 +333,18 @@ impl Images {
                 ))
             })?;
             if state == image.content.state {
-                return Ok(());
+                return Ok(Break(()));
             }
             let since_ms = self.clock.now_ms();
             match self
                 .change(rows::moved(&image, &Content::new(state, since_ms)), None)
                 .await
             {
-                Ok(_) => return Ok(()),
-                Err(error) => image = self.found_again(id, error).await?,
+                Ok(_) => Ok(Break(())),
+                Err(error) => self.found_again(id, error).await.map(Continue),
             }
-        }
-        Err(busy(id))
+        };
+        retry_from(image, || busy(id), attempt).await
     }
 
     /// The image as others left it, when that is why a change was refused.

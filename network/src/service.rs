@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use identity::Identity;
-use ledger::{ATTEMPTS_MAX, Changes, Ledger, LedgerError, Uncommitted, retry};
+use ledger::{Changes, Ledger, LedgerError, Uncommitted, retry};
 use openstack::Refusal;
 use store::{RecordCondition, StoreError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -82,7 +82,7 @@ impl Networking {
             let _turn = timeout(QUEUE_WAIT_MAX, self.reading.acquire())
                 .await
                 .map_err(|_| StoreError::SlowDown)?;
-            for _ in 0..ATTEMPTS_MAX {
+            retry(|| async move {
                 let known = self.known();
                 let (state, condition) = match journal::head(&self.ledger).await? {
                     Some(head) if head.row.phase == Phase::Done => {
@@ -92,24 +92,24 @@ impl Networking {
                     None => {
                         // On a full disk the migration cannot begin, and the old records stay in use.
                         if self.ledger.is_upgraded(false).await? && legacy::migrate(&self.ledger, None).await.is_ok() {
-                            continue;
+                            return Ok(None);
                         }
                         let state = legacy::load(&self.ledger, known.clone()).await?;
                         // A migration may have removed records while they were read.
                         if journal::head(&self.ledger).await?.is_some() {
-                            continue;
+                            return Ok(None);
                         }
                         (state, RecordCondition::Absent)
                     }
                     head => {
                         legacy::migrate(&self.ledger, head).await?;
-                        continue;
+                        return Ok(None);
                     }
                 };
                 self.publish(&known, state.clone());
-                return Ok((state, condition));
-            }
-            Err(StoreError::SlowDown.into())
+                Ok(Some((state, condition)))
+            })
+            .await
         })
     }
 

@@ -1,7 +1,7 @@
 //! Handles a host's report about one VM, and responds only after the change is committed.
 
 use compute_protocol::{Event, Report, Verdict, plan};
-use ledger::{ATTEMPTS_MAX, LedgerError};
+use ledger::{LedgerError, retry_or};
 use uuid::Uuid;
 
 use crate::entry::Entry;
@@ -20,57 +20,67 @@ impl Compute {
         if report.event == Event::Starting && self.delays_start(host, report.machine).await? {
             return Ok(refused("the metadata was restored, and the VM may run on another host"));
         }
-        for _ in 0..ATTEMPTS_MAX {
-            let Some(server) = self.server(report.machine).await? else {
-                return self.left(host, report).await;
-            };
-            match report.event {
-                Event::Running => self.contacts.keep_start(host, &server.row.project, true),
-                Event::Failed { again: true, .. } => self.contacts.keep_start(host, &server.row.project, false),
-                _ => {}
-            }
-            let outcome = reported(&server.row, host, report, self.ledger.now_ms());
-            // The host may have lost its firmware, or gone back to an older agent, since the VM was placed there.
-            let missing = match report.event {
-                Event::Starting => self.missing(host, &server.row).await?,
-                _ => Vec::new(),
-            };
-            let unable = !missing.is_empty();
-            let outcome = match outcome {
-                Outcome::Known | Outcome::Changed(_) if unable => reported(
-                    &server.row,
-                    host,
-                    &unsupported(&server.row, report, &missing),
-                    self.ledger.now_ms(),
-                ),
-                outcome => outcome,
-            };
-            let (destination, after) = match outcome {
-                Outcome::Refused(_) if !server.row.is_on(host) => {
-                    // The old VM is off, and its host has none of its data.
-                    if report.event == Event::Evacuated && server.row.has_only_volumes() {
-                        self.drop_copy(host, report.machine).await?;
-                        return self.accepted(host, report.machine).await;
-                    }
-                    return self.left(host, report).await;
-                }
-                Outcome::Refused(why) => return Ok(refused(why)),
-                Outcome::Known => {
-                    self.note_steps(host, report).await?;
-                    return self.accepted(host, report.machine).await;
-                }
-                Outcome::Gone => (None, None),
-                Outcome::Changed(after) => (None, Some(after)),
-                Outcome::Again(mut after) => (self.retry(&mut after).await?, Some(after)),
-            };
-            if self.change(host, report, &server, after, destination).await? {
-                if unable {
-                    return Ok(refused("this host lacks features that the VM's image or networks need"));
-                }
-                return self.accepted(host, report.machine).await;
-            }
+        let verdict = retry_or(|| None, || async { self.try_report(host, report).await.map_err(Some) });
+        match verdict.await {
+            Ok(verdict) => Ok(verdict),
+            Err(Some(error)) => Err(error),
+            Err(None) => Ok(refused("the VM is being changed concurrently; report again")),
         }
-        Ok(refused("the VM is being changed concurrently; report again"))
+    }
+
+    /// None if the VM's row changed meanwhile.
+    async fn try_report(&self, host: &str, report: &Report) -> Result<Option<Verdict>, LedgerError> {
+        let Some(server) = self.server(report.machine).await? else {
+            return Ok(Some(self.left(host, report).await?));
+        };
+        match report.event {
+            Event::Running => self.contacts.keep_start(host, &server.row.project, true),
+            Event::Failed { again: true, .. } => self.contacts.keep_start(host, &server.row.project, false),
+            _ => {}
+        }
+        let outcome = reported(&server.row, host, report, self.ledger.now_ms());
+        // The host may have lost its firmware, or gone back to an older agent, since the VM was placed there.
+        let missing = match report.event {
+            Event::Starting => self.missing(host, &server.row).await?,
+            _ => Vec::new(),
+        };
+        let unable = !missing.is_empty();
+        let outcome = match outcome {
+            Outcome::Known | Outcome::Changed(_) if unable => reported(
+                &server.row,
+                host,
+                &unsupported(&server.row, report, &missing),
+                self.ledger.now_ms(),
+            ),
+            outcome => outcome,
+        };
+        let (destination, after) = match outcome {
+            Outcome::Refused(_) if !server.row.is_on(host) => {
+                // The old VM is off, and its host has none of its data.
+                if report.event == Event::Evacuated && server.row.has_only_volumes() {
+                    self.drop_copy(host, report.machine).await?;
+                    return Ok(Some(self.accepted(host, report.machine).await?));
+                }
+                return Ok(Some(self.left(host, report).await?));
+            }
+            Outcome::Refused(why) => return Ok(Some(refused(why))),
+            Outcome::Known => {
+                self.note_steps(host, report).await?;
+                return Ok(Some(self.accepted(host, report.machine).await?));
+            }
+            Outcome::Gone => (None, None),
+            Outcome::Changed(after) => (None, Some(after)),
+            Outcome::Again(mut after) => (self.retry(&mut after).await?, Some(after)),
+        };
+        if self.change(host, report, &server, after, destination).await? {
+            if unable {
+                return Ok(Some(refused(
+                    "this host lacks features that the VM's image or networks need",
+                )));
+            }
+            return Ok(Some(self.accepted(host, report.machine).await?));
+        }
+        Ok(None)
     }
 
     /// The features without which a host's present agent must not start a VM.

@@ -7,9 +7,10 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
+use std::ops::ControlFlow::{Break, Continue};
 
 use compute_protocol::Reboots;
-use ledger::ATTEMPTS_MAX;
+use ledger::retry_from;
 use network::{Nic, PortOptions};
 use openstack::Refusal;
 use store::RecordCondition;
@@ -124,34 +125,39 @@ impl Compute {
     }
 
     async fn commit_batch(&self, batch: &mut Batch<'_>) -> Result<Vec<Server>, Refusal> {
-        for _ in 0..ATTEMPTS_MAX {
-            let (servers, entry) = self.plan(batch).await?;
-            match self.commit(entry).await {
-                Ok(()) => return Ok(servers),
-                Err(Uncommitted::Obstacle(Obstacle::Quota(resource))) => {
-                    batch.count = self.within_quota(batch, resource).await?;
-                }
-                Err(Uncommitted::Obstacle(Obstacle::Room(_) | Obstacle::Overtaken)) => {
-                    if let Some(first) = batch.order.token_id(&batch.origin.project, 0)
-                        && self.live_or_deleted(first).await?.is_some()
-                    {
-                        return Err(Refusal::Conflict("Another request has used this client token.".into()));
+        retry_from(
+            batch,
+            || Refusal::Unavailable,
+            |batch| async move {
+                let (servers, entry) = self.plan(batch).await?;
+                match self.commit(entry).await {
+                    Ok(()) => return Ok(Break(servers)),
+                    Err(Uncommitted::Obstacle(Obstacle::Quota(resource))) => {
+                        batch.count = self.within_quota(batch, resource).await?;
                     }
-                }
-                Err(Uncommitted::TooLarge) if batch.order.ec2.is_some() && batch.count > batch.order.count.0 => {
-                    batch.count = (batch.count / 2).max(batch.order.count.0);
-                }
-                Err(Uncommitted::TooLarge) => {
-                    return Err(Refusal::BadRequest(format!(
-                        "{} servers with these interfaces, user data and metadata do not fit into one request: ask \
+                    Err(Uncommitted::Obstacle(Obstacle::Room(_) | Obstacle::Overtaken)) => {
+                        if let Some(first) = batch.order.token_id(&batch.origin.project, 0)
+                            && self.live_or_deleted(first).await?.is_some()
+                        {
+                            return Err(Refusal::Conflict("Another request has used this client token.".into()));
+                        }
+                    }
+                    Err(Uncommitted::TooLarge) if batch.order.ec2.is_some() && batch.count > batch.order.count.0 => {
+                        batch.count = (batch.count / 2).max(batch.order.count.0);
+                    }
+                    Err(Uncommitted::TooLarge) => {
+                        return Err(Refusal::BadRequest(format!(
+                            "{} servers with these interfaces, user data and metadata do not fit into one request: ask \
                          for fewer at once.",
-                        batch.count
-                    )));
+                            batch.count
+                        )));
+                    }
+                    Err(Uncommitted::Failed(error)) => return Err(error.into()),
                 }
-                Err(Uncommitted::Failed(error)) => return Err(error.into()),
-            }
-        }
-        Err(Refusal::Unavailable)
+                Ok(Continue(batch))
+            },
+        )
+        .await
     }
 
     pub(crate) async fn key(&self, name: Option<&str>, origin: &Origin) -> Result<Option<Key>, Refusal> {

@@ -1,9 +1,10 @@
 //! Reserves volumes for new and existing servers, and begins to detach them.
 
+use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
 
 use compute_protocol::{DEVICES_FEATURE, GuestName, VOLUMES_FEATURE};
-use ledger::ATTEMPTS_MAX;
+use ledger::retry_from;
 use openstack::Refusal;
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
@@ -217,16 +218,16 @@ impl Compute {
 
     pub(crate) async fn attach_volume(
         &self,
-        mut server: Server,
+        server: Server,
         volume: Volume,
         options: &AttachOptions,
         origin: &Origin,
     ) -> Result<Server, Refusal> {
-        let id = server.id;
+        let (id, volume) = (server.id, &volume);
         self.require_feature(&server, VOLUMES_FEATURE).await?;
         let has_feature = self.supports(require_host(&server)?, DEVICES_FEATURE).await?;
         // Concurrent requests for one server choose the same device name, and all but one start again.
-        for _ in 0..ATTEMPTS_MAX {
+        let attempt = |server: Server| async move {
             let name = check_attach(&server, volume.id, options)?;
             let chosen = AttachOptions {
                 device: Some(name.clone()),
@@ -257,18 +258,18 @@ impl Compute {
                 .update_server_with(id, origin, Some(Verb::AttachVolume), change)
                 .await
             {
-                Ok(after) => return Ok(after),
+                Ok(after) => return Ok(Break(after)),
                 Err(refusal) => refusal,
             };
             self.cancel_reservations(&[reserved]).await;
             let has_name =
                 |mapping: &Mapping| mapping.volume != volume.id && super::same_device(&mapping.device, &name);
             match self.server(id).await? {
-                Some(now) if now.row.volumes.iter().any(has_name) => server = now.row,
-                _ => return Err(refusal),
+                Some(now) if now.row.volumes.iter().any(has_name) => Ok(Continue(now.row)),
+                _ => Err(refusal),
             }
-        }
-        Err(Refusal::Unavailable)
+        };
+        retry_from(server, || Refusal::Unavailable, attempt).await
     }
 
     /// Why the host failed to attach a volume, if it reports that soon. Clients do not read the action log by themselves.

@@ -19,6 +19,7 @@
 //! failures, an attacker who knows the password could try all passcodes.
 
 use std::net::IpAddr;
+use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -217,22 +218,19 @@ impl<'a> Guess<'a> {
 }
 
 impl Counted {
-    async fn end(mut self, records: &Records, verdict: Verdict) -> Result<(), LoginError> {
-        for _ in 0..COUNT_TRIES_MAX {
-            let after = judged(self.row, verdict);
-            let noted = records.note(LOCKOUTS, &self.key, Some(self.version), after.as_ref());
-            match noted.await {
-                Ok(_) => return Ok(()),
+    async fn end(self, records: &Records, verdict: Verdict) -> Result<(), LoginError> {
+        let key = &self.key;
+        let attempt = |(version, row)| async move {
+            let after = judged(row, verdict);
+            match records.note(LOCKOUTS, key, Some(version), after.as_ref()).await {
+                Ok(_) => return Ok(Break(())),
                 Err(IdentityError::Taken) => {}
                 Err(other) => return Err(other.into()),
             }
-            match records.get::<Lockout>(LOCKOUTS, &self.key).await? {
-                Some((version, row)) => (self.version, self.row) = (version, row),
-                // It was swept: whatever it was, it is long ago.
-                None => return Ok(()),
-            }
-        }
-        Err(LoginError::Contended)
+            // A row that is gone had expired.
+            Ok(records.get::<Lockout>(LOCKOUTS, key).await?.map_or(Break(()), Continue))
+        };
+        ledger::retry_from((self.version, self.row), || LoginError::Contended, attempt).await
     }
 }
 

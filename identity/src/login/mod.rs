@@ -19,6 +19,7 @@ mod totp;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::ops::ControlFlow::{Break, Continue};
 
 use futures::future::BoxFuture;
 use serde_json::Value;
@@ -38,9 +39,6 @@ use request::{ApplicationCredentialProof, AuthRequest, DomainName, Named, Reques
 pub(crate) use strangers::Strangers;
 #[cfg(feature = "testing")]
 pub(crate) use totp::passcode;
-
-/// How often a trust with a counted number of uses is tried to be counted while others count too.
-const COUNT_TRIES_MAX: usize = 5;
 
 /// Somebody who proved who they are.
 struct Proven {
@@ -299,50 +297,42 @@ async fn resolve(identity: &Identity, wish: RequestedScope) -> Result<PayloadSco
 /// A token through a trust: its user is the trustor when the trust impersonates.
 async fn through_trust(identity: &Identity, mut payload: TokenPayload, id: &str) -> Result<IssuedToken, LoginError> {
     let found = identity.records.get::<Trust>(TRUSTS, id).await?;
-    let (mut version, mut trust) = found.ok_or(LoginError::Unproven)?;
+    let (version, trust) = found.ok_or(LoginError::Unproven)?;
     if trust.trustee != payload.user {
         return Err(LoginError::Forbidden(
             "You are not authorized to perform the requested action: the user is not the trustee.".into(),
         ));
     }
-    for _ in 0..COUNT_TRIES_MAX {
+    let expires_ms = payload.expires_ms;
+    let count_use = |(version, mut trust): (_, Trust)| async move {
         if trust.deleted_ms.is_some() || trust.end.is_over(identity.records.now_ms()) {
             return Err(LoginError::Unproven);
         }
-        let counted = match trust.remaining_uses {
-            None => Ok(()),
-            Some(0) => return Err(LoginError::Unproven),
-            Some(left) => {
-                trust.remaining_uses = Some(left - 1);
-                if left == 1 {
-                    // It ends with its last token, and makes room for others then.
-                    let last = End::at_us(Some(payload.expires_ms.saturating_mul(1000)));
-                    trust.end = trust.end.earlier(last);
-                }
-                identity.records.replace(TRUSTS, id, version, &trust).await
-            }
+        let Some(left) = trust.remaining_uses else {
+            return Ok(Break(trust));
         };
-        match counted {
-            Ok(()) => {
-                if trust.impersonation {
-                    payload.user.clone_from(&trust.trustor);
-                }
-                payload.scope = trust
-                    .project
-                    .clone()
-                    .map_or(PayloadScope::Unscoped, PayloadScope::Project);
-                payload.trust = Some(id.to_owned());
-                payload.expires_ms = payload.expires_ms.min(trust.end.ms().unwrap_or(u64::MAX));
-                return Ok(identity.issue(payload).await?);
-            }
+        trust.remaining_uses = Some(left.checked_sub(1).ok_or(LoginError::Unproven)?);
+        if left == 1 {
+            // It ends with its last token, and makes room for others then.
+            trust.end = trust.end.earlier(End::at_us(Some(expires_ms.saturating_mul(1000))));
+        }
+        match identity.records.replace(TRUSTS, id, version, &trust).await {
+            Ok(()) => Ok(Break(trust)),
             Err(IdentityError::Taken) => {
                 let again = identity.records.get::<Trust>(TRUSTS, id).await?;
-                (version, trust) = again.ok_or(LoginError::Unproven)?;
+                again.map(Continue).ok_or(LoginError::Unproven)
             }
-            Err(other) => return Err(other.into()),
+            Err(other) => Err(other.into()),
         }
+    };
+    let trust = ledger::retry_from((version, trust), || LoginError::Contended, count_use).await?;
+    if trust.impersonation {
+        payload.user = trust.trustor;
     }
-    Err(LoginError::Contended)
+    payload.scope = trust.project.map_or(PayloadScope::Unscoped, PayloadScope::Project);
+    payload.trust = Some(id.to_owned());
+    payload.expires_ms = expires_ms.min(trust.end.ms().unwrap_or(u64::MAX));
+    Ok(identity.issue(payload).await?)
 }
 
 async fn user_by_id(identity: &Identity, id: &str) -> Result<Option<(String, User)>, LoginError> {

@@ -25,7 +25,7 @@ use uuid::Uuid;
 pub use changes::Changes;
 pub use format::{Format, UnreadableRow};
 pub use lease::LeaseWatch;
-pub use retry::{ATTEMPTS_MAX, Contended, retry, retry_or};
+pub use retry::{ATTEMPTS_MAX, Contended, retry, retry_from, retry_or};
 pub use row::{Stored, decode, encode, hide_from_0_2, stored, stored_rows};
 
 /// How long the shard may take to respond.

@@ -1,5 +1,7 @@
 //! Repeats a change until no other request has changed its records first.
 
+use std::ops::ControlFlow;
+
 use store::StoreError;
 
 /// How often a change is tried. Each conflict means that another request succeeded.
@@ -30,9 +32,26 @@ pub async fn retry_or<T, E, F>(contended: impl FnOnce() -> E, mut attempt: impl 
 where
     F: Future<Output = Result<Option<T>, E>>,
 {
+    retry_from((), contended, |()| {
+        let outcome = attempt();
+        async { Ok(outcome.await?.map_or(ControlFlow::Continue(()), ControlFlow::Break)) }
+    })
+    .await
+}
+
+/// As [`retry_or`], where an attempt passes what it has learned to the next one, such as the row that it read again.
+pub async fn retry_from<S, T, E, F>(
+    mut state: S,
+    contended: impl FnOnce() -> E,
+    mut attempt: impl FnMut(S) -> F,
+) -> Result<T, E>
+where
+    F: Future<Output = Result<ControlFlow<T, S>, E>>,
+{
     for _ in 0..ATTEMPTS_MAX {
-        if let Some(done) = attempt().await? {
-            return Ok(done);
+        match attempt(state).await? {
+            ControlFlow::Break(done) => return Ok(done),
+            ControlFlow::Continue(next) => state = next,
         }
     }
     Err(contended())

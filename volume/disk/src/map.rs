@@ -1,12 +1,13 @@
 //! The block map as one open disk sees it.
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow::{Break, Continue};
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use ledger::{ATTEMPTS_MAX, Contended, Stored};
+use ledger::{Contended, Stored, retry_from};
 use parking_lot::Mutex;
 use store::Record;
 
@@ -95,9 +96,8 @@ impl Map {
         Ok(slots)
     }
 
-    pub(crate) async fn pages(&self, mut wanted: Vec<u64>) -> Result<BTreeMap<u64, Resolved>, DiskError> {
-        let mut pages = BTreeMap::new();
-        for _ in 0..ATTEMPTS_MAX {
+    pub(crate) async fn pages(&self, wanted: Vec<u64>) -> Result<BTreeMap<u64, Resolved>, DiskError> {
+        let attempt = |(mut wanted, mut pages): (Vec<u64>, BTreeMap<_, _>)| async move {
             let mut misses = Vec::new();
             for &page in &wanted {
                 match self.cache.get(page) {
@@ -106,7 +106,7 @@ impl Map {
                 }
             }
             if misses.is_empty() {
-                return Ok(pages);
+                return Ok(Break(pages));
             }
             wanted = misses.iter().map(|miss| miss.page).collect();
             pages.extend(self.load(&wanted).await?);
@@ -116,8 +116,9 @@ impl Map {
                 }
             }
             wanted.retain(|page| !pages.contains_key(page));
-        }
-        Err(Contended.into())
+            Ok(Continue((wanted, pages)))
+        };
+        retry_from((wanted, BTreeMap::new()), || Contended.into(), attempt).await
     }
 
     /// Omits the pages whose lookup raced with a change. One query suffices for pages that are in the disk's first layer,

@@ -3,11 +3,12 @@
 //! Every request reads the record from the process's copy of the system shard. The cache only saves parsing: an entry is used if
 //! its bytes equal the record's, so it is never stale, not even after a metadata restore has reused record versions.
 
+use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
 
 use access_policy::PublicAccessBlock;
 use bytes::Bytes;
-use ledger::ATTEMPTS_MAX;
+use ledger::retry_from;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use store::{Bucket, BucketConfig, BucketId, RecordCondition, RequestContext, ShardId, Store, StoreError};
@@ -113,37 +114,39 @@ impl AccessRecords {
         bucket: &Bucket,
         mut edit: impl FnMut(&mut AccessSettings) -> Result<(), E> + Send,
     ) -> Result<Result<(), E>, StoreError> {
-        let mut wrote_document = false;
-        for _ in 0..ATTEMPTS_MAX {
-            let is_upgraded = self.store.is_upgraded(cx, ShardId::SYSTEM).await?;
-            let (old, expect) = self.load(cx, bucket).await?;
-            let mut new = old.clone();
-            if let Err(refusal) = edit(&mut new) {
-                return Ok(Err(refusal));
-            }
-            new.normalize();
-            if !is_upgraded && new != AccessSettings::only(new.block) {
-                self.store.check_upgraded(cx, ShardId::SYSTEM).await?;
-                continue;
-            }
-            if !is_upgraded && new != old {
-                let document = new.block.map(block_document);
-                self.store.set_document(cx, bucket, BLOCK_DOCUMENT, document).await?;
-                // If the upgrade finished meanwhile, another request may be copying the previous document into a record.
-                wrote_document = true;
-                continue;
-            }
-            if is_upgraded && (new != old || wrote_document) {
-                match self.write(cx, bucket, expect, &new).await {
-                    Err(StoreError::RecordConflict { .. }) => continue,
-                    written => written?,
+        retry_from(
+            (&mut edit, false),
+            || StoreError::SlowDown,
+            |(edit, wrote_document)| async move {
+                let is_upgraded = self.store.is_upgraded(cx, ShardId::SYSTEM).await?;
+                let (old, expect) = self.load(cx, bucket).await?;
+                let mut new = old.clone();
+                if let Err(refusal) = edit(&mut new) {
+                    return Ok(Break(Err(refusal)));
                 }
-            }
-            // Also without a write: an equal change by another request may not have settled yet.
-            self.store.settle_records().await;
-            return Ok(Ok(()));
-        }
-        Err(StoreError::SlowDown)
+                new.normalize();
+                if !is_upgraded && new != AccessSettings::only(new.block) {
+                    self.store.check_upgraded(cx, ShardId::SYSTEM).await?;
+                    return Ok(Continue((edit, wrote_document)));
+                }
+                if !is_upgraded && new != old {
+                    let document = new.block.map(block_document);
+                    self.store.set_document(cx, bucket, BLOCK_DOCUMENT, document).await?;
+                    // If the upgrade finished meanwhile, another request may be copying the previous document into a record.
+                    return Ok(Continue((edit, true)));
+                }
+                if is_upgraded && (new != old || wrote_document) {
+                    match self.write(cx, bucket, expect, &new).await {
+                        Err(StoreError::RecordConflict { .. }) => return Ok(Continue((edit, wrote_document))),
+                        written => written?,
+                    }
+                }
+                // Also without a write: an equal change by another request may not have settled yet.
+                self.store.settle_records().await;
+                Ok(Break(Ok(())))
+            },
+        )
+        .await
     }
 
     async fn load(

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use ledger::{ATTEMPTS_MAX, Contended, Stored};
+use ledger::{Stored, retry};
 use store::{Record, RecordChange, RecordCondition};
 use tokio::time::Instant;
 
@@ -82,16 +82,17 @@ impl Disks {
 
     /// Does all queued work now, whichever process has begun it.
     pub async fn settle(&self) -> Result<(), DiskError> {
-        for _ in 0..ATTEMPTS_MAX {
+        retry(|| async move {
             let (queued, complete) = self.queued().await;
             if queued.is_empty() {
-                return complete;
+                return complete.map(Some);
             }
             for family in queued.into_keys() {
                 self.pass(family, true).await?;
             }
-        }
-        Err(Contended.into())
+            Ok(None)
+        })
+        .await
     }
 
     /// Takes the family's lease and does a bounded amount of its work.
