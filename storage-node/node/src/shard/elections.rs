@@ -50,6 +50,10 @@ struct State {
 }
 
 impl State {
+    fn is_undecided(&self, current: Option<Vote>, is_live: impl Fn(NodeId) -> bool) -> bool {
+        self.asked == current && self.pending.iter().copied().any(is_live)
+    }
+
     fn outdo(&mut self, vote: Vote) {
         if self.outdone.replace(vote).is_some_and(|before| before != vote) {
             self.paused_until = Some(Instant::now() + SHORTER_LOG_PAUSE);
@@ -95,8 +99,7 @@ impl Elections {
         if current.is_some_and(|vote| vote.is_committed()) {
             (state.outdone, state.paused_until) = (None, None);
         }
-        let undecided = state.asked == current && state.pending.iter().copied().any(is_live);
-        undecided || state.paused_until.is_some_and(|until| Instant::now() < until)
+        state.is_undecided(current, is_live) || state.paused_until.is_some_and(|until| Instant::now() < until)
     }
 }
 
@@ -104,6 +107,14 @@ impl ShardGroup {
     /// Lets this replica start elections, or forbids it.
     pub(super) fn allow_elections(&self, allowed: bool) {
         self.switch_elections(|state| state.allowed = allowed);
+    }
+
+    /// Whether this replica is a candidate, and a live peer has not responded yet.
+    pub(super) fn awaits_votes(&self) -> bool {
+        let (vote, is_live) = (self.log.newest_vote(), |peer| {
+            self.node.peers.heard_within(peer, HEARD_WITHIN)
+        });
+        self.contacts.elections.0.lock().is_undecided(vote, is_live)
     }
 
     fn switch_elections(&self, change: impl FnOnce(&mut State)) {

@@ -94,6 +94,8 @@ struct Tail {
     vote: Option<Vote>,
     /// The last vote that was given to be stored since the start.
     newest_vote: Option<Vote>,
+    /// When that was.
+    voted: Option<Instant>,
     purged: Option<LogId>,
     last: Option<LogId>,
     /// The latest entries without gaps, ending with `last`, and their encoded sizes.
@@ -201,6 +203,11 @@ impl ShardLog {
     /// The vote that openraft last changed to, which may not be synced yet.
     pub(super) fn newest_vote(&self) -> Option<Vote> {
         self.inner.tail.lock().newest_vote
+    }
+
+    /// When the vote last changed, or else when the log was opened.
+    pub(super) fn voted(&self) -> Instant {
+        self.inner.tail.lock().voted.unwrap_or(self.inner.opened)
     }
 
     pub(super) fn appended(&self) -> watch::Receiver<Option<LogId>> {
@@ -441,7 +448,10 @@ impl RaftLogStorage<ShardTypes> for ShardLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
-        self.inner.tail.lock().newest_vote = Some(*vote);
+        {
+            let mut tail = self.inner.tail.lock();
+            (tail.newest_vote, tail.voted) = (Some(*vote), Some(Instant::now()));
+        }
         let mut set = WriteSet::new();
         set.put(Space::State, layout::vote(self.inner.parts.shard), to_value(vote));
         let written = self.write(set, Durability::Synced).await;

@@ -234,7 +234,7 @@ async fn carry_out(cluster: &impl Cluster, known: &mut Known, change: Change) ->
         let hand_over = AdminCall::HandOver { shard, target };
         match cluster.call(members.leader, hand_over, CHANGE_DEADLINE).await {
             Ok(()) => members.leader = target,
-            // Among five voters the old leader can win every election, so it removes itself.
+            // The old leader then removes itself.
             Err(why) => tracing::info!(%shard, why, "the handover failed"),
         }
     }

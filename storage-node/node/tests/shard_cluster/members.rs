@@ -124,6 +124,24 @@ async fn a_handover_loses_no_write() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_was_just_elected_hands_over_in_one_election() {
+    let cluster = Cluster::start(3, |_| {}).await;
+    // Busy cores may cause another election, so it is tried until it works.
+    let hand_over_twice = || async {
+        for _ in 0..2 {
+            let old = cluster.leader(SYSTEM).await;
+            let target = cluster.running().into_iter().find(|node| *node != old).unwrap();
+            let term = |node| cluster.node(node).status().shards[0].term;
+            let before = term(old);
+            let handed = cluster.node(old).hand_over(SYSTEM, target).await.ok()?;
+            (handed && term(target) == before + 1).then_some(())?;
+        }
+        Some(())
+    };
+    cluster.until_async("both handovers succeed", hand_over_twice).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_node_without_a_replica_or_leader_says_so() {
     let cluster = Cluster::start(3, |options| {
         options.log_limits = LogLimits::default();
