@@ -2,6 +2,7 @@
 //!
 //! Networks, volumes and EC2 have no roles of their own, because release 0.2 does not start with a role that it does not know.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 
@@ -10,11 +11,12 @@ use compute::{Broker, BrokerSettings, ComputeOptions};
 use proxy::s3::S3Options;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use serde::{Deserialize, Serialize};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
 use url::Url;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::{Config, FilePath, Role, ServiceSection};
+use crate::{Api, Config, FilePath, Role, ServiceSection};
 
 /// Longer than any host name with a scheme and a port.
 const AGENT_URL_BYTES_MAX: usize = 300;
@@ -31,26 +33,53 @@ pub struct ComputeSection {
     pub image_url: String,
     /// Where agents reach this process and no other. Unset: see [`Config::agent_url`].
     pub agent_url: Option<String>,
-    /// The Network API; not served without it.
-    pub network: Option<NetworkSection>,
     /// The Block Storage API; not served without it. Hosts reach their volumes at the agent URL either way.
     pub volume: Option<VolumeSection>,
-    /// The EC2 API; not served without it.
-    pub ec2: Option<Ec2Section>,
     /// The message broker. Without one, messages go with the agents' long polls.
     pub rabbitmq: Option<BrokerSettings<FilePath>>,
     /// How it works.
     #[serde(flatten)]
     pub options: ComputeOptions,
+    /// The tables of the other APIs in [`Api::ALL`], by key. An API without its table is not served.
+    #[serde(flatten, deserialize_with = "api_sections")]
+    pub apis: BTreeMap<String, ApiSection>,
 }
 
-/// The Network API. It shares the certificate of the Compute API.
+/// An API without settings of its own. It shares the certificate of the Compute API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NetworkSection {
+pub struct ApiSection {
     /// Its addresses.
     pub listen: Vec<SocketAddr>,
     /// The URL that clients use; from the request's Host header without.
     pub public_url: Option<String>,
+    /// The region that it reports, if it [has one](Api::has_region). Unset: see [`Config::region_of`].
+    pub region: Option<String>,
+}
+
+impl ApiSection {
+    fn check(&self, key: &str) -> Result<(), String> {
+        if self.listen.is_empty() {
+            return Err(format!("compute.{key}.listen needs at least one address"));
+        }
+        if self.region.as_ref().is_some_and(String::is_empty) {
+            return Err(format!("compute.{key}.region must not be empty"));
+        }
+        Ok(())
+    }
+}
+
+/// What is left out here is reported as an unknown key.
+fn api_sections<'de, D: Deserializer<'de>>(keys: D) -> Result<BTreeMap<String, ApiSection>, D::Error> {
+    let mut keys = serde_json::Map::deserialize(keys)?;
+    let mut sections = BTreeMap::new();
+    for api in Api::all().filter(|api| api.is_addition) {
+        let table = keys.remove(api.key).unwrap_or_default();
+        if let Some(mut section) = Option::<ApiSection>::deserialize(table).map_err(D::Error::custom)? {
+            section.region.take_if(|_| !api.has_region);
+            sections.insert(api.key.to_owned(), section);
+        }
+    }
+    Ok(sections)
 }
 
 /// The Block Storage API, which also shares that certificate, and the volume server.
@@ -78,29 +107,6 @@ impl VolumeSection {
     }
 }
 
-/// The EC2 API. It shares the certificate of the Compute API.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ec2Section {
-    /// Its addresses.
-    pub listen: Vec<SocketAddr>,
-    /// The URL that clients use; from the request's Host header without.
-    pub public_url: Option<String>,
-    /// The region that it reports. Unset: see [`Config::ec2_region`].
-    pub region: Option<String>,
-}
-
-impl Ec2Section {
-    fn check(&self) -> Result<(), String> {
-        if self.listen.is_empty() {
-            return Err("compute.ec2.listen needs at least one address".to_owned());
-        }
-        if self.region.as_ref().is_some_and(String::is_empty) {
-            return Err("compute.ec2.region must not be empty".to_owned());
-        }
-        Ok(())
-    }
-}
-
 impl ComputeSection {
     /// The message broker, if one is configured. Blocks.
     ///
@@ -119,11 +125,8 @@ impl ComputeSection {
         if !self.agent_url.iter().all(is_usable) {
             return Err("compute.agent_url must be an https URL, or an http URL on loopback".to_owned());
         }
-        if self.network.as_ref().is_some_and(|network| network.listen.is_empty()) {
-            return Err("compute.network.listen needs at least one address".to_owned());
-        }
         self.volume.as_ref().map_or(Ok(()), VolumeSection::check)?;
-        self.ec2.as_ref().map_or(Ok(()), Ec2Section::check)
+        self.apis.iter().try_for_each(|(key, section)| section.check(key))
     }
 
     /// The last address is taken because the first may be shared with other processes.
@@ -156,12 +159,12 @@ impl Config {
         section.default_agent_url(self.shares_ports(), on_one_computer)
     }
 
-    /// The region that the EC2 API reports: `compute.ec2.region`, else this process's `proxy.region`, else S3's default.
+    /// The region that an API reports: that of its table in `[compute]`, else this process's `proxy.region`, else S3's default.
     #[must_use]
-    pub fn ec2_region(&self) -> String {
-        let section = self.compute.as_ref().and_then(|compute| compute.ec2.as_ref());
+    pub fn region_of(&self, api: &Api) -> String {
+        let section = self.compute.as_ref().and_then(|compute| compute.apis.get(api.key));
         section
-            .and_then(|ec2| ec2.region.clone())
+            .and_then(|section| section.region.clone())
             .or_else(|| self.proxy.as_ref().map(|proxy| proxy.s3.region.clone()))
             .unwrap_or_else(|| S3Options::default().region)
     }
@@ -276,6 +279,14 @@ mod tests {
         let passes = |keys: &str| section("", &format!("[ec2]\n{keys}")).check().is_ok();
         assert!(passes("listen = ['127.0.0.1:1']") && passes("listen = ['127.0.0.1:1']\nregion = 'eu-1'"));
         assert!(!passes("listen = ['127.0.0.1:1']\nregion = ''") && !passes("listen = []"));
+    }
+
+    #[test]
+    fn only_the_tables_and_keys_of_known_apis_are_kept() {
+        let api = "listen = ['127.0.0.1:1']\nregion = 'eu-1'";
+        let apis = section("", &format!("[network]\n{api}\n[ec2]\n{api}\n[dns]\n{api}")).apis;
+        let regions: Vec<_> = apis.iter().map(|(key, api)| (&**key, api.region.as_deref())).collect();
+        assert_eq!(regions, [("ec2", Some("eu-1")), ("network", None)]);
     }
 
     #[test]

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use super::Role;
 use super::load::{Fault, Loaded, parse};
+use super::{Api, Role};
 use crate::logging::LogFormat;
 
 const GOOD: &str = r#"
@@ -185,11 +185,11 @@ fn ec2_has_a_port_of_its_own_and_by_default_the_region_of_s3() {
            [compute.ec2]\nlisten = ['127.0.0.1:8788']\n";
     let of_s3 = ("HALO_PROXY__REGION", "eu-1");
     let own = read(&text, &[of_s3, ("HALO_COMPUTE__EC2__REGION", "eu-2")]).expect("good");
-    assert_eq!(own.config.ec2_region(), "eu-2");
+    assert_eq!(own.config.region_of(Api::EC2), "eu-2");
     let mut config = read(&text, &[of_s3]).expect("good").config;
-    assert_eq!(config.ec2_region(), "eu-1");
+    assert_eq!(config.region_of(Api::EC2), "eu-1");
     config.proxy = None;
-    assert_eq!(config.ec2_region(), "us-east-1");
+    assert_eq!(config.region_of(Api::EC2), "us-east-1");
     assert!(crate::listening::all(&config).contains(&("EC2", ([127, 0, 0, 1], 8788).into())));
 }
 

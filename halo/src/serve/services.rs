@@ -8,7 +8,7 @@ use audit::AuditLog;
 use compute::{CatalogUnavailable, Compute, ImageCatalog, ImageFacts, ImageTicket};
 use glance::{Images, ImagesOptions};
 use halo_config::certificates::Certificates;
-use halo_config::{Config, Role};
+use halo_config::{Api, Config, Role};
 use identity::Identity;
 use identity::token::TokenContext;
 use openstack::Kit;
@@ -151,7 +151,7 @@ impl Foundation<'_> {
         } else {
             tracing::info!("agents cannot discover this process; to use it for VMs, set compute.agent_url");
         }
-        if let Some(network) = &section.network {
+        if let Some(network) = section.apis.get(Api::NETWORK.key) {
             let kit = Kit {
                 public_url: network.public_url.clone(),
                 ..kit.clone()
@@ -171,8 +171,8 @@ impl Foundation<'_> {
         } else {
             tracing::warn!("the Block Storage API is off; run halo cluster plan again, or set compute.volume.listen");
         }
-        if let Some(section) = &section.ec2 {
-            let (region, ClockAndRng { clock, rng }) = (self.config.ec2_region(), self.clock_and_rng.clone());
+        if let Some(section) = section.apis.get(Api::EC2.key) {
+            let (region, ClockAndRng { clock, rng }) = (self.config.region_of(Api::EC2), self.clock_and_rng.clone());
             let api = Arc::new(ec2::Ec2::new(ec2::Services {
                 compute: compute.clone(),
                 volumes: volumes.clone(),

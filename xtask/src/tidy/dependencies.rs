@@ -1,12 +1,14 @@
 //! Rules for `Cargo.toml`: dependencies point one way, each is used, and no module shadows a workspace crate.
 
+use std::collections::BTreeMap;
+
 use anyhow::Context;
 use toml::Table;
 
 use super::TrackedFile;
 use super::workspace::HACK;
 
-/// Which rooms a room may use. A room that is not listed is refused until it is entered here.
+/// Which of our crates a crate may use. [`PROGRAM`] may use all. A crate that is not listed is a service on top of the others.
 const MAY_USE: &[(&str, &[&str])] = &[
     ("ids", &[]),
     ("clock", &[]),
@@ -200,57 +202,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "halo-bench",
         &["http-client", "clock", "halo-cli", "halo-config", "halo-deploy"],
     ),
-    (
-        "halo",
-        &[
-            "ids",
-            "clock",
-            "tasks",
-            "text",
-            "metadata",
-            "ring-builder",
-            "blobs",
-            "wire",
-            "client",
-            "devices",
-            "node",
-            "store",
-            "audit",
-            "identity",
-            "http-server",
-            "openstack",
-            "keystone",
-            "proxy",
-            "glance",
-            "compute",
-            "volume",
-            "kms",
-            "halo-cli",
-            "halo-config",
-            "halo-deploy",
-            "halo-admin",
-            "halo-bench",
-            "halo-console",
-            "iam",
-            "iam-api",
-            "ec2",
-        ],
-    ),
-    (
-        "ec2",
-        &[
-            "clock",
-            "identity",
-            "openstack",
-            "access-policy",
-            "iam",
-            "glance",
-            "compute-protocol",
-            "network",
-            "volume",
-            "compute",
-        ],
-    ),
     ("compute-protocol", &[]),
     ("amqp", &["text", "http-client"]),
     ("broker", &["amqp", "compute-protocol"]),
@@ -338,42 +289,61 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (HACK, &[]),
     ("recordings", &[]),
 ];
+/// The crate that starts all services.
+const PROGRAM: &str = "halo";
+/// What a service that is not listed may use. Only [`PROGRAM`] may use such a service.
+const SERVICE_MAY_USE: &[&str] = &[
+    "clock",
+    "text",
+    "tasks",
+    "http-client",
+    "store",
+    "ledger",
+    "identity",
+    "openstack",
+    "access-policy",
+    "iam",
+    "glance",
+    "compute-protocol",
+    "network",
+    "volume",
+    "compute",
+];
 /// Libraries whose name in the code is not the package's.
 const OTHER_NAMES: [(&str, &str); 2] = [("ring-builder", "ring"), ("md-5", "md5")];
 
 pub(super) fn check(tree: &[TrackedFile]) -> anyhow::Result<Vec<String>> {
-    let mut complaints = Vec::new();
+    let mut crates = BTreeMap::new();
     for file in tree.iter().filter(|file| file.path.ends_with("/Cargo.toml")) {
         let manifest: Table = toml::from_str(&file.text).with_context(|| file.path.clone())?;
-        let Some(name) = manifest
-            .get("package")
-            .and_then(|package| package.get("name")?.as_str())
-        else {
-            continue;
-        };
-        let folder = file.path.trim_end_matches("Cargo.toml");
-        let code = code_of(tree, folder);
+        let package = manifest.get("package");
+        if let Some(name) = package.and_then(|package| package.get("name")?.as_str()) {
+            crates.insert(name.to_owned(), (&file.path, manifest));
+        }
+    }
+    let mut complaints = Vec::new();
+    for (name, (path, manifest)) in &crates {
+        let code = code_of(tree, path.trim_end_matches("Cargo.toml"));
         for section in ["dependencies", "dev-dependencies"] {
-            let Some(Table { .. }) = manifest.get(section).and_then(toml::Value::as_table) else {
-                continue;
-            };
-            let used = manifest[section].as_table().expect("looked at above").keys();
-            for dependency in used {
-                complaints.extend(direction(name, section, dependency));
-                complaints.extend(unused(&file.path, dependency, &code));
-                complaints.extend(hidden(&file.path, dependency, &code));
+            let used = manifest.get(section).and_then(toml::Value::as_table);
+            for dependency in used.into_iter().flat_map(Table::keys) {
+                complaints.extend(unused(path, dependency, &code));
+                if crates.contains_key(dependency) {
+                    complaints.extend(direction(name, dependency).filter(|_| section == "dependencies"));
+                    complaints.extend(hidden(path, dependency, &code));
+                }
             }
         }
     }
     Ok(complaints)
 }
 
-fn direction(name: &str, section: &str, dependency: &str) -> Option<String> {
-    let Some((_, allowed)) = MAY_USE.iter().find(|(room, _)| *room == name) else {
-        return Some(format!("{name}: enter this crate in xtask/src/tidy/dependencies.rs"));
-    };
-    let refused = is_ours(dependency) && !allowed.contains(&dependency) && section == "dependencies";
-    refused.then(|| format!("{name} must not use {dependency}: dependencies point one way"))
+fn direction(name: &str, dependency: &str) -> Option<String> {
+    let listed = MAY_USE.iter().find(|(listed, _)| *listed == name);
+    let allowed = listed.map_or(SERVICE_MAY_USE, |(_, allowed)| allowed);
+    (name != PROGRAM && !allowed.contains(&dependency)).then(|| {
+        format!("{name} must not use {dependency}: dependencies point one way (xtask/src/tidy/dependencies.rs)")
+    })
 }
 
 fn unused(manifest: &str, dependency: &str, code: &str) -> Option<String> {
@@ -385,11 +355,7 @@ fn unused(manifest: &str, dependency: &str, code: &str) -> Option<String> {
 /// A path that begins with such a name means one thing in one file, and another in the next.
 fn hidden(manifest: &str, dependency: &str, code: &str) -> Option<String> {
     let is_module = mentions(code, &format!("mod {}", name_in_code(dependency)));
-    (is_ours(dependency) && is_module).then(|| format!("{manifest}: a module bears the name of {dependency}"))
-}
-
-fn is_ours(dependency: &str) -> bool {
-    MAY_USE.iter().any(|(room, _)| *room == dependency)
+    is_module.then(|| format!("{manifest}: a module bears the name of {dependency}"))
 }
 
 fn name_in_code(dependency: &str) -> String {
@@ -425,13 +391,15 @@ mod tests {
 
     #[test]
     fn a_dependency_against_the_direction_is_refused() {
-        assert!(direction("metadata", "dependencies", "client").is_some());
-        assert!(direction("store", "dependencies", "proxy").is_some());
-        assert!(direction("store", "dependencies", "node").is_some());
-        assert!(direction("identity", "dependencies", "openstack").is_some());
-        assert!(direction("store", "dependencies", "client").is_none());
-        assert!(direction("store", "dependencies", "bytes").is_none());
-        assert!(direction("a-new-room", "dependencies", "bytes").is_some());
+        assert!(direction("metadata", "client").is_some());
+        assert!(direction("store", "proxy").is_some());
+        assert!(direction("store", "node").is_some());
+        assert!(direction("identity", "openstack").is_some());
+        assert!(direction("store", "client").is_none());
+        assert!(direction("a-new-service", "ledger").is_none());
+        assert!(direction("halo", "a-new-service").is_none());
+        assert!(direction("a-new-service", "node").is_some());
+        assert!(direction("compute", "a-new-service").is_some());
     }
 
     #[test]
@@ -451,11 +419,10 @@ mod tests {
     }
 
     #[test]
-    fn a_module_with_the_name_of_a_room_is_found() {
+    fn a_module_with_the_name_of_a_crate_is_found() {
         assert!(hidden("x", "client", "pub mod client;").is_some());
         assert!(hidden("x", "ring-builder", "mod ring;").is_some());
         assert!(hidden("x", "client", "mod client_calls;").is_none());
-        assert!(hidden("x", "time", "mod time;").is_none());
     }
 
     #[test]

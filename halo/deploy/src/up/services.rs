@@ -150,12 +150,9 @@ mod tests {
         for process in &new.processes {
             let loaded = halo_config::load::load(&folder.process_config(&process.name), std::iter::empty());
             let section = loaded.unwrap().config.compute.unwrap();
-            assert_eq!(
-                section.network.unwrap().listen,
-                [process.address(Api::NETWORK).unwrap()]
-            );
+            assert_eq!(section.apis["network"].listen, [process.address(Api::NETWORK).unwrap()]);
             assert_eq!(section.volume.unwrap().listen, [new.address(Api::VOLUME).unwrap()]);
-            assert_eq!(section.ec2.unwrap().listen, [new.address(Api::EC2).unwrap()]);
+            assert_eq!(section.apis["ec2"].listen, [new.address(Api::EC2).unwrap()]);
         }
     }
 
@@ -182,7 +179,7 @@ mod tests {
             create_for_test(&folder, &cluster);
             add_apis(&folder, &mut cluster, &mut FromBase(10_000)).unwrap();
             let loaded = halo_config::load::load(&folder.process_config(plan::SERVICES_NAME), std::iter::empty());
-            assert_eq!(loaded.unwrap().config.ec2_region(), "eu-north-1");
+            assert_eq!(loaded.unwrap().config.region_of(Api::EC2), "eu-north-1");
         }
     }
 }
