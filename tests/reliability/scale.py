@@ -5,15 +5,19 @@
   scale.py --halo target/release/halo objects [--sizes 2000000 20000000]
   scale.py --halo target/release/halo backup
   scale.py --halo target/release/halo voters
+
+`objects` needs `cargo build --release --package halo --example fill_bucket`.
 """
 
 import argparse
 import os
 import shutil
+import subprocess
 import sys
 import tempfile
 import threading
 import time
+from collections import Counter
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from statistics import median
@@ -28,6 +32,7 @@ BUCKET = "scale"
 SECONDS_MAX = 7200
 IDLE_SECONDS = 60
 ROUNDS = 5
+CALM_CORES = 0.3
 
 
 def backups(folder):
@@ -55,9 +60,31 @@ def pids(cluster):
     return [cluster.process(node=node) for node in cluster.storage_nodes()]
 
 
+def seconds_in(stat):
+    return sum(map(int, stat.rsplit(")", 1)[1].split()[11:13])) / os.sysconf("SC_CLK_TCK")
+
+
 def cpu_seconds(cluster):
-    ticks = (Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[11:13] for pid in pids(cluster))
-    return sum(int(user) + int(system) for user, system in ticks) / os.sysconf("SC_CLK_TCK")
+    return sum(seconds_in(Path(f"/proc/{pid}/stat").read_text()) for pid in pids(cluster))
+
+
+def thread_seconds(pid):
+    seconds = Counter()
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        with suppress(OSError):
+            seconds[(thread / "comm").read_text().strip().rstrip("-0123456789")] += seconds_in((thread / "stat").read_text())
+    return seconds
+
+
+def wait_calm(*clusters):
+    """Compactions go on after a load, and would be charged to whatever is measured next."""
+
+    def is_calm():
+        before = sum(map(cpu_seconds, clusters))
+        time.sleep(2)
+        return sum(map(cpu_seconds, clusters)) - before < CALM_CORES * 2
+
+    wait_for(is_calm, SECONDS_MAX, "background work to end")
 
 
 def private_mib(pid):
@@ -119,11 +146,21 @@ def objects(options, work):
     with backups(folder), Cluster(options.halo, work / "objects", 1) as cluster:
         cluster.boto().create_bucket(Bucket=BUCKET)
         for count in options.sizes or (2_000_000, 20_000_000):
-            took = timed(lambda: bench(cluster, "put", "16", "--warm-up", "0s", "--count", count - stored(cluster)))  # noqa: B023
-            print(f"{count} objects after {took:.0f} s", flush=True)
+            fill(cluster, count - stored(cluster))
             results.append((count, costs(cluster)))
+            print(results[-1], flush=True)
         compare(results)
         destroy_and_restore(cluster, folder)
+
+
+def fill(cluster, count):
+    """Prints the rate of the bucket's shard, which has no S3 requests beside it, and which threads it keeps busy."""
+    (bucket,) = (bucket["id"] for bucket in cluster.admin("bucket", "list")["buckets"] if bucket["name"] == BUCKET)
+    command = [Path(cluster.halo).parent / "examples" / "fill_bucket", cluster.data / "node-1" / "node.toml", str(bucket), str(count)]
+    before = thread_seconds(cluster.process(node=1))
+    took = timed(lambda: subprocess.run(command, check=True, timeout=SECONDS_MAX))
+    used = (thread_seconds(cluster.process(node=1)) - before).most_common(5)
+    print(f"{count / took:.0f} commands a second; % of a core: {({name: round(100 * seconds / took) for name, seconds in used})}", flush=True)
 
 
 def stored(cluster):
@@ -133,6 +170,7 @@ def stored(cluster):
 def costs(cluster):
     s3 = cluster.boto()
     wait_backed_up(cluster)
+    wait_calm(cluster)
     keys = [entry["Key"] for entry in s3.list_objects_v2(Bucket=BUCKET)["Contents"]]
     figures = {
         "GET, ms": 1000 * median(timed(lambda key=key: s3.get_object(Bucket=BUCKET, Key=key)["Body"].read()) for key in keys),
@@ -186,8 +224,10 @@ def backup(options, work):
         ratios = []
         for _ in range(ROUNDS):
             alone = put_rate(plain, seconds=20)
+            wait_calm(plain, saved)
             ratios.append(put_rate(saved, seconds=20) / alone)
             wait_backed_up(saved)
+            wait_calm(plain, saved)
         print(f"PUT rate under continuous backup: {median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})", flush=True)
 
         ratios = []

@@ -219,6 +219,8 @@ pub struct StorageSection {
     /// Pace and patience of its background work.
     #[serde(flatten)]
     pub work: WorkSettings,
+    /// Whether checks finish within a month unless their pace is set. Unset: no, as in release 0.3.
+    pub monthly_checks: Option<bool>,
     /// Memory for what it has read.
     #[serde(flatten)]
     pub caches: CacheSettings,

@@ -77,7 +77,10 @@ pub(super) fn node_config(
     settings.devices = devices(config, section);
     settings.caches = section.caches;
     settings.admission = Admission::within(MemoryBudget::here(config).storage_bytes);
-    settings.work.settings = section.work;
+    settings.work.settings = match section.monthly_checks {
+        Some(true) => section.work.with_monthly_checks(),
+        _ => section.work,
+    };
     settings.sync_delay = Duration::from_millis(section.faults.sync_delay_ms);
     Ok(settings)
 }

@@ -129,6 +129,17 @@ pub struct WorkSettings {
     pub check_pass_s: u64,
 }
 
+impl WorkSettings {
+    /// Makes the checks finish within 30 days, unless the operator has set a rate or a time.
+    #[must_use]
+    pub fn with_monthly_checks(mut self) -> Self {
+        if self.check_pass_s == 0 && self.scrub_bytes_per_s == Self::default().scrub_bytes_per_s {
+            self.check_pass_s = 30 * 24 * 3600;
+        }
+        self
+    }
+}
+
 impl Default for WorkSettings {
     fn default() -> Self {
         Self {

@@ -2,14 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{bail, ensure};
+use anyhow::ensure;
 use clap::Args;
-use halo_cli::admin_client::{AdminClient, AdminError};
+use halo_cli::admin_client::AdminClient;
 use halo_cli::terminal;
-use http::StatusCode;
 
 use super::Shown;
-use super::disks::is_unsupported;
+use super::disks::{needs_upgrade, unless_unavailable};
 use super::repair::progress_bar;
 use crate::api::metadata_copies::{MetadataCopies, NewCopies};
 use crate::api::model::FullStatus;
@@ -38,12 +37,7 @@ pub(super) async fn run(client: &AdminClient, args: &CopiesArgs, shown: &Shown) 
         Some(copies) => client.post(PATH, &NewCopies { copies, force }).await,
         None => client.get(PATH).await,
     };
-    let mut state: MetadataCopies = match state {
-        Err(error) if is_unsupported(&error) => {
-            bail!("this process runs an earlier release: upgrade the cluster first")
-        }
-        state => state?,
-    };
+    let mut state: MetadataCopies = needs_upgrade(state)?;
     if args.copies.is_some() && !args.no_wait {
         state = follow(client, state).await?;
     }
@@ -73,13 +67,8 @@ async fn follow(client: &AdminClient, mut state: MetadataCopies) -> anyhow::Resu
             "no shard was finished for an hour, and the change continues: see `halo admin status`"
         );
         tokio::time::sleep(POLL).await;
-        let now: MetadataCopies = match client.get(PATH).await {
-            // The system shard changes its leader too.
-            Err(AdminError::Refused {
-                status: StatusCode::SERVICE_UNAVAILABLE,
-                ..
-            }) => continue,
-            now => now?,
+        let Some(now) = unless_unavailable::<MetadataCopies>(client.get(PATH).await)? else {
+            continue;
         };
         ensure!(
             now.copies == copies,

@@ -20,7 +20,7 @@ use crate::api::recovery::{BACKUP_MAX, BackUp, JoinToken, NewToken, RECOVERY_WAR
 
 #[derive(Subcommand, Debug)]
 pub(super) enum ShardAction {
-    /// Add key shards, so that more nodes lead one. New buckets go to the emptiest shards; existing ones stay. Shards cannot be
+    /// Add key shards, so that more nodes lead one. New buckets go to those with the least data and load; existing ones stay. Shards cannot be
     /// removed.
     Add(shard_count::AddArgs),
     /// Recover each shard that has lost its majority from its newest surviving replica, or from a backup. Prints the plan

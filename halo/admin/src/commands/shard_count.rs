@@ -2,14 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{bail, ensure};
+use anyhow::ensure;
 use clap::Args;
-use halo_cli::admin_client::{AdminClient, AdminError};
+use halo_cli::admin_client::AdminClient;
 use halo_cli::terminal;
-use http::StatusCode;
 
 use super::Shown;
-use super::disks::is_unsupported;
+use super::disks::{needs_upgrade, unless_unavailable};
 use super::repair::progress_bar;
 use crate::api::shard_count::{KeyShards, NewKeyShards};
 
@@ -29,12 +28,7 @@ pub(super) struct AddArgs {
 }
 
 pub(super) async fn add(client: &AdminClient, args: &AddArgs, shown: &Shown) -> anyhow::Result<()> {
-    let mut state: KeyShards = match client.post(PATH, &NewKeyShards { key_shards: args.to }).await {
-        Err(error) if is_unsupported(&error) => {
-            bail!("this process runs an earlier release: upgrade the cluster first")
-        }
-        state => state?,
-    };
+    let mut state: KeyShards = needs_upgrade(client.post(PATH, &NewKeyShards { key_shards: args.to }).await)?;
     let (begun, bar) = (Instant::now(), progress_bar(state.key_shards, "shards"));
     while state.ready < args.to && !args.no_wait {
         bar.set_position(state.ready);
@@ -43,13 +37,7 @@ pub(super) async fn add(client: &AdminClient, args: &AddArgs, shown: &Shown) -> 
             "the new shards take no buckets yet, and the cluster keeps trying: see `halo admin status`"
         );
         tokio::time::sleep(POLL).await;
-        state = match client.get(PATH).await {
-            Err(AdminError::Refused {
-                status: StatusCode::SERVICE_UNAVAILABLE,
-                ..
-            }) => state,
-            now => now?,
-        };
+        state = unless_unavailable(client.get(PATH).await)?.unwrap_or(state);
     }
     bar.finish_and_clear();
     let KeyShards { key_shards, ready } = state;

@@ -207,6 +207,19 @@ fn a_plan_without_the_console_gets_it_by_a_restart() {
 }
 
 #[test]
+fn only_new_clusters_get_monthly_checks() {
+    let has_key = |folder: &PlannedFolder| {
+        let next = folder.next(&["a 10.0.0.1 /d1", "b 10.0.0.2 /d1", "c 10.0.0.3 /d1"], NOW_MS);
+        let text = super::machine_config::text(&next.plan, &next.plan.hosts.machines[0]);
+        text.expect("valid").contains("monthly_checks = true")
+    };
+    let mut folder = PlannedFolder::first();
+    assert!(has_key(&folder));
+    folder.plan.monthly_checks = false;
+    assert!(!has_key(&folder));
+}
+
+#[test]
 fn nothing_new_changes_nothing() {
     let first = PlannedFolder::first();
     let again = first.next(

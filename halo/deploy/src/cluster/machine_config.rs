@@ -37,6 +37,11 @@ pub fn text(plan: &PlannedCluster, machine: &Machine) -> Result<String, String> 
         let url = plan.hosts.url_at(&machine.address, plan.hosts.ports.of(Api::COMPUTE));
         compute.entry("agent_url").or_insert(url.into());
     }
+    if let Some(Value::Table(storage)) = table.get_mut("storage")
+        && plan.monthly_checks
+    {
+        storage.entry("monthly_checks").or_insert(true.into());
+    }
     if plan.console
         && machine.roles.contains(&Role::Proxy)
         && let Value::Table(section) = table.entry("console").or_insert(Table::new().into())
@@ -234,7 +239,7 @@ mod tests {
     #[test]
     fn ec2_has_the_clusters_region_without_a_proxy_and_every_console_its_url() {
         let plan = planned("region = 'eu-1'\n[[machine]]\nname = 'vms'\naddress = '10.0.0.8'\nroles = ['compute']");
-        assert_eq!(read(&plan, "vms").ec2_region(), "eu-1");
+        assert_eq!(read(&plan, "vms").region_of(Api::EC2), "eu-1");
         let console = read(&plan, "front").console.expect("a console");
         assert_eq!(console.options.ec2_url.as_deref(), Some("https://10.0.0.8:8788"));
     }

@@ -59,6 +59,9 @@ pub struct PlannedCluster {
     /// The same for the web console.
     #[serde(default)]
     pub console: bool,
+    /// The default of `storage.monthly_checks`. False in clusters that an earlier release planned.
+    #[serde(default)]
+    pub monthly_checks: bool,
     /// Every file of the folder but this one, with the SHA-256 of what it holds.
     pub files: BTreeMap<String, String>,
 }
@@ -105,6 +108,7 @@ impl PlannedCluster {
             old_ca_leaves: false,
             later_apis: later_apis(),
             console: true,
+            monthly_checks: true,
             files: BTreeMap::new(),
         };
         let mut plan = nothing.with(hosts, &BTreeSet::new());

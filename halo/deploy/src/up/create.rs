@@ -241,6 +241,7 @@ pub fn config_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) 
         let devices = process.devices.iter().enumerate();
         let devices = devices.map(|(index, id)| json!({ "id": id, "path": format!("device-{index}") }));
         config["storage"] = json!({ "node": node, "metadata_dir": "metadata", "devices": devices.collect::<Vec<_>>() });
+        config["storage"]["monthly_checks"] = true.into();
     }
     let tls = json!({ "certificate_file": near(folder.certificate()), "key_file": near(folder.certificate_key()) });
     for (api, address) in process.served() {

@@ -143,7 +143,11 @@ impl Tolerance {
     pub fn now(answers: &Answers, status: &Status, policies: &[(String, Arc<LiveRings>)]) -> Option<Self> {
         let devices = policies.first()?.1.current.whole.devices();
         let zones: BTreeMap<u64, Zone> = devices.map(|device| (device.node, zone(device))).collect();
-        let all = BTreeSet::from_iter(zones.values().copied());
+        let mut all = BTreeSet::from_iter(zones.values().copied());
+        // Each zone costs a walk over the rings, and adds nothing to the line unless nodes share zones.
+        if !(2..zones.len()).contains(&all.len()) {
+            all.clear();
+        }
         let (mut parts, mut fatal) = (Vec::new(), BTreeSet::new());
         for shard in &status.shards {
             let able: Vec<u64> = able_voters(answers, shard).collect();
@@ -171,7 +175,7 @@ impl Tolerance {
             parts.push(Part::policy(name, &targets(None), data));
         }
         let mut tolerance = Self::of(&parts);
-        if (2..zones.len()).contains(&all.len()) && tolerance.writes.nodes.min(tolerance.data.nodes) > 0 {
+        if !all.is_empty() && tolerance.writes.nodes.min(tolerance.data.nodes) > 0 {
             let has_regions = all
                 .iter()
                 .any(|(region, _)| Some(region) != all.first().map(|first| &first.0));

@@ -29,6 +29,8 @@ const BLOB_BYTES_MIN: u64 = 1024;
 pub(super) const BLOB_FILES_COPIED: f64 = 0.5;
 /// Size of one memtable in bytes; the manager below bounds their sum.
 const MEMTABLE_BYTES: usize = 16 * 1024 * 1024;
+/// The part of a memtable that its Bloom filter takes.
+const MEMTABLE_FILTER_SHARE: f64 = 0.015;
 /// The write-ahead log's files are limited to this, so that a seldom written family does not keep old ones, in bytes.
 const WAL_BYTES_MAX: u64 = 256 * 1024 * 1024;
 /// Log files kept to be written over.
@@ -391,6 +393,11 @@ pub(super) fn family_options(space: Space, cache: &Cache) -> Options {
     }
     let mut options = Options::default();
     options.set_block_based_table_factory(&table);
+    if space != Space::Log {
+        // A PUT looks up its key and its request id, which mostly do not exist. The filter spares those searches of the memtable.
+        options.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER_SHARE);
+        options.set_memtable_whole_key_filtering(true);
+    }
     options.set_write_buffer_size(MEMTABLE_BYTES);
     options.set_max_write_buffer_number(3);
     options.set_target_file_size_base(32 * 1024 * 1024);

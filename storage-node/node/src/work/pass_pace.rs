@@ -44,6 +44,7 @@ pub(super) fn rest(pass_s: u64, usual: Duration) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::WorkSettings;
 
     /// The seconds that 1,000 steps take, each of `work_s(step)` and a usual pause of 10 s.
     fn pass(pass_s: u64, work_s: impl Fn(u64) -> u64) -> u64 {
@@ -62,6 +63,27 @@ mod tests {
         assert_eq!(pass(5000, |_| 1), 4500);
         assert_eq!(pass(5000, |step| if step % 10 == 0 { 20 } else { 0 }), 4500);
         assert_eq!(pass(500, |_| 1), 1000, "the disk is no faster");
+    }
+
+    #[test]
+    fn monthly_checks_keep_an_explicit_rate_or_time() {
+        let pass_s = |settings: WorkSettings| settings.with_monthly_checks().check_pass_s;
+        let usual = WorkSettings::default();
+        assert_eq!(pass_s(usual), 2_592_000);
+        assert_eq!(
+            pass_s(WorkSettings {
+                scrub_bytes_per_s: 1000,
+                ..usual
+            }),
+            0
+        );
+        assert_eq!(
+            pass_s(WorkSettings {
+                check_pass_s: 7,
+                ..usual
+            }),
+            7
+        );
     }
 
     #[test]
