@@ -32,11 +32,13 @@ pub async fn retry_or<T, E, F>(contended: impl FnOnce() -> E, mut attempt: impl 
 where
     F: Future<Output = Result<Option<T>, E>>,
 {
-    retry_from((), contended, |()| {
-        let outcome = attempt();
-        async { Ok(outcome.await?.map_or(ControlFlow::Continue(()), ControlFlow::Break)) }
-    })
-    .await
+    // Wrapping each attempt for `retry_from` would double the size of its future, and overflow the stack of a debug build.
+    for _ in 0..ATTEMPTS_MAX {
+        if let Some(done) = attempt().await? {
+            return Ok(done);
+        }
+    }
+    Err(contended())
 }
 
 /// As [`retry_or`], where an attempt passes what it has learned to the next one, such as the row that it read again.

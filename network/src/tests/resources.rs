@@ -157,7 +157,9 @@ async fn quotas_count_a_whole_request() {
         quota["quota"]["router"],
         json!({ "limit": 10, "used": 10, "reserved": 0 })
     );
-    ids.insert("$project".to_owned(), openstack::testing::PROJECT.to_owned());
+    let (directory, project) = (client.service.identity.directory(), openstack::testing::PROJECT);
+    directory.create_project("own", Some(project.into())).await.unwrap();
+    ids.insert("$project".to_owned(), project.to_owned());
     let table = r#"
         400 - PUT quotas/$project {"router": 1, "force": "False"}
         200 - PUT quotas/$project {"router": 1, "force": "True"}"#;
