@@ -76,13 +76,13 @@ def thread_seconds(pid):
     return seconds
 
 
-def wait_calm(*clusters):
+def wait_calm(cluster):
     """Compactions go on after a load, and would be charged to whatever is measured next."""
 
     def is_calm():
-        before = sum(map(cpu_seconds, clusters))
+        before = cpu_seconds(cluster)
         time.sleep(2)
-        return sum(map(cpu_seconds, clusters)) - before < CALM_CORES * 2
+        return cpu_seconds(cluster) - before < CALM_CORES * 2
 
     wait_for(is_calm, SECONDS_MAX, "background work to end")
 
@@ -224,10 +224,8 @@ def backup(options, work):
         ratios = []
         for _ in range(ROUNDS):
             alone = put_rate(plain, seconds=20)
-            wait_calm(plain, saved)
             ratios.append(put_rate(saved, seconds=20) / alone)
             wait_backed_up(saved)
-            wait_calm(plain, saved)
         print(f"PUT rate under continuous backup: {median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})", flush=True)
 
         ratios = []

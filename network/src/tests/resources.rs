@@ -159,6 +159,8 @@ async fn quotas_count_a_whole_request() {
     );
     let (directory, project) = (client.service.identity.directory(), openstack::testing::PROJECT);
     directory.create_project("own", Some(project.into())).await.unwrap();
+    let service = json!({ "type": "network" });
+    directory.records().insert("services", "n", &service).await.unwrap();
     ids.insert("$project".to_owned(), project.to_owned());
     let table = r#"
         400 - PUT quotas/$project {"router": 1, "force": "False"}
