@@ -5,9 +5,9 @@
 //!                                                                 `- limit reached: the upload fails
 //! ```
 
-use futures::{StreamExt, stream};
 use std::ops::ControlFlow::{Break, Continue};
 
+use futures::{StreamExt, stream};
 use ledger::retry_from;
 use openstack::Refusal;
 use store::{Body, BodyError, RecordCondition, RecordRefusal, StoreError};

@@ -12,12 +12,12 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use client::{ClientConfig, ClusterClient, MetadataPlane};
 use clock::{Rng, SystemClock, SystemRng, WallClock};
-use ids::{BucketId, NodeId, RequestId, ShardId};
+use ids::{BucketId, RequestId, ShardId};
 use md5::Digest;
 use metadata::command::{Command, Condition, NewBody, NewObject};
 use metadata::model::{BucketInfo, ETag};
 use metadata::query::{Found, Query};
-use wire::{AddressBook, Credentials, NodeAddress, Role, TcpCaller};
+use wire::{Credentials, Role, TcpCaller};
 
 const IN_FLIGHT: usize = 500;
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -30,10 +30,7 @@ fn connect(config: &Path) -> anyhow::Result<ClusterClient> {
         secret: halo_config::files::cluster_secret(&section)?,
         tls: None,
     };
-    let book = AddressBook::new(section.nodes.into_iter().map(|node| {
-        let (wire, blobs) = (node.wire, node.blobs);
-        (NodeId(node.id), NodeAddress { wire, blobs })
-    }));
+    let book = section.address_book();
     let caller = TcpCaller::new(credentials.clone(), book.clone(), Arc::new(SystemRng));
     let config = ClientConfig {
         credentials,

@@ -1,7 +1,7 @@
 //! Handles a host's report about one VM, and responds only after the change is committed.
 
 use compute_protocol::{Event, Report, Verdict, plan};
-use ledger::{LedgerError, retry_or};
+use ledger::{ATTEMPTS_MAX, LedgerError};
 use uuid::Uuid;
 
 use crate::entry::Entry;
@@ -20,12 +20,13 @@ impl Compute {
         if report.event == Event::Starting && self.delays_start(host, report.machine).await? {
             return Ok(refused("the metadata was restored, and the VM may run on another host"));
         }
-        let verdict = retry_or(|| None, || async { self.try_report(host, report).await.map_err(Some) });
-        match verdict.await {
-            Ok(verdict) => Ok(verdict),
-            Err(Some(error)) => Err(error),
-            Err(None) => Ok(refused("the VM is being changed concurrently; report again")),
+        // Not the ledger's loop: too many conflicts are a verdict here, and no error.
+        for _ in 0..ATTEMPTS_MAX {
+            if let Some(verdict) = self.try_report(host, report).await? {
+                return Ok(verdict);
+            }
         }
+        Ok(refused("the VM is being changed concurrently; report again"))
     }
 
     /// None if the VM's row changed meanwhile.

@@ -74,7 +74,9 @@ fn api_sections<'de, D: Deserializer<'de>>(keys: D) -> Result<BTreeMap<String, A
     let mut sections = BTreeMap::new();
     for api in Api::all().filter(|api| api.is_addition) {
         let table = keys.remove(api.key).unwrap_or_default();
-        if let Some(mut section) = Option::<ApiSection>::deserialize(table).map_err(D::Error::custom)? {
+        // `flatten` loses the line of an error.
+        let in_table = |error| D::Error::custom(format!("in [compute.{}]: {error}", api.key));
+        if let Some(mut section) = Option::<ApiSection>::deserialize(table).map_err(in_table)? {
             section.region.take_if(|_| !api.has_region);
             sections.insert(api.key.to_owned(), section);
         }

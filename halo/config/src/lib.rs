@@ -168,6 +168,17 @@ pub struct ClusterSection {
     pub tls: Option<PeerTlsSection>,
 }
 
+impl ClusterSection {
+    /// The nodes as they are configured.
+    #[must_use]
+    pub fn address_book(&self) -> wire::AddressBook {
+        wire::AddressBook::new(self.nodes.iter().map(|node| {
+            let (wire, blobs) = (node.wire.clone(), node.blobs.clone());
+            (ids::NodeId(node.id), wire::NodeAddress { wire, blobs })
+        }))
+    }
+}
+
 /// The cluster's own CA, and what this process proves itself with; all PEM.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerTlsSection {

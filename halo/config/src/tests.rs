@@ -191,6 +191,10 @@ fn ec2_has_a_port_of_its_own_and_by_default_the_region_of_s3() {
     config.proxy = None;
     assert_eq!(config.region_of(Api::EC2), "us-east-1");
     assert!(crate::listening::all(&config).contains(&("EC2", ([127, 0, 0, 1], 8788).into())));
+    let Err(Fault::Toml(error)) = read(&text.replace("['127.0.0.1:8788']", "'hunter2'"), &[]) else {
+        panic!("a string was accepted as a list");
+    };
+    assert!(error.contains("[compute.ec2]") && !error.contains("hunter2"), "{error}");
 }
 
 #[test]

@@ -27,8 +27,6 @@ use ids::{ClusterId, NodeId};
 use node::backends::{Folders, SystemFolders, has_own_file_system};
 use wire::{AddressBook, NodeAddress};
 
-use super::parts;
-
 /// The version of the file.
 const FORMAT: u32 = 1;
 /// The pause after a change: others often come with it.
@@ -100,7 +98,7 @@ impl LearnedAddresses {
 
     /// A new book, with the configuration's addresses and these.
     pub(super) fn book(&self, section: &ClusterSection) -> AddressBook {
-        let book = parts::address_book(section);
+        let book = section.address_book();
         for (node, address) in &self.noted {
             book.record(*node, address.clone());
         }

@@ -110,20 +110,6 @@ pub(super) async fn install_first_ring(client: ClusterClient, ring: Ring) {
     }
 }
 
-/// The nodes as they are configured.
-pub(super) fn address_book(section: &ClusterSection) -> AddressBook {
-    let entry = |node: &halo_config::NodeAddress| {
-        (
-            NodeId(node.id),
-            NodeAddress {
-                wire: node.wire.clone(),
-                blobs: node.blobs.clone(),
-            },
-        )
-    };
-    AddressBook::new(section.nodes.iter().map(entry))
-}
-
 /// The client of a process without storage, or of a node that does not run yet.
 pub(super) fn remote_client(
     section: &ClusterSection,

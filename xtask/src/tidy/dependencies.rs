@@ -8,7 +8,7 @@ use toml::Table;
 use super::TrackedFile;
 use super::workspace::HACK;
 
-/// Which of our crates a crate may use. [`PROGRAM`] may use all. A crate that is not listed is a service on top of the others.
+/// Which of our crates a crate may use. A crate that is not listed is a service on top of the others.
 const MAY_USE: &[(&str, &[&str])] = &[
     ("ids", &[]),
     ("clock", &[]),
@@ -202,6 +202,57 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "halo-bench",
         &["http-client", "clock", "halo-cli", "halo-config", "halo-deploy"],
     ),
+    (
+        PROGRAM,
+        &[
+            "ids",
+            "clock",
+            "tasks",
+            "text",
+            "metadata",
+            "ring-builder",
+            "blobs",
+            "wire",
+            "client",
+            "devices",
+            "node",
+            "store",
+            "audit",
+            "identity",
+            "http-server",
+            "openstack",
+            "keystone",
+            "proxy",
+            "glance",
+            "compute",
+            "volume",
+            "kms",
+            "halo-cli",
+            "halo-config",
+            "halo-deploy",
+            "halo-admin",
+            "halo-bench",
+            "halo-console",
+            "iam",
+            "iam-api",
+            "ec2",
+        ],
+    ),
+    (
+        "ec2",
+        &[
+            "clock",
+            "identity",
+            "openstack",
+            "access-policy",
+            "iam",
+            "glance",
+            "compute-protocol",
+            "network",
+            "volume",
+            "compute",
+        ],
+    ),
     ("compute-protocol", &[]),
     ("amqp", &["text", "http-client"]),
     ("broker", &["amqp", "compute-protocol"]),
@@ -339,9 +390,10 @@ pub(super) fn check(tree: &[TrackedFile]) -> anyhow::Result<Vec<String>> {
 }
 
 fn direction(name: &str, dependency: &str) -> Option<String> {
-    let listed = MAY_USE.iter().find(|(listed, _)| *listed == name);
-    let allowed = listed.map_or(SERVICE_MAY_USE, |(_, allowed)| allowed);
-    (name != PROGRAM && !allowed.contains(&dependency)).then(|| {
+    let listed = |name: &str| MAY_USE.iter().find(|(listed, _)| *listed == name);
+    let allowed = listed(name).map_or(SERVICE_MAY_USE, |(_, allowed)| allowed);
+    let starts_service = name == PROGRAM && listed(dependency).is_none();
+    (!starts_service && !allowed.contains(&dependency)).then(|| {
         format!("{name} must not use {dependency}: dependencies point one way (xtask/src/tidy/dependencies.rs)")
     })
 }
@@ -400,6 +452,26 @@ mod tests {
         assert!(direction("halo", "a-new-service").is_none());
         assert!(direction("a-new-service", "node").is_some());
         assert!(direction("compute", "a-new-service").is_some());
+        assert!(direction("halo", "simulation").is_some());
+    }
+
+    #[test]
+    fn directions_and_module_names_concern_only_our_crates() {
+        let file = |path: &str, text: &str| TrackedFile {
+            path: path.to_owned(),
+            text: text.to_owned(),
+        };
+        let tree = [
+            file("node/Cargo.toml", "package.name = 'node'"),
+            file(
+                "store/Cargo.toml",
+                "package.name = 'store'\ndependencies = { node = '1', time = '1' }",
+            ),
+            file("store/src/lib.rs", "mod node; mod time;"),
+        ];
+        let complaints = check(&tree).expect("valid manifests");
+        assert_eq!(complaints.len(), 2, "{complaints:?}");
+        assert!(complaints.iter().all(|complaint| complaint.contains(" node")));
     }
 
     #[test]

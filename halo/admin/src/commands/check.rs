@@ -12,8 +12,8 @@ use store::VOLUME_PROJECT;
 use volume::Damaged;
 
 use super::Shown;
-use super::disks::is_unsupported;
 use super::repair::{printable, progress_bar};
+use super::responses::is_unsupported;
 use crate::api::model::{Buckets, CheckState, LostCall, LostObject, LostPage, MetadataCheck};
 
 /// The pause between two looks at the check.

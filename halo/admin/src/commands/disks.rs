@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use halo_cli::admin_client::{AdminClient, AdminError};
-use http::StatusCode;
+use halo_cli::admin_client::AdminClient;
 use ids::DeviceId;
 use ring::Builder;
 
+use super::responses::is_unsupported;
 use super::ring_builders::RemoteRings;
 use crate::api::model::DoneLine;
 use crate::api::recovery::Failed;
@@ -63,24 +63,4 @@ pub(super) async fn replace(client: &AdminClient, device: u32, request: &Replace
         }
         response => Ok(response?),
     }
-}
-
-/// The response of an endpoint that release 0.3 lacks.
-pub(super) fn needs_upgrade<T>(response: Result<T, AdminError>) -> anyhow::Result<T> {
-    if response.as_ref().is_err_and(is_unsupported) {
-        anyhow::bail!("this process runs an earlier release: upgrade the cluster first");
-    }
-    Ok(response?)
-}
-
-/// The response of a poll, or none while the system shard changes its leader.
-pub(super) fn unless_unavailable<T>(response: Result<T, AdminError>) -> Result<Option<T>, AdminError> {
-    match response {
-        Err(AdminError::Refused { status, .. }) if status == StatusCode::SERVICE_UNAVAILABLE => Ok(None),
-        response => response.map(Some),
-    }
-}
-
-pub(super) fn is_unsupported(error: &AdminError) -> bool {
-    matches!(error, AdminError::Refused { status, .. } if *status == StatusCode::NOT_FOUND)
 }

@@ -10,8 +10,8 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use super::Shown;
-use super::disks::is_unsupported;
 use super::repair::{printable, progress_bar};
+use super::responses::is_unsupported;
 use crate::api::leftovers::{Leftover, LeftoverKind, Leftovers, Purge, Purged};
 
 /// A list reads the resources of all projects.

@@ -8,8 +8,8 @@ use halo_cli::admin_client::AdminClient;
 use halo_cli::terminal;
 
 use super::Shown;
-use super::disks::{needs_upgrade, unless_unavailable};
 use super::repair::progress_bar;
+use super::responses::{needs_upgrade, unless_unavailable};
 use crate::api::metadata_copies::{MetadataCopies, NewCopies};
 use crate::api::model::FullStatus;
 

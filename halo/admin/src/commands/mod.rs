@@ -23,6 +23,7 @@ mod redaction;
 mod removal;
 mod repair;
 mod report;
+mod responses;
 mod restore;
 mod ring_builders;
 mod shard_count;

@@ -6,7 +6,7 @@ use halo_cli::admin_client::AdminClient;
 use halo_cli::terminal;
 
 use super::Shown;
-use super::disks::is_unsupported;
+use super::responses::is_unsupported;
 use crate::traffic::{Traffic, TrafficPoint};
 
 const ROW_MS: u64 = 300_000;

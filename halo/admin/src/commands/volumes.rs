@@ -6,7 +6,7 @@ use halo_cli::terminal;
 use volume::export::Requests;
 
 use super::Shown;
-use super::disks::is_unsupported;
+use super::responses::is_unsupported;
 use crate::api::volumes::VolumeView;
 
 #[derive(Subcommand, Debug)]

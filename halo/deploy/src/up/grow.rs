@@ -108,6 +108,11 @@ fn settings_of(folder: &Folder, plan: &ClusterFile, process: &PlannedProcess) ->
     let mut own = Table::try_from(config_of(folder, plan, process)).expect("a configuration has a TOML form");
     if let Some(first) = plan.nodes().next() {
         let first = peers::settings(folder, &first.name)?;
+        // A cluster that an earlier release made keeps that release's default.
+        let monthly = first.get("storage").and_then(|storage| storage.get("monthly_checks"));
+        if let (Some(Value::Table(storage)), None | Some(Value::Boolean(false))) = (own.get_mut("storage"), monthly) {
+            storage.remove("monthly_checks");
+        }
         for section in peers::OPTIONAL
             .into_iter()
             .filter(|section| first.contains_key(*section))
@@ -387,6 +392,20 @@ mod tests {
             let proxy = loaded.config.proxy.expect("it serves clients");
             assert_eq!(proxy.listen, fourth.address(Api::S3).into_iter().collect::<Vec<_>>());
             assert_eq!(proxy.s3.domains, ["s3.example.org"], "clients reach any of them");
+        }
+    }
+
+    #[test]
+    fn a_further_node_has_monthly_checks_only_if_the_first_one_has() {
+        for (line, expected) in [("monthly_checks = true\n", Some(true)), ("", None)] {
+            let (_dir, folder, file) = created(3, Shape::Peers);
+            let first = folder.process_config("node-1");
+            let text = std::fs::read_to_string(&first).expect("written");
+            std::fs::write(&first, text.replace("monthly_checks = true\n", line)).expect("written");
+            let (clock, rng) = (ManualClock::at(7_200_000), SeededRng::new(2));
+            grow(&folder, file, 4, &mut FromBase(20_000), &clock, &rng).expect("grown");
+            let loaded = halo_config::load::load(&folder.process_config("node-4"), std::iter::empty()).expect("valid");
+            assert_eq!(loaded.config.storage.expect("a node").monthly_checks, expected);
         }
     }
 

@@ -111,10 +111,13 @@ impl ShardGroup {
 
     /// Whether this replica is a candidate, and a live peer has not responded yet.
     pub(super) fn awaits_votes(&self) -> bool {
-        let (vote, is_live) = (self.log.newest_vote(), |peer| {
-            self.node.peers.heard_within(peer, HEARD_WITHIN)
-        });
-        self.contacts.elections.0.lock().is_undecided(vote, is_live)
+        let vote = self.log.newest_vote();
+        let state = self.contacts.elections.0.lock();
+        state.is_undecided(vote, |peer| self.is_live(peer))
+    }
+
+    fn is_live(&self, peer: NodeId) -> bool {
+        self.node.peers.heard_within(peer, HEARD_WITHIN)
     }
 
     fn switch_elections(&self, change: impl FnOnce(&mut State)) {
@@ -126,7 +129,7 @@ impl ShardGroup {
     fn allow_for_slow_syncs(&self) {
         let (waits, vote) = (self.log.disk_waits(), self.log.newest_vote());
         let timeout = Duration::from_millis(self.node.options.timers.election_max_ms);
-        let is_live = |peer| self.node.peers.heard_within(peer, HEARD_WITHIN);
+        let is_live = |peer| self.is_live(peer);
         let postponed = self.contacts.elections.should_wait(vote, is_live) || waits.explain_silence(timeout);
         self.switch_elections(|state| state.postponed = postponed);
 
