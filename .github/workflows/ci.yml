@@ -1,5 +1,6 @@
-# Runs `./dev test` on every change, and `./dev test --full` every night and for every tag. For a tag it then builds the Debian
-# packages and the container image. This workflow passes actionlint, but has not run on GitHub yet.
+# Runs `./dev test` on every change, and `./dev test --full` every night and for every tag. For a tag it then builds the release:
+# Debian packages, an archive and the container image for amd64 and arm64, the Helm chart, and their checksums. It publishes nothing.
+# This workflow passes actionlint, but has not run on GitHub yet.
 name: CI
 
 on:
@@ -31,6 +32,7 @@ jobs:
           ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag') && '[
           "--only code --only acceptance --only openstack --only console --only swift",
           "--only faults --only hosts --only operations --only package --only monitoring",
+          "--only chart",
           "--only machines",
           "--only systems"
           ]' || '[""]') }}
@@ -79,7 +81,12 @@ jobs:
   packages:
     if: github.ref_type == 'tag'
     needs: test
-    runs-on: ubuntu-24.04
+    strategy:
+      matrix:
+        include:
+          - { architecture: amd64, runner: ubuntu-24.04 }
+          - { architecture: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     # The oldest supported system, so that the packages install on all later ones.
     container: ubuntu:22.04
@@ -90,15 +97,21 @@ jobs:
           persist-credentials: false
       - run: curl --proto =https --fail --silent --show-error https://sh.rustup.rs | sh -s -- -y --profile minimal --default-toolchain 1.95
       - run: ./dev package
+      - run: PATH="$HOME/.cargo/bin:$PATH" packaging/archive target/release target/debian
       - uses: actions/upload-artifact@v4
         with:
-          name: packages
+          name: part-packages-${{ matrix.architecture }}
           if-no-files-found: error
-          path: target/debian/*.deb
+          path: target/debian/halo*
 
   image:
     needs: packages
-    runs-on: ubuntu-24.04
+    strategy:
+      matrix:
+        include:
+          - { architecture: amd64, runner: ubuntu-24.04 }
+          - { architecture: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
@@ -106,14 +119,38 @@ jobs:
           persist-credentials: false
       - uses: actions/download-artifact@v4
         with:
-          name: packages
+          name: part-packages-${{ matrix.architecture }}
       - run: dpkg-deb --extract halo_*.deb unpacked
       - run: ./dev container unpacked/usr/bin
         env:
           HALO_CONTAINER_BASE: debian:12-slim
-      - run: docker save --output halo-image.tar localhost/halo
+      - run: |
+          version=$(docker run --rm --entrypoint halo localhost/halo --version | cut -d ' ' -f 2)
+          docker save "localhost/halo:$version" | gzip > "halo-$version-image-${{ matrix.architecture }}.tar.gz"
       - uses: actions/upload-artifact@v4
         with:
-          name: image
+          name: part-image-${{ matrix.architecture }}
           if-no-files-found: error
-          path: halo-image.tar
+          path: halo-*-image-*.tar.gz
+
+  release:
+    needs: image
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: part-*
+          merge-multiple: true
+          path: release
+      - run: helm package packaging/helm/halo --destination release
+      - run: sha256sum -- halo* > SHA256SUMS
+        working-directory: release
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release
+          if-no-files-found: error
+          path: release

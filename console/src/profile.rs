@@ -33,7 +33,7 @@ pub(crate) async fn session(parts: &ConsoleParts, session: &Session) -> Result<R
         "default_project": profile.default_project,
         "admin": admin,
         "services": services.collect::<Value>(),
-        "s3": { "endpoint": endpoint, "region": parts.region, "private_ca": private_ca },
+        "s3": { "endpoint": parts.options.s3_url.clone().or(endpoint), "region": parts.region, "private_ca": private_ca },
         "identity_url": identity_url,
         "ec2_url": parts.options.ec2_url,
         "version": env!("CARGO_PKG_VERSION"),

@@ -25,6 +25,8 @@ pub struct ConsoleOptions {
     pub session_max_s: u64,
     /// The EC2 endpoint to show with new access keys. The service catalog does not list it.
     pub ec2_url: Option<String>,
+    /// The S3 endpoint to show, instead of the service catalog's.
+    pub s3_url: Option<String>,
 }
 
 impl Default for ConsoleOptions {
@@ -33,6 +35,7 @@ impl Default for ConsoleOptions {
             session_idle_s: 8 * 3600,
             session_max_s: 7 * 86_400,
             ec2_url: None,
+            s3_url: None,
         }
     }
 }

@@ -21,7 +21,7 @@ use clap::{Parser, Subcommand};
 use clock::{SystemClock, WallClock};
 use halo_admin::ring_live;
 use halo_cli::{sentence, small_runtime, terminal};
-use halo_deploy::{cluster, doctor, up};
+use halo_deploy::{cluster, doctor, kubernetes, up};
 
 const EXIT_CODES: &str = "Exit codes: 0 success, 1 failure (with the reason on standard error), 2 usage error.";
 
@@ -45,6 +45,8 @@ enum HaloCommand {
     Ring(ring::command::Args),
     Bench(Box<halo_bench::BenchArgs>),
     Doctor(doctor::DoctorArgs),
+    #[command(hide = true, subcommand)]
+    Kubernetes(kubernetes::Task),
     #[command(hide = true)]
     Reference(reference::ReferenceArgs),
 }
@@ -75,6 +77,7 @@ fn run(command: HaloCommand) -> anyhow::Result<ExitCode> {
             doctor::run(&args, small_runtime()?.block_on(halo_admin::commands::check_vm(&args))?)?
         }
         HaloCommand::Doctor(args) => doctor::run(&args, Vec::new())?,
+        HaloCommand::Kubernetes(task) => small_runtime()?.block_on(kubernetes::run(task)).map(|()| true)?,
         HaloCommand::Reference(args) => reference::run(&args).map(|()| true)?,
     };
     Ok(if good { ExitCode::SUCCESS } else { ExitCode::FAILURE })

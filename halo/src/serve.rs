@@ -37,10 +37,12 @@ use clap::Args;
 use client::WrongDisks;
 use clock::{Rng, SystemClock, SystemRng, WallClock};
 use halo_admin::api::{self, AdminParts, Readiness};
+use halo_admin::declarations::Outcome;
 use halo_admin::monitoring::{CertificateEnds, Monitoring};
 use halo_admin::operator::WireOperator;
 use halo_admin::readiness::{EdgeReadiness, StorageReadiness};
 use halo_admin::waiting::Waiting;
+use halo_cli::admin_client::AdminClient;
 use halo_cli::secret::read_secret;
 use halo_cli::terminal;
 use halo_config::certificates::Certificates;
@@ -166,6 +168,8 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
         clock: Arc::new(SystemClock),
         rng: Arc::new(SystemRng),
     };
+    // The first process of a container ignores signals without a handler, so one that came during the start would be lost.
+    let early_signals = (std::process::id() == 1).then(EndSignals::listen);
     let certificates = Arc::new(Certificates::read(&config, clock_and_rng.clock.clone())?);
     let monitoring = Monitoring::start(&config, ends_of(&certificates))?;
     let cluster: ClusterId = config.cluster.id.parse().context("cluster.id")?;
@@ -247,6 +251,21 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
     };
     let ClockAndRng { clock, rng } = clock_and_rng.clone();
     let reloaded = certificates.clone();
+    let proxy = config.proxy.as_ref().filter(|_| config.has(Role::Proxy));
+    let declarations = match proxy.and(config.admin.declarations_file.as_ref()) {
+        Some(file) => {
+            let own = format!("http://{}", config.admin.listen).parse()?;
+            let outcome = Outcome::pending();
+            let with = (
+                file.to_path_buf(),
+                AdminClient::new(vec![own], token.clone()),
+                outcome.clone(),
+            );
+            beside.spawn(supervise_with("declarations", with, halo_admin::declarations::watch));
+            outcome
+        }
+        None => Outcome::default(),
+    };
     let parts_of_api = Arc::new(AdminParts {
         cluster,
         process: parts::process_name(&config),
@@ -263,6 +282,8 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
         readiness,
         monitoring,
         reload_certificates: Arc::new(move || reloaded.reload()),
+        new_buckets: proxy.map(|proxy| proxy.s3.new_buckets),
+        declarations,
         audit: audit.clone(),
         clock,
         rng,
@@ -294,7 +315,7 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
         "started"
     );
 
-    let mut signals = EndSignals::listen()?;
+    let mut signals = early_signals.unwrap_or_else(EndSignals::listen)?;
     let refused = tokio::select! {
         () = signals.any() => None,
         wrong = refusal(storage.as_ref(), disks.as_ref()) => Some(wrong),

@@ -351,6 +351,14 @@ impl Directory {
         Ok(key)
     }
 
+    /// Whether a key outside IAM has this id.
+    ///
+    /// # Errors
+    /// When the cluster does not respond.
+    pub async fn has_key(&self, access_key: &str) -> Result<bool, IdentityError> {
+        Ok(access_keys::get(&self.records, access_key).await?.is_some())
+    }
+
     /// A new access key and its secret. Nothing is stored.
     #[must_use]
     pub fn random_key(&self, prefix: &str) -> IssuedKey {

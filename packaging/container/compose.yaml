@@ -16,12 +16,16 @@ services:
     environment:
       # The console has no TLS here, so publish its port on loopback only.
       - HALO_UP_CONSOLE_ALLOW_HTTP=true
+      - HALO_ADMIN__DECLARATIONS_FILE=/etc/halo-declared/storage.toml
       # These come from your shell or from .env. Halo generates the credentials that are unset.
       - HALO_UP_ACCESS_KEY
       - HALO_UP_SECRET_KEY
       - HALO_UP_ADMIN_PASSWORD
       - HALO_UP_PUBLIC_HOST
+      # For the example in declared/storage.toml.
+      - BACKUP_SECRET_KEY
     volumes:
       - data:/data
+      - ./declared:/etc/halo-declared:ro,z
 volumes:
   data:

@@ -161,6 +161,17 @@ tests:
           - { labels: '{alertname="HaloVolumesWait"}', value: 1 }
           - { labels: '{alertname="HaloVolumeMaintenanceFails"}', value: 1 }
 
+  # Declarations: a Secret that comes a moment late does not fire.
+  - interval: 1m
+    input_series:
+      - { series: 'halo_declarations_failed{job="halo", instance="a"}', values: "1x2 0x20" }
+      - { series: 'halo_declarations_failed{job="halo", instance="b"}', values: "1x20" }
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="HaloDeclarationsFail", instance="b"}', value: 1 }
+
   # A cluster that is well, and others' processes that are not: no alert, not even one that waits.
   - interval: 1m
     input_series:

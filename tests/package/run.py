@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The Debian packages, installed, upgraded, removed and purged in a copy of this system that only the run sees.
 
-  run.py --halo PATH                    the packages; --full adds the container image
+  run.py --halo PATH                    the packages; --full adds the container image and the archive
   run.py --halo PATH --only upgraded    one of them
 
 The packages are made of the programs beside PATH, however those were built. Needed are Debian or Ubuntu with `dpkg-dev`, `man-db` and
@@ -15,8 +15,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 
-import podman  # noqa: E402
-from kit import apart, packages, runner  # noqa: E402
+from kit import apart, packages, podman, runner  # noqa: E402
 from kit.system import without_halo  # noqa: E402
 from system import System  # noqa: E402
 
@@ -46,7 +45,7 @@ class World(runner.World):
 
 
 def main() -> int:
-    frame = runner.Runner("package", __doc__, (*CASES, "container"), CASES)
+    frame = runner.Runner("package", __doc__, (*CASES, "container", "archive"), CASES)
     options = frame.options()
     if why := packages.missing():
         return frame.left_out(options, why)

@@ -79,6 +79,8 @@ enum Task {
     Operations(SuiteArgs),
     /// The Debian packages, installed, upgraded and removed in a copy of this system. Needs root.
     Package(SuiteArgs),
+    /// The Helm chart and `halo admin apply`; with --full in a real Kubernetes, which needs root.
+    Chart(SuiteArgs),
     /// The packages on emulated Debian computers with systemd, AppArmor and firewalls, and real power cuts. Needs root.
     Systems(SuiteArgs),
     /// The public tests ceph/s3-tests against a real cluster.
@@ -116,6 +118,7 @@ fn main() -> ExitCode {
         Task::Hosts(args) => suite("hosts", args),
         Task::Operations(args) => suite("operations", args),
         Task::Package(args) => suite("package", args),
+        Task::Chart(args) => suite("chart", args),
         Task::Systems(args) => suite("systems", args),
         Task::Swift(args) => suite("swift", args),
         Task::S3Tests(args) => done(s3_tests::run(&args)),

@@ -12,6 +12,7 @@
 pub mod address_note;
 pub mod api;
 pub mod commands;
+pub mod declarations;
 pub mod failed_tasks;
 pub mod join;
 pub mod monitoring;

@@ -7,6 +7,24 @@ use serde::{Deserialize, Serialize};
 use ts_rs::TS;
 use uuid::Uuid;
 
+/// `GET /v1/declarations`: how the process fared with its `admin.declarations_file`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct DeclarationsStatus {
+    pub state: DeclarationsState,
+    pub error: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum DeclarationsState {
+    /// The process has no such file.
+    #[default]
+    None,
+    Pending,
+    Applied,
+    Failed,
+}
+
 /// A host that is added.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct NewHost {

@@ -48,6 +48,7 @@ impl ConsoleSection {
         for (key, urls) in [
             ("public_url", self.public_url.as_slice()),
             ("ec2_url", self.options.ec2_url.as_slice()),
+            ("s3_url", self.options.s3_url.as_slice()),
             ("identity_urls", &self.identity_urls),
             ("image_urls", &self.image_urls),
             ("compute_urls", &self.compute_urls),

@@ -417,6 +417,8 @@ pub struct AdminSection {
     pub listen: SocketAddr,
     /// File with the bearer token.
     pub token_file: FilePath,
+    /// Buckets, policies and users that a proxy applies at its start, and whenever the file changes.
+    pub declarations_file: Option<FilePath>,
 }
 
 /// Health and metrics for a Prometheus and for load balancers on other machines.

@@ -12,6 +12,7 @@ pub struct IssuerSection {
     pub url: String,
     pub ca_file: Option<FilePath>,
     pub jwks_url: Option<String>,
+    pub token_file: Option<FilePath>,
 }
 
 impl ProxySection {
@@ -21,6 +22,7 @@ impl ProxySection {
             url: issuer.url.clone(),
             ca_file: issuer.ca_file.as_ref().map(|path| path.to_path_buf()),
             jwks_url: issuer.jwks_url.clone(),
+            token_file: issuer.token_file.as_ref().map(|path| path.to_path_buf()),
         });
         Sts::new(&issuers.collect::<Vec<_>>()).map_err(|why| anyhow!("proxy.oidc_issuers: {why}"))
     }

@@ -1,4 +1,5 @@
-//! Cluster setup: `halo up` and `halo down` on one computer, `halo cluster` on several, and `halo doctor`.
+//! Cluster setup: `halo up` and `halo down` on one computer, `halo cluster` on several, `halo kubernetes` in
+//! the pods of the chart, and `halo doctor`.
 //!
 //! Knows: the folders, configuration files and processes of a cluster. Must not know: how a server process is assembled.
 
@@ -11,5 +12,6 @@
 pub mod cluster;
 pub mod doctor;
 mod founding;
+pub mod kubernetes;
 pub mod reach;
 pub mod up;

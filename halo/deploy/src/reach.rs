@@ -140,7 +140,9 @@ fn chosen<'a>(data: Option<&Path>, usual: &Path, node: &'a Path) -> Option<&'a P
     // One that may not be looked at is there.
     let is_there = |error: std::io::Error| error.kind() == ErrorKind::PermissionDenied;
     let has_node = || node.metadata().map_or_else(is_there, |_| true);
-    (data.is_none() && !usual.exists() && has_node()).then_some(node)
+    // The container image sets HALO_DATA, so a pod can only point it at the node's folder.
+    let is_meant = data.map_or_else(|| !usual.exists(), |data| Some(data) == node.parent());
+    (is_meant && has_node()).then_some(node)
 }
 
 /// Beside a node, a folder that nobody named counts only when it is the caller's. Anybody may leave one where root works, with a
@@ -157,7 +159,7 @@ fn check_meant(usual: &Path, node: &Path, caller: u32) -> anyhow::Result<()> {
 }
 
 /// A client of the node whose configuration lies in `file`.
-fn of_node(file: &Path) -> anyhow::Result<AdminClient> {
+pub(crate) fn of_node(file: &Path) -> anyhow::Result<AdminClient> {
     check_readable(file)?;
     let admin = load(file, std::env::vars())?.config.admin;
     check_readable(&admin.token_file)?;

@@ -110,6 +110,12 @@ fn reserved(name: &str) -> bool {
         || ENDS.iter().any(|end| name.ends_with(end))
 }
 
+/// Whether CreateBucket accepts the name.
+#[must_use]
+pub fn is_new_bucket_name(name: &str) -> bool {
+    check_bucket_name(name) && !reserved(name)
+}
+
 /// CreateBucket.
 pub(crate) async fn create(
     edge: &Edge,

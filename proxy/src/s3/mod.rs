@@ -81,6 +81,7 @@ use http_server::AdmissionOptions;
 use serde::{Deserialize, Serialize};
 
 pub use auth::Authenticated;
+pub use buckets::is_new_bucket_name;
 pub use ec2_edge::Ec2Edge;
 pub use edge::{EdgeBody, S3Edge};
 pub use read::OwnBytesOnly;

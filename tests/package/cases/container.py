@@ -1,13 +1,13 @@
 """The commands of docs/container.md, the Compose file's settings, and the starts that the image refuses."""
 
 import json
+import re
 import shutil
 import subprocess
 from pathlib import Path
 
-import podman
 import yaml
-from kit import clients, page
+from kit import clients, page, podman
 from kit.console import Console
 from kit.waiting import wait_for
 
@@ -49,6 +49,10 @@ def run(world):
         assert "chown -R 10001 /data" in refused(f"--volume {folder}/docs:/data")
 
         service = yaml.safe_load((ROOT / "packaging/container/compose.yaml").read_text())["services"]["halo"]
+        example = (ROOT / "packaging/container/declared/storage.toml").read_text().split("\n", 1)[1]
+        (folder / "declared").mkdir()
+        (folder / "declared/storage.toml").write_text(re.sub("(?m)^# ?", "", example))
+        environment["BACKUP_SECRET_KEY"] = "a-declared-secret"
         lists = {"ports": "publish", "environment": "env", "volumes": "volume", "cap_drop": "cap-drop"}
         options = " ".join(f"--{option} {value}" for key, option in lists.items() for value in service[key])
         shell(f"podman run --detach --replace --name halo --read-only={service['read_only']} --read-only-tmpfs=false {options} {service['image']}")
@@ -56,7 +60,9 @@ def run(world):
         shell("podman kill halo && podman wait halo && podman start halo")
         wait_for(is_healthy, SECONDS_MAX, "the killed container to be healthy")
         assert "photos" in shell('eval "$(podman exec halo cat openrc)" && swift post photos && swift list')
-        assert console().buckets() == ["photos"]
+        assert console().buckets() == ["backup", "photos"]
+        keys = "AWS_ACCESS_KEY_ID=restic AWS_SECRET_ACCESS_KEY=$BACKUP_SECRET_KEY RESTIC_PASSWORD=any"
+        shell(f"{keys} restic --repo s3:http://127.0.0.1:9000/backup init")
     finally:
         shell("podman rm --all --force")
     return {}

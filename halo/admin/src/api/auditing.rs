@@ -15,7 +15,12 @@ use super::BODY_BYTES_MAX;
 use super::refusal::ApiError;
 
 /// The endpoints that honour `dry_run`. Elsewhere the field must not disguise a change.
-const PLANNING: [&str; 3] = ["/v1/devices/{id}/drain", "/v1/devices/{id}/replace", "/v1/ring/apply"];
+const PLANNING: [&str; 4] = [
+    "/v1/apply",
+    "/v1/devices/{id}/drain",
+    "/v1/devices/{id}/replace",
+    "/v1/ring/apply",
+];
 
 /// Begins with the head of a request.
 pub(super) fn begin(log: &AuditLog, action: Action, request: &Request) -> (Trail, Change) {

@@ -34,7 +34,8 @@ pub(super) async fn status_and_answers(parts: &AdminParts) -> (FullStatus, Answe
     status
         .problems
         .extend(keys.ok().and_then(Result::ok).unwrap_or_default());
-    let (host_problems, warnings) = hosts.unwrap_or_default();
+    let (host_problems, mut warnings) = hosts.unwrap_or_default();
+    warnings.extend(super::apply::warning(parts));
     status.problems.extend(host_problems);
     // The one problem that needs no action stays last.
     status.problems.sort_by_key(|problem| problem.kind == "not_compared");

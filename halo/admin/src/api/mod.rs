@@ -11,6 +11,7 @@
 //! Knows: the interfaces of the cluster's components. Must not know: their implementation.
 
 pub mod access;
+mod apply;
 mod auditing;
 mod authorize;
 mod cache;
@@ -170,6 +171,10 @@ pub struct AdminParts {
     pub monitoring: Monitoring,
     /// This process's certificates.
     pub reload_certificates: ReloadCertificates,
+    /// The settings of new buckets, if this process is a proxy.
+    pub new_buckets: Option<proxy::rules::access::NewBuckets>,
+    /// What became of this process's declarations.
+    pub declarations: crate::declarations::Outcome,
     /// Where changes are recorded.
     pub audit: AuditLog,
     /// The time.

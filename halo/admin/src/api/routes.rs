@@ -12,9 +12,9 @@ use identity::policy::Action;
 use super::authorize::{Guard, authorize};
 use super::refusal::ApiError;
 use super::{
-    AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, access, certificates, classes, copies, disks, doctor_vm, encryption,
-    handlers, health, hosts, identity_admin, leftovers, lifecycle, metadata_copies, nodes, overview, policies,
-    public_network, quota, recovery, repairs, rings, shard_count, stopping, upgrade, uploads, volumes,
+    AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, access, apply, certificates, classes, copies, disks, doctor_vm,
+    encryption, handlers, health, hosts, identity_admin, leftovers, lifecycle, metadata_copies, nodes, overview,
+    policies, public_network, quota, recovery, repairs, rings, shard_count, stopping, upgrade, uploads, volumes,
 };
 
 /// One endpoint, for the test that walks them.
@@ -63,6 +63,8 @@ routes! {
     post "/v1/keys" IdentityWriteCredential => handlers::create_key;
     post "/v1/keys/{access_key}/scope" IdentityWriteCredential => handlers::narrow_key;
     delete "/v1/keys/{access_key}" IdentityWriteCredential => handlers::revoke_key;
+    post "/v1/apply" IdentityWriteCredential => apply::apply, body up to crate::declarations::BYTES_MAX;
+    get "/v1/declarations" ClusterRead => apply::status; // of this process's file
     post "/v1/identity/bootstrap" IdentityWriteCredential => identity_admin::bootstrap;
     post "/v1/identity/rotate-keys" ClusterWrite => identity_admin::rotate_keys;
     post "/v1/certificates/reload" ClusterWrite => certificates::reload; // this process takes what its files hold

@@ -196,6 +196,8 @@ pub(super) fn parts() -> AdminParts {
         readiness: Arc::new(Silent),
         monitoring: crate::monitoring::tests::silent(),
         reload_certificates: Arc::new(|| Err("the certificate stays what it was".to_owned())),
+        new_buckets: Some(proxy::rules::access::NewBuckets::default()),
+        declarations: crate::declarations::Outcome::default(),
         audit: AuditLog::default(),
         clock,
         rng,

@@ -190,7 +190,8 @@ async fn add_root(client: &AdminClient, reach: &Reach) -> anyhow::Result<DoneLin
     let (config_file, config) = local_proxy(reach)?;
     ensure!(
         !std::fs::read(&config_file)?.starts_with(PLANNED_HEADER.as_bytes()),
-        "the cluster's plan would overwrite this key: run `halo cluster plan hosts.toml --new-root-key` instead"
+        "the cluster's plan would overwrite this key: run `halo cluster plan hosts.toml --new-root-key` instead, or \
+         raise cluster.rootKeys of the Helm chart"
     );
     // Root must not write to a path that another user has chosen, and the proxy must be able to read the file.
     let owner = config_file.symlink_metadata()?.uid();

@@ -16,7 +16,7 @@ use http::StatusCode;
 use ids::DeviceId;
 use ring::{Builder, Device};
 
-use super::removal::remove;
+use super::removal::{remove, wait_for_rings};
 use super::ring_builders::How;
 use super::{Shown, recovery};
 use crate::api::model::{DoneLine, Status};
@@ -28,6 +28,8 @@ use crate::ring_change::{RingBuilders, drained_already};
 const START_MAX: Duration = Duration::from_secs(60);
 /// The pause between two looks.
 const START_LOOK: Duration = Duration::from_millis(500);
+/// More than any policy has copies or fragments.
+const DRAINS_MAX: usize = 64;
 /// How long it may take to learn whether a silent node is lost.
 const LOST_KNOWN_WITHIN: Duration = Duration::from_secs(60);
 
@@ -50,8 +52,11 @@ pub(super) enum NodeAction {
     },
     /// Move all data off a running or lost node. `halo ring status` shows the progress.
     Drain {
-        /// Node id.
-        node: u64,
+        /// Node id. Defaults to the node on this computer.
+        node: Option<u64>,
+        /// Wait until the node holds no data.
+        #[arg(long, conflicts_with = "dry_run")]
+        wait: bool,
         #[command(flatten)]
         how: How,
     },
@@ -92,21 +97,21 @@ pub(super) async fn node(
     shown: &Shown,
 ) -> anyhow::Result<bool> {
     let data = reach.folder();
+    let or_own = |node: Option<u64>| {
+        let node = node.or_else(|| reach.own_node());
+        node.context("specify a node: no cluster node runs on this computer")
+    };
     let done = match action {
         NodeAction::Add { valid_hours, token_out } => {
             recovery::join_token(client, valid_hours, token_out, shown).await?;
             return Ok(true);
         }
-        NodeAction::MayStop { node } => {
-            let own = || {
-                reach
-                    .own_node()
-                    .context("specify a node: no cluster node runs on this computer")
-            };
-            return may_stop(client, node.map_or_else(own, Ok)?, shown).await;
-        }
-        NodeAction::Drain { node, how } => DoneLine {
-            done: drain_node(client, data, node, &how).await?,
+        NodeAction::MayStop { node } => return may_stop(client, or_own(node)?, shown).await,
+        NodeAction::Drain { node, wait, how } => DoneLine {
+            done: match wait {
+                true => drain_to_the_end(client, data, or_own(node)?, &how).await?,
+                false => drain_node(client, data, or_own(node)?, &how).await?,
+            },
         },
         NodeAction::Remove { node, wait, how } => remove(client, data, node, wait, &how).await?,
     };
@@ -172,6 +177,21 @@ async fn drain_node(client: &AdminClient, data: Option<&Path>, node: u64, how: &
     // The rings may have changed during that wait.
     let mut rings = RingBuilders::open_where(&source, of_node).await?;
     Ok(rings.forget(of_node, &format!("draining lost node {node}")).await?.done)
+}
+
+/// One ring change moves one copy of each partition, so a drain may take several.
+async fn drain_to_the_end(client: &AdminClient, data: Option<&Path>, node: u64, how: &How) -> anyhow::Result<String> {
+    for _ in 0..DRAINS_MAX {
+        wait_for_rings(client).await?;
+        let source = how.source(client, data);
+        let rings = RingBuilders::open_undrained(&source, |device: &Device| device.node == node).await?;
+        let done = drain_node(client, data, node, how).await?;
+        if rings.is_empty() {
+            return Ok(format!("node {node} holds no data, and can be removed"));
+        }
+        terminal::note(done);
+    }
+    bail!("node {node} still holds data: see `halo ring status`, and repeat the command with --min-part-hours 0")
 }
 
 async fn is_lost(client: &AdminClient, node: u64) -> anyhow::Result<bool> {

@@ -4,6 +4,7 @@
 
 mod access;
 mod access_keys;
+mod apply;
 mod audit_search;
 mod check;
 mod class;
@@ -76,6 +77,8 @@ enum Action {
     Traffic,
     /// Write an archive for a bug report: versions, status, this computer's settings and recent logs, without secrets.
     Report(report::ReportArgs),
+    /// Create or update the buckets, policies and users that a file declares. Nothing is deleted.
+    Apply(apply::ApplyArgs),
     /// Manage S3 access keys.
     #[command(subcommand)]
     Key(access_keys::KeyAction),
@@ -304,6 +307,7 @@ pub async fn run(args: AdminArgs) -> anyhow::Result<bool> {
             shown.show(&full, || tables::status(&full))?;
             return Ok(full.status.short_chunks.is_some());
         }
+        Action::Apply(wanted) => apply::run(&client, &wanted, &shown).await?,
         Action::Traffic => traffic::run(&client, &shown).await?,
         Action::Node(action) => return membership::node(&client, &args.reach, action, &shown).await,
         Action::Shard(action) => recovery::shard(&client, action, &shown).await?,

@@ -31,12 +31,8 @@ pub(super) async fn remove(
     how: &How,
 ) -> anyhow::Result<DoneLine> {
     let of_node = |device: &Device| device.node == node;
-    let mut patience = Patience::default();
-    while wait && let Some(ring) = change_under_way(client).await? {
-        patience.sees(ring.blobs_copied + ring.partitions_copied + ring.partitions_swept);
-        if !patience.bears(told(&ring)).await {
-            bail!("the ring change is stalled: see `halo ring status`");
-        }
+    if wait {
+        wait_for_rings(client).await?;
     }
     let source = how.source(client, data);
     let mut rings = match RingBuilders::open_where(&source, of_node).await {
@@ -59,7 +55,7 @@ pub(super) async fn remove(
     let path = format!("/v1/nodes/{node}/remove");
     let end = async || client.post(&path, &RemoveNode {}).await;
     let seats = async || if wait { seats_held(client, node).await } else { Ok(None) };
-    let done = end_when_free(end, seats, &mut patience).await?;
+    let done = end_when_free(end, seats, &mut Patience::default()).await?;
     if !rings.is_empty() {
         rings
             .forget(of_node, "removing the node's devices from the rings")
@@ -70,6 +66,18 @@ pub(super) async fn remove(
         shrink::forget(&Cluster::find(data)?, node)?;
     }
     Ok(done)
+}
+
+/// Waits until no ring is being changed, and prints the progress.
+pub(super) async fn wait_for_rings(client: &AdminClient) -> anyhow::Result<()> {
+    let mut patience = Patience::default();
+    while let Some(ring) = change_under_way(client).await? {
+        patience.sees(ring.blobs_copied + ring.partitions_copied + ring.partitions_swept);
+        if !patience.bears(told(&ring)).await {
+            bail!("the ring change is stalled: see `halo ring status`");
+        }
+    }
+    Ok(())
 }
 
 /// Asks for the end of a node, again as long as it has seats. They are looked at before, too: the last one may move between a refusal

@@ -39,6 +39,7 @@ macro_rules! catalog {
 catalog! {
     Gauge "halo_build_info" (version) "Always 1; the label is the release that the process runs";
     Gauge "halo_certificate_remaining_seconds" (certificate) "Time until a configured certificate expires, negative afterwards. The label is cluster or cluster_ca for TLS between processes, otherwise the role that uses the certificate";
+    Gauge "halo_declarations_failed" () "1 while the process cannot apply its file of declarations, otherwise 0";
     Gauge "process_cpu_seconds_total" () "CPU time used by the process";
     Gauge "process_open_fds" () "Open file descriptors, including connections";
     Gauge "process_resident_memory_bytes" () "Resident memory of the process";

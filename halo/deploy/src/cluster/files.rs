@@ -183,16 +183,7 @@ impl Draft<'_> {
         const BUILDER: &str = "ring.builder";
         let mut made = None;
         if self.is_new {
-            let (now_ms, seed) = (self.inputs.now_ms, self.inputs.rng.u64());
-            let builder = first_ring(
-                devices(plan),
-                plan.hosts.copies,
-                plan.hosts.expected_disks,
-                MIN_PART_HOURS,
-                now_ms,
-                seed,
-            );
-            made = Some(builder.context("cannot build the ring")?);
+            made = Some(ring_of(plan, self.inputs.now_ms, self.inputs.rng)?);
         }
         let missing = "made above for a new cluster";
         self.drawn(BUILDER, || Ok(made.as_ref().context(missing)?.to_bytes()))?;
@@ -301,6 +292,12 @@ fn client_names(hosts: &Hosts, machine: &Machine) -> Vec<String> {
         }
     }
     names
+}
+
+/// The ring that a new cluster starts with.
+pub fn ring_of(plan: &PlannedCluster, now_ms: u64, rng: &dyn Rng) -> anyhow::Result<ring::Builder> {
+    let (copies, expected) = (plan.hosts.copies, plan.hosts.expected_disks);
+    first_ring(devices(plan), copies, expected, MIN_PART_HOURS, now_ms, rng.u64()).context("cannot build the ring")
 }
 
 fn devices(plan: &PlannedCluster) -> Vec<Device> {

@@ -11,22 +11,22 @@ mod authorities;
 mod ca_change;
 #[cfg(test)]
 mod ca_tests;
-mod certificates;
+pub(crate) mod certificates;
 #[cfg(test)]
 mod change_tests;
 mod check;
 mod console;
 mod difference;
-mod files;
+pub(crate) mod files;
 mod first_admin;
 mod folder;
 mod handover;
 pub(crate) mod hosts;
 pub(crate) mod hosts_check;
 mod init;
-mod machine_config;
+pub(crate) mod machine_config;
 mod plan;
-mod planned;
+pub(crate) mod planned;
 mod ports;
 #[cfg(test)]
 mod released_tests;

@@ -26,7 +26,7 @@ pub(super) fn hide_from(command: &mut Command) -> &mut Command {
 
 /// The values that were given.
 #[derive(Debug, Default)]
-pub(super) struct FixedCredentials {
+pub(crate) struct FixedCredentials {
     access_key: Option<Given>,
     secret_key: Option<Given>,
     admin_password: Option<Given>,
@@ -70,7 +70,7 @@ impl Given {
 
 impl FixedCredentials {
     /// Reads and validates the variables.
-    pub(super) fn read(lookup: &dyn Fn(&str) -> Option<OsString>) -> anyhow::Result<Self> {
+    pub(crate) fn read(lookup: &dyn Fn(&str) -> Option<OsString>) -> anyhow::Result<Self> {
         let fixed = Self {
             access_key: Given::read(ACCESS_KEY, lookup)?,
             secret_key: Given::read(SECRET_KEY, lookup)?,
@@ -94,7 +94,7 @@ impl FixedCredentials {
     }
 
     /// The credentials of a new cluster. Those that were not given are generated.
-    pub(super) fn or_generated(&self, rng: &dyn Rng) -> Credentials {
+    pub(crate) fn or_generated(&self, rng: &dyn Rng) -> Credentials {
         let generated = Credentials::draw(rng);
         let or = |given: &Option<Given>, other| given.as_ref().map_or(other, |given| given.value.reveal().to_owned());
         let all_given = self.secret_key.is_some() && self.admin_password.is_some();
@@ -108,7 +108,7 @@ impl FixedCredentials {
     }
 
     /// Refuses values that differ from those in `file`, with which the cluster was created.
-    pub(super) fn check_same(&self, stored: &Credentials, file: &Path) -> anyhow::Result<()> {
+    pub(crate) fn check_same(&self, stored: &Credentials, file: &Path) -> anyhow::Result<()> {
         let pairs = [
             (&self.access_key, &stored.access_key),
             (&self.secret_key, &stored.secret_key),

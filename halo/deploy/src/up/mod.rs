@@ -8,7 +8,7 @@ pub mod cluster;
 mod cluster_file;
 pub mod console;
 pub mod create;
-mod fixed_credentials;
+pub(crate) mod fixed_credentials;
 pub mod folder;
 pub mod grow;
 pub mod host;
@@ -25,7 +25,7 @@ mod root_key;
 pub mod services;
 mod settings_file;
 pub mod shrink;
-mod signals;
+pub(crate) mod signals;
 pub mod start;
 pub mod stop;
 pub mod summary;
@@ -469,13 +469,19 @@ fn report(
     fixed: &FixedCredentials,
 ) -> anyhow::Result<()> {
     if args.supervised {
-        terminal::line(format!(
+        let text = format!(
             "Halo serves S3 at {}\n{}{}\nTo print the client settings: halo up --detach --data {}",
             cluster.plan.endpoints(Api::S3).join(", "),
             page::console_line(&cluster.folder, console),
             page::safety(&cluster.plan),
             terminal::pasted(cluster.folder.path())
-        ));
+        );
+        let scheme = if start::has_own_certificate() {
+            "https://"
+        } else {
+            "http://"
+        };
+        terminal::line(text.replace("http://", scheme));
         return Ok(());
     }
     let credentials = cluster.credentials()?;

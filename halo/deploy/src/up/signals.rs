@@ -6,7 +6,7 @@ use std::io;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// Listens from when it is made, so that no signal between two waits is lost.
-pub(super) struct EndSignals {
+pub(crate) struct EndSignals {
     interrupt: Signal,
     terminate: Signal,
     hangup: Option<Signal>,
@@ -17,7 +17,7 @@ impl EndSignals {
     ///
     /// # Errors
     /// When the system refuses.
-    pub(super) fn listen() -> io::Result<Self> {
+    pub(crate) fn listen() -> io::Result<Self> {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         Ok(Self {
             interrupt: signal(SignalKind::interrupt())?,
@@ -31,7 +31,7 @@ impl EndSignals {
     }
 
     /// Waits for one of them.
-    pub(super) async fn any(&mut self) {
+    pub(crate) async fn any(&mut self) {
         let Self {
             interrupt,
             terminate,

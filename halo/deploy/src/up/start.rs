@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 
 use clock::SystemClock;
 use halo_cli::admin_client::{AdminClient, AdminError};
+use halo_cli::admin_documents::{DeclarationsState, DeclarationsStatus};
 use halo_cli::connection::{Connection, Keep, TargetError, server_of};
 use halo_cli::payload::Payload;
 use halo_cli::s3::{Call, S3Client, error_code};
@@ -212,6 +213,14 @@ async fn all_serve(cluster: &Cluster, say: &dyn Fn(String)) -> Result<(), StartE
     say("registering the administrator and the access key".to_owned());
     let credentials = cluster.credentials()?;
     register(cluster, &credentials, ends).await?;
+    say("applying the declarations".to_owned());
+    if let Some(error) = declarations_failure(&cluster.admin_client()?).await {
+        halo_cli::terminal::note(format!("cannot apply the declarations: {error}"));
+    }
+    // Such a certificate names no address of this computer, so S3 cannot be tried.
+    if has_own_certificate() {
+        return Ok(());
+    }
     // Slow disks may have used up the time.
     let ends = ends.max(Instant::now() + 2 * KEY_KNOWN_WITHIN);
     let ca = cluster.folder.certificate();
@@ -225,6 +234,24 @@ async fn all_serve(cluster: &Cluster, say: &dyn Fn(String)) -> Result<(), StartE
         wait_s3(&endpoint, cluster.plan.tls.then_some(ca.as_path()), &signer, ends).await?;
     }
     Ok(())
+}
+
+/// Whether a variable gives S3 and the console the operator's certificate.
+pub(super) fn has_own_certificate() -> bool {
+    std::env::var_os("HALO_PROXY__TLS__CERTIFICATE_FILE").is_some()
+}
+
+/// Waits for the process's first attempt to apply its declarations, if it has any, and returns why that failed.
+pub(crate) async fn declarations_failure(client: &AdminClient) -> Option<String> {
+    let ends = Instant::now() + SERVE_MAX;
+    loop {
+        // A process of an earlier release has no declarations.
+        let status: DeclarationsStatus = client.get("/v1/declarations").await.ok()?;
+        if status.state != DeclarationsState::Pending || Instant::now() > ends {
+            return status.error;
+        }
+        tokio::time::sleep(POLL).await;
+    }
 }
 
 async fn wait_ready(cluster: &Cluster, process: &PlannedProcess, ends: Instant) -> Result<(), StartError> {

@@ -1,5 +1,7 @@
 //! Fetches a JSON document from an issuer. Redirects are not followed: they could lead to a host that the operator did not allow.
 
+use std::path::Path;
+
 use http::{Request, StatusCode, header};
 use http_client::{Server, Trust, read_body};
 use serde::de::DeserializeOwned;
@@ -21,11 +23,21 @@ pub(super) fn secure_url(text: &str) -> Result<Url, Failure> {
     Ok(url.ok_or("a URL must be https://HOST[:PORT][/PATH], or http:// on loopback")?)
 }
 
-pub(super) async fn json<T: DeserializeOwned>(url: &Url, trust: Option<&Trust>) -> Result<T, Failure> {
-    let request = Request::get(&url[Position::BeforePath..Position::AfterQuery])
+pub(super) async fn json<T: DeserializeOwned>(
+    url: &Url,
+    trust: Option<&Trust>,
+    token_file: Option<&Path>,
+) -> Result<T, Failure> {
+    let mut request = Request::get(&url[Position::BeforePath..Position::AfterQuery])
         .header(header::ACCEPT, "application/json, application/jwk-set+json")
         .header(header::USER_AGENT, "Halo")
         .body(String::new())?;
+    if let Some(path) = token_file.map(Path::to_path_buf) {
+        let token = tokio::task::spawn_blocking(move || std::fs::read_to_string(path)).await?;
+        let token = token.map_err(|error| format!("cannot read token_file: {error}"))?;
+        let bearer = format!("Bearer {}", token.trim()).try_into()?;
+        request.headers_mut().insert(header::AUTHORIZATION, bearer);
+    }
     let server = Server::new(url.authority(), trust.cloned())?;
     let response = server.connect().await?.send(request).await?;
     if response.status() != StatusCode::OK {

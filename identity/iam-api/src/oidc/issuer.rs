@@ -39,6 +39,8 @@ pub struct IssuerOptions {
     pub ca_file: Option<PathBuf>,
     /// Where its keys are; discovered by default.
     pub jwks_url: Option<String>,
+    /// A bearer token for fetching the keys, as Kubernetes requires. It is read for each fetch, since such tokens are rotated.
+    pub token_file: Option<PathBuf>,
 }
 
 #[derive(Default)]
@@ -48,6 +50,7 @@ struct Issuer {
     url: String,
     source: Source,
     tls: Option<Trust>,
+    token_file: Option<PathBuf>,
     state: Mutex<State>,
     waiting: Semaphore,
 }
@@ -118,6 +121,7 @@ impl Issuer {
             url: options.url.clone(),
             source,
             tls: tls.transpose().map_err(|error| format!("ca_file: {error}"))?,
+            token_file: options.token_file.clone(),
             state: Mutex::default(),
             waiting: Semaphore::new(WAITING_MAX),
         })
@@ -179,11 +183,11 @@ impl Issuer {
             Source::Keys(url) => url.clone(),
             Source::Discovery(url) => self.discover(url).await?,
         };
-        fetch::json(&url, self.tls.as_ref()).await
+        fetch::json(&url, self.tls.as_ref(), self.token_file.as_deref()).await
     }
 
     async fn discover(&self, url: &Url) -> Result<Url, Failure> {
-        let document: Discovery = fetch::json(url, self.tls.as_ref()).await?;
+        let document: Discovery = fetch::json(url, self.tls.as_ref(), self.token_file.as_deref()).await?;
         if document.issuer != self.url {
             return Err("the discovery document names another issuer".into());
         }

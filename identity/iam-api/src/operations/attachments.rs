@@ -1,11 +1,10 @@
 //! Managed policies on users, groups and roles: attached, or as permissions boundaries.
 
 use iam::entity::Kind;
+use iam::entity::limits::ATTACHED_MAX;
 
 use super::policies::by_name_and_id;
 use crate::query::{Call, Error, Xml};
-
-pub(super) const ATTACHED_MAX: usize = 10;
 
 pub(super) async fn attach(call: &Call<'_>, kind: Kind) -> Result<Xml, Error> {
     let mut entity = call.find(kind).await?;

@@ -1,7 +1,7 @@
 //! Validates names, paths, descriptions and policy documents.
 
 use access_policy::{Policy, PolicyKind};
-use iam::entity::{Entity, Kind};
+use iam::entity::{Entity, Kind, limits};
 
 use crate::query::{Error, Params};
 
@@ -25,17 +25,12 @@ pub(super) fn by_name(entity: &Entity) -> String {
     entity.name.to_ascii_lowercase()
 }
 
-/// AWS's quotas do not count white space.
 pub(super) fn check_size<'a>(
     documents: impl IntoIterator<Item = &'a str>,
     most: usize,
     what: &str,
 ) -> Result<(), Error> {
-    let size = documents
-        .into_iter()
-        .flat_map(str::chars)
-        .filter(|c| !c.is_ascii_whitespace())
-        .count();
+    let size: usize = documents.into_iter().map(limits::size).sum();
     if size > most {
         return Err(Error::limit(format!(
             "{what} may have {most} characters besides white space, not {size}."
@@ -46,17 +41,8 @@ pub(super) fn check_size<'a>(
 
 impl Params {
     pub(super) fn entity_name(&self, field: &str, kind: Kind) -> Result<&str, Error> {
-        let most = if matches!(kind, Kind::User | Kind::Role) {
-            64
-        } else {
-            128
-        };
-        let name = self.required(field)?;
-        if !(1..=most).contains(&name.len())
-            || !name
-                .bytes()
-                .all(|b| b.is_ascii_alphanumeric() || b"+=,.@_-".contains(&b))
-        {
+        let (name, most) = (self.required(field)?, limits::name_max(kind));
+        if !limits::is_name(name, kind) {
             return Err(Error::validation(format!(
                 "{field} must be 1 to {most} letters, digits and +=,.@_-"
             )));

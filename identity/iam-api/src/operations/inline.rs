@@ -1,20 +1,12 @@
 //! Inline policies of users, groups and roles.
 
 use access_policy::PolicyKind;
+use iam::entity::limits::inline_size_max;
 use iam::entity::{Entity, Kind};
 
 use super::fields::{check_size, name_field};
 use super::target::not_found;
 use crate::query::{Call, Error, Xml};
-
-/// The quota for all inline policies of an entity together.
-pub(super) fn size_max(kind: Kind) -> usize {
-    match kind {
-        Kind::User => 2048,
-        Kind::Group => 5120,
-        _ => 10_240,
-    }
-}
 
 pub(super) async fn put(call: &Call<'_>, kind: Kind) -> Result<Xml, Error> {
     let name = call.params.entity_name("PolicyName", Kind::Policy)?;
@@ -23,7 +15,7 @@ pub(super) async fn put(call: &Call<'_>, kind: Kind) -> Result<Xml, Error> {
     entity.inline.retain(|other, _| !other.eq_ignore_ascii_case(name));
     entity.inline.insert(name.to_owned(), text.to_owned());
     let what = format!("The inline policies of a {}", kind.as_str());
-    check_size(entity.inline.values().map(String::as_str), size_max(kind), &what)?;
+    check_size(entity.inline.values().map(String::as_str), inline_size_max(kind), &what)?;
     call.save(entity).await
 }
 

@@ -1,5 +1,6 @@
 //! Access keys: a user's, or the account's root keys when one of those signs a request without `UserName`.
 
+use iam::entity::limits::KEYS_PER_USER;
 use iam::entity::{Kind, Stored};
 use identity::IdentityError::NoSuchKey;
 use identity::KeyInfo;
@@ -7,7 +8,6 @@ use identity::registry::Owner;
 
 use crate::query::{Call, Error, Xml};
 
-pub(super) const KEYS_PER_USER: usize = 2;
 /// More than AWS's two, because the operator creates root keys too.
 const ROOT_KEYS_MAX: usize = 10;
 

@@ -1,8 +1,8 @@
 //! GetAccountSummary: an account's usage and quotas.
 
-use iam::entity::Kind;
+use iam::entity::{Kind, limits};
 
-use super::{attachments, groups, inline, keys, roles, versions};
+use super::{groups, roles};
 use crate::query::{Call, Error, Xml};
 
 pub(super) async fn get(call: &Call<'_>) -> Result<Xml, Error> {
@@ -18,17 +18,17 @@ pub(super) async fn get(call: &Call<'_>) -> Result<Xml, Error> {
         ("GroupsQuota", Kind::Group.count_max()),
         ("RolesQuota", Kind::Role.count_max()),
         ("PoliciesQuota", Kind::Policy.count_max()),
-        ("AccessKeysPerUserQuota", keys::KEYS_PER_USER),
+        ("AccessKeysPerUserQuota", limits::KEYS_PER_USER),
         ("GroupsPerUserQuota", groups::GROUPS_PER_USER),
-        ("AttachedPoliciesPerUserQuota", attachments::ATTACHED_MAX),
-        ("AttachedPoliciesPerGroupQuota", attachments::ATTACHED_MAX),
-        ("AttachedPoliciesPerRoleQuota", attachments::ATTACHED_MAX),
-        ("UserPolicySizeQuota", inline::size_max(Kind::User)),
-        ("GroupPolicySizeQuota", inline::size_max(Kind::Group)),
-        ("RolePolicySizeQuota", inline::size_max(Kind::Role)),
+        ("AttachedPoliciesPerUserQuota", limits::ATTACHED_MAX),
+        ("AttachedPoliciesPerGroupQuota", limits::ATTACHED_MAX),
+        ("AttachedPoliciesPerRoleQuota", limits::ATTACHED_MAX),
+        ("UserPolicySizeQuota", limits::inline_size_max(Kind::User)),
+        ("GroupPolicySizeQuota", limits::inline_size_max(Kind::Group)),
+        ("RolePolicySizeQuota", limits::inline_size_max(Kind::Role)),
         ("AssumeRolePolicySizeQuota", roles::TRUST_POLICY_SIZE),
-        ("PolicySizeQuota", versions::POLICY_SIZE),
-        ("VersionsPerPolicyQuota", versions::VERSIONS_MAX),
+        ("PolicySizeQuota", limits::POLICY_SIZE),
+        ("VersionsPerPolicyQuota", limits::VERSIONS_MAX),
     ];
     let add = |map: Xml, (key, value)| map.child("entry", Xml::new().text("key", key).text("value", value));
     Ok(Xml::new().child("SummaryMap", entries.into_iter().fold(Xml::new(), add)))

@@ -1,13 +1,11 @@
 //! The versions of managed policies.
 
 use access_policy::PolicyKind;
+use iam::entity::limits::{POLICY_SIZE, VERSIONS_MAX};
 use iam::entity::{Entity, Kind, Version};
 
 use super::fields::check_size;
 use crate::query::{Call, Error, Xml};
-
-pub(super) const VERSIONS_MAX: usize = 5;
-pub(super) const POLICY_SIZE: usize = 6144;
 
 pub(super) async fn create(call: &Call<'_>) -> Result<Xml, Error> {
     let mut policy = call.find(Kind::Policy).await?;

@@ -13,6 +13,7 @@
 
 mod aws_managed;
 mod keys;
+pub mod limits;
 mod table;
 
 use std::collections::BTreeMap;

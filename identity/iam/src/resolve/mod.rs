@@ -24,17 +24,19 @@ impl Iam {
     /// # Errors
     /// When the records cannot be read.
     pub async fn credential(&self, access_key: &str) -> Result<Option<Arc<Credential>>, IdentityError> {
-        // An imported plain key may have the prefix too.
-        if access_key.starts_with(KEY_PREFIX)
-            && let Some(found) = self
-                .caches
-                .user_keys
-                .get(access_key, || self.user_credential(access_key))
-                .await?
-        {
+        // An imported key of either kind may have any id. The prefix only says where to look first.
+        let looks_plain = !access_key.starts_with(KEY_PREFIX);
+        if looks_plain && let Some(found) = self.plain_credential(access_key).await? {
             return Ok(Some(found));
         }
-        self.plain_credential(access_key).await
+        let of_user = self
+            .caches
+            .user_keys
+            .get(access_key, || self.user_credential(access_key));
+        match of_user.await? {
+            None if !looks_plain => self.plain_credential(access_key).await,
+            found => Ok(found),
+        }
     }
 
     /// Notes that a request was signed with a key. Sessions are left out.

@@ -17,7 +17,10 @@ pub(super) const RETRY_WINDOW_MS: u64 = 15 * 60_000;
 
 impl AccessRecords {
     /// As [`store::Store::create_bucket_under`]. A new bucket gets `first`, even if the client disconnects.
-    pub(crate) async fn create_bucket(
+    ///
+    /// # Errors
+    /// As that function.
+    pub async fn create_bucket(
         &self,
         cx: &RequestContext,
         name: &str,

@@ -60,8 +60,8 @@ impl Issuer {
     pub(super) fn sts(&self, jwks_url: Option<String>) -> Sts {
         Sts::new(&[IssuerOptions {
             url: self.url.clone(),
-            ca_file: None,
             jwks_url,
+            ..IssuerOptions::default()
         }])
         .unwrap()
     }

@@ -42,5 +42,5 @@ def environment(folder):
     wrapper = folder / "podman"
     wrapper.write_text(WRAPPER.format(podman=shutil.which("podman"), folder=folder))
     wrapper.chmod(0o755)
-    command(wrapper, "import", BASE, "localhost/base")
+    command(wrapper, "import", "--change", "ENV PATH=/usr/sbin:/usr/bin:/sbin:/bin", BASE, "localhost/base")
     return {**own_environment(), "PATH": f"{folder}:{os.environ['PATH']}", "HALO_CONTAINER_ENGINE": "podman", "HALO_CONTAINER_BASE": "localhost/base"}
