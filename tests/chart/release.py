@@ -10,6 +10,7 @@ from pathlib import Path
 
 import boto3
 import botocore.config
+import yaml
 from kit import apart, clients, page
 from kit.waiting import wait_for
 from kubernetes import ROOT, SECONDS_MAX
@@ -28,7 +29,7 @@ def merged(base, changes):
 class Release:
     def __init__(self, kubernetes, namespace, values):
         self.kubernetes, self.namespace = kubernetes, namespace
-        self.values = merged({"admin": ADMIN, "resources": {"requests": {"cpu": "10m"}}}, values)
+        self.values = merged({"admin": ADMIN, "resources": {"requests": {"cpu": "250m"}}}, values)
         self.folder = kubernetes.folder.parent / namespace
         self.folder.mkdir()
         self.endpoint = f"http://halo.{namespace}.svc.cluster.local:9000"
@@ -59,7 +60,7 @@ class Release:
     def upgrade(self, wait=True, **changes):
         """Installs or upgrades. The values stay as they were if Helm refuses."""
         values = merged(self.values, changes)
-        (self.folder / "values.yaml").write_text(json.dumps(values))
+        (self.folder / "values.yaml").write_text(yaml.safe_dump(values))
         self.helm("upgrade", "--install", "halo", CHART, "--values", self.folder / "values.yaml")
         self.values = values
         if wait:
@@ -176,7 +177,8 @@ def processes(*words):
 
 def signal_all(pids, number=signal.SIGKILL):
     for pid in pids:
-        os.kill(pid, number)
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, number)
 
 
 def refusal(job):

@@ -15,11 +15,13 @@ sys.path.append(str(Path(__file__).resolve().parents[1]))
 
 import cgroups
 import kubernetes
-from kit import apart, podman, runner
+from kit import apart, podman, runner, waiting
 from release import Release
 
 SMALL = ("rendering", "declarations")
 CASES = (*SMALL, "one_node", "upgrade_volume", "three_pods", "five_pods", "bad_input", "recovery", "speed")
+# Each look runs kubectl, which takes the CPU that the pods need.
+waiting.POLL_SECONDS = 1.5
 
 
 class World(runner.OwnClusters):

@@ -1,4 +1,4 @@
-"""aws and rclone, which write and read without a pause, with their default retries."""
+"""aws and rclone, which write and read without a pause. They retry single requests, but no whole transfer."""
 
 import os
 import threading
@@ -34,12 +34,16 @@ class Writers:
             (folder := self.folder / name).mkdir(parents=True)
             for size in SIZES:
                 (folder / str(size)).write_bytes(os.urandom(size))
+            if client == "aws" and self.rounds[client] % 10 == 0:
+                (folder / "multipart").write_bytes(os.urandom(9 << 20))
             commands = {
                 "aws": ["aws", "s3", "cp", "--recursive", "--only-show-errors", folder, f"s3://{self.bucket}/{name}"],
                 "rclone": ["rclone", "copy", "--retries=1", "--bwlimit=500k", folder, f"halo:{self.bucket}/{name}"],
             }
             try:
                 clients.run(commands[client], self.environment, SECONDS_MAX)
+                if client == "rclone":
+                    clients.run(["rclone", "check", "--download", folder, f"halo:{self.bucket}/{name}"], self.environment, SECONDS_MAX)
             except Exception as error:
                 self.errors.append(str(error))
             self.rounds[client] += 1
@@ -52,4 +56,4 @@ class Writers:
 
     def verify(self):
         clients.run(["rclone", "check", "--download", self.folder, f"halo:{self.bucket}"], self.environment, SECONDS_MAX)
-        return sum(self.rounds.values()) * len(SIZES)
+        return len(list(self.folder.glob("*/*")))

@@ -1,7 +1,7 @@
 """The command blocks of a page, run as they stand.
 
 A block of `sh` is one script: every command of it must succeed. A block of `text` behind it shows lines that the script must have
-printed; … in them stands for anything. A block of `toml` shows settings, and is not run.
+printed; … in them stands for anything. A block of `toml` or `yaml` shows settings, and is not run.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ def blocks(page: str) -> list[Block]:
             found.append(Block(before.count("\n") + 2, headings[-1], body))
         elif kind == "text":
             found[-1].shown += [line for line in body.splitlines() if line.strip()]
-        elif kind != "toml":
+        elif kind not in ("toml", "yaml"):
             raise ValueError(f"a fence of kind `{kind}`: commands are `sh`, what they print is `text`, settings are `toml`")
     return found
 

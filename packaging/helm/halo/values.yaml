@@ -24,7 +24,7 @@ admin:
   # Instead: a Secret with the keys accessKey, secretKey and password.
   existingSecret: ""
 
-# Buckets, policies and users, with the meaning that docs/declarations.md gives. Nothing is deleted when you remove an entry.
+# Buckets, policies and users, with the meaning that docs/declarations.md gives. Removing one of them here does not delete it.
 buckets: []
 #  - name: backup
 #    versioning: true
@@ -47,7 +47,7 @@ users: []
 # The claim of a single node, or each disk's claim in a cluster. Kubernetes does not let an upgrade change these.
 persistence:
   size: 20Gi
-  # Empty: the default class.
+  # Empty: the default class. "-": no class.
   storageClass: ""
   # For a single node: a claim that you made, such as one with the volume of a container.
   existingClaim: ""
@@ -93,6 +93,7 @@ tls:
   # A Secret of the type kubernetes.io/tls. S3 and the console then use HTTPS. Renewals need no restart.
   existingSecret: ""
 
+# Both Services also take a nodePort.
 service:
   type: ClusterIP
   port: 9000
@@ -110,7 +111,9 @@ console:
     tlsSecret: ""
     annotations: {}
 
-# For S3. Raise your controller's limit for request bodies, and turn its buffering off.
+# For S3. Raise your controller's limit for request bodies, and turn its buffering off. With tls.existingSecret, tell it that the backend uses HTTPS.
+# With either Ingress, list the controller's addresses in settings.http.trusted_proxies: otherwise all clients count as one, and ten wrong
+# passwords of anybody lock a user out.
 ingress:
   enabled: false
   className: ""
@@ -136,6 +139,12 @@ resources:
     cpu: 100m
     memory: 256Mi
 
+# For the init container, the sidecar and `helm test`.
+helperResources:
+  requests: {cpu: 10m, memory: 32Mi}
+  limits: {memory: 256Mi}
+
+# On OpenShift the three ids are left out.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001

@@ -21,7 +21,10 @@ def run(world):
         cluster.boto().create_bucket(Bucket="other")
         check_rights(user(cluster, folder))
         audit = cluster.run("admin", "audit", "--json", "--data", cluster.data).stdout
-        assert "POST /v1/apply" in audit and (folder / "restic.secret").read_text().strip() not in audit
+        assert "add the access key restic" in audit and (folder / "restic.secret").read_text().strip() not in audit
+        cluster.admin("key", "revoke", "restic")
+        cluster.admin("apply", folder / "storage.toml")
+        assert code_of(lambda: user(cluster, folder).list_buckets()) == "InvalidAccessKeyId"
 
     with variables({"HALO_ADMIN__DECLARATIONS_FILE": str(folder / "storage.toml")}), world.cluster("watching", nodes=3) as cluster:
         assert code_of(lambda: user(cluster, folder).list_buckets()) is None

@@ -3,6 +3,7 @@
 import json
 import shutil
 import subprocess
+from pathlib import Path
 
 import yaml
 from kit.cluster import own_environment
@@ -12,7 +13,7 @@ from release import CHART
 
 ODD = "a\"b'c\n{{ d }}: $(HOME) \\ é"
 EVERYTHING = {
-    "admin": {"accessKey": "first", "secretKey": "01234567", "password": ODD},
+    "admin": {"accessKey": "first", "secretKey": "01234567", "password": ODD.replace("\n", " ")},
     "buckets": [{"name": "one", "lock": {"mode": "COMPLIANCE", "days": 30}, "lifecycle": [{"prefix": ODD, "abortUploadsDays": 1}]}],
     "users": [{"name": "a+b", "accessKey": "a-b", "secretKey": "a-long-secret", "buckets": {"one": "read"}}],
     "settings": {"proxy": {"memory_bytes": 402653184}, "log": {"filter": ODD}},
@@ -32,6 +33,13 @@ REFUSED = [
     ({"users": [{"name": "u"}]}, "needs either secretKey or existingSecret"),
     ({"buckets": [{"name": 'a"\nb'}]}, "/buckets/0/name"),
     ({"buckets": [{"name": "one", "lock": {"days": 1}}]}, "mode"),
+    ({"admin": {"password": ODD}}, "must be one line"),
+    ({"users": [{"name": "ci", "secretKey": "12345678"}]}, "set its accessKey"),
+    ({"users": [{"name": "app", "secretKey": "1234 5678"}]}, "without spaces"),
+    ({"users": [{"name": "app", "existingSecret": "s", "policies": ["p"]}]}, "which is not declared"),
+    ({"users": [{"name": "app", "existingSecret": "s", "buckets": {"*-logs": "read"}}]}, "*-logs"),
+    ({"buckets": [{"name": "one"}] * 2}, "buckets lists one twice"),
+    ({"cluster": {"maintenance": True}}, "need 3 or more replicas"),
     ({"bukets": []}, "bukets"),
     ({"ingress": {"enabled": True}}, "ingress needs a host"),
 ]
@@ -61,11 +69,13 @@ def run(world):
         assert found["Ingress", "app-halo"]["metadata"]["annotations"] == {"note": ODD}
         assert found["PrometheusRule", "app-halo"]["spec"] == yaml.safe_load((CHART / "files/halo.rules.yml").read_text())
         secret = found.pop(("Secret", "app-halo"))
-        assert declared["users"][0]["secret_key_file"] in secret["data"] and "a-long-secret" not in str(found)
+        assert declared["users"][0]["secret_key_file"].removeprefix("secret/app-halo/") in secret["data"] and "a-long-secret" not in str(found)
         assert (("PodDisruptionBudget", "app-halo") in found) == (replicas == 3)
     spec = json.loads(found["StatefulSet", "app-halo"]["spec"]["template"]["metadata"]["annotations"]["halo/spec"])
     assert spec["hosts"]["settings"]["log"] == {"filter": ODD} and spec["hosts"]["settings"]["proxy"]["memory_bytes"] == 402653184
 
+    # Values are only added: these stay valid, and stay the defaults.
+    assert render(yaml.safe_load((Path(__file__).parent / "0.4-values.yaml").read_text())) == render({})
     for values, sentence in REFUSED:
         done = helm(values, "template", "app", CHART)
         assert done.returncode == 1 and sentence in done.stderr, (values, done.stderr)

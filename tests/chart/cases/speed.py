@@ -3,9 +3,10 @@
 import contextlib
 import json
 import time
+import unittest.mock
 from statistics import median
 
-from kit import clients
+from kit import clients, waiting
 from kit.waiting import wait_for
 from kubernetes import SECONDS_MAX
 from release import ADMIN, CLUSTER, processes
@@ -13,6 +14,7 @@ from release import ADMIN, CLUSTER, processes
 ROUNDS = 3
 
 
+@unittest.mock.patch.object(waiting, "POLL_SECONDS", 0.05)
 def run(world):
     figures = {}
     for nodes, values in ((1, {}), (3, CLUSTER)):

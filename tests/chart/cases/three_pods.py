@@ -88,8 +88,10 @@ def renew(release):
 
 
 def kill_all(release):
-    signal_all(processes("server", "--config") + processes("kubernetes", "sidecar"))
-    wait_for(lambda: all(restarts(pod) == 2 for pod in release.pods().values()), SECONDS_MAX, "the containers to restart")
+    sidecars, servers = processes("kubernetes", "sidecar"), processes("server", "--config")
+    signal_all(sidecars + servers, signal.SIGSTOP)
+    release.kubectl("delete", "pods", "--selector", "app.kubernetes.io/component=node", "--force", "--grace-period=0")
+    signal_all(sidecars + servers)
     release.wait_ready()
     release.wait_nodes(1, 2, 3, 5)
 
@@ -99,7 +101,7 @@ def lose_majority(release):
     signal_all(processes("server", "--config")[1:], signal.SIGSTOP)
     wait_for(lambda: not any(map(is_serving, release.pods().values())), SECONDS_MAX, "no pod to be ready")
     release.wait_ready()
-    assert min(map(restarts, release.pods().values())) == 2 < max(map(restarts, release.pods().values()))
+    assert min(map(restarts, release.pods().values())) == 0 < max(map(restarts, release.pods().values()))
 
 
 def reinstall(release):

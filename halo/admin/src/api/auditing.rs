@@ -61,6 +61,7 @@ pub(super) async fn run(change: &mut Change, request: Request, next: Next) -> Re
     };
     change.describe_request(&document);
     let route = head.extensions.get::<MatchedPath>().map_or("", MatchedPath::as_str);
+    let is_apply = route == "/v1/apply";
     if document["root"] == true && route == "/v1/keys" {
         change.detail("root", true);
     }
@@ -71,6 +72,9 @@ pub(super) async fn run(change: &mut Change, request: Request, next: Next) -> Re
     match peek(body).await {
         Ok((body, document)) => {
             change.describe_response(&document);
+            if is_apply {
+                change.detail("changes", document["changes"].clone());
+            }
             Response::from_parts(head, body)
         }
         Err(error) => ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),

@@ -141,19 +141,11 @@ pub(super) async fn narrow_key(
 }
 
 pub(super) async fn revoke_key(State(parts): Parts, Path(access_key): Path<String>) -> Answer<DoneLine> {
-    let revoked = parts.directory.revoke_key(&access_key).await;
-    // "No such access key" would suggest that a leaked IAM key no longer works.
-    if matches!(revoked, Err(identity::IdentityError::NoSuchKey))
-        && let Some(credential) = parts.iam.credential(&access_key).await?
-    {
-        let (project, user) = (&credential.principal.project, &credential.principal.identity.name);
-        let message = format!(
-            "this key belongs to an IAM user and still works: with a key from `halo admin key create --root --project {project}`, \
-             run `aws iam delete-access-key --user-name {user} --access-key-id {access_key}`"
-        );
-        return Err(ApiError::new(StatusCode::CONFLICT, message));
+    match parts.directory.revoke_key(&access_key).await {
+        // Not deleted, since the next apply of its declaration would add it again.
+        Err(identity::IdentityError::NoSuchKey) if parts.iam.deactivate_key(&access_key).await? => {}
+        revoked => revoked?,
     }
-    revoked?;
     Ok(Json(DoneLine {
         done: format!("{access_key} is revoked on every process of the cluster"),
     }))

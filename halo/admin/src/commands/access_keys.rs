@@ -44,7 +44,7 @@ pub(super) enum KeyAction {
         #[command(flatten)]
         scope_args: ScopeArgs,
     },
-    /// Revoke an access key, and wait until every process rejects it.
+    /// Revoke an access key, and wait until every process rejects it. An IAM user's key is deactivated.
     Revoke {
         /// Access key id.
         access_key: String,

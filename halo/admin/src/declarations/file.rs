@@ -51,7 +51,7 @@ fn resolve(user: &mut User, folder: &Path, variable: &dyn Fn(&str) -> Option<Str
             let secret = Secret::read(&folder.join(file))?;
             secret.reveal().trim_start_matches('\u{feff}').to_owned()
         }
-        (None, None, Some(name)) => variable(&name).with_context(|| format!("the variable {name} is not set"))?,
+        (None, None, Some(name)) => variable(&name).context("the variable that secret_key_env names is not set")?,
         _ => bail!("set exactly one of secret_key, secret_key_file and secret_key_env"),
     };
     user.secret_key = Some(secret.into());
@@ -79,7 +79,7 @@ mod tests {
         for (keys, error) in [
             ("", "exactly one"),
             ("secret_key = 'a'\nsecret_key_env = 'SET'", "exactly one"),
-            ("secret_key_env = 'UNSET'", "UNSET is not set"),
+            ("secret_key_env = 'hunter2'", "is not set"),
             ("secret_key_file = 'missing'", "cannot read the secret file"),
             ("secretKey = 'hunter2'", "unknown field `secretKey`"),
             ("secret_key = hunter2", "line 4"),

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::{Apply, Declarations};
 
-const LOOK: Duration = Duration::from_secs(2);
+const POLL: Duration = Duration::from_secs(2);
 /// A new cluster is not ready for clients before its declarations are applied.
 const FIRST_RETRY: Duration = Duration::from_millis(100);
 /// A refusal may end without a change of the file, such as when another project deletes its bucket.
@@ -63,7 +63,7 @@ pub async fn watch((path, client, outcome): (PathBuf, AdminClient, Outcome)) {
             }
             Ok(found) if last.as_ref() == Some(&found) && !is_due => {}
             Ok(found) => match apply(&client, found.1.clone()).await {
-                Err(error) if is_passing(&error) => {
+                Err(error) if is_transient(&error) => {
                     if outcome.get().state == DeclarationsState::Pending && responded.elapsed() > PENDING_MAX {
                         outcome.set(Some(error.to_string()));
                     }
@@ -75,11 +75,11 @@ pub async fn watch((path, client, outcome): (PathBuf, AdminClient, Outcome)) {
             },
         }
         let is_pending = outcome.get().state == DeclarationsState::Pending;
-        tokio::time::sleep(if is_pending { FIRST_RETRY } else { LOOK }).await;
+        tokio::time::sleep(if is_pending { FIRST_RETRY } else { POLL }).await;
     }
 }
 
-fn is_passing(error: &AdminError) -> bool {
+fn is_transient(error: &AdminError) -> bool {
     match error {
         AdminError::Refused { status, .. } => *status == StatusCode::SERVICE_UNAVAILABLE,
         other => matches!(other, AdminError::NotReachable { .. }),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD as BASE64;
+use base64::engine::general_purpose::{STANDARD as BASE64, URL_SAFE_NO_PAD};
 use halo_cli::secret::Secret;
 use http::{Method, Request, StatusCode, header};
 use http_client::{Server, Trust};
@@ -19,6 +19,8 @@ use crate::cluster::hosts::with_port;
 
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const RESPONSE_MAX: Duration = Duration::from_secs(10);
+/// How far the API server's clock may be ahead.
+const CLOCK_MARGIN_S: u64 = 300;
 /// Above Kubernetes's limit for an object.
 const BODY_BYTES_MAX: usize = 4 << 20;
 /// Each conflict means that another pod has changed the Secret.
@@ -27,7 +29,8 @@ const ATTEMPTS_MAX: usize = 200;
 pub(super) struct Kubernetes {
     server: Server,
     secret: String,
-    /// The paths of the namespace's Secrets, and of the StatefulSet.
+    /// Paths in the API.
+    namespace: String,
     secrets: String,
     stateful_set: String,
 }
@@ -63,6 +66,7 @@ impl Kubernetes {
         Ok(Self {
             server: Server::new(&with_port(&host, port.parse()?), Some(trust))?,
             secret: spec.secret.clone(),
+            namespace: format!("/api/v1/namespaces/{namespace}"),
             secrets: format!("/api/v1/namespaces/{namespace}/secrets"),
             stateful_set: format!(
                 "/apis/apps/v1/namespaces/{namespace}/statefulsets/{}",
@@ -134,6 +138,11 @@ impl Kubernetes {
         })
     }
 
+    pub(super) async fn is_namespace_deleted(&self) -> bool {
+        let found = self.get(&self.namespace).await;
+        found.is_ok_and(|namespace| !namespace["metadata"]["deletionTimestamp"].is_null())
+    }
+
     pub(super) async fn label_of_node(&self, node: &str, label: &str) -> anyhow::Result<String> {
         let found = self.get(&format!("/api/v1/nodes/{node}")).await?;
         let value = found["metadata"]["labels"][label].as_str().map(str::to_owned);
@@ -167,6 +176,16 @@ impl Kubernetes {
             .to_owned();
         Err(Refused { status, message }.into())
     }
+}
+
+/// The kubelet does not renew the token of a pod that is terminating.
+pub(super) fn is_token_valid(now_ms: u64) -> bool {
+    let expiry_s = || {
+        let token = Secret::read(&Path::new(ACCOUNT).join("token")).ok()?;
+        let claims = URL_SAFE_NO_PAD.decode(token.reveal().split('.').nth(1)?).ok()?;
+        serde_json::from_slice::<Value>(&claims).ok()?["exp"].as_u64()
+    };
+    expiry_s().is_some_and(|expiry_s| expiry_s > now_ms / 1000 + CLOCK_MARGIN_S)
 }
 
 pub(super) fn status_of(error: &anyhow::Error) -> Option<StatusCode> {

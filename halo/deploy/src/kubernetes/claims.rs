@@ -98,6 +98,10 @@ impl Claim {
                 format!("the claim at {folder} must have free space, and be writable for the pod's user")
             })?;
         }
+        // The kubelet would create it for root.
+        if !self.folder.ends_with("metadata") {
+            std::fs::create_dir_all(self.folder.join("objects"))?;
+        }
         Ok(())
     }
 }

@@ -21,6 +21,8 @@ mod stopping;
 
 use anyhow::Context;
 use clap::Subcommand;
+use halo_cli::admin_client::AdminClient;
+use halo_cli::admin_documents::DeclarationsStatus;
 use halo_cli::terminal;
 
 use self::api::Kubernetes;
@@ -66,6 +68,11 @@ pub async fn run(task: Task) -> anyhow::Result<()> {
 
 fn variable(name: &str) -> anyhow::Result<String> {
     std::env::var(name).with_context(|| format!("{name} is not set: this command is for the pods of the Helm chart"))
+}
+
+/// Whether this pod's node responds. The endpoint needs no other node.
+async fn is_running(admin: &AdminClient) -> bool {
+    admin.get::<DeclarationsStatus>("/v1/declarations").await.is_ok()
 }
 
 /// Logs a sentence unless it repeats the last one.

@@ -49,7 +49,7 @@ pub(super) async fn run(pod: &Pod) -> anyhow::Result<()> {
     let node = member.node.context("the pod has no node")?;
     let own = Mark::new(&plan.id, &pod.name, node, member.disks.clone());
     for claim in &claims {
-        claim.take(&own, |former| state.removed.contains(&former))?;
+        claim.take(&own, |former| state.removed.get(&former) == Some(&true))?;
     }
     node_files::write_all(&state, &pod.name, SystemClock.now_ms())?;
     warn(pod, &state, zone.as_deref(), fixed.ok())?;

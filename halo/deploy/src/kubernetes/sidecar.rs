@@ -13,18 +13,18 @@ use serde_json::{Value, json};
 use super::api::StatefulSet;
 use super::node_files::{self, CERTIFICATE, CONFIG, NOTE};
 use super::state::{CREDENTIALS, State};
-use super::{Log, Pod, stopping};
+use super::{Log, Pod, is_running, stopping};
 use crate::cluster::files::endpoints;
 use crate::founding::Credentials;
 use crate::up::signals::EndSignals;
-use crate::up::start::declarations_failure;
+use crate::up::start::wait_for_declarations;
 
 /// The server's container waits for this lock before it stops.
 const LOCK: &str = "sidecar.lock";
 /// The pod is not ready without this file.
 const STARTED: &str = "sidecar.started";
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+const PAUSE_MAX: Duration = Duration::from_secs(15);
 /// Certificates are valid for two years.
 const RENEW_AFTER: Duration = Duration::from_secs(30 * 86_400);
 const COMMAND_MAX: Duration = Duration::from_secs(1800);
@@ -40,7 +40,7 @@ pub(super) async fn run(pod: &Pod, signals: &mut EndSignals) -> anyhow::Result<(
         () = sidecar.repeat(async || sidecar.keep_cluster().await) => {}
         () = signals.any() => {}
     }
-    if let Err(error) = async { sidecar.save_note(pod.kubernetes.load().await?.state).await }.await {
+    if let Err(error) = sidecar.before_stop().await {
         terminal::note(sentence(&error));
     }
     stopping::wait(pod, &admin).await
@@ -71,7 +71,7 @@ impl Sidecar<'_> {
         if !node_files::path(STARTED).exists() {
             self.set_up(&state).await?;
             // The server logs a failure, and its status reports it.
-            let _ = declarations_failure(self.admin).await;
+            let _ = wait_for_declarations(self.admin).await;
             File::create(node_files::path(STARTED))?;
         }
         Ok(())
@@ -88,8 +88,7 @@ impl Sidecar<'_> {
 
     /// A founder without a saved note could found a second cluster after losing its claims, so no data is accepted before all have one.
     async fn set_up(&self, state: &State) -> anyhow::Result<()> {
-        let responds = self.admin.get::<Value>("/v1/declarations").await.is_ok();
-        ensure!(responds, "waiting for this pod's node to start");
+        ensure!(is_running(self.admin).await, "waiting for this pod's node to start");
         if state.is_set_up {
             return Ok(());
         }
@@ -174,9 +173,7 @@ impl Sidecar<'_> {
 
     /// Removes the nodes of the pods that the StatefulSet no longer has, if they were drained.
     async fn remove_departed(&self, state: &State, set: &StatefulSet) -> anyhow::Result<()> {
-        let present: BTreeSet<_> = (0..set.replicas)
-            .map(|ordinal| self.pod.spec.pod_name(ordinal))
-            .collect();
+        let present = self.present(set);
         let is_leaving = |name: &String| state.pods.get(name).is_some_and(|pod| pod.is_leaving);
         let nodes = state.planned()?.nodes().map(|(node, machine)| (&machine.name, node));
         let departed: BTreeMap<_, _> = nodes
@@ -190,17 +187,76 @@ impl Sidecar<'_> {
     }
 
     async fn remove(&self, name: &str, node: u64) -> anyhow::Result<()> {
-        admin(&format!("node remove {node} --dry-run")).await.with_context(|| {
-            format!(
-                "the replicas were lowered, but {name} (node {node}) is not drained, so its claims stay. Raise them again, or \
-                 run `halo admin node drain {node} --wait --min-part-hours 0` in this pod"
-            )
-        })?;
-        let mark = |state: &mut State| state.pod(name).map(|pod| pod.is_leaving = true);
-        self.pod.kubernetes.change(mark).await?;
-        let removed = admin(&format!("node remove {node} --wait")).await;
-        terminal::note(removed.with_context(|| format!("cannot remove {name} (node {node}) yet"))?);
+        let known: Value = self.admin.get("/v1/nodes").await?;
+        // Its pod never got as far as starting it, so it keeps its id for the next attempt.
+        if known["nodes"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .all(|line| line["node"] != node)
+        {
+            return Ok(());
+        }
+        let is_wanted = async || anyhow::Ok(self.present(&self.pod.kubernetes.stateful_set().await?).contains(name));
+        let set_leaving = async |is_leaving: bool| {
+            let set = |state: &mut State| state.pod(name).map(|pod| pod.is_leaving = is_leaving);
+            self.pod.kubernetes.change(set).await
+        };
+        let removal = async {
+            ensure!(
+                self.holds_nothing(node).await?,
+                "it is not drained, so its claims stay. Raise the replicas again, and drain it"
+            );
+            if !is_wanted().await? {
+                set_leaving(true).await?;
+            }
+            admin(&format!("node remove {node} --wait")).await
+        };
+        match removal.await {
+            Ok(done) => terminal::note(done),
+            Err(error) => {
+                let is_removed = |line: &Value| line["node"] == node && line["removed"] == true;
+                let known: Value = self.admin.get("/v1/nodes").await?;
+                if is_wanted().await? && !known["nodes"].as_array().into_iter().flatten().any(is_removed) {
+                    set_leaving(false).await?;
+                }
+                return Err(error.context(format!(
+                    "the replicas were lowered, but {name} (node {node}) cannot be removed"
+                )));
+            }
+        }
         self.record(|state| state.forget(name, node)).await
+    }
+
+    fn present(&self, set: &StatefulSet) -> BTreeSet<String> {
+        (0..set.replicas)
+            .map(|ordinal| self.pod.spec.pod_name(ordinal))
+            .collect()
+    }
+
+    /// Whether no ring, old or new, has a partition on the node.
+    async fn holds_nothing(&self, node: u64) -> anyhow::Result<bool> {
+        let status: Value = self.admin.get("/v1/status").await?;
+        let disks = status["placement"].as_array().filter(|disks| !disks.is_empty());
+        let mut own = disks
+            .context("no ring is known yet")?
+            .iter()
+            .filter(|disk| disk["node"] == node);
+        Ok(own.all(|disk| disk["partitions"] == 0 && disk["partitions_before"] == 0))
+    }
+
+    /// Records what the pod's successor needs to know.
+    async fn before_stop(&self) -> anyhow::Result<()> {
+        let (name, state) = (
+            &self.pod.name,
+            self.save_note(self.pod.kubernetes.load().await?.state).await?,
+        );
+        let node = state.member(name)?.node.context("the pod has no node")?;
+        if !self.present(&self.pod.kubernetes.stateful_set().await?).contains(name) && self.holds_nothing(node).await? {
+            let set = |state: &mut State| state.pod(name).map(|pod| pod.is_drained = true);
+            self.pod.kubernetes.change(set).await?;
+        }
+        Ok(())
     }
 
     async fn record(&self, change: impl Fn(&mut State)) -> anyhow::Result<()> {

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! cluster, at-rest, admin-token, encryption-keys, ca.key, ca.crt, credentials.json, cluster.ring    written at the founding
-//! state.json   { "version": 1, "founders": { POD: zone }, "plan": as plan.json, "pods": { POD: { "note", "disks_in_ring", "is_leaving" } },
-//!                "removed": [node], "is_set_up", "key_shards", "metadata_copies", "stopping": POD }
+//! state.json   { "version": 1, "founders": { POD: zone }, "plan": as plan.json, "pods": { POD: { "note", "disks_in_ring", "is_drained",
+//!                "is_leaving" } }, "removed": { NODE: it was drained }, "is_set_up", "key_shards", "metadata_copies", "stopping": POD }
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,8 +41,8 @@ pub(super) struct State {
     founders: BTreeMap<String, Option<String>>,
     pub(super) plan: Option<PlannedCluster>,
     pub(super) pods: BTreeMap<String, PodState>,
-    /// The nodes that were drained and removed. Their claims may be emptied.
-    pub(super) removed: BTreeSet<u64>,
+    /// The nodes that were removed, and whether each was drained while it ran. Only then may its claims be emptied.
+    pub(super) removed: BTreeMap<u64, bool>,
     /// The administrator exists.
     pub(super) is_set_up: bool,
     /// The values that were last given to the cluster.
@@ -61,6 +61,8 @@ pub(super) struct PodState {
     pub(super) note: Option<String>,
     /// The disks that were added once. They are not added again after a drain.
     pub(super) disks_in_ring: BTreeSet<u32>,
+    /// Its node held no data when the pod stopped.
+    pub(super) is_drained: bool,
     /// Its node is being removed, so the pod must not start.
     pub(super) is_leaving: bool,
 }
@@ -147,6 +149,20 @@ impl State {
             self.found(pod, credentials)?;
         }
         self.stopping.take_if(|stopping| stopping == pod.name);
+        if let Some(former) = pod
+            .marks
+            .iter()
+            .find(|mark| self.removed.get(&mark.node) == Some(&false))
+        {
+            anyhow::bail!(
+                "the claims of this pod hold the data of node {}, which was removed without a drain. Delete the claims and \
+                 the pod once `halo admin status` reports no lost chunks",
+                former.node
+            );
+        }
+        if let Some(own) = self.pods.get_mut(pod.name).filter(|own| !own.is_leaving) {
+            own.is_drained = false;
+        }
         self.join(pod)?;
         self.add_root_keys(pod)
     }
@@ -156,9 +172,9 @@ impl State {
         if let Some(plan) = self.plan.as_mut().filter(|plan| plan.node_of(pod) == Some(node)) {
             plan.members.remove(pod);
             plan.hosts.machines.retain(|machine| machine.name != pod);
-            self.pods.remove(pod);
+            let was_drained = self.pods.remove(pod).is_some_and(|pod| pod.is_drained);
             self.stopping.take_if(|stopping| stopping == pod);
-            self.removed.insert(node);
+            self.removed.insert(node, was_drained);
         }
     }
 
@@ -202,7 +218,7 @@ impl State {
             "the cluster has {} shards, and shards cannot be removed: restore the value of cluster.shards",
             self.key_shards
         );
-        for mark in pod.marks.iter().filter(|mark| !self.removed.contains(&mark.node)) {
+        for mark in pod.marks.iter().filter(|mark| !self.removed.contains_key(&mark.node)) {
             ensure!(
                 mark.pod == pod.name,
                 "a claim of this pod holds the data of {}: give each pod its own claims back",
@@ -216,8 +232,8 @@ impl State {
             Some(own) => {
                 let disks = own.disks.len();
                 ensure!(
-                    spec.disks >= disks,
-                    "this node has {disks} disks, and disks cannot be removed: restore the value of cluster.disks"
+                    spec.disks == disks,
+                    "this node has {disks} disks, which cannot change: restore the value of cluster.disks"
                 );
                 // The ring cannot move a node to another zone.
                 *own = spec.machine(pod.name, own.zone.take());

@@ -76,6 +76,14 @@ fn an_ordinal_that_returns_after_a_removal_gets_new_ids() {
     let first = mark(&state, "halo-3");
     state.pod("halo-3").unwrap().is_leaving = true;
     assert!(arrive(&mut state, &spec(), 3, &[]).unwrap().is_some());
+    let mut lost = state.clone();
+    lost.forget("halo-3", first.node);
+    assert!(
+        arrive(&mut lost, &spec(), 3, std::slice::from_ref(&first))
+            .unwrap_err()
+            .contains("without a drain")
+    );
+    state.pod("halo-3").unwrap().is_drained = true;
     state.forget("halo-3", first.node);
     assert_eq!(arrive(&mut state, &spec(), 3, &[first]), Ok(None));
     let second = mark(&state, "halo-3");

@@ -3,16 +3,20 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use clock::{SystemClock, WallClock};
 use halo_cli::admin_client::{AdminClient, AdminError};
 use halo_cli::{sentence, terminal};
 use halo_config::load::load;
 use http::StatusCode;
 use serde::Deserialize;
 
-use super::api::status_of;
+use super::api::{is_token_valid, status_of};
 use super::node_files::{self, CONFIG};
-use super::{Log, Pod};
+use super::{Log, Pod, is_running};
 
+/// An operator creates this file to end the wait. The kubelet does not shorten a grace period that has begun.
+const STOP_NOW: &str = "stop-now";
+const ADVICE: &str = "If another pod is broken, delete that one: it starts with the newest values";
 const PAUSE: Duration = Duration::from_secs(1);
 /// A node that was allowed to stop has stopped after this time, so `may-stop` knows of it.
 const TURN: Duration = Duration::from_secs(60);
@@ -27,10 +31,10 @@ struct MayStop {
 pub(super) async fn wait(pod: &Pod, admin: &AdminClient) -> anyhow::Result<()> {
     let config = load(&node_files::path(CONFIG), std::env::vars())?.config;
     let node = config.storage.context("the pod has no node")?.node;
-    let (mut log, mut turn) = (Log::default(), None);
-    while !is_cluster_stopping(pod).await {
+    let (mut log, mut turn) = (Log::default(), Turns::default());
+    while !node_files::path(STOP_NOW).exists() && !is_cluster_stopping(pod).await {
         match against_stopping(pod, admin, node, &mut turn).await {
-            Some(why) => log.say(format!("node {node} must keep running: {why}")),
+            Some(why) => log.say(format!("node {node} must keep running: {why}. {ADVICE}")),
             None => break,
         }
         tokio::time::sleep(PAUSE).await;
@@ -39,48 +43,54 @@ pub(super) async fn wait(pod: &Pod, admin: &AdminClient) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// An uninstall also deletes the service account and its role.
+/// An uninstall also deletes the service account and its role. The deletion of a namespace waits for its pods first.
 async fn is_cluster_stopping(pod: &Pod) -> bool {
-    let gone = [StatusCode::NOT_FOUND, StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN];
     match pod.kubernetes.stateful_set().await {
-        Ok(set) => set.replicas == 0 || set.is_deleted,
-        Err(error) => status_of(&error).is_some_and(|status| gone.contains(&status)),
+        Ok(set) => set.replicas == 0 || set.is_deleted || pod.kubernetes.is_namespace_deleted().await,
+        Err(error) => means_uninstall(status_of(&error), is_token_valid(SystemClock.now_ms())),
     }
 }
 
-/// `turn` is the pod whose turn it is, and since when this pod has seen that.
-async fn against_stopping(
-    pod: &Pod,
-    admin: &AdminClient,
-    node: u64,
-    turn: &mut Option<(String, Instant)>,
-) -> Option<String> {
+fn means_uninstall(status: Option<StatusCode>, is_token_valid: bool) -> bool {
+    match status {
+        Some(StatusCode::NOT_FOUND | StatusCode::FORBIDDEN) => true,
+        Some(StatusCode::UNAUTHORIZED) => is_token_valid,
+        _ => false,
+    }
+}
+
+/// The other pod that has the turn, and since when this pod has seen that. No other pod's clock is needed.
+#[derive(Default)]
+struct Turns(Option<(String, Instant)>);
+
+impl Turns {
+    fn must_wait_for(&mut self, other: Option<String>, now: Instant) -> Option<&str> {
+        self.0.take_if(|(seen, _)| Some(&*seen) != other.as_ref());
+        let (other, since) = self.0.get_or_insert((other?, now));
+        (now - *since < TURN).then_some(other.as_str())
+    }
+}
+
+async fn against_stopping(pod: &Pod, admin: &AdminClient, node: u64, turn: &mut Turns) -> Option<String> {
     // Read before the question, so that saving it fails if another pod has got its turn since.
-    let saved = pod
-        .kubernetes
-        .load()
-        .await
-        .ok()
-        .filter(|saved| saved.state.plan.is_some());
+    let saved = pod.kubernetes.load().await;
     match admin.get::<MayStop>(&format!("/v1/nodes/{node}/may-stop")).await {
         Ok(response) if response.may_stop => {}
         Ok(response) => return Some(response.reasons.join("; ")),
-        Err(AdminError::NotReachable { .. }) if !is_listening(admin).await => return None,
+        Err(AdminError::NotReachable { .. }) if !is_running(admin).await => return None,
         // The cluster does not know the node, or has removed it.
         Err(AdminError::Refused { status, .. }) if [StatusCode::NOT_FOUND, StatusCode::CONFLICT].contains(&status) => {
             return None;
         }
         Err(error) => return Some(error.to_string()),
     }
-    // Without Kubernetes's API, no upgrade or eviction stops another pod.
-    let mut saved = saved?;
+    let mut saved = match saved.and_then(|saved| saved.state.planned().map(drop).map(|()| saved)) {
+        Ok(saved) => saved,
+        Err(error) => return Some(sentence(&error)),
+    };
     let other = saved.state.stopping.replace(pod.name.clone());
-    turn.take_if(|(seen, _)| Some(&*seen) != other.as_ref());
-    if let Some(other) = other.filter(|other| *other != pod.name) {
-        let (other, since) = turn.get_or_insert((other, Instant::now()));
-        if since.elapsed() < TURN {
-            return Some(format!("{other} is stopping"));
-        }
+    if let Some(other) = turn.must_wait_for(other.filter(|other| *other != pod.name), Instant::now()) {
+        return Some(format!("{other} is stopping"));
     }
     match pod.kubernetes.save(saved).await {
         Ok(true) => None,
@@ -89,7 +99,23 @@ async fn against_stopping(
     }
 }
 
-/// `may-stop` can time out on a node that runs.
-async fn is_listening(admin: &AdminClient) -> bool {
-    admin.get::<serde_json::Value>("/v1/declarations").await.is_ok()
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_expired_token_or_a_failing_api_is_no_uninstall() {
+        assert!(means_uninstall(Some(StatusCode::UNAUTHORIZED), true));
+        assert!(!means_uninstall(Some(StatusCode::UNAUTHORIZED), false));
+        assert!(!means_uninstall(Some(StatusCode::SERVICE_UNAVAILABLE), true) && !means_uninstall(None, true));
+    }
+
+    #[test]
+    fn each_other_pod_gets_a_whole_turn() {
+        let (mut turns, begun, pod) = (Turns::default(), Instant::now(), |name: &str| Some(name.to_owned()));
+        assert_eq!(turns.must_wait_for(pod("a"), begun), Some("a"));
+        assert_eq!(turns.must_wait_for(pod("b"), begun + TURN), Some("b"));
+        assert_eq!(turns.must_wait_for(pod("b"), begun + 2 * TURN), None);
+        assert_eq!(turns.must_wait_for(None, begun), None);
+    }
 }

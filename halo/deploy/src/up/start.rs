@@ -214,7 +214,7 @@ async fn all_serve(cluster: &Cluster, say: &dyn Fn(String)) -> Result<(), StartE
     let credentials = cluster.credentials()?;
     register(cluster, &credentials, ends).await?;
     say("applying the declarations".to_owned());
-    if let Some(error) = declarations_failure(&cluster.admin_client()?).await {
+    if let Some(error) = wait_for_declarations(&cluster.admin_client()?).await {
         halo_cli::terminal::note(format!("cannot apply the declarations: {error}"));
     }
     // Such a certificate names no address of this computer, so S3 cannot be tried.
@@ -242,7 +242,7 @@ pub(super) fn has_own_certificate() -> bool {
 }
 
 /// Waits for the process's first attempt to apply its declarations, if it has any, and returns why that failed.
-pub(crate) async fn declarations_failure(client: &AdminClient) -> Option<String> {
+pub(crate) async fn wait_for_declarations(client: &AdminClient) -> Option<String> {
     let ends = Instant::now() + SERVE_MAX;
     loop {
         // A process of an earlier release has no declarations.

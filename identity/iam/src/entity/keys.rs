@@ -4,7 +4,8 @@ use identity::registry::tables::IAM_ACCESS_KEYS;
 use identity::{IdentityError, IssuedKey};
 use serde::{Deserialize, Serialize};
 
-use super::{ChangeError, Entities, Entity, Stored, UserKey};
+use super::{ChangeError, Entities, Entity, Kind, Stored, UserKey};
+use crate::Iam;
 
 pub(crate) const KEY_PREFIX: &str = "AKIA";
 
@@ -12,6 +13,32 @@ pub(crate) const KEY_PREFIX: &str = "AKIA";
 pub(crate) struct KeyOwner {
     pub(crate) project: String,
     pub(crate) user: String,
+}
+
+impl Iam {
+    /// Deactivates the key of any project's user. False if no user has it.
+    ///
+    /// # Errors
+    /// [`ChangeError`].
+    pub async fn deactivate_key(&self, access_key: &str) -> Result<bool, ChangeError> {
+        let Some((_, owner)) = self.records().get::<KeyOwner>(IAM_ACCESS_KEYS, access_key).await? else {
+            return Ok(false);
+        };
+        let entities = self.entities(&owner.project);
+        let named = entities
+            .by_id(Kind::User, &owner.user)
+            .await?
+            .ok_or(ChangeError::Conflict)?;
+        let mut user = entities
+            .find(Kind::User, &named.name)
+            .await?
+            .ok_or(ChangeError::Conflict)?;
+        let key = user.keys.iter_mut().find(|key| key.id == access_key);
+        key.ok_or(ChangeError::Conflict)?.inactive = true;
+        entities.save(user).await?;
+        self.settle().await;
+        Ok(true)
+    }
 }
 
 impl Entities {

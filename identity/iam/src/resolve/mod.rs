@@ -24,9 +24,9 @@ impl Iam {
     /// # Errors
     /// When the records cannot be read.
     pub async fn credential(&self, access_key: &str) -> Result<Option<Arc<Credential>>, IdentityError> {
-        // An imported key of either kind may have any id. The prefix only says where to look first.
-        let looks_plain = !access_key.starts_with(KEY_PREFIX);
-        if looks_plain && let Some(found) = self.plain_credential(access_key).await? {
+        // An imported key of either kind may have any id. Plain keys come last, because their miss costs linearizable reads.
+        let is_plain = !access_key.starts_with(KEY_PREFIX) && self.caches.plain_keys.contains_key(access_key);
+        if is_plain && let Some(found) = self.plain_credential(access_key).await? {
             return Ok(Some(found));
         }
         let of_user = self
@@ -34,7 +34,7 @@ impl Iam {
             .user_keys
             .get(access_key, || self.user_credential(access_key));
         match of_user.await? {
-            None if !looks_plain => self.plain_credential(access_key).await,
+            None if !is_plain => self.plain_credential(access_key).await,
             found => Ok(found),
         }
     }

@@ -10,9 +10,7 @@ securityContext:
 {{- end }}
 
 {{- define "halo.smallResources" -}}
-resources:
-  requests: {cpu: 10m, memory: 32Mi}
-  limits: {memory: 256Mi}
+resources: {{- toYaml .Values.helperResources | nindent 2 }}
 {{- end }}
 
 {{- define "halo.adminVariables" -}}

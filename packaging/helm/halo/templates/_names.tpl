@@ -1,5 +1,5 @@
 {{- define "halo.name" -}}
-{{ .Values.nameOverride | default .Chart.Name }}
+{{ .Values.nameOverride | default .Chart.Name | lower }}
 {{- end }}
 
 {{- define "halo.fullname" -}}
@@ -36,6 +36,14 @@ metadata:
 
 {{- define "halo.image" -}}
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- end }}
+
+{{- /* OpenShift assigns the ids itself. */}}
+{{- define "halo.podSecurityContext" -}}
+{{- $ids := ternary (list "runAsUser" "runAsGroup" "fsGroup") list (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}
+{{- $context := deepCopy .Values.podSecurityContext }}
+{{- range $ids }}{{ $_ := unset $context . }}{{ end }}
+{{- toYaml $context }}
 {{- end }}
 
 {{- define "halo.isCluster" -}}

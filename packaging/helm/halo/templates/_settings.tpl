@@ -14,7 +14,7 @@
 {{- $users := list }}
 {{- range .Values.users }}
   {{- $user := set (pick . "name" "buckets" "policies") "access_key" (.accessKey | default .name) }}
-  {{- $users = append $users (set $user "secret_key_file" (include "halo.userKey" .)) }}
+  {{- $users = append $users (set $user "secret_key_file" (include "halo.secretFile" (list $ .))) }}
 {{- end }}
 {{- dict "version" 1 "buckets" $buckets "policies" .Values.policies "users" $users | toPrettyJson }}
 {{- end }}
@@ -22,6 +22,16 @@
 {{- /* The key of a user's secret. A user's name may have characters that a key must not. */}}
 {{- define "halo.userKey" -}}
 user-{{ regexReplaceAll "[^-._a-zA-Z0-9]" .name "_" }}-{{ sha256sum .name | trunc 6 }}
+{{- end }}
+
+{{- /* Takes the context and a user. The path names the Secret and its key, for the error when one is missing. */}}
+{{- define "halo.secretFile" -}}
+{{- $user := last . }}
+{{- if $user.existingSecret -}}
+secret/{{ $user.existingSecret }}/{{ $user.existingSecretKey | default "secretKey" }}
+{{- else -}}
+secret/{{ include "halo.fullname" (first .) }}/{{ include "halo.userKey" $user }}
+{{- end }}
 {{- end }}
 
 {{- define "halo.settings" -}}

@@ -7,7 +7,7 @@ spec:
   type: {{ $service.type }}
   selector: {{- include "halo.selector" $ | nindent 4 }}
   ports:
-    - {name: {{ $port }}, port: {{ $service.port }}, targetPort: {{ $port }}, appProtocol: http{{ if $.Values.tls.existingSecret }}s{{ end }}}
+    - {name: {{ $port }}, port: {{ $service.port }}, targetPort: {{ $port }},{{ with $service.nodePort }} nodePort: {{ . }},{{ end }} appProtocol: http{{ if $.Values.tls.existingSecret }}s{{ end }}}
 {{- end }}
 ---
 apiVersion: v1
@@ -20,3 +20,7 @@ spec:
   selector: {{- include "halo.selector" . | nindent 4 }}
   ports:
     - {name: metrics, port: 7081, targetPort: metrics}
+    {{- if include "halo.isCluster" . }}
+    - {name: calls, port: 7000, appProtocol: tcp}
+    - {name: blobs, port: 7001, appProtocol: tcp}
+    {{- end }}

@@ -6,7 +6,7 @@
   spec:
     accessModes: [ReadWriteOnce]
     {{- with .values.storageClass }}
-    storageClassName: {{ quote . }}
+    storageClassName: {{ ternary "" . (eq . "-") | quote }}
     {{- end }}
     resources:
       requests:
@@ -16,6 +16,7 @@
 {{- $isCluster := include "halo.isCluster" . }}
 {{- $cluster := .Values.cluster }}
 {{- $selector := include "halo.selector" . | fromYaml }}
+{{- /* Nodes would apply new declarations without a restart, but `helm --wait` would return before that. */}}
 {{- $annotations := dict "kubectl.kubernetes.io/default-container" "halo" "halo/declarations" (include "halo.declarations" . | sha256sum) }}
 {{- if $isCluster }}{{ $_ := set $annotations "halo/spec" (include "halo.spec" .) }}{{ end -}}
 apiVersion: apps/v1
@@ -38,7 +39,7 @@ spec:
       # Their variables would begin with HALO_, like settings.
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ ternary (int $cluster.stopTimeoutSeconds) 60 (not (empty $isCluster)) }}
-      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
+      securityContext: {{- include "halo.podSecurityContext" . | nindent 8 }}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets:
         {{- range . }}
@@ -85,13 +86,10 @@ spec:
             defaultMode: 288
             sources:
               - configMap: {name: {{ quote $name }}}
-              {{- range .Values.users }}
-              {{- $key := include "halo.userKey" . }}
-              - secret:
-                  name: {{ .existingSecret | default $name | quote }}
-                  optional: true
-                  items:
-                    - {key: {{ ternary $key (.existingSecretKey | default "secretKey") (empty .existingSecret) | quote }}, path: {{ $key }}}
+              {{- $files := list }}
+              {{- range .Values.users }}{{ $files = append $files (include "halo.secretFile" (list $ .)) }}{{ end }}
+              {{- range uniq $files }}
+              - secret: {name: {{ dir . | base | quote }}, optional: true, items: [{key: {{ base . | quote }}, path: {{ quote . }}}]}
               {{- end }}
         {{- with .Values.tls.existingSecret }}
         - name: tls
@@ -102,7 +100,8 @@ spec:
           projected:
             defaultMode: 288
             sources:
-              - serviceAccountToken: {path: token}
+              {{- /* The kubelet renews it daily, but not while the pod waits to stop. */}}
+              - serviceAccountToken: {path: token, expirationSeconds: {{ add (int $cluster.stopTimeoutSeconds) 172800 }}}
               - configMap: {name: kube-root-ca.crt}
         {{- end }}
         {{- if $isCluster }}
@@ -124,13 +123,3 @@ spec:
   {{- else if not .Values.persistence.existingClaim }}
   volumeClaimTemplates: {{- include "halo.claim" (dict "name" "data" "values" .Values.persistence) | nindent 4 }}
   {{- end }}
-{{- if $isCluster }}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-{{ include "halo.metadata" (dict "context" .) }}
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {{- toYaml $selector | nindent 6 }}
-{{- end }}

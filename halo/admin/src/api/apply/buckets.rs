@@ -7,7 +7,7 @@ use store::lifecycle_rules::{Action, FilterForm, Predicate, Rule, Rules};
 use store::object_lock::{BucketLock, Mode, Period};
 use store::{Bucket, KEY_BYTES_MAX, PolicyId, StoreError};
 
-use super::{conflict, invalid};
+use super::{conflict, invalid, listed};
 use crate::api::AdminParts;
 use crate::api::handlers::context;
 use crate::api::refusal::ApiError;
@@ -225,9 +225,28 @@ impl Change {
             Self::Versioning(_) => "suspend versioning".to_owned(),
             Self::Lock(lock) => format!("set object lock (default retention: {})", retention_text(*lock)),
             Self::Lifecycle(rules) => {
-                let declared = rules.rules.iter().filter(|rule| is_declared(rule)).count();
-                format!("set the declared lifecycle rules ({declared})")
+                let declared = rules.rules.iter().filter(|rule| is_declared(rule));
+                format!(
+                    "set the declared lifecycle rules to {}",
+                    listed(declared.flat_map(rule_text))
+                )
             }
         }
     }
+}
+
+fn rule_text(rule: &Rule) -> impl Iterator<Item = String> {
+    let under = match rule.filter.first() {
+        Some(Predicate::Prefix(prefix)) if !prefix.is_empty() => format!(" under {prefix:?}"),
+        _ => String::new(),
+    };
+    rule.actions.iter().filter_map(move |action| {
+        let (what, days) = match action {
+            Action::ExpireAfter(days) => ("delete objects", days),
+            Action::ExpireNoncurrent { days, .. } => ("delete old versions", days),
+            Action::AbortUploadsAfter(days) => ("abort uploads", days),
+            _ => return None,
+        };
+        Some(format!("{what}{under} after {days} d"))
+    })
 }

@@ -80,6 +80,12 @@ fn check_names<'a>(kind: &str, names: impl ExactSizeIterator<Item = &'a String>)
     }
 }
 
+fn listed(items: impl Iterator<Item = String>) -> String {
+    items
+        .reduce(|all, item| format!("{all}, {item}"))
+        .unwrap_or_else(|| "none".to_owned())
+}
+
 fn invalid(sentence: String) -> ApiError {
     ApiError::new(StatusCode::BAD_REQUEST, sentence)
 }

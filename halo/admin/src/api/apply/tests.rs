@@ -132,14 +132,17 @@ async fn a_user_loses_the_rights_that_are_no_longer_declared() {
         .await;
     let mut user = world.user("app").await;
     assert_eq!((user.attached.len(), user.inline.len()), (2, 1));
-    let by_hand = iam::entity::aws_policies()[0].id.clone();
+    world.apply(json!({ "policies": [policy("deny", "s3:*")] })).await;
+    let by_hand = world.parts.iam.entities("default").find(Kind::Policy, "deny").await;
+    let by_hand = by_hand.unwrap().unwrap().id.clone();
     user.attached.push(by_hand.clone());
     world.parts.iam.entities("default").save(user).await.unwrap();
 
     let user = json!({ "name": "app", "secret_key": "12345678" });
-    world
-        .apply(json!({ "policies": [policy("one", "s3:*")], "users": [user] }))
+    let applied = world
+        .apply(json!({ "policies": [policy("deny", "s3:*")], "users": [user] }))
         .await;
+    assert!(applied.notes[0].contains("not declared, and keeps them"));
     let user = world.user("app").await;
     assert_eq!((&user.attached, user.inline.len()), (&vec![by_hand], 0));
 }
@@ -173,9 +176,8 @@ async fn a_key_gets_its_new_secret_but_stays_inactive() {
             .unwrap_err()
             .contains("2 other access keys")
     );
-    let mut user = world.user("app").await;
-    user.keys[1].inactive = true;
-    world.parts.iam.entities("default").save(user).await.unwrap();
+    let revoked = crate::api::handlers::revoke_key(State(world.parts.clone()), axum::extract::Path("two".to_owned()));
+    assert!(revoked.await.is_ok());
     assert!(world.apply(with("two", "fourth-secret")).await.notes[0].contains("deactivated"));
     assert_eq!(world.secret_of("two").await, None);
 }
@@ -232,7 +234,7 @@ async fn sec_1_nothing_of_another_project_is_taken_over_and_bad_input_changes_no
         ),
         (
             "users",
-            json!([{ "name": "app", "secret_key": "12345678", "buckets": { "${a}": "read" } }]),
+            json!([{ "name": "app", "secret_key": "12345678", "buckets": { "*-logs": "read" } }]),
             "no bucket name",
         ),
         ("project", json!("absent"), "no project"),

@@ -8,13 +8,13 @@ use iam::entity::limits::{self, ATTACHED_MAX, KEYS_PER_USER, POLICY_SIZE, VERSIO
 use iam::entity::{ChangeError, Entities, Entity, Kind, Stored};
 use serde_json::{Value, json};
 
-use super::{conflict, invalid};
+use super::{conflict, invalid, listed};
 use crate::api::AdminParts;
 use crate::api::refusal::ApiError;
 use crate::declarations::{Access, Applied, Declarations, Policy, User};
 
-/// The path of the policies that are created here. Users lose such a policy once their declaration no longer lists it.
-const PATH: &str = "/declared/";
+/// The tag of a user that lists the ids of the policies that were attached here. Only those are ever detached.
+const ATTACHED_TAG: &str = "halo:declared-policies";
 /// The inline policy that a user's `buckets` become.
 const BUCKETS_POLICY: &str = "declared-buckets";
 const READ: [&str; 5] = [
@@ -36,7 +36,6 @@ const WRITE: [&str; 6] = [
 
 /// What differs from its declaration.
 pub(super) struct Plan<'a> {
-    declared: &'a Declarations,
     policies: Vec<(&'a str, String)>,
     users: Vec<Wanted<'a>>,
 }
@@ -46,6 +45,7 @@ struct Wanted<'a> {
     name: &'a str,
     access_key: &'a str,
     secret: &'a str,
+    buckets: &'a BTreeMap<String, Access>,
     inline: Option<String>,
     policies: &'a [String],
 }
@@ -75,16 +75,12 @@ pub(super) async fn plan<'a>(
         if !keys.insert(wanted.access_key) {
             return Err(invalid(format!("two users have the access key {}", wanted.access_key)));
         }
-        let changes = wanted.compare(&entities, declared, &mut applied.notes).await?;
+        let changes = wanted.compare(&entities, &mut applied.notes).await?;
         let sentences = changes.iter().map(|what| format!("user {}: {what}", wanted.name));
         applied.changes.extend(sentences);
         users.extend((!changes.is_empty()).then_some(wanted));
     }
-    Ok(Plan {
-        declared,
-        policies,
-        users,
-    })
+    Ok(Plan { policies, users })
 }
 
 impl Plan<'_> {
@@ -103,7 +99,6 @@ impl Plan<'_> {
                 }
                 None => {
                     let mut policy = parts.iam.new_entity(Kind::Policy, name);
-                    PATH.clone_into(&mut policy.path);
                     policy.versions.add(text, now_ms);
                     parts.iam.create(project, policy).await?;
                 }
@@ -115,11 +110,14 @@ impl Plan<'_> {
                 parts.iam.create(project, user).await?;
             }
             let mut user = found(&entities, Kind::User, wanted.name).await?;
-            let attached = wanted.attached(&entities, self.declared, &user).await?;
-            user.attached = attached
-                .into_iter()
-                .collect::<Option<_>>()
-                .ok_or(ChangeError::Conflict)?;
+            let declared: Option<Vec<_>> = wanted.policy_ids(&entities).await?.into_iter().collect();
+            let declared = declared.ok_or(ChangeError::Conflict)?;
+            let mut attached = attached_by_hand(&user);
+            attached.retain(|id| !declared.contains(id));
+            user.tags.retain(|(key, _)| key != ATTACHED_TAG);
+            user.tags
+                .extend((!declared.is_empty()).then(|| (ATTACHED_TAG.to_owned(), declared.join(" "))));
+            user.attached = [attached, declared].concat();
             user.inline.remove(BUCKETS_POLICY);
             user.inline
                 .extend(wanted.inline.clone().map(|text| (BUCKETS_POLICY.to_owned(), text)));
@@ -142,31 +140,36 @@ impl<'a> Wanted<'a> {
         };
         let secret = secret.as_str().ok_or("secret_key must be a string: put it in quotes")?;
         let access_key = user.access_key.as_ref().unwrap_or(&user.name);
+        if user.access_key.is_none() && identity::check_key(access_key, "any-secret").is_err() {
+            return Err("its name cannot serve as an access key: set access_key".to_owned());
+        }
         identity::check_key(access_key, secret)?;
         let is_declared = |name: &&String| declared.policies.iter().any(|policy| policy.name == **name);
         if let Some(name) = user.policies.iter().find(|name| !is_declared(name)) {
             return Err(format!("the policy {name:?} is not declared"));
         }
-        let is_pattern = |name: &&String| proxy::s3::is_new_bucket_name(&name.replace('*', "aaa"));
+        // In an ARN `*` also matches `/`, so anywhere but at the end it would reach into other buckets.
+        let is_pattern = |name: &&String| match name.strip_suffix('*') {
+            Some(start) => proxy::s3::is_new_bucket_name(&format!("{start}aaa")),
+            None => proxy::s3::is_new_bucket_name(name),
+        };
         if let Some(name) = user.buckets.keys().find(|name| !is_pattern(name)) {
-            return Err(format!("{name:?} is no bucket name, or pattern with '*'"));
+            return Err(format!(
+                "{name:?} is no bucket name, or beginning of one followed by '*'"
+            ));
         }
         Ok(Self {
             name: &user.name,
             access_key,
             secret,
+            buckets: &user.buckets,
             inline: buckets_policy(&user.buckets),
             policies: &user.policies,
         })
     }
 
     /// The changes that the user needs.
-    async fn compare(
-        &self,
-        entities: &Entities,
-        declared: &Declarations,
-        notes: &mut Vec<String>,
-    ) -> Result<Vec<String>, ApiError> {
+    async fn compare(&self, entities: &Entities, notes: &mut Vec<String>) -> Result<Vec<String>, ApiError> {
         let (name, key) = (self.name, self.access_key);
         let found = entities.find(Kind::User, name).await?;
         let mut changes = Vec::from_iter(found.is_none().then(|| "create".to_owned()));
@@ -176,21 +179,32 @@ impl<'a> Wanted<'a> {
         let inline = others.map(|(_, text)| text).chain(&self.inline);
         if inline.map(|text| limits::size(text)).sum::<usize>() > limits::inline_size_max(Kind::User) {
             return Err(invalid(format!(
-                "user {name}: its buckets do not fit into IAM's inline policies: use a pattern with '*', or a policy"
+                "user {name}: its buckets do not fit into IAM's inline policies: end a name with '*', or use a policy"
             )));
         }
         if user.inline.get(BUCKETS_POLICY) != self.inline.as_ref() {
-            changes.push("set its buckets".to_owned());
+            let buckets = self.buckets.iter().map(|(name, access)| match access {
+                Access::Read => format!("{name} (read)"),
+                Access::ReadWrite => format!("{name} (read-write)"),
+            });
+            changes.push(format!("set its buckets to {}", listed(buckets)));
         }
-        let attached = self.attached(entities, declared, &user).await?;
-        if attached.len() > ATTACHED_MAX {
+        let ids = self.policy_ids(entities).await?;
+        let mut by_hand = attached_by_hand(&user);
+        let declared_before = user.attached.iter().filter(|id| !by_hand.contains(id));
+        if BTreeSet::from_iter(ids.iter().map(Option::as_ref)) != BTreeSet::from_iter(declared_before.map(Some)) {
+            changes.push(format!("set its policies to {}", listed(self.policies.iter().cloned())));
+        }
+        by_hand.retain(|id| !ids.contains(&Some(id.clone())));
+        if by_hand.len() + ids.len() > ATTACHED_MAX {
             return Err(invalid(format!(
                 "user {name} would have more than {ATTACHED_MAX} policies"
             )));
         }
-        let present = BTreeSet::from_iter(user.attached.iter().map(Some));
-        if BTreeSet::from_iter(attached.iter().map(Option::as_ref)) != present {
-            changes.push("set its policies".to_owned());
+        if !by_hand.is_empty() || !user.groups.is_empty() || user.inline.keys().any(|name| name != BUCKETS_POLICY) {
+            notes.push(format!(
+                "user {name}: it also has policies or groups that are not declared, and keeps them"
+            ));
         }
 
         if entities.is_key_of_another(&user, key).await? {
@@ -201,7 +215,7 @@ impl<'a> Wanted<'a> {
         let (own, others): (Vec<_>, Vec<_>) = user.keys.iter().partition(|known| known.id == key);
         if others.len() >= KEYS_PER_USER {
             return Err(conflict(format!(
-                "user {name} has {KEYS_PER_USER} other access keys: delete one with `aws iam delete-access-key`"
+                "user {name} has {KEYS_PER_USER} other access keys: delete one in the console, or with `aws iam delete-access-key`"
             )));
         }
         if own.is_empty() {
@@ -220,29 +234,20 @@ impl<'a> Wanted<'a> {
         Ok(changes)
     }
 
-    /// The ids of the policies that the user must have; none for one that does not exist yet.
-    async fn attached(
-        &self,
-        entities: &Entities,
-        declared: &Declarations,
-        user: &Entity,
-    ) -> Result<Vec<Option<String>>, ApiError> {
+    /// None for a policy that does not exist yet.
+    async fn policy_ids(&self, entities: &Entities) -> Result<Vec<Option<String>>, ApiError> {
         let mut ids = Vec::new();
-        for id in &user.attached {
-            let is_named = |policy: &Entity| {
-                let mut names = declared.policies.iter().map(|declared| &declared.name);
-                !policy.is_aws_managed && names.any(|name| name.eq_ignore_ascii_case(&policy.name))
-            };
-            let policy = entities.by_id(Kind::Policy, id).await?;
-            if policy.is_some_and(|policy| policy.path != PATH && !is_named(&policy)) {
-                ids.push(Some(id.clone()));
-            }
-        }
         for name in BTreeSet::from_iter(self.policies) {
             ids.push(entities.find(Kind::Policy, name).await?.map(|policy| policy.id.clone()));
         }
         Ok(ids)
     }
+}
+
+fn attached_by_hand(user: &Entity) -> Vec<String> {
+    let tag = user.tags.iter().find(|(key, _)| key == ATTACHED_TAG);
+    let is_declared = |id: &&String| tag.is_some_and(|(_, ids)| ids.split(' ').any(|declared| declared == *id));
+    user.attached.iter().filter(|id| !is_declared(id)).cloned().collect()
 }
 
 async fn found(entities: &Entities, kind: Kind, name: &str) -> Result<Stored, ApiError> {
