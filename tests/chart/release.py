@@ -18,7 +18,7 @@ from kubernetes import ROOT, SECONDS_MAX
 CHART = ROOT / "packaging/helm/halo"
 ADMIN = {"accessKey": "administrator", "secretKey": "the-first-secret", "password": "the first password"}
 # All pods run on the one Kubernetes node.
-CLUSTER = {"replicas": 3, "cluster": {"onePodPerNode": False}}
+CLUSTER = {"replicas": 3, "cluster": {"onePodPerNode": False, "expectedDisks": 3}}
 
 
 def merged(base, changes):

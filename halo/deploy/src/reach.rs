@@ -193,7 +193,8 @@ mod tests {
         assert_eq!(chosen(None, &usual, &node), None, "there is none");
         std::fs::write(&node, "").expect("written");
         assert_eq!(chosen(None, &usual, &node), Some(&*node));
-        assert_eq!(chosen(Some(dir.path()), &usual, &node), None, "a folder was named");
+        assert_eq!(chosen(Some(&usual), &usual, &node), None, "a folder was named");
+        assert_eq!(chosen(node.parent(), &usual, &node), Some(&*node), "its own was named");
         std::fs::create_dir(&usual).expect("made");
         assert_eq!(chosen(None, &usual, &node), None, "there is a cluster of `halo up`");
     }

@@ -13,6 +13,11 @@ securityContext:
 resources: {{- toYaml .Values.helperResources | nindent 2 }}
 {{- end }}
 
+{{- /* A container's first process loses a SIGTERM that comes before its handler, and would then run for the whole grace period. */}}
+{{- define "halo.awaitHandler" -}}
+until grep -q '^SigCgt:.*[4-7c-f]...$' /proc/1/status; do sleep 0.2; done
+{{- end }}
+
 {{- define "halo.adminVariables" -}}
 {{- $admin := .Values.admin }}
 {{- range $key, $name := dict "accessKey" "ACCESS_KEY" "secretKey" "SECRET_KEY" "password" "ADMIN_PASSWORD" }}
@@ -80,6 +85,9 @@ name: sidecar
 {{ include "halo.container" . }}
 {{ include "halo.smallResources" . }}
 command: [halo, kubernetes, sidecar]
+lifecycle:
+  preStop:
+    exec: {command: [sh, -c, {{ include "halo.awaitHandler" . | quote }}]}
 env: {{- include "halo.podVariables" . | nindent 2 }}
 volumeMounts:
   {{- include "halo.accountMount" . | nindent 2 }}
@@ -130,7 +138,7 @@ command: [halo, server, --config, /etc/halo/node.toml]
 lifecycle:
   # The sidecar holds this lock until the other nodes can do without this one.
   preStop:
-    exec: {command: [flock, /etc/halo/sidecar.lock, "true"]}
+    exec: {command: [sh, -c, {{ print (include "halo.awaitHandler" .) "; flock /etc/halo/sidecar.lock true" | quote }}]}
 {{- else }}
 args: [--nodes=1, --console-allow-http, {{ print "--listen=" .Values.listen | quote }}, {{ print "--region=" .Values.region | quote }}, {{ print "--public-host=" (include "halo.host" .) | quote }}]
 {{- end }}
