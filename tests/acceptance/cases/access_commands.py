@@ -28,8 +28,9 @@ def run(world):
         refused("AccessDenied", app.put_object, Bucket=BUCKET, Key="other/1")
         assert "no identity policy" in access("explain", key.access, "s3:PutObject", OBJECTS + "other/1", code=1)
 
-        revoked = cluster.run("admin", "key", "revoke", key.access, *cluster.place)
-        assert revoked.returncode and f"--user-name app --access-key-id {key.access}" in revoked.stderr, revoked
+        leaked = owner.user("leaked", allow("s3:*", "*"))
+        cluster.admin("key", "revoke", leaked.access)
+        refused("InvalidAccessKeyId", leaked.client("s3").list_buckets)
         keys = cluster.run("admin", "key", "list", *cluster.place).stdout
         assert "user's roles" in keys, "the first key acts as root, so it must not be listed as plain"
 
