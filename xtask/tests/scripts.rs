@@ -49,7 +49,15 @@ impl Computer {
         for quiet in ["apt-get", "apt-cache", "npm"] {
             computer.stub(quiet, "echo \"$0 $*\" >>\"$HOME/calls\"");
         }
-        for unpacked in ["promtool", "nginx", "haproxy", "caddy", "ansible-playbook", "packer"] {
+        for unpacked in [
+            "promtool",
+            "nginx",
+            "haproxy",
+            "caddy",
+            "ansible-playbook",
+            "packer",
+            "etcd",
+        ] {
             computer.write(&format!(".cache/halo/venv/bin/{unpacked}"), "");
         }
         computer.write(".cache/halo/venv/bin/pip", "");

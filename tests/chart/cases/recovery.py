@@ -37,5 +37,6 @@ def run(world):
         assert not any(map(is_serving, release.pods().values())), "DUR-5: the founders founded a second cluster"
         release.follow("Restore the metadata")
         release.wait_ready()
+        release.admin("metadata", "accept")
         assert release.wait_nodes(1, 2, 3)["cluster"] == cluster
         assert s3.get_object(Bucket="data", Key="secret")["Body"].read() == body

@@ -261,7 +261,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} cannot apply its declared buckets and users"
-          description: Read the process's log. See docs/declarations.md
+          description: Read the process's log. See docs/declarations.md#what-changes
 
       - alert: HaloVolumeDamaged
         expr: max by (job, volume) (halo_volume_damaged) > 0
