@@ -264,7 +264,12 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
             beside.spawn(supervise_with("declarations", with, halo_admin::declarations::watch));
             outcome
         }
-        None => Outcome::default(),
+        None => {
+            if config.admin.declarations_file.is_some() {
+                tracing::warn!("admin.declarations_file is not applied: set it in a process with the role proxy");
+            }
+            Outcome::default()
+        }
     };
     let parts_of_api = Arc::new(AdminParts {
         cluster,

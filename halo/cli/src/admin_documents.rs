@@ -1,4 +1,4 @@
-//! The documents of the admin API that `halo up` uses too.
+//! The documents of the admin API that `halo up` and the Helm chart's pods use too.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -23,6 +23,37 @@ pub enum DeclarationsState {
     Pending,
     Applied,
     Failed,
+}
+
+/// `GET /v1/nodes/{id}/may-stop`
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MayStop {
+    /// The node.
+    pub node: u64,
+    /// True when the other nodes take every write while it is stopped.
+    pub may_stop: bool,
+    /// What stands in the way, in sentences.
+    pub reasons: Vec<String>,
+}
+
+/// `GET /v1/nodes`
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Nodes {
+    /// Every node that ever was.
+    pub nodes: Vec<KnownNode>,
+}
+
+/// What a node has recorded of itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownNode {
+    /// Its id.
+    pub node: u64,
+    /// Where it takes blob bodies, `host:port`.
+    pub blobs: String,
+    /// Numbers of its devices.
+    pub devices: Vec<u32>,
+    /// An operator has removed it for good.
+    pub removed: bool,
 }
 
 /// A host that is added.

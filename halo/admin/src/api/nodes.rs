@@ -9,6 +9,7 @@ use axum::Json;
 use axum::extract::{Path, Query, State};
 use bytes::Bytes;
 use client::{ClusterClient, NODES_TABLE, NodeRecord, Phase, RingChangeError};
+pub use halo_cli::admin_documents::{KnownNode, Nodes};
 use http::StatusCode;
 use ids::{NodeId, PolicyId};
 use metadata::command::RecordCondition;
@@ -28,26 +29,6 @@ const LIFE_MAX: Duration = Duration::from_secs(3);
 
 type Parts = State<Arc<AdminParts>>;
 type Answer<T> = Result<Json<T>, ApiError>;
-
-/// `GET /v1/nodes`
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Nodes {
-    /// Every node that ever was.
-    pub nodes: Vec<KnownNode>,
-}
-
-/// What a node has recorded of itself.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KnownNode {
-    /// Its id.
-    pub node: u64,
-    /// Where it takes blob bodies, `host:port`.
-    pub blobs: String,
-    /// Numbers of its devices.
-    pub devices: Vec<u32>,
-    /// An operator has removed it for good.
-    pub removed: bool,
-}
 
 /// `GET /v1/ring/file`
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

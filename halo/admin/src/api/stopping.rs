@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Path, State};
 use client::DataPlane;
+pub use halo_cli::admin_documents::MayStop;
 use http::StatusCode;
 use node::health;
 use serde::{Deserialize, Serialize};
@@ -25,17 +26,6 @@ const LOST_AFTER: Duration = Duration::from_secs(30);
 
 type Parts = State<Arc<AdminParts>>;
 type Answer<T> = Result<Json<T>, ApiError>;
-
-/// `GET /v1/nodes/{id}/may-stop`
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MayStop {
-    /// The node.
-    pub node: u64,
-    /// True when the other nodes take every write while it is stopped.
-    pub may_stop: bool,
-    /// What stands in the way, in sentences.
-    pub reasons: Vec<String>,
-}
 
 /// `GET /v1/nodes/{id}/lost`
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

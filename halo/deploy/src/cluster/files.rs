@@ -200,8 +200,7 @@ impl Draft<'_> {
         self.put(machine, "tls/ca.crt", ca.trusted.clone());
 
         let mut member = plan.member_of(machine).clone();
-        let node = member.node.map(|node| format!("node-{node}.halo.internal"));
-        let names = node.into_iter().chain(["proxy.halo.internal".to_owned()]).collect();
+        let names = internal_names(member.node);
         member.node_certificate = Some(self.certificate(machine, "node", member.node_certificate, names, ca)?);
         member.client_certificate = match plan.hosts.https {
             Https::Off | Https::Proxy => None,
@@ -281,6 +280,12 @@ impl Draft<'_> {
             self.files.insert(format!("clients/{name}"), text.into_bytes());
         }
     }
+}
+
+/// The names in the certificate with which a process connects to the others.
+pub(crate) fn internal_names(node: Option<u64>) -> Vec<String> {
+    let node = node.map(|node| format!("node-{node}.halo.internal"));
+    node.into_iter().chain(["proxy.halo.internal".to_owned()]).collect()
 }
 
 /// Whom clients may mean by a machine.

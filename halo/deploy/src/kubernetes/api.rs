@@ -52,6 +52,7 @@ pub(super) struct StatefulSet {
     pub(super) replicas: usize,
     /// Every pod is ready, and has the newest values.
     pub(super) is_rolled_out: bool,
+    /// Together with its pods.
     pub(super) is_deleted: bool,
 }
 
@@ -125,6 +126,7 @@ impl Kubernetes {
     pub(super) async fn stateful_set(&self) -> anyhow::Result<StatefulSet> {
         let set = self.get(&self.stateful_set).await?;
         let (replicas, status) = (&set["spec"]["replicas"], &set["status"]);
+        let mut finalizers = set["metadata"]["finalizers"].as_array().into_iter().flatten();
         Ok(StatefulSet {
             replicas: replicas
                 .as_u64()
@@ -134,7 +136,8 @@ impl Kubernetes {
                 && ["replicas", "readyReplicas", "updatedReplicas"]
                     .iter()
                     .all(|count| status[count] == *replicas),
-            is_deleted: !set["metadata"]["deletionTimestamp"].is_null(),
+            is_deleted: !set["metadata"]["deletionTimestamp"].is_null()
+                && finalizers.any(|name| name == "foregroundDeletion"),
         })
     }
 

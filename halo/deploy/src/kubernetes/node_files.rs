@@ -7,6 +7,7 @@ use halo_cli::secret::write_private;
 
 use super::state::{CA_CERTIFICATE, CA_KEY, CREDENTIALS, RING, ROOT_KEYS, SECRETS, State};
 use crate::cluster::certificates::Authority;
+use crate::cluster::files::internal_names;
 use crate::cluster::machine_config;
 
 const FOLDER: &str = "/etc/halo";
@@ -57,8 +58,7 @@ pub(super) fn write_all(state: &State, pod: &str, now_ms: u64) -> anyhow::Result
 pub(super) fn write_certificate(state: &State, pod: &str, now_ms: u64) -> anyhow::Result<()> {
     let node = state.member(pod)?.node.context("the pod has no node")?;
     let ca = Authority::open(&state.planned()?.id, std::str::from_utf8(state.file(CA_KEY)?)?)?;
-    let names = vec![format!("node-{node}.halo.internal"), "proxy.halo.internal".to_owned()];
-    let (_, certificate, key) = ca.certify(names, now_ms)?;
+    let (_, certificate, key) = ca.certify(internal_names(Some(node)), now_ms)?;
     write_private(&path("tls/node.key"), key.as_bytes())?;
     Ok(write_private(&path(CERTIFICATE), certificate.as_bytes())?)
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use clock::{SystemClock, WallClock};
 use halo_cli::admin_client::AdminClient;
+use halo_cli::admin_documents::{KnownNode, Nodes};
 use halo_cli::{sentence, terminal};
 use serde_json::{Value, json};
 
@@ -74,7 +75,16 @@ impl Sidecar<'_> {
             let _ = wait_for_declarations(self.admin).await;
             File::create(node_files::path(STARTED))?;
         }
+        let (known, mut learned) = (self.known_nodes().await?, state.clone());
+        learned.learn(&known, &self.pod.spec);
+        if learned != state {
+            self.record(|state| state.learn(&known, &self.pod.spec)).await?;
+        }
         Ok(())
+    }
+
+    async fn known_nodes(&self) -> anyhow::Result<Vec<KnownNode>> {
+        Ok(self.admin.get::<Nodes>("/v1/nodes").await?.nodes)
     }
 
     async fn save_note(&self, mut state: State) -> anyhow::Result<State> {
@@ -187,14 +197,8 @@ impl Sidecar<'_> {
     }
 
     async fn remove(&self, name: &str, node: u64) -> anyhow::Result<()> {
-        let known: Value = self.admin.get("/v1/nodes").await?;
         // Its pod never got as far as starting it, so it keeps its id for the next attempt.
-        if known["nodes"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .all(|line| line["node"] != node)
-        {
+        if self.known_nodes().await?.iter().all(|known| known.node != node) {
             return Ok(());
         }
         let is_wanted = async || anyhow::Ok(self.present(&self.pod.kubernetes.stateful_set().await?).contains(name));
@@ -215,9 +219,8 @@ impl Sidecar<'_> {
         match removal.await {
             Ok(done) => terminal::note(done),
             Err(error) => {
-                let is_removed = |line: &Value| line["node"] == node && line["removed"] == true;
-                let known: Value = self.admin.get("/v1/nodes").await?;
-                if is_wanted().await? && !known["nodes"].as_array().into_iter().flatten().any(is_removed) {
+                let is_removed = |known: &KnownNode| known.node == node && known.removed;
+                if is_wanted().await? && !self.known_nodes().await?.iter().any(is_removed) {
                     set_leaving(false).await?;
                 }
                 return Err(error.context(format!(

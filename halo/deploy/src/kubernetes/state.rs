@@ -3,13 +3,15 @@
 //! ```text
 //! cluster, at-rest, admin-token, encryption-keys, ca.key, ca.crt, credentials.json, cluster.ring    written at the founding
 //! state.json   { "version": 1, "founders": { POD: zone }, "plan": as plan.json, "pods": { POD: { "note", "disks_in_ring", "is_drained",
-//!                "is_leaving" } }, "removed": { NODE: it was drained }, "is_set_up", "key_shards", "metadata_copies", "stopping": POD }
+//!                "is_leaving" } }, "removed": { NODE: it was drained }, "is_set_up", "key_shards", "metadata_copies", "stopping": POD,
+//!                "joining": { POD: "waiting" | "new" | { "former": as claim.json } } }
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, ensure};
 use clock::Rng;
+use halo_cli::admin_documents::KnownNode;
 use halo_cli::versioned;
 use kms::KeyFile;
 use node::shard::VOTERS_MIN;
@@ -50,6 +52,8 @@ pub(super) struct State {
     pub(super) metadata_copies: usize,
     /// The pod that was last allowed to stop, until it starts again.
     pub(super) stopping: Option<String>,
+    #[serde(default)]
+    joining: BTreeMap<String, Joining>,
     /// The Secret's other keys.
     #[serde(skip)]
     files: BTreeMap<String, Vec<u8>>,
@@ -65,6 +69,16 @@ pub(super) struct PodState {
     pub(super) is_drained: bool,
     /// Its node is being removed, so the pod must not start.
     pub(super) is_leaving: bool,
+}
+
+/// A pod that has no node in the Secret or on its claims. The Secret may be outdated, so the running cluster says which ids are taken.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Joining {
+    Waiting,
+    New,
+    /// The cluster has a node at the pod's address.
+    Former(Mark),
 }
 
 /// A pod that starts.
@@ -126,6 +140,9 @@ impl State {
                 "waiting for these pods to start, to found the cluster: {missing}"
             ));
         }
+        if self.joining.contains_key(pod.name) {
+            return Some("waiting until a running pod has checked which node ids are free".to_owned());
+        }
         let is_leaving = self.pods.get(pod.name).is_some_and(|own| own.is_leaving);
         is_leaving.then(|| "waiting until the drained node of this pod is removed".to_owned())
     }
@@ -165,6 +182,33 @@ impl State {
         }
         self.join(pod)?;
         self.add_root_keys(pod)
+    }
+
+    /// Takes in the nodes that the running cluster knows, and lets the waiting pods join.
+    pub(super) fn learn(&mut self, known: &[KnownNode], spec: &Spec) {
+        let Some(plan) = &mut self.plan else { return };
+        for node in known {
+            reserve(plan, node.node, node.devices.iter());
+        }
+        for (pod, joining) in &mut self.joining {
+            let address = format!("{pod}.{}:", spec.domain);
+            let former = known
+                .iter()
+                .find(|node| !node.removed && node.blobs.starts_with(&address));
+            *joining = former.map_or(Joining::New, |node| {
+                let disks = spec.disk_paths().into_iter().zip(node.devices.iter().copied());
+                Joining::Former(Mark::new(&plan.id, pod, node.node, disks.collect()))
+            });
+        }
+        let is_removed = |node: u64| known.iter().any(|known| known.node == node && known.removed);
+        let removed = plan.nodes().filter(|(node, _)| is_removed(*node));
+        let removed: Vec<_> = removed.map(|(node, machine)| (machine.name.clone(), node)).collect();
+        for (pod, node) in removed {
+            // The sidecar that removes a node forgets it once the removal has finished.
+            if !self.pods.get(&pod).is_some_and(|pod| pod.is_leaving) {
+                self.forget(&pod, node);
+            }
+        }
     }
 
     /// Forgets a pod whose node was removed.
@@ -227,6 +271,15 @@ impl State {
             self.pods
                 .extend(adopt(&mut plan, mark)?.then(|| (mark.pod.clone(), PodState::default())));
         }
+        match self.joining.remove(pod.name) {
+            _ if plan.node_of(pod.name).is_some() => {}
+            Some(Joining::New) => {}
+            Some(Joining::Former(mark)) => drop(adopt(&mut plan, &mark)?),
+            Some(Joining::Waiting) | None => {
+                self.joining.insert(pod.name.to_owned(), Joining::Waiting);
+                return Ok(());
+            }
+        }
         let mut machines = plan.hosts.machines.clone();
         match machines.iter_mut().find(|machine| machine.name == pod.name) {
             Some(own) => {
@@ -272,11 +325,7 @@ fn adopt(plan: &mut PlannedCluster, mark: &Mark) -> anyhow::Result<bool> {
          a newer Secret, or the pod's own claims",
         mark.node
     );
-    plan.next_node = plan.next_node.max(mark.node + 1);
-    plan.next_disk = mark
-        .disks
-        .values()
-        .fold(plan.next_disk, |next, disk| next.max(disk + 1));
+    reserve(plan, mark.node, mark.disks.values());
     let member = Member {
         node: Some(mark.node),
         disks: mark.disks.clone(),
@@ -284,6 +333,11 @@ fn adopt(plan: &mut PlannedCluster, mark: &Mark) -> anyhow::Result<bool> {
     };
     plan.members.insert(mark.pod.clone(), member);
     Ok(true)
+}
+
+fn reserve<'a>(plan: &mut PlannedCluster, node: u64, disks: impl Iterator<Item = &'a u32>) {
+    plan.next_node = plan.next_node.max(node + 1);
+    plan.next_disk = disks.fold(plan.next_disk, |next, disk| next.max(disk + 1));
 }
 
 /// The plan keeps the shards and metadata copies of the founding. The sidecar changes both in the running cluster.

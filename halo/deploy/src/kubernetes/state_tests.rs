@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
 use clock::SeededRng;
+use halo_cli::admin_documents::KnownNode;
 use serde_json::json;
 
 use super::claims::Mark;
@@ -30,6 +31,18 @@ fn arrive(state: &mut State, spec: &Spec, ordinal: usize, marks: &[Mark]) -> Res
     changed.arrive(&arrival).map_err(|error| format!("{error:#}"))?;
     *state = State::read(changed.into_files().unwrap()).unwrap();
     Ok(state.awaited(&arrival))
+}
+
+/// A pod without a node arrives, and a running pod reports the cluster's nodes.
+fn join(state: &mut State, ordinal: usize, marks: &[Mark], known: &[KnownNode]) {
+    assert!(
+        arrive(state, &spec(), ordinal, marks)
+            .unwrap()
+            .unwrap()
+            .contains("ids are free")
+    );
+    state.learn(known, &spec());
+    assert_eq!(arrive(state, &spec(), ordinal, marks), Ok(None));
 }
 
 fn founded() -> State {
@@ -72,7 +85,7 @@ fn the_last_founder_founds_and_a_restart_changes_nothing() {
 #[test]
 fn an_ordinal_that_returns_after_a_removal_gets_new_ids() {
     let mut state = founded();
-    arrive(&mut state, &spec(), 3, &[]).unwrap();
+    join(&mut state, 3, &[], &[]);
     let first = mark(&state, "halo-3");
     state.pod("halo-3").unwrap().is_leaving = true;
     assert!(arrive(&mut state, &spec(), 3, &[]).unwrap().is_some());
@@ -85,7 +98,7 @@ fn an_ordinal_that_returns_after_a_removal_gets_new_ids() {
     );
     state.pod("halo-3").unwrap().is_drained = true;
     state.forget("halo-3", first.node);
-    assert_eq!(arrive(&mut state, &spec(), 3, &[first]), Ok(None));
+    join(&mut state, 3, &[first], &[]);
     let second = mark(&state, "halo-3");
     assert_eq!((second.node, Vec::from_iter(second.disks.values())), (5, vec![&8, &9]));
     assert_eq!(Vec::from_iter(&state.planned().unwrap().first_nodes), [&1, &2, &3]);
@@ -112,14 +125,40 @@ fn an_older_secret_takes_over_the_nodes_on_the_claims() {
     let mut old = founded();
     let mut new = old.clone();
     for ordinal in [4, 3] {
-        arrive(&mut new, &spec(), ordinal, &[]).unwrap();
+        join(&mut new, ordinal, &[], &[]);
     }
     for (ordinal, pod) in [(3, "halo-3"), (4, "halo-4")] {
         arrive(&mut old, &spec(), ordinal, &[mark(&new, pod)]).unwrap();
         assert_eq!(mark(&old, pod), mark(&new, pod));
     }
-    arrive(&mut old, &spec(), 5, &[]).unwrap();
+    join(&mut old, 5, &[], &[]);
     assert_eq!(mark(&old, "halo-5").node, 6);
+}
+
+#[test]
+fn an_older_secret_gives_no_pod_the_id_of_another_node() {
+    let node = |node: u32, pod: &str, removed| KnownNode {
+        node: node.into(),
+        blobs: format!("{pod}.nodes:7001"),
+        devices: vec![2 * node - 2, 2 * node - 1],
+        removed,
+    };
+    let known = [
+        node(4, "halo-3", true),
+        node(5, "halo-4", false),
+        node(6, "halo-3", false),
+    ];
+    let mut old = founded();
+    join(&mut old, 3, &[], &[]);
+    old.learn(&known, &spec());
+    for (ordinal, node, disks) in [(5, 7, [12, 13]), (3, 6, [10, 11])] {
+        join(&mut old, ordinal, &[], &known);
+        let own = mark(&old, &spec().pod_name(ordinal));
+        assert_eq!(
+            (own.node, Vec::from_iter(own.disks.into_values())),
+            (node, disks.to_vec())
+        );
+    }
 }
 
 #[test]

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use clock::{SystemClock, WallClock};
 use halo_cli::admin_client::{AdminClient, AdminError};
+use halo_cli::admin_documents::MayStop;
 use halo_cli::{sentence, terminal};
 use halo_config::load::load;
 use http::StatusCode;
-use serde::Deserialize;
 
 use super::api::{is_token_valid, status_of};
 use super::node_files::{self, CONFIG};
@@ -20,12 +20,6 @@ const ADVICE: &str = "If another pod is broken, delete that one: it starts with 
 const PAUSE: Duration = Duration::from_secs(1);
 /// A node that was allowed to stop has stopped after this time, so `may-stop` knows of it.
 const TURN: Duration = Duration::from_secs(60);
-
-#[derive(Deserialize)]
-struct MayStop {
-    may_stop: bool,
-    reasons: Vec<String>,
-}
 
 /// Returns once the node may stop. The pod's grace period limits the wait.
 pub(super) async fn wait(pod: &Pod, admin: &AdminClient) -> anyhow::Result<()> {
@@ -43,20 +37,21 @@ pub(super) async fn wait(pod: &Pod, admin: &AdminClient) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// An uninstall also deletes the service account and its role. The deletion of a namespace waits for its pods first.
+/// An uninstall also deletes the service account and the nodes' Service. The deletion of a namespace waits for its pods first.
 async fn is_cluster_stopping(pod: &Pod) -> bool {
-    match pod.kubernetes.stateful_set().await {
-        Ok(set) => set.replicas == 0 || set.is_deleted || pod.kubernetes.is_namespace_deleted().await,
-        Err(error) => means_uninstall(status_of(&error), is_token_valid(SystemClock.now_ms())),
-    }
+    let is_stopping = match pod.kubernetes.stateful_set().await {
+        Ok(set) => set.replicas == 0 || set.is_deleted,
+        Err(error) => {
+            is_account_deleted(status_of(&error), is_token_valid(SystemClock.now_ms()))
+                && tokio::net::lookup_host((pod.spec.domain.as_str(), 0)).await.is_err()
+        }
+    };
+    is_stopping || pod.kubernetes.is_namespace_deleted().await
 }
 
-fn means_uninstall(status: Option<StatusCode>, is_token_valid: bool) -> bool {
-    match status {
-        Some(StatusCode::NOT_FOUND | StatusCode::FORBIDDEN) => true,
-        Some(StatusCode::UNAUTHORIZED) => is_token_valid,
-        _ => false,
-    }
+/// A 403 may be a changed role, and a 404 a StatefulSet that was deleted without its pods.
+fn is_account_deleted(status: Option<StatusCode>, is_token_valid: bool) -> bool {
+    status == Some(StatusCode::UNAUTHORIZED) && is_token_valid
 }
 
 /// The other pod that has the turn, and since when this pod has seen that. No other pod's clock is needed.
@@ -105,9 +100,15 @@ mod tests {
 
     #[test]
     fn an_expired_token_or_a_failing_api_is_no_uninstall() {
-        assert!(means_uninstall(Some(StatusCode::UNAUTHORIZED), true));
-        assert!(!means_uninstall(Some(StatusCode::UNAUTHORIZED), false));
-        assert!(!means_uninstall(Some(StatusCode::SERVICE_UNAVAILABLE), true) && !means_uninstall(None, true));
+        assert!(is_account_deleted(Some(StatusCode::UNAUTHORIZED), true));
+        assert!(!is_account_deleted(Some(StatusCode::UNAUTHORIZED), false) && !is_account_deleted(None, true));
+        for status in [
+            StatusCode::SERVICE_UNAVAILABLE,
+            StatusCode::FORBIDDEN,
+            StatusCode::NOT_FOUND,
+        ] {
+            assert!(!is_account_deleted(Some(status), true));
+        }
     }
 
     #[test]
