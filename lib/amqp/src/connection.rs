@@ -39,7 +39,35 @@ pub enum Event {
     Delivery(Delivery),
 }
 
+/// A connection on which the broker confirms each message. It sends no heartbeats, so it must not idle for 10 s.
+pub struct Publisher(Box<dyn Socket>);
+
+impl Publisher {
+    /// Returns once a queue has stored the message. The names have at most 255 bytes.
+    ///
+    /// # Errors
+    /// The connection is then unusable, and the message may have been stored.
+    pub async fn publish(&mut self, exchange: &str, key: &str, json: &[u8]) -> io::Result<()> {
+        in_time(async {
+            send(&mut self.0, &Frames::publish_durably(exchange, key, json)).await?;
+            while Decoder::default().read(&mut self.0).await? != Received::Confirmed {}
+            Ok(())
+        })
+        .await
+    }
+}
+
 impl Broker {
+    /// Opens a connection for confirmed messages.
+    ///
+    /// # Errors
+    /// When the broker cannot be reached, or refuses the login.
+    pub async fn publisher(&self, user: &str) -> io::Result<Publisher> {
+        in_time(self.connect(user, &Frames::select_confirms()))
+            .await
+            .map(Publisher)
+    }
+
     /// Sends and receives until dropped. Each connection starts with `listen`; what is sent between connections is lost.
     pub async fn run(
         &self,
@@ -94,8 +122,8 @@ impl Broker {
                 Received::Tune { frame_max } => &Frames::open(frame_max, HEARTBEAT_SECONDS, &self.virtual_host),
                 Received::Open => &Frames::open_channel(),
                 Received::ChannelOpen => listen,
-                Received::Consuming => return Ok(stream),
-                Received::Delivery(_) | Received::Nothing => continue,
+                Received::Ready => return Ok(stream),
+                Received::Delivery(_) | Received::Confirmed | Received::Nothing => continue,
             };
             send(&mut stream, next).await?;
         }

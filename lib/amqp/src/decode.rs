@@ -7,14 +7,15 @@ use std::io;
 
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-use crate::encode::{BASIC, BODY, CHANNEL, CONNECTION, FRAME_END, HAS_TYPE, HAS_USER, HEADER, METHOD};
+use crate::encode::{
+    BASIC, BODY, CHANNEL, CONFIRM, CONNECTION, FRAME_END, HAS_DELIVERY_MODE, HAS_TYPE, HAS_USER, HEADER, METHOD,
+};
 
 /// A longer message is skipped.
 pub const BODY_BYTES_MAX: usize = 1 << 20;
 /// RabbitMQ's default.
 const FRAME_BYTES_MAX: u32 = 128 * 1024;
 const HAS_HEADERS: u16 = 1 << 13;
-const HAS_DELIVERY_MODE: u16 = 1 << 12;
 const HAS_PRIORITY: u16 = 1 << 11;
 const HAS_TIMESTAMP: u16 = 1 << 6;
 
@@ -33,7 +34,8 @@ pub(crate) enum Received {
     Tune { frame_max: u32 },
     Open,
     ChannelOpen,
-    Consuming,
+    Ready,
+    Confirmed,
     Delivery(Delivery),
     Nothing,
 }
@@ -88,7 +90,14 @@ fn method(mut fields: Fields<'_>) -> Option<io::Result<Received>> {
         }
         (CONNECTION, 41) => Received::Open,
         (CHANNEL, 11) => Received::ChannelOpen,
-        (BASIC, 21) => Received::Consuming,
+        (BASIC, 21) | (CONFIRM, 11) => Received::Ready,
+        (BASIC, 80) => Received::Confirmed,
+        (BASIC, 120) => return Some(Err(io::Error::other("the broker could not store the message"))),
+        (BASIC, 50) => {
+            return Some(Err(io::Error::other(
+                "no queue is bound to the exchange and routing key",
+            )));
+        }
         (CONNECTION, 50) | (CHANNEL, 40) => {
             let (code, reason) = (fields.u16()?, String::from_utf8_lossy(fields.short()?));
             return Some(Err(io::Error::other(format!(

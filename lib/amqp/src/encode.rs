@@ -21,6 +21,7 @@ pub(crate) const CHANNEL: u16 = 20;
 const EXCHANGE: u16 = 40;
 const QUEUE: u16 = 50;
 pub(crate) const BASIC: u16 = 60;
+pub(crate) const CONFIRM: u16 = 85;
 
 /// The queue outlives a restart of the broker.
 pub const DURABLE: u8 = 1 << 1;
@@ -29,6 +30,10 @@ pub const EXCLUSIVE: u8 = 1 << 2;
 const DECLARE_NO_WAIT: u8 = 1 << 4;
 const BIND_NO_WAIT: u8 = 1;
 const NO_ACK: u8 = 1 << 1;
+const MANDATORY: u8 = 1;
+const PERSISTENT: u8 = 2;
+const HAS_CONTENT_TYPE: u16 = 1 << 15;
+pub(crate) const HAS_DELIVERY_MODE: u16 = 1 << 12;
 pub(crate) const HAS_TYPE: u16 = 1 << 5;
 pub(crate) const HAS_USER: u16 = 1 << 4;
 
@@ -140,16 +145,37 @@ impl Frames {
     /// Sends a message as `user`.
     pub fn publish(exchange: &str, key: &str, user: &str, message: &impl Serialize) -> Self {
         let body = serde_json::to_vec(message).expect("messages have text for keys");
+        let properties = [
+            &(HAS_TYPE | HAS_USER).to_be_bytes()[..],
+            &short(crate::MESSAGE_TYPE),
+            &short(user),
+        ];
+        Self::message(exchange, key, 0, &properties.concat(), &body)
+    }
+
+    pub(crate) fn select_confirms() -> Self {
+        Self::default().method(CONFIRM, 10, &[&[0]])
+    }
+
+    /// The broker stores it on disk, and returns it if no queue takes it.
+    pub(crate) fn publish_durably(exchange: &str, key: &str, json: &[u8]) -> Self {
+        let properties = [
+            &(HAS_CONTENT_TYPE | HAS_DELIVERY_MODE).to_be_bytes()[..],
+            &short("application/json"),
+            &[PERSISTENT],
+        ];
+        Self::message(exchange, key, MANDATORY, &properties.concat(), json)
+    }
+
+    fn message(exchange: &str, key: &str, flags: u8, properties: &[u8], body: &[u8]) -> Self {
         let header = [
             &BASIC.to_be_bytes(),
             RESERVED,
             &(body.len() as u64).to_be_bytes(),
-            &(HAS_TYPE | HAS_USER).to_be_bytes(),
-            &short(crate::MESSAGE_TYPE),
-            &short(user),
+            properties,
         ];
         let head = Self::default()
-            .method(BASIC, 40, &[RESERVED, &short(exchange), &short(key), &[0]])
+            .method(BASIC, 40, &[RESERVED, &short(exchange), &short(key), &[flags]])
             .frame(HEADER, 1, &header.concat());
         body.chunks(CHUNK_BYTES)
             .fold(head, |frames, chunk| frames.frame(BODY, 1, chunk))

@@ -2,15 +2,15 @@
 //!
 //! Knows: frames, the login, heartbeats and reconnecting. Must not know: exchanges, queues, or what a message means.
 //!
-//! A body is JSON with the type `halo.v1`. Nothing is acknowledged or sent again. The client is Halo's own because senders are not
-//! trusted: `amqprs` 2.1 parses a message's header tables recursively and buffers bodies of any size.
+//! A body is JSON with the type `halo.v1`. Nothing is sent again, and only a [`Publisher`] waits for confirms. The client is Halo's
+//! own because senders are not trusted: `amqprs` 2.1 parses a message's header tables recursively and buffers bodies of any size.
 
 mod connection;
 mod decode;
 mod encode;
 mod settings;
 
-pub use connection::{Broker, Event};
+pub use connection::{Broker, Event, Publisher};
 pub use decode::{BODY_BYTES_MAX, Delivery};
 pub use encode::{DURABLE, EXCLUSIVE, Frames};
 pub use settings::Settings;

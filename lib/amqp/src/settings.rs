@@ -45,24 +45,36 @@ impl<P: AsRef<Path>> Settings<P> {
         }
         let host = url.host_str().ok_or(form)?.trim_matches(['[', ']']);
         ServerName::try_from(host).map_err(|_| form)?;
-        let (tls, usual_port) = match (url.scheme(), &self.ca_file) {
-            ("amqps", Some(path)) => (Some(trust(path.as_ref())?), 5671),
+        let tls = match (url.scheme(), &self.ca_file) {
+            ("amqps", Some(path)) => Some(trust(path.as_ref())?),
             ("amqps", None) => return Err("amqps needs ca_file, the CA of the broker's certificate".into()),
-            ("amqp", None) if http_client::is_loopback(host) => (None, 5672),
+            ("amqp", None) if http_client::is_loopback(host) => None,
             _ => return Err("url must use amqps; amqp is for loopback only, without ca_file".into()),
         };
+        let broker = Broker::new(&url, tls, Zeroizing::default())?;
+        let password = password(self.password_file.as_ref())?;
+        Ok(Broker { password, ..broker })
+    }
+}
+
+impl Broker {
+    /// The broker at a URL whose scheme the caller has checked.
+    ///
+    /// # Errors
+    /// When the virtual host is malformed.
+    pub fn new(url: &Url, tls: Option<Trust>, password: Zeroizing<String>) -> Result<Self, String> {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
         let virtual_host = match url.path().trim_start_matches('/') {
             "" | "%2f" | "%2F" => "/",
             name if name.len() <= 255 && name.bytes().all(is_plain) => name,
             _ => return Err("the virtual host in url must be at most 255 letters, digits, '-', '_' and '.'".into()),
         };
-        Ok(Broker {
-            host: host.to_owned(),
-            port: url.port().unwrap_or(usual_port),
+        Ok(Self {
+            host: url.host_str().unwrap_or_default().trim_matches(['[', ']']).to_owned(),
+            port: url.port().unwrap_or(if tls.is_some() { 5671 } else { 5672 }),
             virtual_host: virtual_host.to_owned(),
             tls,
-            password: password(self.password_file.as_ref())?,
+            password,
         })
     }
 }
