@@ -81,6 +81,20 @@ pub fn authorize<'a>(request: &Request<'a>, controls: &Controls<'a>) -> Decision
     decide(&Evaluation::new(request, controls.owner), controls).map_or_else(Decision::Deny, Decision::Allow)
 }
 
+/// Whether a statement may refuse the same request for another object of the bucket, because of its key or tags.
+pub fn may_except(request: &Request<'_>, controls: &Controls<'_>, bucket: &str) -> bool {
+    let evaluation = Evaluation::new(request, controls.owner);
+    let policies = request
+        .requester
+        .identity()
+        .into_iter()
+        .flat_map(Identity::all_policies)
+        .chain(controls.policy);
+    policies
+        .flat_map(Policy::statements)
+        .any(|statement| statement.may_except(&evaluation, bucket))
+}
+
 fn decide<'a>(request: &Evaluation<'a>, controls: &Controls<'a>) -> Outcome<'a> {
     let identity = request.requester.identity();
     let insider = identity.filter(|identity| identity.account_id == controls.owner.id);

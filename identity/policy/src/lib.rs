@@ -14,19 +14,21 @@ mod arn;
 mod authorize;
 mod decision;
 mod language;
+pub mod minio;
 mod public;
 mod request;
 mod scope;
 
 pub use acl::{Acl, Grant, Grantee, Ownership, Permission};
 pub use arn::{Account, AccountNumber, Arn, InvalidAccountNumber};
-pub use authorize::{Controls, SwiftGrant, authorize};
+pub use authorize::{Controls, SwiftGrant, authorize, may_except};
 pub use decision::{Basis, Deciding, Decision, Refusal};
 pub use language::{
     Bindings, Effect, MAX_POLICY_BYTES, NamedPrincipal, Policy, PolicyError, PolicyKind, Statement, is_served,
 };
 pub use public::{Exposure, PublicAccessBlock};
 pub use request::{
-    Action, Context, Identity, IdentityKind, Key, Request, Requester, Resource, S3Action, Value, equal_ignoring_case,
+    Action, Context, Identity, IdentityKind, Key, Request, Requester, Resource, S3_ARN_HEAD, S3Action, Value,
+    equal_ignoring_case,
 };
 pub use scope::{KeyScope, Services};

@@ -120,6 +120,21 @@ impl Statement {
         applies.then_some(naming)
     }
 
+    /// See [`may_except`](crate::may_except).
+    pub(crate) fn may_except(&self, request: &Evaluation<'_>, bucket: &str) -> bool {
+        let is_named = |principals: &Principals| principals.naming(request.requester, self.effect).is_some();
+        self.covers(request.action)
+            && self.principals.as_ref().is_none_or(is_named)
+            && (self.is_not_resource || self.resources.iter().any(|arn| arn.can_match_in(bucket)))
+            && self
+                .conditions
+                .iter()
+                .all(|condition| condition.is_about_object() || condition.holds(request))
+            && (self.effect == Effect::Deny
+                || self.is_not_resource
+                || self.conditions.iter().any(Condition::is_about_object))
+    }
+
     /// See [`Policy::may_hide`](super::Policy::may_hide).
     pub(super) fn may_hide(&self, bucket: &str, key: &str, readable: Option<&str>) -> bool {
         let is_for_all = self.principals.as_ref().is_some_and(Principals::is_everybody)

@@ -15,7 +15,7 @@ pub use identity::{Identity, IdentityKind, Requester};
 use crate::{Account, Arn};
 
 /// An S3 ARN up to the bucket's name.
-pub(crate) const S3_ARN_HEAD: &str = "arn:aws:s3:::";
+pub const S3_ARN_HEAD: &str = "arn:aws:s3:::";
 /// `aws:userid` and `aws:PrincipalAccount` of unsigned requests.
 pub(crate) const ANONYMOUS: &str = "anonymous";
 
