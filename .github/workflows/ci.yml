@@ -32,7 +32,7 @@ jobs:
           ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag') && '[
           "--only code --only acceptance --only openstack --only console --only swift",
           "--only faults --only hosts --only operations --only package --only monitoring",
-          "--only chart",
+          "--only chart --only transfer",
           "--only machines",
           "--only systems"
           ]' || '[""]') }}

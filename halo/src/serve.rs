@@ -60,6 +60,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use transfer::Transfer;
 use wire::Role as WireRole;
 
 use self::console::Handlers;
@@ -500,6 +501,10 @@ impl Edges {
             unfinished_upload_days: section.s3.unfinished_upload_days,
         };
         edges.keep_on("lifecycle", expirer, proxy::rules::Expirer::run);
+        let ClockAndRng { clock, rng } = clock_and_rng.clone();
+        let transfer = Transfer::new(store.clone(), identity.directory(), clock, rng).in_region(&section.s3.region);
+        edges.keep_on("imports", transfer.clone(), Transfer::run_imports);
+        edges.keep_on("replicas and events", transfer, Transfer::deliver);
         // The console sets quotas through Swift, even if that has no port.
         let mut settings = section.swift.clone().unwrap_or_default();
         settings.options.new_buckets = section.s3.new_buckets;

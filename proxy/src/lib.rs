@@ -19,3 +19,5 @@ pub mod rules;
 pub mod s3;
 pub mod swift;
 mod weight;
+
+pub use object_text::{etag_text, parse_etag};

@@ -1,32 +1,15 @@
-//! The text formats of an object's version id, entity tag and dates. All APIs share them, so a value from one works in the other.
+//! The text formats of an object's entity tag and dates. All APIs share them, so a value from one works in the other.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use store::{ETag, Seq};
+use store::ETag;
+pub(crate) use store::foreign_versions::version_text;
 
 /// The version id that a null version shows.
 pub(crate) const NULL: &str = "null";
 
-/// A version's id as clients see it: opaque to them, 16 hex digits of its place for us.
-pub(crate) fn version_text(seq: Seq, null: bool) -> String {
-    if null {
-        NULL.to_owned()
-    } else {
-        format!("{:016x}", seq.0)
-    }
-}
-
-/// Reads the 16 lower-case hex digits that [`version_text`] writes.
-pub(crate) fn parse_seq(text: &str) -> Option<Seq> {
-    let plain = text.len() == 16 && text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'));
-    if plain {
-        u64::from_str_radix(text, 16).ok().map(Seq)
-    } else {
-        None
-    }
-}
-
 /// An entity tag without quotes.
-pub(crate) fn etag_text(etag: &ETag) -> String {
+#[must_use]
+pub fn etag_text(etag: &ETag) -> String {
     // Faster than `hex::encode`, which shows in listings.
     let mut text = format!("{:032x}", u128::from_be_bytes(etag.md5));
     if etag.parts > 0 {
@@ -36,7 +19,8 @@ pub(crate) fn etag_text(etag: &ETag) -> String {
 }
 
 /// Reads an entity tag without quotes; `None` when it is none of ours and so can match nothing.
-pub(crate) fn parse_etag(text: &str) -> Option<ETag> {
+#[must_use]
+pub fn parse_etag(text: &str) -> Option<ETag> {
     let (digest, parts) = match text.split_once('-') {
         Some((digest, parts)) => (digest, parts.parse().ok()?),
         None => (text, 0),

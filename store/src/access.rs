@@ -4,7 +4,7 @@ use bytes::Bytes;
 use ids::ShardId;
 use metadata::access::TABLE;
 use metadata::command::{Command, RecordCondition};
-use metadata::model::{Key, ObjectRow, Record, VersionSelector};
+use metadata::model::{Key, ObjectRow, Record};
 
 use crate::bucket::Bucket;
 use crate::context::RequestContext;
@@ -65,10 +65,7 @@ impl Store {
         let command = Command::SetObjectAccess {
             bucket: bucket.info.id,
             key,
-            version: match row.null {
-                true => VersionSelector::Null,
-                false => VersionSelector::Id(row.seq),
-            },
+            version: row.selector(),
             seq: row.seq,
             expect: row.extensions.access().cloned(),
             access,

@@ -7,6 +7,7 @@ use metadata::command::{Command, Condition, CopyChanges};
 use metadata::encryption::NOT_SHAREABLE;
 use metadata::extensions::Extensions;
 use metadata::model::{Checksum, ChecksumAlgorithm, ChecksumKind, ETag, Key, VersionSelector};
+use metadata::outbox::EventKind;
 use metadata::reply::Done;
 
 use crate::bucket::Bucket;
@@ -108,7 +109,10 @@ impl Store {
         }
         source.load_key(from.customer_key.as_ref()).await?;
         let has_same_etag = !storage.hides_md5 && !hides_md5(&row.extensions);
-        let destination = self.destination(cx, &to.bucket, storage, changes.extensions).await?;
+        let extensions = self
+            .with_cause(cx, &to.bucket, changes.extensions, EventKind::Copy)
+            .await?;
+        let destination = self.destination(cx, &to.bucket, storage, extensions).await?;
         let source_version = source.head.versioned.then_some((row.seq, row.null));
         let digests = checksum.into_iter().collect();
         let length = Some(row.size);
@@ -179,7 +183,7 @@ impl Store {
         self.check_copy(cx, &from, &to).await?;
         let source_version = match from.version {
             VersionSelector::Id(seq) => Some((seq, false)),
-            VersionSelector::Latest | VersionSelector::Null => None,
+            _ => None,
         };
         let command = Command::CopyObject {
             source_bucket: from.bucket.info.id,

@@ -21,14 +21,17 @@ pub enum StoreError {
     /// The key has no version with that id.
     #[error("no such version")]
     NoSuchVersion,
+    /// No version of this bucket can have the id.
+    #[error("the version id is not valid")]
+    InvalidVersionId,
     /// What was asked for is a delete marker: the key's newest version (`latest` asked for: 404) or the version named
     /// (405).
     #[error("the version is a delete marker")]
     DeleteMarker {
         /// The marker's place.
         seq: Seq,
-        /// True when it is the null version.
-        null: bool,
+        /// Its version id.
+        id: String,
         /// When it was made, in milliseconds since the Unix epoch; known when the version was named.
         modified_ms: Option<u64>,
         /// True when the newest version was asked for, false when this version was named.
@@ -107,8 +110,8 @@ pub enum StoreError {
     },
     /// The cluster can still return to a release without these features.
     #[error(
-        "object lock, lifecycle rules, encryption, storage classes, policies, ACLs and websites are available a day \
-         after the last node was upgraded, or once an operator runs `halo admin upgrade finish`"
+        "this feature is available a day after the last node was upgraded, or once an operator runs \
+         `halo admin upgrade finish`"
     )]
     NotUpgraded,
     /// A record stands otherwise than expected; its version now, 0 = absent.
@@ -198,6 +201,7 @@ impl StoreError {
             | Self::EntityTooLarge
             | Self::BadDigest
             | Self::InvalidRange
+            | Self::InvalidVersionId
             | Self::InvalidRequest(_)
             | Self::IncompleteBody
             | Self::QuotaExceeded
@@ -238,7 +242,7 @@ impl From<Refusal> for StoreError {
             Refusal::NoSuchVersion => Self::NoSuchVersion,
             Refusal::Deleted { marker, null } => Self::DeleteMarker {
                 seq: marker,
-                null,
+                id: metadata::foreign::version_text(marker, null),
                 modified_ms: None,
                 latest: true,
             },

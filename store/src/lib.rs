@@ -34,6 +34,7 @@ mod encryption;
 mod error;
 mod fetch;
 mod findings;
+mod foreign;
 mod fragment_quorum;
 mod fragments;
 mod hashing;
@@ -45,6 +46,7 @@ mod metrics;
 mod multipart;
 mod object;
 mod options;
+mod outbox;
 mod place_again;
 mod placement;
 mod pool;
@@ -79,6 +81,7 @@ pub use crate::context::RequestContext;
 pub use crate::copy::{CopyOutcome, CopySource, CopyTarget};
 pub use crate::encryption::{Encrypt, KeyError, KeyService, SecretKey, check_customer_key};
 pub use crate::error::{Class, StoreError};
+pub use crate::foreign::{ALTERED, Accept, ForeignObject, ForeignWriter};
 pub use crate::lifecycle::{DuePass, LifecycleBacklog};
 pub use crate::locate::{CopyState, LocateDepth, Located, LocatedChunk, LocatedCopy, LocatedStream};
 pub use crate::multipart::{CompleteOutcome, PartOutcome, PutPart};
@@ -101,14 +104,17 @@ pub use metadata::class::{ClassSetting, ClassTotals, Classes, StorageClass, Tier
 pub use metadata::command::{CompletedPart, Condition, CopyChanges, NewUpload, RecordChange, RecordCondition};
 pub use metadata::encryption::{BucketEncryption, Encryption, Method as EncryptionMethod};
 pub use metadata::extensions::Extensions;
+pub use metadata::foreign as foreign_versions;
 pub use metadata::growth::TABLES_OF_USERS;
 pub use metadata::lifecycle as lifecycle_rules;
 pub use metadata::lock as object_lock;
 pub use metadata::model::{
     Attributes, Body as BodyPlace, BucketConfig, BucketInfo, BucketState, Change, Checksum, ChecksumAlgorithm,
     ChecksumKind, DELETE_AT, ETag, INDIRECT_ATTRIBUTES, Key, MarkerRow, ObjectRow, PartRow, ProjectId, Record, Stream,
-    Totals, UploadRow, UploadState, VersionSelector, Versioning,
+    Totals, UploadRow, UploadState, VersionRow, VersionSelector, Versioning,
 };
+pub use metadata::multipart::multipart_etag;
+pub use metadata::outbox as queues;
 pub use metadata::query::{ListObjects, ListUploads, ListVersions, Page, VersionFound};
 pub use metadata::reply::{DeleteDone as DeleteOutcome, RecordRefusal};
 pub use metadata::{

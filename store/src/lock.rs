@@ -1,6 +1,6 @@
 //! Object lock: the commands for it, and the check that a shard can read them. The shard makes every decision (LOCK-1).
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ids::ShardId;
@@ -22,8 +22,8 @@ use crate::store::{Store, unexpected};
 const UPGRADE_CHECKS: usize = 12;
 const UPGRADE_PAUSE: Duration = Duration::from_millis(250);
 
-/// The shards that are known to support object lock and lifecycle.
-pub(crate) type UpgradedShards = Mutex<BTreeSet<ShardId>>;
+/// The apply version that each shard is known to have at least.
+pub(crate) type UpgradedShards = Mutex<BTreeMap<ShardId, u32>>;
 
 impl Store {
     /// Whether all replicas of a shard can decode the commands of object lock and lifecycle. None may be sent before.
@@ -31,15 +31,18 @@ impl Store {
     /// # Errors
     /// When the shard is not available.
     pub async fn is_upgraded(&self, cx: &RequestContext, shard: ShardId) -> Result<bool, StoreError> {
-        if self.inner.upgraded.lock().contains(&shard) {
+        self.applies(cx, shard, LOCK_AND_LIFECYCLE_SINCE).await
+    }
+
+    pub(crate) async fn applies(&self, cx: &RequestContext, shard: ShardId, needed: u32) -> Result<bool, StoreError> {
+        if self.inner.upgraded.lock().get(&shard) >= Some(&needed) {
             return Ok(true);
         }
         let Found::ApplyVersion(version) = self.query(cx, shard, Query::ApplyVersion).await? else {
             return Err(unexpected("ApplyVersion"));
         };
-        let is_upgraded = version >= LOCK_AND_LIFECYCLE_SINCE;
-        self.inner.upgraded.lock().extend(is_upgraded.then_some(shard));
-        Ok(is_upgraded)
+        self.inner.upgraded.lock().insert(shard, version);
+        Ok(version >= needed)
     }
 
     /// Checks that a shard supports object lock and lifecycle rules.
@@ -47,8 +50,17 @@ impl Store {
     /// # Errors
     /// [`StoreError::NotUpgraded`].
     pub async fn check_upgraded(&self, cx: &RequestContext, shard: ShardId) -> Result<(), StoreError> {
+        self.check_applies(cx, shard, LOCK_AND_LIFECYCLE_SINCE).await
+    }
+
+    pub(crate) async fn check_applies(
+        &self,
+        cx: &RequestContext,
+        shard: ShardId,
+        needed: u32,
+    ) -> Result<(), StoreError> {
         for _ in 0..UPGRADE_CHECKS {
-            if self.is_upgraded(cx, shard).await? {
+            if self.applies(cx, shard, needed).await? {
                 return Ok(());
             }
             tokio::time::sleep(UPGRADE_PAUSE).await;

@@ -293,6 +293,9 @@ impl Store {
         version: VersionSelector,
         body: bool,
     ) -> Result<ObjectFound, StoreError> {
+        if let VersionSelector::Foreign(_) = version {
+            Box::pin(self.check_version_id(cx, bucket.info.shard, bucket.info.id)).await?;
+        }
         let query = Query::GetObject {
             bucket: bucket.info.id,
             key: key.to_vec(),
@@ -326,35 +329,68 @@ impl Store {
             limit: VERSIONS_PAGE,
             ..ListVersions::default()
         };
+        // An id is the marker's place, unless the marker was imported.
+        let mut guess = match version {
+            VersionSelector::Id(seq) => Some(ListVersions {
+                after: Some(key.to_vec()),
+                after_version: Some(Seq(seq.0.saturating_add(1))),
+                limit: 1,
+                ..list.clone()
+            }),
+            _ => None,
+        };
         loop {
-            let page = self.list_versions(cx, bucket, list.clone()).await?;
+            let page = self
+                .list_versions(cx, bucket, guess.as_ref().unwrap_or(&list).clone())
+                .await?;
             for (found, entry) in &page.entries {
                 let VersionFound::Marker { marker, latest } = entry else {
                     continue;
                 };
                 let named = match version {
                     VersionSelector::Latest => *latest,
-                    VersionSelector::Null => marker.null,
-                    VersionSelector::Id(seq) => marker.seq == seq,
+                    named => {
+                        [VersionSelector::parse(&marker.version_id()), Some(marker.selector())].contains(&Some(named))
+                    }
                 };
                 if found == key && named {
                     let latest = version == VersionSelector::Latest;
-                    let (seq, null, modified_ms) = (marker.seq, marker.null, Some(marker.modified_ms));
                     return Ok(StoreError::DeleteMarker {
-                        seq,
-                        null,
-                        modified_ms,
+                        seq: marker.seq,
+                        id: marker.version_id(),
+                        modified_ms: Some(marker.modified_ms),
                         latest,
                     });
                 }
             }
             match page.entries.last() {
+                _ if guess.is_some() => guess = None,
                 Some((last, entry)) if page.more && last == key => {
                     list.after = Some(last.clone());
-                    list.after_version = Some(seq_of(entry));
+                    list.after_version = Some(entry.seq());
                 }
+                _ if version == VersionSelector::Latest => return Ok(StoreError::NoSuchKey),
                 _ => return Ok(StoreError::NoSuchVersion),
             }
+        }
+    }
+
+    /// The place of a version or delete marker among its key's versions; `None` if it does not exist.
+    ///
+    /// # Errors
+    /// [`StoreError::InvalidVersionId`].
+    pub async fn version_place(
+        &self,
+        cx: &RequestContext,
+        bucket: &Bucket,
+        key: &[u8],
+        version: VersionSelector,
+    ) -> Result<Option<Seq>, StoreError> {
+        match self.find_object(cx, bucket, key, version, false).await {
+            Ok(found) => Ok(Some(found.object.seq)),
+            Err(StoreError::DeleteMarker { seq, .. }) => Ok(Some(seq)),
+            Err(StoreError::NoSuchKey | StoreError::NoSuchVersion) => Ok(None),
+            Err(error) => Err(error),
         }
     }
 
@@ -481,13 +517,6 @@ impl Store {
             }
             _ => Err(unexpected("DeleteMarked")),
         }
-    }
-}
-
-fn seq_of(entry: &VersionFound) -> Seq {
-    match entry {
-        VersionFound::Object { object, .. } => object.seq,
-        VersionFound::Marker { marker, .. } => marker.seq,
     }
 }
 

@@ -65,7 +65,7 @@ struct PartsSource {
 struct Rest {
     name: Key,
     seq: Seq,
-    null: bool,
+    version: VersionSelector,
     key: Option<SecretKey>,
     range: Range<u64>,
 }
@@ -124,7 +124,7 @@ impl ObjectReader {
         let rest = Rest {
             name: self.name,
             seq: self.head.object.seq,
-            null: self.head.object.null,
+            version: self.head.object.selector(),
             key: self.key,
             range,
         };
@@ -222,12 +222,7 @@ impl Reading {
     /// Opens the version again if it can have moved to another storage class: a long download outlasts the old blobs.
     async fn after_move(&mut self) -> Option<Self> {
         let rest = self.rest.take()?;
-        let version = if rest.null {
-            VersionSelector::Null
-        } else {
-            VersionSelector::Id(rest.seq)
-        };
-        let opened = self.store.open_object(&self.cx, &self.bucket, &rest.name, version);
+        let opened = self.store.open_object(&self.cx, &self.bucket, &rest.name, rest.version);
         let mut reader = opened.await.ok().filter(|reader| reader.head.object.seq == rest.seq)?;
         let extensions = &reader.head.object.extensions;
         extensions.tier().or(extensions.moving_to())?;

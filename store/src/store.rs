@@ -9,6 +9,7 @@ use client::erasure::Code;
 use clock::{Rng, WallClock};
 use ids::{PolicyId, ShardId};
 use metadata::command::Command;
+use metadata::model::VersionSelector;
 use metadata::query::{Found, Query};
 use metadata::reply::{Done, Refusal};
 use parking_lot::Mutex;
@@ -140,6 +141,9 @@ impl Store {
         bucket: &Bucket,
         command: Command,
     ) -> Result<Done, StoreError> {
+        if let Some((named, VersionSelector::Foreign(_))) = command.named_version() {
+            Box::pin(self.check_version_id(cx, bucket.info.shard, named)).await?;
+        }
         let request = self.next_command(cx, bucket.info.shard);
         let reply = self
             .inner

@@ -57,8 +57,8 @@ pub struct Verified {
 pub struct NotWhole {
     /// Its key.
     pub key: Key,
-    /// Its version; `None` for the null version.
-    pub version: Option<Seq>,
+    /// Its version id.
+    pub version: String,
     /// The worst of its chunks.
     pub kind: Lack,
     /// How many of its chunks are not whole.
@@ -182,7 +182,7 @@ impl Store {
         if let Some((kind, chunks)) = worst {
             verified.problems.push(NotWhole {
                 key: key.to_vec(),
-                version: (!object.null).then_some(object.seq),
+                version: object.version_id(),
                 kind,
                 chunks,
             });

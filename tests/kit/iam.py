@@ -41,7 +41,7 @@ class Key:
         """From IAM's `AccessKey` or STS's `Credentials`."""
         return cls(cluster, issued["AccessKeyId"], issued["SecretAccessKey"], issued.get("SessionToken"))
 
-    def client(self, service: str, endpoint: str | None = None) -> Any:
+    def client(self, service: str, endpoint: str | None = None, **config: Any) -> Any:
         """A client for `s3`, `iam` or `sts` that does not retry."""
         return boto3.client(
             service,
@@ -50,7 +50,7 @@ class Key:
             aws_secret_access_key=self.secret,
             aws_session_token=self.token,
             region_name=self.cluster.s3["region"],
-            config=Config(signature_version="s3v4" if service == "s3" else None, s3={"addressing_style": "path"}, retries=ONCE),
+            config=Config(signature_version="s3v4" if service == "s3" else None, s3={"addressing_style": "path"}, retries=ONCE, **config),
         )
 
     def variables(self) -> dict[str, str]:

@@ -172,6 +172,22 @@ tests:
         exp_samples:
           - { labels: '{alertname="HaloDeclarationsFail", instance="b"}', value: 1 }
 
+  # Replicas and events: a short lag and events that were dropped long ago do not fire.
+  - interval: 1m
+    input_series:
+      - { series: 'halo_delivery_lag_seconds{job="halo", endpoint="a"}', values: "60x20" }
+      - { series: 'halo_delivery_lag_seconds{job="halo", endpoint="b"}', values: "900+60x20" }
+      - { series: 'halo_replicas_failed{job="halo", endpoint="b"}', values: "1x20" }
+      - { series: 'halo_events_dropped{job="halo", endpoint="a"}', values: "5x20" }
+      - { series: 'halo_events_dropped{job="halo", endpoint="b"}', values: "0x2 5x20" }
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count by (alertname, endpoint) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="HaloDeliveryBehind", endpoint="b"}', value: 1 }
+          - { labels: '{alertname="HaloReplicasFailed", endpoint="b"}', value: 1 }
+          - { labels: '{alertname="HaloEventsDropped", endpoint="b"}', value: 1 }
+
   # A cluster that is well, and others' processes that are not: no alert, not even one that waits.
   - interval: 1m
     input_series:

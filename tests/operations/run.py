@@ -8,9 +8,11 @@
   stolen_key                  docs/backups.md, with object lock
   vault                       the policy in docs/encryption.md, with pgBackRest
   from_minio                  docs/from-minio.md
+  replication                 docs/replication.md
   barman, cold_storage, opentofu   no page: encryption and storage classes with those clients
   opentofu_iam                no page: policies, users and roles with OpenTofu
   opentofu_website            no page: ACLs and a website with OpenTofu
+  opentofu_rules              no page: replication and notification rules with OpenTofu
 
 How a block is written: `tests/kit/page.py`.
 """
@@ -40,6 +42,8 @@ CASES = (
     "opentofu",
     "opentofu_iam",
     "opentofu_website",
+    "opentofu_rules",
+    "replication",
 )
 
 

@@ -81,6 +81,8 @@ enum Task {
     Package(SuiteArgs),
     /// The Helm chart and `halo admin apply`; with --full in a real Kubernetes, which needs root.
     Chart(SuiteArgs),
+    /// Imports, replication and events; with --full also with MinIO and RabbitMQ.
+    Transfer(SuiteArgs),
     /// The packages on emulated Debian computers with systemd, AppArmor and firewalls, and real power cuts. Needs root.
     Systems(SuiteArgs),
     /// The public tests ceph/s3-tests against a real cluster.
@@ -119,6 +121,7 @@ fn main() -> ExitCode {
         Task::Operations(args) => suite("operations", args),
         Task::Package(args) => suite("package", args),
         Task::Chart(args) => suite("chart", args),
+        Task::Transfer(args) => suite("transfer", args),
         Task::Systems(args) => suite("systems", args),
         Task::Swift(args) => suite("swift", args),
         Task::S3Tests(args) => done(s3_tests::run(&args)),

@@ -14,18 +14,19 @@ use crate::report::{Outcome, Report};
 
 /// All suites, in lanes that take about equally long. Cases mostly wait, so `./dev test` runs the lanes side by side.
 pub const LANES: [&[&str]; 3] = [
-    &["faults", "operations", "swift", "chart"],
+    &["faults", "operations", "swift", "chart", "transfer"],
     &["machines", "hosts", "package", "monitoring", "systems"],
     &["openstack", "acceptance", "console"],
 ];
 /// The cases that need idle cores, by suite, and therefore run after the lanes of `--full`: `logins` queues password hashes,
 /// which run at low priority, `slow_senders` sends 50 MiB/s, the others measure, and an emulated computer takes a whole core.
 /// An empty list means the whole suite.
-pub const ALONE: [(&str, &[&str]); 5] = [
+pub const ALONE: [(&str, &[&str]); 6] = [
     ("acceptance", &["slow_senders"]),
     ("openstack", &["judging", "logins"]),
     ("console", &["numbers", "open-pages"]),
     ("chart", &["speed"]),
+    ("transfer", &["speed"]),
     ("systems", &[]),
 ];
 /// Its full sizes take hours and up to 64 GiB of disk, so `./dev test --full` runs all its cases in their small sizes.
@@ -156,7 +157,7 @@ pub fn releases_of(suite: &str) -> impl Iterator<Item = released::Release> {
     released::RELEASES.into_iter().filter(move |release| {
         matches!(
             (suite, release.name),
-            ("faults", _) | ("machines", "0.2") | ("systems" | "chart", "0.3")
+            ("faults", _) | ("machines", "0.2") | ("systems" | "chart" | "transfer", "0.3")
         )
     })
 }

@@ -149,7 +149,10 @@ fn canonical_request(request: &Unsigned<'_>) -> (String, String) {
     let signed_headers = names.join(";");
     let mut text = format!("{}\n{}\n{}\n", request.method, request.path, query_text(request.query));
     for (name, value) in request.headers {
-        text.push_str(&format!("{name}:{}\n", value.trim()));
+        text.push_str(&format!(
+            "{name}:{}\n",
+            Vec::from_iter(value.split_ascii_whitespace()).join(" ")
+        ));
     }
     text.push_str(&format!("\n{signed_headers}\n{}", request.payload));
     (text, signed_headers)

@@ -107,7 +107,7 @@ fn is_marker(row: &ObjectRow) -> bool {
 /// Whether the condition of a write or a deletion holds for what is there now. The store decides it again.
 pub(crate) fn holds(condition: &Condition, row: &ObjectRow) -> bool {
     match condition {
-        Condition::Always | Condition::Present | Condition::Moved => true,
+        Condition::Always | Condition::Present | Condition::Moved | Condition::Foreign(_) => true,
         Condition::Absent => false,
         Condition::ETagIn(tags) => tags.contains(&row.etag),
         Condition::ETagNotIn(tags) => !tags.contains(&row.etag),
@@ -385,6 +385,6 @@ pub(crate) fn is_whole(container: &Container, selector: VersionSelector) -> bool
     match selector {
         VersionSelector::Latest => true,
         VersionSelector::Null => container.config.versioning == Versioning::Off,
-        VersionSelector::Id(_) => false,
+        VersionSelector::Id(_) | VersionSelector::Foreign(_) => false,
     }
 }

@@ -1,5 +1,5 @@
 //! The rules that both APIs share: access settings, expiry, archiving of old versions, quotas, and reads of large objects and
-//! symlinks.
+//! symlinks. The remotes and targets that rules can name are here too.
 //!
 //! Knows: the store, and the settings and attributes kept there. Their stored names follow Swift, where a bucket is a container
 //! and a project is an account. Must not know: `s3` or `swift`, which turn this module's errors into responses.
@@ -8,6 +8,7 @@
 pub mod access;
 pub(crate) mod archive;
 pub(crate) mod attributes;
+pub mod endpoints;
 pub(crate) mod expirer;
 pub(crate) mod expiry;
 pub(crate) mod indirect;

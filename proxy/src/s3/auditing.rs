@@ -165,10 +165,10 @@ fn name_version(change: &mut Change, version: &str) {
 }
 
 /// Ends the change of one key of `DeleteObjects`.
-pub(crate) fn deleted(mut change: Change, result: Result<&DeleteOutcome, &S3Error>) {
+pub(crate) fn deleted(mut change: Change, asked: &ObjectIdentifier, result: Result<&DeleteOutcome, &S3Error>) {
     match result {
         Ok(done) => {
-            if let Some((seq, null)) = done.version.filter(|_| done.versioned) {
+            if let Some((seq, null)) = done.version.filter(|_| done.versioned && asked.version_id.is_none()) {
                 change.detail("version", version_text(seq, null));
             }
             if done.marker {

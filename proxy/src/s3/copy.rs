@@ -98,10 +98,8 @@ impl Source {
     /// store is held to the same bytes.
     fn exact(&self, caller: &Caller) -> CopySource {
         let object = &self.head.object;
-        let version = if self.head.versioned && !object.null {
-            VersionSelector::Id(object.seq)
-        } else if self.head.versioned {
-            VersionSelector::Null
+        let version = if self.head.versioned {
+            object.selector()
         } else {
             VersionSelector::Latest
         };
@@ -143,9 +141,7 @@ impl Source {
     }
 
     fn version_id(&self) -> Option<String> {
-        self.head
-            .versioned
-            .then(|| version_text(self.head.object.seq, self.head.object.null))
+        self.head.versioned.then(|| self.head.object.version_id())
     }
 }
 

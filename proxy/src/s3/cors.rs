@@ -232,20 +232,23 @@ fn shown(rule: Rule) -> CORSRule {
     }
 }
 
+pub(crate) fn document(configuration: dto::CORSConfiguration) -> S3Result<Bytes> {
+    let rules = configuration.cors_rules;
+    if rules.is_empty() || rules.len() > RULES_MAX {
+        return Err(malformed(format_args!("CORSRule must occur 1 to {RULES_MAX} times")));
+    }
+    let rules: Vec<Rule> = rules.into_iter().map(rule).collect::<S3Result<_>>()?;
+    Ok(serde_json::to_vec(&rules).map_err(|_| error("InternalError"))?.into())
+}
+
 /// PutBucketCors.
 pub(crate) async fn put_bucket(
     edge: &Edge,
     request: S3Request<dto::PutBucketCorsInput>,
 ) -> S3Result<S3Response<dto::PutBucketCorsOutput>> {
     let caller = Caller::of(&request)?;
-    let rules = request.input.cors_configuration.cors_rules;
-    if rules.is_empty() || rules.len() > RULES_MAX {
-        return Err(malformed(format_args!("CORSRule must occur 1 to {RULES_MAX} times")));
-    }
-    let rules: Vec<Rule> = rules.into_iter().map(rule).collect::<S3Result<_>>()?;
-    let document = serde_json::to_vec(&rules).map_err(|_| error("InternalError"))?;
-    edge.set_document(&caller, DOCUMENT, Some(Bytes::from(document)))
-        .await?;
+    let document = document(request.input.cors_configuration)?;
+    edge.set_document(&caller, DOCUMENT, Some(document)).await?;
     Ok(S3Response::new(dto::PutBucketCorsOutput {}))
 }
 

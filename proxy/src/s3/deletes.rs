@@ -50,7 +50,7 @@ pub(crate) async fn one(
     let output = dto::DeleteObjectOutput {
         delete_marker: done.marker.then_some(true),
         request_charged: None,
-        version_id: shown.map(|(seq, null)| version_text(seq, null)).or(input.version_id),
+        version_id: input.version_id.or(shown.map(|(seq, null)| version_text(seq, null))),
     };
     Ok(S3Response::with_status(output, http::StatusCode::NO_CONTENT))
 }
@@ -77,7 +77,7 @@ fn deleted(asked: &ObjectIdentifier, done: &DeleteOutcome) -> DeletedObject {
         .versioned
         .then_some(done.version)
         .flatten()
-        .map(|(seq, null)| version_text(seq, null));
+        .map(|(seq, null)| asked.version_id.clone().unwrap_or_else(|| version_text(seq, null)));
     DeletedObject {
         delete_marker: done.marker.then_some(true),
         delete_marker_version_id: version.filter(|_| done.marker),
@@ -153,7 +153,7 @@ pub(crate) async fn many(
                 changes.push(change);
             }
             Err(cause) => {
-                auditing::deleted(change, Err(&cause));
+                auditing::deleted(change, &object, Err(&cause));
                 errors.push(failed(&object, &cause));
             }
         }
@@ -174,8 +174,8 @@ pub(crate) async fn many(
             done.into_iter().map(|done| done.map_err(from_store)).collect()
         }
     };
-    for (change, done) in changes.into_iter().zip(&done) {
-        auditing::deleted(change, done.as_ref());
+    for ((change, asked), done) in changes.into_iter().zip(&asked).zip(&done) {
+        auditing::deleted(change, asked, done.as_ref());
     }
     let mut gone = Vec::new();
     for (asked, done) in asked.iter().zip(done) {

@@ -188,7 +188,11 @@ fn md5_text(key: &SecretKey) -> String {
     BASE64.encode(Md5::digest(key.reveal()))
 }
 
-fn parse_method(mode: Option<&str>, key_id: Option<String>, context: Option<String>) -> S3Result<Option<Method>> {
+pub(crate) fn parse_method(
+    mode: Option<&str>,
+    key_id: Option<String>,
+    context: Option<String>,
+) -> S3Result<Option<Method>> {
     let is_id = |id: &str| id.len() <= TEXT_BYTES_MAX && id.bytes().all(|byte| byte.is_ascii_graphic());
     let is_map = |json: Vec<u8>| serde_json::from_slice::<BTreeMap<String, String>>(&json).is_ok();
     let is_context = |text: &str| text.len() <= TEXT_BYTES_MAX && BASE64.decode(text).is_ok_and(is_map);
@@ -234,7 +238,7 @@ fn take_key(headers: &mut HeaderMap, names: [&'static str; 3]) -> S3Result<Optio
     Ok(Some(key))
 }
 
-fn read_rule(rule: &Element) -> S3Result<BucketEncryption> {
+pub(crate) fn read_rule(rule: &Element) -> S3Result<BucketEncryption> {
     let text = |parent: &Element, name| parent.child(name).map(|child| child.text.clone());
     let blocked = rule
         .child("BlockedEncryptionTypes")

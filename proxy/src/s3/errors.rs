@@ -4,8 +4,6 @@ use s3s::{S3Error, S3ErrorCode};
 use store::object_lock::LockRefusal;
 use store::{KeyError, StoreError};
 
-use super::names::version_text;
-
 /// An error under one of S3's codes, with AWS's text for it.
 pub(crate) fn error(code: &'static str) -> S3Error {
     error_with(code, message(code))
@@ -72,11 +70,12 @@ pub(crate) fn from_store(store_error: StoreError) -> S3Error {
         StoreError::NoSuchKey => error("NoSuchKey"),
         StoreError::NoSuchVersion => error("NoSuchVersion"),
         StoreError::DeleteMarker {
-            seq,
-            null,
+            id,
             modified_ms,
             latest,
-        } => delete_marker(&version_text(seq, null), modified_ms, latest),
+            ..
+        } => delete_marker(&id, modified_ms, latest),
+        StoreError::InvalidVersionId => invalid_argument("Invalid version id specified"),
         StoreError::NoSuchUpload => error("NoSuchUpload"),
         StoreError::PreconditionFailed => error("PreconditionFailed"),
         StoreError::BucketTaken => error("BucketAlreadyExists"),

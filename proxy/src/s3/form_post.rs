@@ -30,6 +30,10 @@ use super::request::Ticket;
 use super::upload::body_error;
 use super::{auth, stored_headers, tagging, xml_request, xml_schema};
 
+/// Marks the PUT that a form becomes.
+#[derive(Clone)]
+pub(crate) struct FromForm;
+
 /// Fields that begin like headers and belong to the signature.
 const SIGNATURE: [&str; 4] = ["x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-signature"];
 
@@ -88,6 +92,7 @@ impl Forms {
         parts.method = Method::PUT;
         parts.uri = uri;
         parts.extensions = target.extensions.clone();
+        parts.extensions.insert(FromForm);
         parts.headers = headers(&fields, &target.address.host)?;
         // Policies have condition keys for these.
         for name in [header::REFERER, header::USER_AGENT] {

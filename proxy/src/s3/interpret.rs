@@ -145,6 +145,7 @@ impl Interpreter {
             trailers,
             is_signer,
             own_bytes_only: extensions.get::<super::OwnBytesOnly>().is_some(),
+            is_form: extensions.get::<super::form_post::FromForm>().is_some(),
             is_visitor: extensions.get::<super::website::Visitor>().is_some(),
             encryption,
             ..read(ticket.clone(), cx.clone(), facts, &query, &mut headers, address)?
@@ -178,11 +179,18 @@ impl Interpreter {
                 let growth = xml.len().saturating_sub(bytes.len());
                 ticket.hold(growth).map_err(|_| error("SlowDown"))?;
                 bytes = xml.into();
-                caller.bucket_configuration = (!in_bucket || query.has("encryption")).then_some(root);
+                let is_read_here = ["encryption", "notification", "replication"]
+                    .iter()
+                    .any(|name| query.has(name));
+                caller.bucket_configuration = (!in_bucket || is_read_here).then_some(root);
             }
             headers.insert(header::CONTENT_LENGTH, HeaderValue::from(bytes.len()));
             body = Body::from(bytes);
-        } else if method == Method::PUT && has_length && caller.copy_source.is_none() {
+        } else if method == Method::PUT
+            && has_length
+            && caller.copy_source.is_none()
+            && !headers.contains_key(super::replica::HEADER)
+        {
             check_length(&headers)?;
         }
         let slow = is_slow(&method, &query, &caller);
@@ -320,6 +328,7 @@ fn read(
         facts,
         is_signer: false,
         own_bytes_only: false,
+        is_form: false,
         is_visitor: false,
         own_object: None,
         target: None,

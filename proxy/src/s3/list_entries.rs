@@ -9,7 +9,7 @@ use s3s::dto;
 use store::{Key, ObjectRow, Page, VersionFound};
 
 use super::checksums;
-use super::names::{etag_text, length, listed, timestamp, version_text};
+use super::names::{etag_text, length, listed, timestamp};
 use super::owners::Owners;
 use super::xml_response::{Entries, push_escaped};
 use crate::rules::indirect;
@@ -31,11 +31,11 @@ pub(crate) fn objects(page: &Page<(Key, ObjectRow)>, url: bool, owners: Option<&
 pub(crate) fn versions(page: &Page<(Key, VersionFound)>, url: bool, owners: &Owners) -> Entries {
     write_page(page, url, |xml, key, found| match found {
         VersionFound::Object { object, latest } => xml.element("Version", |xml| {
-            xml.version(key, &version_text(object.seq, object.null), *latest);
+            xml.version(key, &object.version_id(), *latest);
             xml.object(object, Some(owners));
         }),
         VersionFound::Marker { marker, latest } => xml.element("DeleteMarker", |xml| {
-            xml.version(key, &version_text(marker.seq, marker.null), *latest);
+            xml.version(key, &marker.version_id(), *latest);
             xml.modified(marker.modified_ms);
             xml.owner(&owners.of_bucket());
         }),
@@ -53,17 +53,24 @@ fn write_page<T>(page: &Page<(Key, T)>, url: bool, write: impl Fn(&mut Xml, &str
     Entries(xml.0)
 }
 
-struct Xml(String);
+#[derive(Default)]
+pub(crate) struct Xml(pub(crate) String);
 
 impl Xml {
-    fn element(&mut self, name: &str, content: impl FnOnce(&mut Self)) {
+    pub(crate) fn element(&mut self, name: &str, content: impl FnOnce(&mut Self)) {
         self.0.extend(["<", name, ">"]);
         content(self);
         self.0.extend(["</", name, ">"]);
     }
 
-    fn text(&mut self, name: &str, text: &str) {
+    pub(crate) fn text(&mut self, name: &str, text: &str) {
         self.element(name, |xml| push_escaped(&mut xml.0, text));
+    }
+
+    pub(crate) fn optional(&mut self, name: &str, text: Option<impl AsRef<str>>) {
+        if let Some(text) = text {
+            self.text(name, text.as_ref());
+        }
     }
 
     /// For text of ours, which needs no escaping.

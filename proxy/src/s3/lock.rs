@@ -151,7 +151,7 @@ pub(crate) async fn enable_at_creation(
     Ok(Created::New)
 }
 
-fn default_retention(rule: dto::ObjectLockRule) -> S3Result<(Mode, Period)> {
+pub(crate) fn default_retention(rule: dto::ObjectLockRule) -> S3Result<(Mode, Period)> {
     let given = rule
         .default_retention
         .ok_or_else(|| malformed("Rule needs DefaultRetention"))?;

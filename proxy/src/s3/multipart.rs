@@ -8,7 +8,7 @@ use store::{
 
 use super::checksums::{self, Promise, algorithm_dto, kind_dto, name, parse_kind, parse_value, show_checksum};
 use super::errors::{error, error_with, from_store, invalid_argument, invalid_request, malformed};
-use super::names::{etag, md5_etag, parse_etag, version_text};
+use super::names::{etag, md5_etag, parse_etag};
 use super::objects::{DEFAULT_CHECKSUM, attributes, declared, prepare};
 use super::request::Caller;
 use super::service::Edge;
@@ -357,7 +357,7 @@ pub(crate) async fn complete(
         location: Some(caller.address.url(&input.bucket, &input.key)),
         bucket: Some(input.bucket),
         key: Some(input.key.clone()),
-        version_id: (!object.null).then(|| version_text(object.seq, false)),
+        version_id: (!object.null).then(|| object.version_id()),
         ..Default::default()
     };
     show_checksum!(output, &object.checksum, object.etag.parts);

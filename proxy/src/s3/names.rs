@@ -5,7 +5,7 @@ use store::{ETag, VersionSelector};
 
 use super::errors::invalid_argument;
 use crate::object_text::NULL;
-pub(crate) use crate::object_text::{etag_text, parse_etag, parse_http_date, parse_seq, version_text};
+pub(crate) use crate::object_text::{etag_text, parse_etag, parse_http_date, version_text};
 
 /// Reads a version id given by a client.
 pub(crate) fn version_selector(text: Option<&str>) -> s3s::S3Result<VersionSelector> {
@@ -13,9 +13,7 @@ pub(crate) fn version_selector(text: Option<&str>) -> s3s::S3Result<VersionSelec
         None => Ok(VersionSelector::Latest),
         Some(NULL) => Ok(VersionSelector::Null),
         Some("") => Err(invalid_argument("Version id cannot be the empty string")),
-        Some(text) => parse_seq(text)
-            .map(VersionSelector::Id)
-            .ok_or_else(|| invalid_argument("Invalid version id specified")),
+        Some(text) => VersionSelector::parse(text).ok_or_else(|| invalid_argument("Invalid version id specified")),
     }
 }
 

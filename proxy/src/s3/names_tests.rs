@@ -1,11 +1,14 @@
 use proptest::prelude::*;
 use store::{ETag, Seq, VersionSelector};
 
-use super::{etag_text, listed, parse_etag, parse_seq, version_selector, version_text};
+use super::{etag_text, listed, parse_etag, version_selector, version_text};
 
 #[test]
 fn version_ids_read_back_and_others_are_refused() {
-    assert_eq!(parse_seq(&version_text(Seq(0xabc), false)), Some(Seq(0xabc)));
+    let own = version_selector(Some(&version_text(Seq(0xabc), false)));
+    assert_eq!(own.expect("it is a version id"), VersionSelector::Id(Seq(0xabc)));
+    let imported = version_selector(Some("0b7c5f0e-5c1d-4f0a-9d53-1c2f3a4b5c6d"));
+    assert!(matches!(imported, Ok(VersionSelector::Foreign(_))));
     assert_eq!(
         version_selector(Some("null")).expect("it is a version id"),
         VersionSelector::Null
@@ -14,7 +17,7 @@ fn version_ids_read_back_and_others_are_refused() {
         version_selector(None).expect("none is allowed"),
         VersionSelector::Latest
     );
-    for wrong in ["", "abc", "000000000000000G", "00000000000000ab0", "+000000000000001"] {
+    for wrong in ["", "abc", "000000000000000 ", "00000000000000é", &"0".repeat(257)] {
         assert_eq!(
             version_selector(Some(wrong)).expect_err(wrong).code().as_str(),
             "InvalidArgument"

@@ -9,7 +9,7 @@ use super::errors::{error_with, from_store, invalid_argument};
 use super::names::{etag, version_text};
 use super::request::Caller;
 use super::service::Edge;
-use super::{acl, lifecycle, lock, tagging, upload};
+use super::{acl, lifecycle, lock, replica, tagging, upload};
 use crate::rules::archive::{self, Fault};
 use crate::rules::expiry;
 use crate::rules::writing::Writing;
@@ -54,6 +54,9 @@ pub(crate) async fn put(
     request: S3Request<dto::PutObjectInput>,
 ) -> S3Result<S3Response<dto::PutObjectOutput>> {
     let caller = Caller::of(&request)?;
+    if request.headers.contains_key(replica::HEADER) {
+        return Box::pin(replica::receive(edge, &caller, request)).await;
+    }
     let promise = Promise::of(&request.headers)?.with_payload(caller.payload);
     let of_nothing = promise.is_of_nothing();
     let keep = promise.algorithm().unwrap_or(DEFAULT_CHECKSUM);
@@ -62,7 +65,14 @@ pub(crate) async fn put(
         digests.push(keep);
     }
     let attributes = attributes(&request.headers, &caller)?;
-    let extensions = acl::for_new_object(edge, &caller, &request.headers).await?;
+    let bucket = caller.bucket()?;
+    let mut extensions = acl::for_new_object(edge, &caller, &request.headers).await?;
+    if caller.is_form {
+        let named = edge
+            .store
+            .with_cause(&caller.cx, &bucket, extensions, store::queues::EventKind::Post);
+        extensions = named.await.map_err(from_store)?;
+    }
     let input = request.input;
     let check = promise.finish(caller.trailers.clone(), Some(keep));
     let put = PutObject {
@@ -77,7 +87,6 @@ pub(crate) async fn put(
         finish: Box::new(move |digests| check(digests).map(Finished::from)),
         ..PutObject::plain()
     };
-    let bucket = caller.bucket()?;
     lock::check_early(edge, &caller, &bucket, put.length).await?;
     let writing = Writing {
         bucket: &bucket,

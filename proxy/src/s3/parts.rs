@@ -9,7 +9,7 @@ use super::checksums::{algorithm_dto, kind_dto, show_checksum};
 use super::errors::{from_store, invalid_argument};
 use super::list::page_size;
 use super::multipart::upload_id;
-use super::names::{etag_text, length, md5_etag, timestamp, version_text};
+use super::names::{etag_text, length, md5_etag, timestamp};
 use super::owners::Owners;
 use super::request::Caller;
 use super::service::Edge;
@@ -198,7 +198,7 @@ pub(crate) async fn attributes(
         object_parts,
         object_size: wanted.size.then(|| length(object.size)),
         storage_class: wanted.storage_class.then(|| classes::shown(&object.extensions)),
-        version_id: head.versioned.then(|| version_text(object.seq, object.null)),
+        version_id: head.versioned.then(|| object.version_id()),
         ..Default::default()
     }))
 }

@@ -17,7 +17,7 @@ use super::checksums::{kind_dto, show_checksum};
 use super::conditions::Verdict;
 use super::errors::{error, error_with, from_store, invalid_request};
 use super::multipart::part_number;
-use super::names::{etag_text, http_date, version_text};
+use super::names::{etag_text, http_date};
 use super::request::Caller;
 use super::service::Edge;
 use super::{classes, lifecycle, lock, stored_headers};
@@ -173,11 +173,7 @@ fn decide(caller: &Caller, head: &ObjectHead) -> S3Result<()> {
                 }
             }
             if head.versioned {
-                put(
-                    &mut headers,
-                    VERSION_ID,
-                    &version_text(head.object.seq, head.object.null),
-                );
+                put(&mut headers, VERSION_ID, &head.object.version_id());
             }
             not_modified.set_headers(headers);
             Err(not_modified)
@@ -235,7 +231,10 @@ fn headers(caller: &Caller, head: &ObjectHead, span: &Span) -> HeaderMap {
         headers.insert("x-amz-mp-parts-count", HeaderValue::from(parts));
     }
     if head.versioned {
-        put(&mut headers, VERSION_ID, &version_text(object.seq, object.null));
+        put(&mut headers, VERSION_ID, &object.version_id());
+    }
+    if let Some(status) = object.extensions.replication_status() {
+        headers.insert("x-amz-replication-status", HeaderValue::from_static(status));
     }
     if !object.tags.is_empty() && may(S3Action::GetObjectTagging) {
         headers.insert("x-amz-tagging-count", HeaderValue::from(object.tags.len()));

@@ -6,7 +6,7 @@ use s3s::S3Result;
 use super::errors::{invalid_argument, not_implemented};
 use super::interpret::OVERRIDES;
 use super::query::Query;
-use super::{acl, lock};
+use super::{acl, lock, replica};
 
 /// Headers that change what a request means, by the beginning of their names; of them only a new version's lock is implemented.
 /// The known encryption headers have been taken out before.
@@ -120,9 +120,15 @@ pub(crate) fn is_read(name: &str) -> bool {
 pub(crate) fn check(method: &Method, has_key: bool, query: &Query, headers: &HeaderMap) -> S3Result<()> {
     subresources(method, has_key, query)?;
     let may_lock = writes_version(method, has_key, query);
+    let may_replicate = match *method {
+        Method::PUT => may_lock && !headers.contains_key("x-amz-copy-source"),
+        Method::GET => query.has("versioning"),
+        _ => false,
+    };
     for name in headers
         .keys()
         .filter(|name| !(may_lock && lock::HEADERS.contains(&name.as_str())))
+        .filter(|name| !(may_replicate && *name == replica::HEADER))
     {
         if HEADERS.iter().any(|refused| name.as_str().starts_with(refused)) {
             return Err(not_implemented(name.as_str()));

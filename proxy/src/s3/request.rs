@@ -30,6 +30,8 @@ pub(crate) struct Ticket {
     pub(crate) operation: OnceLock<&'static str>,
     /// The project, once verified.
     pub(crate) project: OnceLock<String>,
+    /// The access key of a request that is from another cluster, once verified.
+    pub(crate) replica_key: OnceLock<String>,
     /// The error code that was answered.
     pub(crate) error: OnceLock<String>,
     /// Body bytes taken from the client.
@@ -48,6 +50,7 @@ impl Ticket {
             body_fault: OnceLock::new(),
             operation: OnceLock::new(),
             project: OnceLock::new(),
+            replica_key: OnceLock::new(),
             error: OnceLock::new(),
             bytes_in: AtomicU64::new(0),
             memory: OnceLock::new(),
@@ -80,6 +83,7 @@ pub(crate) struct Caller {
     pub(crate) own_bytes_only: bool,
     /// Whether a website looks the object up for its visitor.
     pub(crate) is_visitor: bool,
+    pub(crate) is_form: bool,
     /// Set if it may write the key only while that is absent or its own.
     pub(crate) own_object: Option<store::Condition>,
     /// Set by authorization, unless the operation has no bucket yet.
@@ -110,7 +114,7 @@ pub(crate) struct Caller {
     pub(crate) class: store::StorageClass,
     /// Whether the request has that header.
     pub(crate) names_class: bool,
-    /// The document of a CreateBucket or PutBucketEncryption, which s3s knows only in part.
+    /// The document of a CreateBucket or of a setting that is read without s3s.
     pub(crate) bucket_configuration: Option<Element>,
     /// `response-*`, as headers.
     pub(crate) overrides: http::HeaderMap,

@@ -14,7 +14,7 @@ use super::errors::{error, from_store};
 use super::request::Caller;
 use super::{
     S3Options, acl, bucket_policy, buckets, classes, copy, cors, deletes, encryption, lifecycle, list, lock, multipart,
-    objects, parts, public_access, read, tagging, unconfigured, versions, website,
+    notification, objects, parts, public_access, read, replication, tagging, unconfigured, versions, website,
 };
 use crate::rules::access::{AccessRecords, AccessSettings, NewBuckets};
 
@@ -227,7 +227,9 @@ operations! {
     put_public_access_block(PutPublicAccessBlockInput) -> PutPublicAccessBlockOutput, PutBucketPublicAccessBlock = public_access::put;
     get_public_access_block(GetPublicAccessBlockInput) -> GetPublicAccessBlockOutput, GetBucketPublicAccessBlock = public_access::get;
     delete_public_access_block(DeletePublicAccessBlockInput) -> DeletePublicAccessBlockOutput, PutBucketPublicAccessBlock = public_access::delete;
-    get_bucket_replication(GetBucketReplicationInput) -> GetBucketReplicationOutput, GetReplicationConfiguration = unconfigured::replication;
+    get_bucket_replication(GetBucketReplicationInput) -> GetBucketReplicationOutput, GetReplicationConfiguration = replication::get;
+    put_bucket_replication(PutBucketReplicationInput) -> PutBucketReplicationOutput, PutReplicationConfiguration = replication::put;
+    delete_bucket_replication(DeleteBucketReplicationInput) -> DeleteBucketReplicationOutput, PutReplicationConfiguration = replication::delete;
     get_bucket_website(GetBucketWebsiteInput) -> GetBucketWebsiteOutput, GetBucketWebsite = website::get;
     put_bucket_website(PutBucketWebsiteInput) -> PutBucketWebsiteOutput, PutBucketWebsite = website::put;
     delete_bucket_website(DeleteBucketWebsiteInput) -> DeleteBucketWebsiteOutput, DeleteBucketWebsite = website::delete;
@@ -237,5 +239,6 @@ operations! {
     get_bucket_request_payment(GetBucketRequestPaymentInput) -> GetBucketRequestPaymentOutput, GetBucketRequestPayment = unconfigured::request_payment;
     get_bucket_accelerate_configuration(GetBucketAccelerateConfigurationInput) -> GetBucketAccelerateConfigurationOutput, GetAccelerateConfiguration = unconfigured::accelerate;
     get_bucket_logging(GetBucketLoggingInput) -> GetBucketLoggingOutput, GetBucketLogging = unconfigured::logging;
-    get_bucket_notification_configuration(GetBucketNotificationConfigurationInput) -> GetBucketNotificationConfigurationOutput, GetBucketNotification = unconfigured::notification;
+    get_bucket_notification_configuration(GetBucketNotificationConfigurationInput) -> GetBucketNotificationConfigurationOutput, GetBucketNotification = notification::get;
+    put_bucket_notification_configuration(PutBucketNotificationConfigurationInput) -> PutBucketNotificationConfigurationOutput, PutBucketNotification = notification::put;
 }

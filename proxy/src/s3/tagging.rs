@@ -7,7 +7,7 @@ use s3s::{S3Request, S3Response, S3Result};
 use store::{Attributes, Bucket};
 
 use super::errors::{error, error_with, from_store, invalid_argument, malformed};
-use super::names::{version_selector, version_text};
+use super::names::version_selector;
 use super::request::Caller;
 use super::service::Edge;
 use super::xml_request::Element;
@@ -21,10 +21,10 @@ const KEY_CHARS_MAX: usize = 128;
 /// Characters of a tag's value.
 const VALUE_CHARS_MAX: usize = 256;
 /// The bucket document that holds the tags: `[[key, value], …]` in JSON.
-const DOCUMENT: &str = "tagging";
+pub(crate) const DOCUMENT: &str = "tagging";
 
 /// Checks tags against the limits; `max` of them.
-fn checked(tags: Attributes, max: usize) -> S3Result<Attributes> {
+pub(crate) fn checked(tags: Attributes, max: usize) -> S3Result<Attributes> {
     if tags.len() > max {
         return Err(error_with(
             "InvalidTag",
@@ -155,7 +155,7 @@ pub(crate) async fn get_object(
 ) -> S3Result<S3Response<dto::GetObjectTaggingOutput>> {
     let caller = Caller::of(&request)?;
     let head = edge.object(&caller).await?;
-    let version_id = head.versioned.then(|| version_text(head.object.seq, head.object.null));
+    let version_id = head.versioned.then(|| head.object.version_id());
     Ok(S3Response::new(dto::GetObjectTaggingOutput {
         tag_set: to_set(head.object.tags),
         version_id,

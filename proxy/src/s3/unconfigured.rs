@@ -3,16 +3,7 @@
 use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result};
 
-use super::errors::error;
 use super::service::Edge;
-
-/// GetBucketReplication.
-pub(crate) async fn replication(
-    _: &Edge,
-    _: S3Request<GetBucketReplicationInput>,
-) -> S3Result<S3Response<GetBucketReplicationOutput>> {
-    Err(error("ReplicationConfigurationNotFoundError"))
-}
 
 /// Operations on a bucket whose answer is empty.
 macro_rules! empty {
@@ -29,6 +20,5 @@ macro_rules! empty {
 empty! {
     accelerate(GetBucketAccelerateConfigurationInput) -> GetBucketAccelerateConfigurationOutput, "GetBucketAccelerateConfiguration", GetBucketAccelerateConfigurationOutput::default();
     logging(GetBucketLoggingInput) -> GetBucketLoggingOutput, "GetBucketLogging", GetBucketLoggingOutput::default();
-    notification(GetBucketNotificationConfigurationInput) -> GetBucketNotificationConfigurationOutput, "GetBucketNotificationConfiguration", GetBucketNotificationConfigurationOutput::default();
     request_payment(GetBucketRequestPaymentInput) -> GetBucketRequestPaymentOutput, "GetBucketRequestPayment", GetBucketRequestPaymentOutput { payer: Some(Payer::from_static(Payer::BUCKET_OWNER)) };
 }

@@ -136,6 +136,9 @@ impl Unverified {
             }
         };
         ticket.audit.identify(Some(access_key), &key.principal);
+        if parts.headers.contains_key(super::replica::HEADER) {
+            let _ = ticket.replica_key.set(access_key.to_string());
+        }
         iam.note_use(access_key, &key.principal, identity::Service::S3);
         Ok(Sender {
             principal: Some(key.principal.clone()),

@@ -2,12 +2,12 @@
 
 use s3s::dto::{self, BucketVersioningStatus};
 use s3s::{S3Request, S3Response, S3Result};
-use store::{Bucket, Key, ListVersions, Page, Seq, VersionFound, VersionSelector, Versioning};
+use store::{Bucket, Key, ListVersions, Page, Seq, VersionSelector, Versioning};
 
 use super::errors::{from_store, invalid_argument, malformed, not_implemented};
 use super::list::{delimiter_bytes, last_of, page_size, url_encoded};
 use super::list_entries;
-use super::names::{listed, parse_seq, version_text};
+use super::names::{listed, version_selector, version_text};
 use super::owners::Owners;
 use super::request::Caller;
 use super::service::Edge;
@@ -25,10 +25,14 @@ pub(crate) async fn get(
         Versioning::Enabled => Some(BucketVersioningStatus::from_static(BucketVersioningStatus::ENABLED)),
         Versioning::Suspended => Some(BucketVersioningStatus::from_static(BucketVersioningStatus::SUSPENDED)),
     };
-    Ok(S3Response::new(dto::GetBucketVersioningOutput {
-        mfa_delete: None,
-        status,
-    }))
+    let headers = super::replica::greet(edge, &caller, &request.headers).await?;
+    Ok(S3Response::with_headers(
+        dto::GetBucketVersioningOutput {
+            mfa_delete: None,
+            status,
+        },
+        headers,
+    ))
 }
 
 /// PutBucketVersioning.
@@ -61,7 +65,7 @@ pub(crate) async fn put(
         .await
         .map_err(|cause| match cause {
             // OpenTofu's AWS provider can destroy a locked bucket only if it finds AWS's text.
-            store::StoreError::InvalidState(_) => super::errors::error_with(
+            store::StoreError::InvalidState(why) if why != store::queues::Replication::NEEDS_VERSIONING => super::errors::error_with(
                 "InvalidBucketState",
                 "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed.",
             ),
@@ -71,7 +75,7 @@ pub(crate) async fn put(
 }
 
 /// Where a page of versions begins within its key. The markers we give name the version's place also for null versions;
-/// `null` itself is looked up.
+/// `null` itself and ids from another store are looked up.
 async fn version_marker(
     edge: &Edge,
     caller: &Caller,
@@ -87,20 +91,16 @@ async fn version_marker(
             "A version-id marker cannot be specified without a key marker.",
         ));
     };
-    if marker == "null" {
-        let head = edge.store.object(&caller.cx, bucket, key, VersionSelector::Null).await;
-        return Ok(head.ok().map(|head| head.object.seq));
-    }
-    parse_seq(marker)
-        .map(Some)
-        .ok_or_else(|| invalid_argument("Invalid version id specified"))
-}
-
-fn place(found: &VersionFound) -> Seq {
-    match found {
-        VersionFound::Object { object, .. } => object.seq,
-        VersionFound::Marker { marker, .. } => marker.seq,
-    }
+    let selector = version_selector(Some(marker))?;
+    let if_absent = match selector {
+        VersionSelector::Id(seq) if !caller.access()?.settings.foreign_versions => return Ok(Some(seq)),
+        VersionSelector::Id(seq) => Some(seq),
+        // All of the key's versions again are better than none.
+        VersionSelector::Foreign(_) => Some(Seq(u64::MAX)),
+        VersionSelector::Null | VersionSelector::Latest => None,
+    };
+    let found = edge.store.version_place(&caller.cx, bucket, key, selector).await;
+    Ok(found.map_err(from_store)?.or(if_absent))
 }
 
 /// ListObjectVersions.
@@ -152,7 +152,7 @@ pub(crate) async fn list(
         .entries
         .last()
         .filter(|(key, _)| last == Some(key))
-        .map(|(_, found)| place(found));
+        .map(|(_, found)| found.seq());
     let encoded = |text: Option<String>| Some(listed(text.unwrap_or_default().as_bytes(), url));
     let entries = list_entries::versions(&page, url, &Owners::new(&caller)?);
     let mut response = S3Response::new(dto::ListObjectVersionsOutput {

@@ -28,7 +28,7 @@ const QUOTED_CHARS_MAX: usize = 64;
 /// An element that its schema allows.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Element {
-    name: &'static str,
+    pub(crate) name: &'static str,
     /// The attribute `xsi:type`, which only a grantee has.
     kind: Option<String>,
     pub(crate) text: String,
@@ -39,6 +39,14 @@ impl Element {
     /// The first child of that name.
     pub(crate) fn child(&self, name: &str) -> Option<&Self> {
         self.children.iter().find(|child| child.name == name)
+    }
+
+    pub(crate) fn text_of(&self, child: &str) -> Option<String> {
+        self.child(child).map(|child| child.text.clone())
+    }
+
+    pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Self> {
+        self.children.iter().filter(move |child| child.name == name)
     }
 
     /// The element as s3s reads it.

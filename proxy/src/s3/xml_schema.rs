@@ -50,7 +50,7 @@ impl Schema {
     }
 }
 
-const fn schema(root: &'static str, children: &'static [(&'static str, Content)]) -> Schema {
+pub(crate) const fn schema(root: &'static str, children: &'static [(&'static str, Content)]) -> Schema {
     Schema {
         root,
         aliases: &[],
@@ -58,7 +58,7 @@ const fn schema(root: &'static str, children: &'static [(&'static str, Content)]
     }
 }
 
-const TAG: Content = Group(&[("Key", Text), ("Value", Text)]);
+pub(crate) const TAG: Content = Group(&[("Key", Text), ("Value", Text)]);
 const TAGS: Content = Group(&[("Tag*", TAG)]);
 
 pub(crate) const TAGGING: Schema = schema("Tagging", &[("TagSet!", TAGS)]);
@@ -118,7 +118,7 @@ const CORS_RULE: Content = Group(&[
     ("MaxAgeSeconds", Integer),
 ]);
 
-const CORS: Schema = schema(
+pub(crate) const CORS: Schema = schema(
     "CORSConfiguration",
     &[("CORSRule+", CORS_RULE), ("ResponseVary", Content::Default("false"))],
 );
@@ -181,7 +181,7 @@ const WEBSITE: Schema = schema(
 
 const DEFAULT_RETENTION: Content = Group(&[("Mode", Token), ("Days", Integer), ("Years", Integer)]);
 
-const OBJECT_LOCK: Schema = schema(
+pub(crate) const OBJECT_LOCK: Schema = schema(
     "ObjectLockConfiguration",
     &[
         ("ObjectLockEnabled", Token),
@@ -247,7 +247,7 @@ const LIFECYCLE_RULE: Content = Group(&[
     ),
 ]);
 
-const LIFECYCLE: Schema =
+pub(crate) const LIFECYCLE: Schema =
     schema("LifecycleConfiguration", &[("Rule*", LIFECYCLE_RULE)]).or_root(&["BucketLifecycleConfiguration"]);
 
 const ENCRYPTION_RULE: Content = Group(&[
@@ -259,7 +259,7 @@ const ENCRYPTION_RULE: Content = Group(&[
     ("BlockedEncryptionTypes", Group(&[("EncryptionType*", Token)])),
 ]);
 
-const ENCRYPTION: Schema = schema("ServerSideEncryptionConfiguration", &[("Rule", ENCRYPTION_RULE)]);
+pub(crate) const ENCRYPTION: Schema = schema("ServerSideEncryptionConfiguration", &[("Rule", ENCRYPTION_RULE)]);
 
 const RESTORE: Schema = schema(
     "RestoreRequest",
@@ -286,6 +286,8 @@ pub(crate) fn of(method: &Method, has_key: bool, query: &Query) -> Option<Schema
         "object-lock" => Some(OBJECT_LOCK),
         "ownershipControls" => Some(OWNERSHIP),
         "publicAccessBlock" => Some(PUBLIC_ACCESS_BLOCK),
+        "notification" => Some(super::notification::SCHEMA),
+        "replication" => Some(super::replication::SCHEMA),
         "restore" => Some(RESTORE),
         "retention" => Some(RETENTION),
         "tagging" => Some(TAGGING),

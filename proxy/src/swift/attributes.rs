@@ -11,7 +11,7 @@ use super::limits;
 use super::reply::{Refused, bad_request, put};
 use super::timestamp::http_date;
 use crate::header_bytes::to_bytes;
-use crate::object_text::{NULL, container_and_object, parse_seq, seconds};
+use crate::object_text::{NULL, container_and_object, seconds};
 pub(crate) use crate::object_text::{etag_text, version_text};
 use crate::rules::attributes::{DLO, SLO, attribute};
 use crate::rules::expiry;
@@ -34,9 +34,7 @@ pub(crate) fn version_selector(text: Option<&str>) -> Result<VersionSelector, Re
         Some(NULL) => Ok(VersionSelector::Null),
         // Swift's own ids are times. None of ours is.
         Some(text) if is_time(text) => Ok(VersionSelector::Id(Seq(u64::MAX))),
-        Some(text) => parse_seq(text)
-            .map(VersionSelector::Id)
-            .ok_or_else(|| bad_request("Invalid version parameter")),
+        Some(text) => VersionSelector::parse(text).ok_or_else(|| bad_request("Invalid version parameter")),
     }
 }
 
@@ -131,7 +129,7 @@ pub(crate) fn describe(row: &ObjectRow, versioned: bool, headers: &mut HeaderMap
         put(headers, "x-object-manifest", place);
     }
     if versioned {
-        put(headers, "x-object-version-id", version_text(row.seq, row.null));
+        put(headers, "x-object-version-id", row.version_id());
     }
 }
 

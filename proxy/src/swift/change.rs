@@ -157,7 +157,14 @@ pub(crate) async fn delete(request: &Arc<SwiftRequest>) -> Answer {
     };
     let mut reply = Reply::new(StatusCode::NO_CONTENT);
     if done.versioned {
-        reply.set("x-object-version-id", version_text(seq, null));
+        let named = request
+            .work
+            .version()
+            .filter(|_| selector != VersionSelector::Latest && !null);
+        reply.set(
+            "x-object-version-id",
+            named.map_or_else(|| version_text(seq, null), str::to_owned),
+        );
         if selector != VersionSelector::Latest {
             let current = store
                 .object(
@@ -167,10 +174,7 @@ pub(crate) async fn delete(request: &Arc<SwiftRequest>) -> Answer {
                     VersionSelector::Latest,
                 )
                 .await;
-            let current = current.map_or_else(
-                |_| NULL.to_owned(),
-                |head| version_text(head.object.seq, head.object.null),
-            );
+            let current = current.map_or_else(|_| NULL.to_owned(), |head| head.object.version_id());
             reply.set("x-object-current-version-id", current);
         }
     }

@@ -230,10 +230,9 @@ async fn share(
         customer_key: None,
         bucket,
         key: seen.object.as_bytes().to_vec(),
-        version: match (seen.reader.head.versioned, row.null) {
-            (true, false) => VersionSelector::Id(row.seq),
-            (true, true) => VersionSelector::Null,
-            (false, _) => VersionSelector::Latest,
+        version: match seen.reader.head.versioned {
+            true => row.selector(),
+            false => VersionSelector::Latest,
         },
         condition: store::Condition::ETagIn(vec![row.etag]),
     };

@@ -112,10 +112,7 @@ pub(crate) async fn clear(request: &SwiftRequest, container: &Container) -> Resu
         let VersionFound::Marker { marker, .. } = version else {
             continue;
         };
-        let selector = match marker.null {
-            true => VersionSelector::Null,
-            false => VersionSelector::Id(marker.seq),
-        };
+        let selector = marker.selector();
         let key = request.path.object().as_bytes().to_vec();
         let always = Condition::Always;
         let done = request

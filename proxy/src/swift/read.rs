@@ -8,7 +8,7 @@ use http::{HeaderMap, Method, StatusCode};
 use http_server::content_range;
 use store::{BodyStream, ObjectReader, VersionSelector};
 
-use super::attributes::{self, etag_text, version_selector, version_text};
+use super::attributes::{self, etag_text, version_selector};
 use super::conditions;
 use super::large::{self, Large, Part};
 use super::path::{Path, is_of_service};
@@ -69,9 +69,9 @@ pub(crate) async fn open_itself(request: &SwiftRequest) -> Result<Seen, Refused>
 /// A delete marker that was asked for by its id tells who it is.
 fn absent(error: store::StoreError, version: Option<&str>) -> Refused {
     match error {
-        store::StoreError::DeleteMarker { seq, null, .. } if version.is_some() => {
+        store::StoreError::DeleteMarker { id, .. } if version.is_some() => {
             let mut refused = not_found();
-            refused.set("x-object-version-id", version_text(seq, null));
+            refused.set("x-object-version-id", id);
             refused.set("content-type", DELETED_TYPE);
             refused
         }
@@ -152,7 +152,7 @@ async fn enter(request: &Arc<SwiftRequest>, expected: Option<&str>, links: usize
 /// Where an answer's bytes lie: behind links, or as one of several versions. `None`: where the request says.
 fn content_location(seen: &Seen) -> Option<String> {
     let head = &seen.reader.head;
-    let version = (head.versioned && !head.object.null).then(|| version_text(head.object.seq, false));
+    let version = (head.versioned && !head.object.null).then(|| head.object.version_id());
     if !seen.followed && version.is_none() {
         return None;
     }

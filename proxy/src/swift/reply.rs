@@ -198,6 +198,7 @@ pub(crate) fn from_store(error: StoreError) -> Refused {
         }
         StoreError::Key(_) | StoreError::UnmappedClass { .. } => bad_request(error.to_string()),
         StoreError::NotUpgraded => refuse_with(StatusCode::NOT_IMPLEMENTED, error.to_string()),
+        StoreError::InvalidVersionId => bad_request("Invalid version parameter"),
         StoreError::QuotaExceeded => over_quota(),
         StoreError::InvalidRange => refuse(StatusCode::RANGE_NOT_SATISFIABLE),
         StoreError::IncompleteBody => refuse(client_gone()),

@@ -114,7 +114,7 @@ impl<'a> Walk<'a> {
         let found = found.map_err(from_store)?;
         let subdir = |prefix: Vec<u8>| Entry::Subdir(String::from_utf8_lossy(&prefix).into_owned());
         let mut prefixes = found.prefixes.into_iter().peekable();
-        let last = found.entries.last().map(|(key, version)| (key.clone(), place(version)));
+        let last = found.entries.last().map(|(key, version)| (key.clone(), version.seq()));
         let last_prefix = prefixes.clone().last();
         let mut shown = Vec::with_capacity(found.entries.len());
         let told = found
@@ -125,7 +125,7 @@ impl<'a> Walk<'a> {
             while let Some(prefix) = prefixes.next_if(|prefix| *prefix < key) {
                 shown.push((None, subdir(prefix)));
             }
-            shown.push((Some(place(&version)), Entry::Object(Box::new(line(key, version)))));
+            shown.push((Some(version.seq()), Entry::Object(Box::new(line(key, version)))));
         }
         shown.extend(prefixes.map(|prefix| (None, subdir(prefix))));
         match (last, last_prefix) {
@@ -159,14 +159,7 @@ async fn list_forwards(request: &SwiftRequest, container: &Container, page: &Pag
     Ok(shown)
 }
 
-fn place(version: &VersionFound) -> store::Seq {
-    match version {
-        VersionFound::Object { object, .. } => object.seq,
-        VersionFound::Marker { marker, .. } => marker.seq,
-    }
-}
-
-/// Where the version that a marker names stands; the null version has to be looked up.
+/// Where the version that a marker names stands. An id of ours tells that also after the version is deleted.
 async fn version_place(
     request: &SwiftRequest,
     container: &Container,
@@ -174,28 +167,24 @@ async fn version_place(
     marker: &str,
 ) -> Result<Option<store::Seq>, Refused> {
     let selector = version_selector(Some(marker)).map_err(|_| bad_request("invalid version_marker param"))?;
-    match selector {
-        VersionSelector::Id(seq) => Ok(Some(seq)),
-        _ => {
-            let key = page.marker.as_deref().unwrap_or_default().as_bytes();
-            match request
-                .swift
-                .store
-                .object(&request.cx, &container.bucket, key, selector)
-                .await
-            {
-                Ok(head) => Ok(Some(head.object.seq)),
-                Err(error) if error.class() == store::Class::Absent => Ok(None),
-                Err(error) => Err(from_store(error)),
-            }
-        }
+    let key = page.marker.as_deref().unwrap_or_default().as_bytes();
+    let found = request
+        .swift
+        .store
+        .version_place(&request.cx, &container.bucket, key, selector)
+        .await;
+    match (found.map_err(from_store)?, selector) {
+        (None, VersionSelector::Id(seq)) => Ok(Some(seq)),
+        // All of the key's versions again are better than none.
+        (None, VersionSelector::Foreign(_)) => Ok(Some(store::Seq(u64::MAX))),
+        (found, _) => Ok(found),
     }
 }
 
 fn line(key: store::Key, version: VersionFound) -> ObjectEntry {
     let (mut line, id, latest) = match version {
         VersionFound::Object { object, latest } => {
-            let id = version_text(object.seq, object.null);
+            let id = object.version_id();
             (object_line(key, &object), id, latest)
         }
         VersionFound::Marker { marker, latest } => {
@@ -207,7 +196,7 @@ fn line(key: store::Key, version: VersionFound) -> ObjectEntry {
                 modified_ms: marker.modified_ms,
                 more: Vec::new(),
             };
-            (line, version_text(marker.seq, marker.null), latest)
+            (line, marker.version_id(), latest)
         }
     };
     line.more.push(("is_latest", json!(latest)));

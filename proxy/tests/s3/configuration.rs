@@ -214,7 +214,7 @@ async fn what_is_not_configured_is_answered_as_aws_does() {
 async fn con_3_setting_what_does_not_exist_is_refused() {
     let edge = Edge::with_bucket().await;
     Call::put("/bkt/k").body("x").send(&edge).await.ok();
-    for name in ["replication", "logging", "notification", "abac"] {
+    for name in ["logging", "abac"] {
         let reply = Call::put("/bkt")
             .query(name, "")
             .body("<X/>")

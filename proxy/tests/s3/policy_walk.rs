@@ -20,6 +20,8 @@ const POLICY: &str =
 const WEBSITE: &str = "<WebsiteConfiguration><IndexDocument><Suffix>i</Suffix></IndexDocument></WebsiteConfiguration>";
 const OWNERSHIP: &str =
     "<OwnershipControls><Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule></OwnershipControls>";
+const REPLICATION: &str = "<ReplicationConfiguration><Role/><Rule><Status>Enabled</Status><Prefix/>\
+    <Destination><Bucket>arn:aws:s3:::far</Bucket></Destination></Rule></ReplicationConfiguration>";
 const BLOCK: &str =
     "<PublicAccessBlockConfiguration><BlockPublicAcls>true</BlockPublicAcls></PublicAccessBlockConfiguration>";
 
@@ -89,6 +91,11 @@ fn case(operation: &str, id: &str) -> Option<Call> {
         "get_object_retention" => object(Call::get, "retention"),
         "get_object_legal_hold" => object(Call::get, "legal-hold"),
         "get_bucket_replication" => bucket(Call::get, "replication"),
+        "put_bucket_replication" => Some(bucket(Call::put, "replication")?.body(REPLICATION)),
+        "delete_bucket_replication" => bucket(Call::delete, "replication"),
+        "put_bucket_notification_configuration" => {
+            Some(bucket(Call::put, "notification")?.body("<NotificationConfiguration/>"))
+        }
         "get_bucket_website" => bucket(Call::get, "website"),
         "get_bucket_ownership_controls" => bucket(Call::get, "ownershipControls"),
         "get_bucket_request_payment" => bucket(Call::get, "requestPayment"),

@@ -81,7 +81,8 @@ const HEADERS: &str = "bytes cache-control close connection content-disposition 
     x-amz-server-side-encryption x-amz-signature x-amz-signedheaders x-amz-tagging-count x-amz-trailer \
     x-amz-version-id x-amz-website-redirect-location x-amz-write-offset-bytes x-forwarded-proto x-id x-ignore-a \
     x-robots-tag accept chunked identity accept-encoding user-agent x-amz-optional-object-attributes x-amz-trailer-signature \
-    no-store referer x-amz-grant-full-control x-amz-grant-read-acp x-amz-grant-write x-amz-grant-write-acp x-amzn-requestid";
+    no-store referer x-amz-grant-full-control x-amz-grant-read-acp x-amz-grant-write x-amz-grant-write-acp x-amzn-requestid \
+    x-amz-if-halo-replica x-halo-replica x-amz-replication-status destination versioning";
 /// Headers that only s3s reads, in the version that [`S3S`] names.
 const OF_S3S: &str = "x-amz-bucket-object-lock-token x-amz-confirm-remove-self-bucket-access x-amz-max-parts \
     x-amz-mp-object-size x-amz-part-number-marker x-amz-request-token x-amz-skip-destination-validation \

@@ -14,11 +14,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::class::{Classes, MoveStep};
 use crate::extensions::{Extensions, serde_with_extensions};
+use crate::foreign::{Foreign, UpdateForeign};
 use crate::lifecycle::{Candidate, Cursor};
 use crate::lock::LockChange;
 use crate::model::{
     Attributes, Checksum, ChecksumAlgorithm, ChecksumKind, ETag, Key, ProjectId, Stored, VersionSelector, Versioning,
 };
+use crate::outbox::{QueueId, QueueStep};
 
 /// The format version of an encoded [`Batch`]. Raise it only with a reader for every earlier number.
 pub const BATCH_FORMAT: u8 = 1;
@@ -62,6 +64,17 @@ pub enum Condition {
     WrittenAt(u64),
     /// Nothing, not even the bucket's quota: what is written was stored already, and only moves. Since apply version 2.
     Moved,
+    /// The new version keeps its id, date and place from another store; a removed one must be imported. Since apply version 4.
+    Foreign(Box<Foreign>),
+}
+
+impl Condition {
+    pub(crate) fn foreign(&self) -> Option<&Foreign> {
+        match self {
+            Self::Foreign(foreign) => Some(foreign),
+            _ => None,
+        }
+    }
 }
 
 /// An object's new bytes.
@@ -383,6 +396,11 @@ pub enum Command {
         expect: RecordCondition,
         value: Option<Bytes>,
     },
+
+    /// Key shards of apply version 4 and later, as is the command below.
+    UpdateForeign(Box<UpdateForeign>),
+    /// Works on a queue of replicas or events.
+    Queue(QueueId, QueueStep),
 }
 
 /// What the object of an upload will carry.
@@ -505,6 +523,30 @@ impl Command {
             | Self::ChangeLock { clock_ms, .. }
             | Self::AcceptClock { clock_ms }
             | Self::Expire(Expire { clock_ms, .. }) => Some(clock_ms),
+            Self::UpdateForeign(update) => Some(&mut update.clock_ms),
+            _ => None,
+        }
+    }
+
+    /// The version that it names, with its bucket.
+    #[must_use]
+    pub fn named_version(&self) -> Option<(BucketId, VersionSelector)> {
+        match self {
+            Self::DeleteObject { bucket, version, .. }
+            | Self::DeleteRetained { bucket, version, .. }
+            | Self::SetTags { bucket, version, .. }
+            | Self::ChangeLock { bucket, version, .. }
+            | Self::SetObjectAccess { bucket, version, .. }
+            | Self::CopyObject {
+                source_bucket: bucket,
+                source_version: version,
+                ..
+            }
+            | Self::ChangeRecords {
+                bucket,
+                object: Some(ObjectChange::Delete { version, .. }),
+                ..
+            } => Some((*bucket, *version)),
             _ => None,
         }
     }

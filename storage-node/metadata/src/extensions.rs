@@ -9,6 +9,8 @@
 //!
 //! 1 ObjectLock    2 Encryption    3 Salt of an encrypted part    4 Tier    5 Tier that the version is moving to
 //! 6 owner and ACL, as proxies encode them
+//! since apply version 4:   7 version id from another store   8 Origin   9 Stamps   10 Replicas   11 Seq of the foreign
+//! version that an upload is for   12 EventKind that made the version   13 when a replica arrived, in ms
 //! ```
 //! A reader keeps the numbers that it does not know, so a new field needs only a number. A field that no reader may ignore needs
 //! a fourth form, which earlier releases cannot decode.
@@ -16,12 +18,15 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use ids::Seq;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::class::{StorageClass, Tier};
 use crate::encryption::{Encryption, Salt, plain_bytes};
+use crate::foreign::{Origin, Stamps};
 use crate::lock::ObjectLock;
+use crate::outbox::{EventKind, Progress, QueueId, Replica};
 
 const LOCK: u16 = 1;
 const ENCRYPTION: u16 = 2;
@@ -29,6 +34,13 @@ const SALT: u16 = 3;
 const TIER: u16 = 4;
 const MOVING_TO: u16 = 5;
 const ACCESS: u16 = 6;
+const VERSION_ID: u16 = 7;
+const ORIGIN: u16 = 8;
+const STAMPS: u16 = 9;
+const REPLICAS: u16 = 10;
+const UPLOAD_FOR: u16 = 11;
+const CAUSE: u16 = 12;
+const ARRIVED: u16 = 13;
 
 /// The later fields of an object, an upload or a part.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,6 +151,91 @@ impl Extensions {
             None => self.0.remove(&ACCESS),
         };
         self
+    }
+
+    pub(crate) fn version_id(&self) -> Option<String> {
+        self.get(VERSION_ID)
+    }
+
+    pub(crate) fn with_version_id(self, id: Option<&str>) -> Self {
+        self.with(VERSION_ID, id)
+    }
+
+    /// `None` for a version that was written here.
+    #[must_use]
+    pub fn origin(&self) -> Option<Origin> {
+        self.get(ORIGIN)
+    }
+
+    pub(crate) fn with_origin(self, origin: Origin) -> Self {
+        self.with(ORIGIN, Some(origin))
+    }
+
+    /// Lifecycle counts from this, so that a sender cannot expire older versions with an early date. 0 unless it is a replica.
+    pub(crate) fn arrived_ms(&self) -> u64 {
+        self.get(ARRIVED).unwrap_or(0)
+    }
+
+    pub(crate) fn with_arrived_ms(self, at_ms: u64) -> Self {
+        self.with(ARRIVED, Some(at_ms))
+    }
+
+    pub(crate) fn stamps(&self) -> Stamps {
+        self.get(STAMPS).unwrap_or_default()
+    }
+
+    pub(crate) fn with_stamps(self, stamps: Stamps) -> Self {
+        self.with(STAMPS, Some(stamps).filter(|stamps| *stamps != Stamps::default()))
+    }
+
+    pub(crate) fn replicas(&self) -> Vec<Replica> {
+        self.get(REPLICAS).unwrap_or_default()
+    }
+
+    /// The version's state at one destination.
+    #[must_use]
+    pub fn replica(&self, queue: QueueId) -> Option<Replica> {
+        self.replicas()
+            .into_iter()
+            .find(|replica| replica.destination == queue.destination)
+    }
+
+    pub(crate) fn with_replicas(self, replicas: &[Replica]) -> Self {
+        self.with(REPLICAS, Some(replicas).filter(|replicas| !replicas.is_empty()))
+    }
+
+    /// The value of `x-amz-replication-status`.
+    #[must_use]
+    pub fn replication_status(&self) -> Option<&'static str> {
+        let all = Vec::from_iter(self.replicas().into_iter().map(|replica| replica.progress));
+        match self.origin() {
+            _ if all.contains(&Progress::Failed) => Some("FAILED"),
+            _ if all.iter().any(|progress| *progress != Progress::Completed) => Some("PENDING"),
+            Some(Origin::Replica) => Some("REPLICA"),
+            _ => all.first().map(|_| "COMPLETED"),
+        }
+    }
+
+    /// The foreign version that an upload is for.
+    #[must_use]
+    pub fn upload_for(&self) -> Option<Seq> {
+        self.get(UPLOAD_FOR)
+    }
+
+    /// The same for another version.
+    #[must_use]
+    pub fn with_upload_for(self, seq: Option<Seq>) -> Self {
+        self.with(UPLOAD_FOR, seq)
+    }
+
+    pub(crate) fn cause(&self) -> Option<EventKind> {
+        self.get(CAUSE)
+    }
+
+    /// Names the event of a write that reaches the shard as a PUT. Only a delete marker stores it.
+    #[must_use]
+    pub fn with_cause(self, cause: Option<EventKind>) -> Self {
+        self.with(CAUSE, cause)
     }
 
     /// Whether a copy with these extensions can share the data of a version that has `source`.

@@ -49,6 +49,7 @@ impl Command {
             Self::PutObject { .. }
             | Self::CopyObject { .. }
             | Self::SetTags { .. }
+            | Self::UpdateForeign(_)
             | Self::SetMetadata { .. }
             | Self::PostObject { .. }
             | Self::CreateUpload { .. }
@@ -83,6 +84,7 @@ impl Command {
             | Self::AcceptClock { .. }
             | Self::Expire(_)
             | Self::Move(_)
+            | Self::Queue(..)
             | Self::DeleteMarked { .. }
             | Self::AbortUpload { .. }
             | Self::SetVersioning { .. }
@@ -151,14 +153,14 @@ mod tests {
         assert_eq!(
             names(adding),
             "PutObject CopyObject SetTags SetMetadata CreateUpload CommitPart CompleteUpload CreateBucket PostObject \
-             CreateBucketUnder NoteChanges CreateExtendedUpload CommitExtendedPart"
+             CreateBucketUnder NoteChanges CreateExtendedUpload CommitExtendedPart UpdateForeign"
         );
         assert_eq!(
             names(others),
             "DeleteObject AbortUpload SetVersioning SetDocument SealBucket UnsealBucket Condemn MarkShort ClearShort \
              Reclaimed Tick BeginDeleteBucket CancelDeleteBucket FinishDeleteBucket PutRecord DeleteRecord RaiseFence \
              SwapDocument DeleteMarked ForgetChanges ChangeRecords RaiseApplyVersion ClearRepaired DeleteRetained \
-             ChangeLock AcceptClock Expire Move SetObjectAccess SetBucketAccess"
+             ChangeLock AcceptClock Expire Move SetObjectAccess SetBucketAccess Queue"
         );
     }
 

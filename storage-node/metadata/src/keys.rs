@@ -13,6 +13,7 @@
 //! Current    bucket | key                                        raw key, so a listing reads it without decoding
 //! Versions   bucket | escaped key | 00 00 | !seq                 a key's versions sort newest first
 //! Nulls      bucket | escaped key | 00 00
+//!            bucket | escaped key | 00 00 | MD5 of a version id  -> seq of the version with that id from another store
 //! Inline     bucket | escaped key | 00 00 | !seq
 //! Uploads    00 | bucket | escaped key | 00 00 | upload          open uploads
 //!            01 | upload                                         completed uploads
@@ -43,6 +44,8 @@
 //!            01 | bucket | key                                   -> seq of its row above
 //!            02 | bucket | key                                   -> when it was deleted
 //!            03 | deleted at ms | bucket | key                   deletions by age, to purge them
+//!            04 | bucket | destination (8 bytes)                 a queue of replicas or events
+//!            05 | bucket | destination | seq                     its entries
 //! ```
 //! All numbers are big endian and have a fixed width in bytes (bucket, seq, shard and times 8, ids 16, number 2, first chunk 4,
 //! copies 1). Escaping writes the byte 00 as 00 FF. The terminator 00 00 sorts before every continuation, so escaped keys sort
@@ -52,6 +55,8 @@ use ids::{BucketId, MultipartId, PolicyId, RequestId, Seq, ShardId, WriteId};
 
 use crate::apply::ShardKind;
 use crate::command::ReclaimKey;
+use crate::foreign::IdDigest;
+use crate::outbox::QueueId;
 use crate::rows::Family;
 
 /// The row of the shard's counters.
@@ -463,6 +468,21 @@ pub(crate) fn parts_of_deletion_at(row: &[u8]) -> Option<(u64, BucketId, &[u8])>
     let at_ms = u64::from_be_bytes(row.get(1..9)?.try_into().ok()?);
     let bucket = BucketId(u64::from_be_bytes(row.get(9..17)?.try_into().ok()?));
     Some((at_ms, bucket, &row[17..]))
+}
+
+pub(crate) fn foreign_id(bucket: BucketId, key: &[u8], id: IdDigest) -> Vec<u8> {
+    [&versions_of(bucket, key)[..], &id.0].concat()
+}
+
+/// The start of all rows made by [`queue`].
+pub(crate) const QUEUES: &[u8] = &[4];
+
+pub(crate) fn queue(id: QueueId) -> Vec<u8> {
+    tagged(4, &[&id.bucket.0.to_be_bytes(), &id.destination.to_be_bytes()])
+}
+
+pub(crate) fn queued(id: QueueId, number: Seq) -> Vec<u8> {
+    tagged(5, &[&queue(id)[1..], &number.0.to_be_bytes()])
 }
 
 /// The smallest name greater than every name that begins with `prefix`; `None` when there is none.

@@ -18,12 +18,14 @@ pub mod command;
 pub mod encryption;
 pub mod extensions;
 mod fences;
+pub mod foreign;
 pub mod growth;
 pub mod keys;
 pub mod lifecycle;
 pub mod lock;
 pub mod model;
 pub mod multipart;
+pub mod outbox;
 pub mod query;
 mod quota;
 mod read;
@@ -49,7 +51,7 @@ pub use skip_ids::skip_lost_ids;
 /// | 1 | what ends and has many rows is taken apart by several entries; parts can be read until their blobs are gone |
 /// | 2 | a bucket's quota holds |
 /// | 3 | object lock, lifecycle rules, encryption, storage classes and [access] settings; rows may have [extensions]; jumps of shard time are recorded |
-/// | 4 | new buckets are placed by the [weights](shard_weights) of the shards; shards may have five voters, which release 0.3 would reduce to three |
+/// | 4 | new buckets are placed by the [weights](shard_weights) of the shards; shards may have five voters, which release 0.3 would reduce to three; [foreign] versions, and [queues](outbox) of replicas and events |
 pub const APPLY_VERSION: u32 = 4;
 /// The apply version of release 0.4, from which shards may have five voters, be added, and be backed up continuously.
 pub const RELEASE_0_4_SINCE: u32 = 4;

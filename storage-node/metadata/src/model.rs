@@ -7,6 +7,7 @@ use ids::{BucketId, DeviceId, MultipartId, PolicyId, Seq, ShardId, WriteId};
 use serde::{Deserialize, Serialize};
 
 use crate::extensions::{Extensions, serde_with_extensions};
+use crate::foreign::IdDigest;
 
 /// An object's key: flat bytes, 1 to [`crate::KEY_BYTES_MAX`]; never a path (KEY-1). Edges check that it is UTF-8.
 pub type Key = Vec<u8>;
@@ -126,7 +127,7 @@ pub enum Body {
 pub struct ObjectRow {
     /// Its place among the key's versions.
     pub seq: Seq,
-    /// True for the null version (written while versioning was off or suspended); else its version id is `seq`.
+    /// True for the null version (written while versioning was off or suspended); else see [`Self::version_id`].
     pub null: bool,
     /// Shard time of the commit, milliseconds since the Unix epoch; never goes back within a shard.
     pub modified_ms: u64,
@@ -171,14 +172,30 @@ impl VersionRow {
         }
     }
 
-    pub(crate) fn modified_ms(&self) -> u64 {
+    /// Its date.
+    #[must_use]
+    pub fn modified_ms(&self) -> u64 {
         match self {
             Self::Object(object) => object.modified_ms,
             Self::Marker(marker) => marker.modified_ms,
         }
     }
 
-    pub(crate) fn object(&self) -> Option<&ObjectRow> {
+    /// Its later fields.
+    #[must_use]
+    pub fn extensions(&self) -> &Extensions {
+        let (Self::Object(ObjectRow { extensions, .. }) | Self::Marker(MarkerRow { extensions, .. })) = self;
+        extensions
+    }
+
+    pub(crate) fn extend(&mut self, change: impl FnOnce(Extensions) -> Extensions) {
+        let (Self::Object(ObjectRow { extensions, .. }) | Self::Marker(MarkerRow { extensions, .. })) = self;
+        *extensions = change(std::mem::take(extensions));
+    }
+
+    /// `None` for a delete marker.
+    #[must_use]
+    pub fn object(&self) -> Option<&ObjectRow> {
         match self {
             Self::Object(object) => Some(object),
             Self::Marker(_) => None,
@@ -197,6 +214,7 @@ impl VersionRow {
 
 /// A delete marker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "WrittenMarker", into = "WrittenMarker")]
 pub struct MarkerRow {
     /// Its place among the key's versions.
     pub seq: Seq,
@@ -206,6 +224,59 @@ pub struct MarkerRow {
     pub modified_ms: u64,
     /// The project that deleted.
     pub owner: ProjectId,
+    /// Since apply version 4, in buckets with imports or replication.
+    pub extensions: Extensions,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename = "MarkerRow")]
+struct WrittenMarker {
+    seq: Seq,
+    null: ExtendedBool,
+    modified_ms: u64,
+    owner: ProjectId,
+}
+
+/// postcard writes the first two variants as it writes a `bool`.
+#[derive(Serialize, Deserialize)]
+#[serde(rename = "bool", rename_all = "lowercase")]
+enum ExtendedBool {
+    False,
+    True,
+    Extended(bool, Extensions),
+}
+
+impl From<WrittenMarker> for MarkerRow {
+    fn from(written: WrittenMarker) -> Self {
+        let (null, extensions) = match written.null {
+            ExtendedBool::False => (false, Extensions::default()),
+            ExtendedBool::True => (true, Extensions::default()),
+            ExtendedBool::Extended(null, extensions) => (null, extensions),
+        };
+        Self {
+            seq: written.seq,
+            null,
+            modified_ms: written.modified_ms,
+            owner: written.owner,
+            extensions,
+        }
+    }
+}
+
+impl From<MarkerRow> for WrittenMarker {
+    fn from(marker: MarkerRow) -> Self {
+        let null = match marker.null {
+            null if !marker.extensions.is_empty() => ExtendedBool::Extended(null, marker.extensions),
+            true => ExtendedBool::True,
+            false => ExtendedBool::False,
+        };
+        Self {
+            seq: marker.seq,
+            null,
+            modified_ms: marker.modified_ms,
+            owner: marker.owner,
+        }
+    }
 }
 
 /// Which version of a key a request means.
@@ -217,6 +288,8 @@ pub enum VersionSelector {
     Null,
     /// The version with this id.
     Id(Seq),
+    /// Since apply version 4: the version with this id from another store.
+    Foreign(IdDigest),
 }
 
 /// A bucket's versioning state.

@@ -24,11 +24,13 @@ use crate::command::ReclaimKey;
 use crate::lifecycle::{Cursor, ExpiredPage, Passes};
 use crate::model::{
     BucketConfig, BucketInfo, Change, Key, ManifestRow, MarkerRow, ObjectRow, PartRow, ProjectId, Record, RefRow,
-    ShortChunks, Totals, UploadRow, VersionSelector,
+    ShortChunks, Totals, UploadRow, VersionRow, VersionSelector,
 };
+use crate::outbox::{Entry, Queue, QueueId};
 use crate::reply::Refusal;
 
 pub use answer::answer;
+pub(crate) use versions::list as list_versions;
 
 /// A question to one shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -145,6 +147,10 @@ pub enum Query {
     ClassTotals { buckets: Vec<BucketId> },
     /// Since apply version 3: [`Query::ResolveBucket`] for a process that enforces [access settings](crate::access).
     ResolveAnyBucket { project: ProjectId, name: String },
+    /// Since apply version 4: a page of the queues of replicas and events.
+    Queues { after: Option<QueueId>, with_work: bool },
+    /// Since apply version 4: a queue's entries from this number on.
+    Queued { queue: QueueId, from: Seq, limit: usize },
 }
 
 /// Parameters of a listing of current objects.
@@ -266,6 +272,10 @@ pub enum Found {
     Expired(ExpiredPage),
     /// [`Query::ClassTotals`].
     ClassTotals(Vec<(Totals, ClassTotals)>),
+    /// [`Query::Queues`], with the last queue read if more may follow.
+    Queues((Vec<Queue>, Option<QueueId>)),
+    /// [`Query::Queued`].
+    Queued(Vec<Entry>),
 }
 
 /// One object version, as GET and HEAD need it.
@@ -300,6 +310,45 @@ pub enum VersionFound {
     Object { object: ObjectRow, latest: bool },
     /// A delete marker.
     Marker { marker: MarkerRow, latest: bool },
+}
+
+impl VersionFound {
+    /// Its place among the key's versions.
+    #[must_use]
+    pub fn seq(&self) -> Seq {
+        let (Self::Object {
+            object: ObjectRow { seq, .. },
+            ..
+        }
+        | Self::Marker {
+            marker: MarkerRow { seq, .. },
+            ..
+        }) = self;
+        *seq
+    }
+
+    #[must_use]
+    pub fn is_latest(&self) -> bool {
+        let (Self::Object { latest, .. } | Self::Marker { latest, .. }) = self;
+        *latest
+    }
+
+    /// How a request names it.
+    #[must_use]
+    pub fn selector(&self) -> VersionSelector {
+        match self {
+            Self::Object { object, .. } => object.selector(),
+            Self::Marker { marker, .. } => marker.selector(),
+        }
+    }
+
+    #[must_use]
+    pub fn into_row(self) -> VersionRow {
+        match self {
+            Self::Object { object, .. } => VersionRow::Object(object),
+            Self::Marker { marker, .. } => VersionRow::Marker(marker),
+        }
+    }
 }
 
 /// What the metadata log says of a stream.

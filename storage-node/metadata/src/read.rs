@@ -7,6 +7,7 @@ use ids::{BucketId, MultipartId, PolicyId, Seq, WriteId};
 use serde::de::DeserializeOwned;
 
 use crate::clock_guard::ClockGuard;
+use crate::foreign::{IdDigest, version_text};
 use crate::model::{
     Body, BucketConfig, BucketInfo, ManifestRow, MarkerRow, ObjectRow, PartRow, Record, RefRow, Totals, UploadRow,
     UploadState, VersionRow, VersionSelector,
@@ -178,27 +179,43 @@ pub(crate) fn select(
     selector: VersionSelector,
 ) -> Result<Option<Selected>, RowsError> {
     let current = current(rows, bucket, key)?;
-    let meant = |object: &ObjectRow| match selector {
-        VersionSelector::Latest => true,
-        VersionSelector::Null => object.null,
-        VersionSelector::Id(seq) => !object.null && object.seq == seq,
-    };
-    if let Some(object) = current.filter(meant) {
+    if let Some(object) = current.filter(|object| selector == VersionSelector::Latest || selector == object.selector())
+    {
         return Ok(Some(Selected {
             row: VersionRow::Object(object),
             current: true,
         }));
     }
-    let row = match selector {
-        VersionSelector::Latest => newest_noncurrent(rows, bucket, key)?,
-        VersionSelector::Null => match null_row(rows, bucket, key)? {
-            Some(seq) => get(rows, Family::Versions, &keys::version(bucket, key, seq))?,
-            None => None,
-        },
+    let noncurrent = |row| Selected { row, current: false };
+    let index = match selector {
+        VersionSelector::Latest => return Ok(newest_noncurrent(rows, bucket, key)?.map(noncurrent)),
+        VersionSelector::Null => keys::versions_of(bucket, key),
+        VersionSelector::Foreign(id) => keys::foreign_id(bucket, key, id),
         VersionSelector::Id(seq) => {
-            get(rows, Family::Versions, &keys::version(bucket, key, seq))?.filter(|row: &VersionRow| !row.is_null())
+            match get::<VersionRow>(rows, Family::Versions, &keys::version(bucket, key, seq))? {
+                Some(row) if row.selector() == selector => return Ok(Some(noncurrent(row))),
+                // An id from another store may look like ours.
+                _ => keys::foreign_id(bucket, key, IdDigest::of(&version_text(seq, false))),
+            }
         }
     };
+    get(rows, Family::Nulls, &index)?.map_or(Ok(None), |NullRow { seq }| version_at(rows, bucket, key, seq))
+}
+
+/// The version in a place, whatever its id.
+pub(crate) fn version_at(
+    rows: &dyn ReadRows,
+    bucket: BucketId,
+    key: &[u8],
+    seq: Seq,
+) -> Result<Option<Selected>, RowsError> {
+    if let Some(object) = current(rows, bucket, key)?.filter(|object| object.seq == seq) {
+        return Ok(Some(Selected {
+            row: VersionRow::Object(object),
+            current: true,
+        }));
+    }
+    let row = get(rows, Family::Versions, &keys::version(bucket, key, seq))?;
     Ok(row.map(|row| Selected { row, current: false }))
 }
 
@@ -393,18 +410,19 @@ pub(crate) fn life(rows: &dyn ReadRows, write: WriteId, time_ms: u64) -> Result<
 pub(crate) fn absent(selector: VersionSelector) -> Refusal {
     match selector {
         VersionSelector::Latest => Refusal::NoSuchKey,
-        VersionSelector::Null | VersionSelector::Id(_) => Refusal::NoSuchVersion,
+        _ => Refusal::NoSuchVersion,
     }
 }
 
 /// Why a delete marker is no object.
 pub(crate) fn hidden(selector: VersionSelector, marker: &MarkerRow) -> Refusal {
     match selector {
+        VersionSelector::Latest if marker.extensions.version_id().is_some() => Refusal::NoSuchKey,
         VersionSelector::Latest => Refusal::Deleted {
             marker: marker.seq,
             null: marker.null,
         },
-        VersionSelector::Null | VersionSelector::Id(_) => Refusal::IsDeleteMarker,
+        _ => Refusal::IsDeleteMarker,
     }
 }
 

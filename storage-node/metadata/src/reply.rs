@@ -40,6 +40,8 @@ pub enum Done {
     Expired { count: u32, step: Seq },
     /// The worker may move these versions; `more` entries may be due.
     Claimed { claims: Vec<Claim>, more: bool },
+    /// The state of a queue of replicas or events.
+    Queue { has_work: bool },
 }
 
 /// What became of the object of [`Command::ChangeRecords`](crate::command::Command::ChangeRecords).

@@ -19,7 +19,7 @@ pub enum Family {
     Current = 1,
     /// Noncurrent versions and delete markers, newest first within a key.
     Versions = 2,
-    /// Which version of a key is the null version, when it is not the current one.
+    /// Which version of a key is the null version, when it is not the current one; and the versions with ids from another store.
     Nulls = 3,
     /// Bytes of inline objects.
     Inline = 4,
@@ -45,7 +45,7 @@ pub enum Family {
     Names = 14,
     /// Small records of services, by table (system shard) or by bucket (key shards).
     Records = 15,
-    /// What changed in buckets that note it, and when their keys were deleted (container sync).
+    /// What changed in buckets that note it, and when their keys were deleted (container sync); queued replicas and events.
     Changes = 16,
 }
 

@@ -207,7 +207,7 @@ async fn delete_markers_are_told_from_absence() {
     };
     let latest = StoreError::DeleteMarker {
         seq: marker,
-        null: false,
+        id: format!("{:016x}", marker.0),
         modified_ms: None,
         latest: true,
     };

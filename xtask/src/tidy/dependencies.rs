@@ -91,6 +91,19 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "iam",
         ],
     ),
+    (
+        "transfer",
+        &[
+            "ledger",
+            "http-client",
+            "amqp",
+            "clock",
+            "store",
+            "identity",
+            "access-policy",
+            "proxy",
+        ],
+    ),
     ("inspector", &[]),
     ("sha512", &[]),
     (
@@ -171,6 +184,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "halo-admin",
         &[
+            "transfer",
             "http-client",
             "compute-protocol",
             "openstack",
@@ -205,6 +219,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         PROGRAM,
         &[
+            "transfer",
             "ids",
             "clock",
             "tasks",

@@ -15,10 +15,11 @@ use super::BODY_BYTES_MAX;
 use super::refusal::ApiError;
 
 /// The endpoints that honour `dry_run`. Elsewhere the field must not disguise a change.
-const PLANNING: [&str; 4] = [
+const PLANNING: [&str; 5] = [
     "/v1/apply",
     "/v1/devices/{id}/drain",
     "/v1/devices/{id}/replace",
+    "/v1/imports/users",
     "/v1/ring/apply",
 ];
 

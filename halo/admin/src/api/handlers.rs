@@ -8,6 +8,7 @@ use axum::extract::{Extension, Path, Query, State};
 use http::StatusCode;
 use identity::registry::Owner;
 use ids::{BucketId, DeviceId, ShardId};
+pub(super) use store::foreign_versions::version_text;
 use store::{
     Bucket, BucketInfo, BucketState, CopyState, LocateDepth, Located, RequestContext, RequestId, Seq, VersionSelector,
 };
@@ -232,19 +233,15 @@ pub(super) async fn named_bucket(parts: &AdminParts, name: &str, project: Option
     }
 }
 
-pub(super) fn version_text(seq: Seq, null: bool) -> String {
-    if null {
-        "null".to_owned()
-    } else {
-        format!("{:016x}", seq.0)
-    }
+/// Leading zeros may be left out of an id of ours.
+pub(super) fn named_version(id: &str) -> Result<VersionSelector, ApiError> {
+    VersionSelector::parse(id).map_or_else(|| parse_version(id).map(VersionSelector::Id), Ok)
 }
 
 pub(super) async fn locate(State(parts): Parts, Document(wanted): Document<Where>) -> Answer<Place> {
     let version = match wanted.version.as_deref() {
         None => VersionSelector::Latest,
-        Some("null") => VersionSelector::Null,
-        Some(text) => VersionSelector::Id(parse_version(text)?),
+        Some(text) => named_version(text)?,
     };
     let cx = context(&parts, wanted.project.as_deref().unwrap_or_default());
     let bucket = match parts.store.bucket(&cx, &wanted.bucket).await {
@@ -287,7 +284,7 @@ fn place(wanted: Where, shard: ShardId, located: &Located) -> Place {
     Place {
         bucket: wanted.bucket,
         key: wanted.key,
-        version: version_text(object.seq, object.null),
+        version: object.version_id(),
         size: object.size,
         etag: format!("{}{parts}", hex::encode(object.etag.md5)),
         shard: shard.0,

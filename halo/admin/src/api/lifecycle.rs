@@ -67,13 +67,34 @@ pub(super) async fn dry_run(State(parts): Parts, Document(wanted): Document<DryR
     let bucket = named_bucket(&parts, &wanted.bucket, wanted.project.as_deref()).await?;
     let (store, info) = (&parts.store, &bucket.info);
     let cx = context(&parts, &info.project);
-    let has_rules = wanted.after.is_some() || Rules::of(&store.bucket_state(&cx, &bucket).await?.0).is_some();
+    let (config, _) = store.bucket_state(&cx, &bucket).await?;
+    let has_rules = wanted.after.is_some() || Rules::of(&config).is_some();
     let at_ms = parts.clock.now_ms() + u64::from(wanted.in_days) * store.options().lifecycle_day_ms;
     let cursor = wanted.after.unwrap_or_default();
     let page = store.expired_page(&cx, info.shard, info.id, cursor, at_ms).await?;
+    let mut lines = Vec::new();
+    for expired in page.expired {
+        let mut line = line(expired.clone());
+        // An imported version's id does not follow from its place.
+        if let Target::Current(seq) | Target::Noncurrent { seq, .. } | Target::LoneMarker(seq) = expired.target
+            && config.documents.contains_key(store::foreign_versions::DATED_DOCUMENT)
+        {
+            let list = store::ListVersions {
+                after: Some(expired.key),
+                after_version: Some(store::Seq(seq.0 + 1)),
+                limit: 1,
+                ..Default::default()
+            };
+            let found = store.list_versions(&cx, &bucket, list).await?.entries.pop();
+            if let Some((_, found)) = found.filter(|(_, found)| found.seq() == seq) {
+                line.version = found.into_row().version_id();
+            }
+        }
+        lines.push(line);
+    }
     Ok(Json(DryRunPage {
         has_rules,
-        expired: page.expired.into_iter().map(line).collect(),
+        expired: lines,
         next: page.next,
     }))
 }

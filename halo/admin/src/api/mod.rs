@@ -18,15 +18,19 @@ mod cache;
 mod certificates;
 pub mod classes;
 pub(crate) mod copies;
+pub(crate) mod deliveries;
 mod disks;
 pub(crate) mod doctor_vm;
 pub mod encryption;
+pub(crate) mod endpoints;
 mod evidence;
 mod handlers;
 mod health;
 pub(crate) mod host_contacts;
 pub mod hosts;
 mod identity_admin;
+pub(crate) mod import_users;
+pub(crate) mod imports;
 pub(crate) mod leftovers;
 pub mod lifecycle;
 pub mod metadata_copies;
@@ -181,6 +185,17 @@ pub struct AdminParts {
     pub clock: Arc<dyn WallClock>,
     /// Request ids.
     pub rng: Arc<dyn Rng>,
+}
+
+impl AdminParts {
+    fn transfer(&self) -> transfer::Transfer {
+        transfer::Transfer::new(
+            self.store.clone(),
+            self.directory.clone(),
+            self.clock.clone(),
+            self.rng.clone(),
+        )
+    }
 }
 
 /// The client of all nodes.

@@ -105,3 +105,13 @@ impl From<IdentityError> for ApiError {
         Self::new(status, error.to_string())
     }
 }
+
+impl From<transfer::Error> for ApiError {
+    fn from(error: transfer::Error) -> Self {
+        match error {
+            transfer::Error::Store(cause) => cause.into(),
+            transfer::Error::Invalid(_) => Self::new(StatusCode::BAD_REQUEST, error.sentence()),
+            _ => Self::new(StatusCode::BAD_GATEWAY, error.sentence()),
+        }
+    }
+}

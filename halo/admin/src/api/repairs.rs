@@ -192,9 +192,7 @@ pub(super) async fn verify(State(parts): Parts, Document(call): Document<VerifyC
     let problems = page.problems.into_iter().map(|problem| VerifyProblem {
         bucket: call.bucket.clone(),
         key: String::from_utf8_lossy(&problem.key).into_owned(),
-        version: problem
-            .version
-            .map_or("null".to_owned(), |version| format!("{:016x}", version.0)),
+        version: problem.version,
         kind: problem.kind.name().to_owned(),
         chunks: problem.chunks,
     });

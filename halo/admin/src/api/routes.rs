@@ -12,9 +12,10 @@ use identity::policy::Action;
 use super::authorize::{Guard, authorize};
 use super::refusal::ApiError;
 use super::{
-    AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, access, apply, certificates, classes, copies, disks, doctor_vm,
-    encryption, handlers, health, hosts, identity_admin, leftovers, lifecycle, metadata_copies, nodes, overview,
-    policies, public_network, quota, recovery, repairs, rings, shard_count, stopping, upgrade, uploads, volumes,
+    AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, access, apply, certificates, classes, copies, deliveries, disks,
+    doctor_vm, encryption, endpoints, handlers, health, hosts, identity_admin, import_users, imports, leftovers,
+    lifecycle, metadata_copies, nodes, overview, policies, public_network, quota, recovery, repairs, rings,
+    shard_count, stopping, upgrade, uploads, volumes,
 };
 
 /// One endpoint, for the test that walks them.
@@ -77,6 +78,23 @@ routes! {
     get "/v1/quota" ClusterRead => quota::show; // of `?bucket=NAME` or `?project=ID`
     post "/v1/quota" ClusterWrite => quota::set;
     post "/v1/lifecycle/dry-run" ClusterWrite => lifecycle::dry_run; // one page; it names objects, so it is not for readers
+    get "/v1/endpoints" ClusterRead => endpoints::list; // remotes and targets
+    post "/v1/endpoints/{name}" ClusterWrite => endpoints::add;
+    delete "/v1/endpoints/{name}" ClusterWrite => endpoints::remove;
+    post "/v1/endpoints/{name}/test" ClusterWrite => endpoints::test;
+    post "/v1/endpoints/{name}/buckets" ClusterWrite => endpoints::buckets;
+    get "/v1/imports" ClusterRead => imports::list;
+    post "/v1/imports/plan" ClusterWrite => imports::plan; // one page
+    post "/v1/imports/start" ClusterWrite => imports::start;
+    post "/v1/imports/pause" ClusterWrite => imports::pause;
+    post "/v1/imports/verify" ClusterWrite => imports::verify;
+    post "/v1/imports/problems" ClusterWrite => imports::problems; // one page; it names objects, so it is not for readers
+    post "/v1/imports/finish" ClusterWrite => imports::finish;
+    post "/v1/imports/users" IdentityWriteCredential => import_users::import, body up to import_users::BYTES_MAX;
+    get "/v1/deliveries" ClusterRead => deliveries::list; // the queues of replicas and events
+    post "/v1/replication/senders" ClusterWrite => deliveries::senders;
+    post "/v1/replication/resend" ClusterWrite => deliveries::resend;
+    post "/v1/replication/failed" ClusterWrite => deliveries::failed; // one page
     get "/v1/classes" ClusterRead => classes::list; // with the usage of all buckets, or of `?bucket=NAME`
     post "/v1/classes/{class}" ClusterWrite => classes::set;
     delete "/v1/classes/{class}" ClusterWrite => classes::remove;

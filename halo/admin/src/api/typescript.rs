@@ -5,7 +5,10 @@ use std::path::Path;
 
 use ts_rs::{Config, TS, TypeVisitor};
 
-use super::{access, hosts, leftovers, metadata_copies, overview, quota, recovery, ring_model, shard_count};
+use super::{
+    access, deliveries, endpoints, hosts, imports, leftovers, metadata_copies, overview, quota, recovery, ring_model,
+    shard_count,
+};
 use crate::ring_change::model::{ChangeOptions, ChangePlan, Replacement};
 use crate::traffic::Traffic;
 
@@ -55,6 +58,10 @@ fn the_generated_types_are_current() {
     all.visit::<hosts::HostView>();
     all.visit::<leftovers::Leftovers>();
     all.visit::<recovery::DeviceChanged>();
+    all.visit::<deliveries::Deliveries>();
+    all.visit::<endpoints::EndpointLines>();
+    all.visit::<imports::Imports>();
+    all.visit::<imports::ImportProblems>();
     let types: String = all.0.values().map(|declaration| tidy(declaration)).collect();
     let text = format!("// Generated from the Rust types of the same names by: {COMMAND}\n{types}");
     let path =

@@ -1,5 +1,9 @@
 //! `halo admin key`: create, list, narrow and revoke S3 keys.
 
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
 use anyhow::Context;
 use clap::{Args, Subcommand};
 use clock::{SystemClock, WallClock};
@@ -11,6 +15,9 @@ use openstack::form::parse_moment;
 
 use super::{Shown, tables};
 use crate::api::model::{DoneLine, IssuedKeyLine, Keys, NewKey};
+
+/// More than any secret has, so that the server refuses a file that was cut here.
+const SECRET_FILE_BYTES_MAX: u64 = 1024;
 
 #[derive(Subcommand, Debug)]
 pub(super) enum KeyAction {
@@ -30,6 +37,12 @@ pub(super) enum KeyAction {
         /// Create a key of the account's root, which may use IAM and remove any bucket policy of the project.
         #[arg(long, conflicts_with = "ScopeArgs")]
         root: bool,
+        /// Use this access key id, such as one of another site, instead of a random one.
+        #[arg(long, value_name = "ID", requires = "secret_key_file")]
+        access_key: Option<String>,
+        /// File with the secret of --access-key; - for standard input.
+        #[arg(long, value_name = "FILE", requires = "access_key")]
+        secret_key_file: Option<PathBuf>,
         #[command(flatten)]
         scope_args: ScopeArgs,
     },
@@ -88,23 +101,25 @@ pub(super) async fn run(client: &AdminClient, action: KeyAction, shown: &Shown) 
             description,
             expires,
             root,
+            access_key,
+            secret_key_file,
             scope_args,
         } => {
             let wanted = NewKey {
                 project,
                 description,
-                access_key: None,
-                secret_key: None,
+                access_key,
+                secret_key: secret_key_file.as_deref().map(read_secret).transpose()?,
                 expires_ms: expires,
                 root,
                 scope: scope_args.on(KeyScope::default()).normalized(),
             };
             let made = create(client, &wanted).await?;
             shown.show(&made, || {
-                terminal::line(format!(
-                    "access key  {}\nsecret key  {}",
-                    made.access_key, made.secret_key
-                ));
+                terminal::line(format!("access key  {}", made.access_key));
+                if secret_key_file.is_none() {
+                    terminal::line(format!("secret key  {}", made.secret_key));
+                }
                 if let Some(expires_ms) = made.expires_ms {
                     terminal::line(format!("expires     {}", terminal::date(expires_ms)));
                 }
@@ -114,7 +129,9 @@ pub(super) async fn run(client: &AdminClient, action: KeyAction, shown: &Shown) 
                 if let Some(scope) = &made.scope {
                     terminal::line(format!("scope       {scope}"));
                 }
-                terminal::note("The secret is not shown again.");
+                if secret_key_file.is_none() {
+                    terminal::note("The secret is not shown again.");
+                }
             })
         }
         KeyAction::List => {
@@ -138,6 +155,19 @@ pub(super) async fn run(client: &AdminClient, action: KeyAction, shown: &Shown) 
             shown.show(&done, || terminal::line(&done.done))
         }
     }
+}
+
+fn read_secret(path: &Path) -> anyhow::Result<String> {
+    let text = if path == Path::new("-") {
+        io::read_to_string(io::stdin().take(SECRET_FILE_BYTES_MAX))
+    } else {
+        File::open(path).and_then(|file| io::read_to_string(file.take(SECRET_FILE_BYTES_MAX)))
+    };
+    // The path is left out: somebody may have passed the secret in its place.
+    Ok(text
+        .context("cannot read the file of --secret-key-file")?
+        .trim()
+        .to_owned())
 }
 
 /// A server of an earlier release ignores the expiry, `root` or the scope, so the response must confirm them.

@@ -10,8 +10,11 @@ mod check;
 mod class;
 mod disks;
 mod doctor_vm;
+mod endpoints;
 mod host_list;
 mod hosts;
+mod import;
+mod import_users;
 mod keys;
 mod leftovers;
 mod lifecycle;
@@ -23,6 +26,7 @@ mod recovery;
 mod redaction;
 mod removal;
 mod repair;
+mod replication;
 mod report;
 mod responses;
 mod restore;
@@ -94,6 +98,18 @@ enum Action {
     /// Explain access decisions, list public data, and remove bucket policies.
     #[command(subcommand)]
     Access(access::AccessAction),
+    /// Define the S3 stores to import from and to replicate to.
+    #[command(subcommand)]
+    Remote(endpoints::RemoteAction),
+    /// Import buckets with their history from MinIO or another S3 store, and MinIO's users.
+    #[command(subcommand)]
+    Import(import::ImportAction),
+    /// Show and repair the replication of buckets, and allow replicas from another cluster.
+    #[command(subcommand)]
+    Replication(replication::ReplicationAction),
+    /// Define the webhooks and brokers that get events, and show their backlog.
+    #[command(subcommand)]
+    Target(endpoints::TargetAction),
     /// Limit the size of buckets and projects.
     #[command(subcommand)]
     Quota(quota::QuotaAction),
@@ -308,6 +324,10 @@ pub async fn run(args: AdminArgs) -> anyhow::Result<bool> {
             return Ok(full.status.short_chunks.is_some());
         }
         Action::Apply(wanted) => apply::run(&client, &wanted, &shown).await?,
+        Action::Remote(action) => endpoints::remote(&client, action, &shown).await?,
+        Action::Import(action) => return import::run(&client, action, &shown).await,
+        Action::Replication(action) => return replication::run(&client, action, &shown).await,
+        Action::Target(action) => return endpoints::target(&client, action, &shown).await,
         Action::Traffic => traffic::run(&client, &shown).await?,
         Action::Node(action) => return membership::node(&client, &args.reach, action, &shown).await,
         Action::Shard(action) => recovery::shard(&client, action, &shown).await?,

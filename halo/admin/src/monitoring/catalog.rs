@@ -143,6 +143,13 @@ catalog! {
     Counter "halo_access_denied_total" (api reason) "Denied authorizations; for Swift, only those by a bucket policy or public access block";
     Counter "halo_store_lock_refusals_total" () "Deletions and changes refused by object lock";
     Counter "halo_store_expired_total" (by) "Versions and uploads expired by lifecycle, delete_at or unfinished_upload_days";
+    Counter "halo_import_versions_total" () "Versions and delete markers that this process has imported";
+    Counter "halo_import_bytes_total" () "Bytes of objects that its imports have read from their sources";
+    Counter "halo_deliveries_total" (endpoint result) "Its attempts to deliver a replica or an event: `ok` or `error`";
+    Gauge "halo_delivery_backlog" (endpoint) "Replicas or events that wait for a remote or target, in the whole cluster";
+    Gauge "halo_delivery_lag_seconds" (endpoint) "The age of the oldest of them";
+    Gauge "halo_replicas_failed" (endpoint) "Versions whose replication status is FAILED, in the whole cluster";
+    Gauge "halo_events_dropped" (endpoint) "Events that did not fit into their queues, since the rules were set";
     Gauge "halo_lifecycle_buckets_due" () "Buckets waiting for a lifecycle pass. Every proxy reports all lifecycle gauges, so take the maximum";
     Gauge "halo_lifecycle_waiting_seconds" () "Longest wait for a lifecycle pass";
     Gauge "halo_lifecycle_stopped" () "1 after a clock jump or long outage, until halo admin clock accept";
@@ -228,7 +235,8 @@ mod tests {
     /// Names, kinds and labels of a release, which its users' dashboards read.
     const RELEASED: &str = "src/monitoring/released-{}.txt";
     /// Where metrics are counted, seen from this crate.
-    const COUNTING: [&str; 26] = [
+    const COUNTING: [&str; 27] = [
+        "../../transfer",
         "../../identity/iam-api",
         ".",
         "..",

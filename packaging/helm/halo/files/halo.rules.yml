@@ -263,6 +263,33 @@ groups:
           summary: "{{ $labels.instance }} cannot apply its declared buckets and users"
           description: Read the process's log. See docs/declarations.md#what-changes
 
+      - alert: HaloDeliveryBehind
+        expr: max by (job, endpoint) (halo_delivery_lag_seconds) > 900
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Replicas or events for {{ $labels.endpoint }} have waited for over 15 minutes
+          description: Run halo admin status, which says why. See docs/replication.md#watch-it
+
+      - alert: HaloReplicasFailed
+        expr: max by (job, endpoint) (halo_replicas_failed) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Some versions cannot be replicated to {{ $labels.endpoint }}
+          description: Run halo admin replication status. See docs/replication.md#watch-it
+
+      - alert: HaloEventsDropped
+        expr: max by (job, endpoint) (delta(halo_events_dropped[1h])) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Events for {{ $labels.endpoint }} were dropped
+          description: Bring the target back. See docs/notifications.md#when-a-target-is-down
+
       - alert: HaloVolumeDamaged
         expr: max by (job, volume) (halo_volume_damaged) > 0
         for: 5m

@@ -149,6 +149,19 @@ impl AccessRecords {
         .await
     }
 
+    /// Prepares a bucket for an import or for replication in either direction.
+    ///
+    /// # Errors
+    /// [`StoreError::NotUpgraded`].
+    pub async fn allow_foreign_versions(&self, cx: &RequestContext, bucket: &Bucket) -> Result<(), StoreError> {
+        self.store.date_versions(cx, bucket).await?;
+        let edit = |settings: &mut AccessSettings| {
+            settings.foreign_versions = true;
+            Ok(())
+        };
+        self.change(cx, bucket, edit).await?
+    }
+
     async fn load(
         &self,
         cx: &RequestContext,

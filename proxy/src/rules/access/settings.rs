@@ -1,12 +1,15 @@
 //! The stored form of a bucket's access settings.
 //!
 //! ```text
-//! access record = version (1 byte: 1) | JSON {policy, bindings, block, ownership, ownership_removed, acl, website}
+//! access record = version (1 byte: 1) | JSON {policy, bindings, block, ownership, ownership_removed, acl, website,
+//!                                             foreign_versions, replica_keys}
 //!
 //! document "public-access-block" = JSON {block_acls, ignore_acls, block_policy, restrict_buckets}
 //! ```
 //! Releases 0.1 and 0.2 keep the block in the document, which counts while the bucket has no record. An unknown key makes a record
 //! unreadable, because it might restrict access.
+
+use std::collections::BTreeSet;
 
 use access_policy::{Acl, Bindings, Ownership, PublicAccessBlock};
 use bytes::Bytes;
@@ -36,6 +39,12 @@ pub struct AccessSettings {
     pub acl: Option<Acl>,
     /// The website configuration.
     pub website: Option<Website>,
+    /// Set for ever by an import or by replication. Proxies of release 0.3 would show wrong version ids, and refuse the bucket.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub foreign_versions: bool,
+    /// The access keys that the operator allows to write replicas.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub replica_keys: BTreeSet<String>,
 }
 
 impl AccessSettings {

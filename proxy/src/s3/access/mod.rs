@@ -4,11 +4,13 @@
 //! operation   what an operation needs, checked before its handler runs
 //! context     the values of condition keys
 //! objects     decisions that depend on an object: its tags and ACL, 404 or 403, segments and link targets
+//! replication who may set its rules, and what a sender may do
 //! ```
 
 mod context;
 mod objects;
 mod operation;
+mod replication;
 
 use std::sync::Arc;
 

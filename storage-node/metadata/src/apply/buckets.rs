@@ -5,11 +5,15 @@ use ids::BucketId;
 
 use super::shard::{Fault, Shard};
 use super::{DOCUMENTS_BYTES_MAX, clock, lifecycle, locks};
+use super::{foreign, queues};
+use crate::RELEASE_0_4_SINCE;
 use crate::encryption::{BucketEncryption, NOT_ENCRYPTED};
 use crate::extensions::Extensions;
+use crate::foreign::IMPORT_DOCUMENT;
 use crate::lifecycle::Rules;
 use crate::lock::BucketLock;
 use crate::model::{Totals, Versioning};
+use crate::outbox::{Notification, Replication};
 use crate::reply::{Done, Refusal};
 use crate::{LOCK_AND_LIFECYCLE_SINCE, read};
 
@@ -26,6 +30,12 @@ pub(crate) fn set_versioning(shard: &mut Shard<'_>, bucket: BucketId, versioning
             "versioning cannot be suspended in a bucket with object lock".to_owned(),
         )
         .into());
+    }
+    if shard
+        .subscriptions(bucket)?
+        .is_some_and(|rules| !rules.remotes.is_empty())
+    {
+        return Err(Refusal::InvalidBucketState(Replication::NEEDS_VERSIONING.to_owned()).into());
     }
     shard.config_mut(bucket)?.versioning = versioning;
     Ok(Done::Ok)
@@ -47,6 +57,21 @@ pub(crate) fn set_document(
     document: Option<&Bytes>,
 ) -> Result<Done, Fault> {
     let versioning = shard.writable(bucket)?;
+    if shard.applies(RELEASE_0_4_SINCE)
+        && [Replication::DOCUMENT, Notification::DOCUMENT, IMPORT_DOCUMENT].contains(&name)
+    {
+        let can_replicate = versioning == Versioning::Enabled && foreign::salt(shard, bucket)?.is_some();
+        if name == Replication::DOCUMENT && document.is_some() && !can_replicate {
+            return Err(Refusal::InvalidBucketState(Replication::NEEDS_VERSIONING.to_owned()).into());
+        }
+        let old = shard.subscriptions(bucket)?;
+        write_document(shard, bucket, name, document)?;
+        match name {
+            IMPORT_DOCUMENT => lifecycle::restart(shard, bucket)?,
+            _ => queues::reconfigure(shard, bucket, old.as_deref())?,
+        }
+        return Ok(Done::Ok);
+    }
     if !shard.applies(LOCK_AND_LIFECYCLE_SINCE) || ![BucketLock::DOCUMENT, Rules::DOCUMENT].contains(&name) {
         return write_document(shard, bucket, name, document);
     }
@@ -114,15 +139,19 @@ pub(crate) fn seal(shard: &mut Shard<'_>, bucket: BucketId) -> Result<Done, Faul
     if *shard.totals_mut(bucket)? != Totals::default() || read::has_records(&shard.rows, bucket)? {
         return Err(Refusal::BucketNotEmpty.into());
     }
-    shard.config_mut(bucket)?.sealed = true;
-    lifecycle::restart(shard, bucket)?;
+    set_sealed(shard, bucket, true)?;
     Ok(Done::Ok)
 }
 
 pub(crate) fn unseal(shard: &mut Shard<'_>, bucket: BucketId) -> Result<Done, Fault> {
     if shard.config(bucket)?.sealed {
-        shard.config_mut(bucket)?.sealed = false;
-        lifecycle::restart(shard, bucket)?;
+        set_sealed(shard, bucket, false)?;
     }
     Ok(Done::Ok)
+}
+
+fn set_sealed(shard: &mut Shard<'_>, bucket: BucketId, sealed: bool) -> Result<(), Fault> {
+    shard.config_mut(bucket)?.sealed = sealed;
+    lifecycle::restart(shard, bucket)?;
+    Ok(queues::reconfigure(shard, bucket, None)?)
 }

@@ -4,9 +4,10 @@ use ids::{BucketId, MultipartId, WriteId};
 
 use super::objects::rewrite;
 use super::shard::{Fault, Shard};
-use super::{streams, uploads};
+use super::{queues, streams, uploads, versions};
 use crate::class::{CLAIMS_MAX, Claim, MoveStep, QueuePosition, Tier, VersionName};
 use crate::model::{Body, ManifestRow, ObjectRow, PartRow, Stored, Totals, VersionRow};
+use crate::outbox::EventKind;
 use crate::reply::{Done, Refusal};
 use crate::rows::{Family, RowsError};
 use crate::{keys, read};
@@ -206,8 +207,9 @@ fn set_tier(
     count(shard, version.bucket, &object, is_current, Count::Remove)?;
     object.extensions = object.extensions.with_moving_to(None).with_tier(Some(to));
     count(shard, version.bucket, &object, is_current, Count::Add)?;
-    rewrite(shard, version.bucket, &version.key, object, is_current);
-    Ok(())
+    let row = VersionRow::Object(object);
+    versions::rewrite(shard, version.bucket, &version.key, &row, is_current);
+    queues::notify(shard, version.bucket, &version.key, EventKind::Transition, &row)
 }
 
 fn enqueue(shard: &mut Shard<'_>, version: &VersionName, after_ms: u64) -> Result<QueuePosition, RowsError> {
@@ -231,16 +233,8 @@ fn dequeue(shard: &mut Shard<'_>, name: Vec<u8>) -> Result<(), RowsError> {
 
 /// The version's row, and whether it is the current one.
 fn find(shard: &Shard<'_>, version: &VersionName) -> Result<Option<(ObjectRow, bool)>, RowsError> {
-    let VersionName { bucket, key, seq } = version;
-    if let Some(object) = read::current(&shard.rows, *bucket, key)?.filter(|object| object.seq == *seq) {
-        return Ok(Some((object, true)));
-    }
-    Ok(
-        match read::get(&shard.rows, Family::Versions, &keys::version(*bucket, key, *seq))? {
-            Some(VersionRow::Object(object)) => Some((object, false)),
-            _ => None,
-        },
-    )
+    let found = read::version_at(&shard.rows, version.bucket, &version.key, version.seq)?;
+    Ok(found.and_then(|found| Some((found.row.object()?.clone(), found.current))))
 }
 
 /// As [`find`], with the tier that the version is moving to.

@@ -6,6 +6,7 @@ use super::shard::{Fault, Shard};
 use super::{classes, objects, uploads};
 use crate::class::VersionName;
 use crate::command::{Condition, Expire};
+use crate::foreign::IMPORT_DOCUMENT;
 use crate::lifecycle::expired::Evaluation;
 use crate::lifecycle::{Cursor, PAGE_ROWS, Pass, Rules, Target};
 use crate::lock::Attempt;
@@ -17,7 +18,8 @@ use crate::{LOCK_AND_LIFECYCLE_SINCE, keys, read};
 /// Begins a new pass after the bucket's rules or state have changed, or ends its passes.
 pub(crate) fn restart(shard: &mut Shard<'_>, bucket: BucketId) -> Result<(), RowsError> {
     let config = shard.config(bucket)?;
-    if !config.sealed && config.documents.contains_key(Rules::DOCUMENT) && shard.applies(LOCK_AND_LIFECYCLE_SINCE) {
+    let is_paused = config.sealed || config.documents.contains_key(IMPORT_DOCUMENT);
+    if !is_paused && config.documents.contains_key(Rules::DOCUMENT) && shard.applies(LOCK_AND_LIFECYCLE_SINCE) {
         let pass = Pass {
             step: shard.next_seq(),
             begun_ms: shard.now_ms(),
@@ -47,6 +49,7 @@ pub(crate) fn expire(shard: &mut Shard<'_>, command: &Expire) -> Result<Done, Fa
         trusted_ms,
         day_ms,
         classes: command.classes.clone(),
+        is_scanning: crate::outbox::is_scanning(&shard.rows, bucket)?,
     };
     let attempt = Attempt {
         trusted_ms,
@@ -75,8 +78,12 @@ pub(crate) fn expire(shard: &mut Shard<'_>, command: &Expire) -> Result<Done, Fa
                 VersionSelector::Latest,
                 read::current(&shard.rows, bucket, key)?.map(|object| object.owner),
             ),
-            _ if expired.null => (VersionSelector::Null, None),
-            Target::Noncurrent { seq, .. } | Target::LoneMarker(seq) => (VersionSelector::Id(seq), None),
+            Target::Noncurrent { seq, .. } | Target::LoneMarker(seq) => {
+                match read::version_at(&shard.rows, bucket, key, seq)? {
+                    Some(found) => (found.row.selector(), None),
+                    None => continue,
+                }
+            }
         };
         objects::delete(
             shard,

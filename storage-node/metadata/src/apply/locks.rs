@@ -4,9 +4,10 @@ use bytes::Bytes;
 use ids::BucketId;
 
 use super::conditions::check_key;
-use super::objects::{object_of, rewrite};
+use super::objects::{object_of, save_change};
 use super::shard::{Fault, Shard};
 use crate::codec;
+use crate::command::Condition;
 use crate::extensions::Extensions;
 use crate::lock::{Attempt, BucketLock, LockChange, LockRefusal, ObjectLock};
 use crate::model::{Attributes, DELETE_AT, INDIRECT_ATTRIBUTES, ObjectRow, VersionSelector, Versioning};
@@ -29,23 +30,26 @@ pub(crate) fn check_document(versioning: Versioning, document: Option<&Bytes>) -
     Ok(())
 }
 
-/// The extensions of a new version: the requested ones, with the bucket's default retention unless they have their own.
+/// The extensions of a new version: the requested ones, with the bucket's default retention unless they have their own or
+/// come from another store.
 pub(crate) fn of_new_version(
     shard: &mut Shard<'_>,
     bucket: BucketId,
     attributes: &Attributes,
     requested: &Extensions,
+    condition: &Condition,
 ) -> Result<Extensions, Fault> {
     let mut lock = requested.lock();
     match BucketLock::of(shard.config(bucket)?) {
         Some(setting) => {
             check_protectable(attributes)?;
-            lock.retention = lock.retention.or(setting.default_retention(shard.now_ms()));
+            let default = setting.default_retention(shard.now_ms());
+            lock.retention = lock.retention.or(default.filter(|_| condition.foreign().is_none()));
         }
         None if lock != ObjectLock::default() => return Err(LockRefusal::NotEnabled.into()),
         None => {}
     }
-    Ok(requested.clone().with_lock(lock))
+    Ok(requested.clone().with_lock(lock).with_cause(None).with_upload_for(None))
 }
 
 /// Refuses to give a version other headers, if it has a lock or they would keep it from getting one.
@@ -92,6 +96,9 @@ pub(crate) fn change(
     check_protectable(&object.attributes)?;
     let lock = object.extensions.lock().changed(change, attempt);
     object.extensions = object.extensions.with_lock(lock.ok_or(LockRefusal::Protected)?);
-    rewrite(shard, bucket, key, object, current);
+    save_change(shard, bucket, key, object, current, |stamps| match change {
+        LockChange::Retention(_) => &mut stamps.retention,
+        LockChange::LegalHold(_) => &mut stamps.legal_hold,
+    })?;
     Ok(Done::Ok)
 }

@@ -33,13 +33,16 @@ mod classes;
 mod clock;
 mod conditions;
 mod endings;
+mod foreign;
 mod lifecycle;
 mod locks;
 mod names;
 mod objects;
 mod purge;
+mod queues;
 mod quota;
 mod records;
+mod replicas;
 mod shard;
 mod short;
 mod streams;
@@ -141,6 +144,7 @@ fn execute(shard: &mut Shard<'_>, command: &Command, kind: ShardKind) -> Result<
     if !command.is_general() && command.is_system() != (kind == ShardKind::System) {
         return Err(Fault::invalid("this kind of shard does not execute the command"));
     }
+    shard.is_expiring = matches!(command, Command::Expire(_) | Command::DeleteMarked { .. });
     match command {
         Command::PutObject {
             bucket,
@@ -220,6 +224,8 @@ fn execute(shard: &mut Shard<'_>, command: &Command, kind: ShardKind) -> Result<
         } => uploads::create(shard, *bucket, key, *upload, owner, new.clone()),
         Command::CommitPart { .. } => uploads::commit_part(shard, command, Extensions::default()),
         Command::CommitExtendedPart { extensions, .. } => uploads::commit_part(shard, command, extensions.clone()),
+        Command::UpdateForeign(update) => foreign::update(shard, update),
+        Command::Queue(id, step) => queues::step(shard, *id, step),
         Command::Move(step) => classes::step(shard, step),
         Command::CompleteUpload { .. } => uploads::complete(shard, command),
         Command::AbortUpload { bucket, key, upload } => uploads::abort(shard, *bucket, key, *upload),

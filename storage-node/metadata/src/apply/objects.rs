@@ -1,17 +1,20 @@
 //! Objects: put, delete, copy, tags and metadata, by AWS's rules for unversioned, versioned and suspended buckets.
 
-use ids::BucketId;
+use ids::{BucketId, Seq};
 
 use super::conditions::{check, check_key, check_metadata, etag};
 use super::shard::{Fault, Shard};
-use super::{buckets, changes, locks, quota, streams, versions};
+use super::{buckets, changes, foreign, locks, queues, quota, replicas, streams, versions};
 use crate::command::{Command, Condition, NewBody, NewObject};
 use crate::encryption::NOT_SHAREABLE;
+use crate::extensions::Extensions;
+use crate::foreign::Stamps;
 use crate::lock::Attempt;
 use crate::model::{Attributes, Body, MarkerRow, ObjectRow, VersionRow, VersionSelector, Versioning};
+use crate::outbox::EventKind;
 use crate::reply::{DeleteDone, Done, PutDone, Refusal};
-use crate::rows::{Family, RowsError};
-use crate::{INLINE_BYTES_MAX, keys, read};
+use crate::rows::RowsError;
+use crate::{INLINE_BYTES_MAX, read};
 
 pub(crate) fn put(
     shard: &mut Shard<'_>,
@@ -26,6 +29,7 @@ pub(crate) fn put(
     let current = read::current(&shard.rows, bucket, key)?;
     check(condition, etag(current.as_ref()))?;
     let modified_ms = changes::time_of(shard, bucket, key, current.as_ref(), condition)?;
+    foreign::admit(shard, bucket, key, condition, false)?;
     buckets::check_encrypted(shard, bucket, &new.extensions)?;
     let (body, stored_bytes) = match &new.body {
         NewBody::Inline(bytes) if new.extensions.size_of(bytes.len() as u64) > INLINE_BYTES_MAX as u64 => {
@@ -39,9 +43,9 @@ pub(crate) fn put(
     };
     let size = new.extensions.size_of(stored_bytes);
     quota::check(shard, bucket, condition, current.is_some(), size)?;
-    let extensions = locks::of_new_version(shard, bucket, &new.attributes, &new.extensions)?;
+    let extensions = locks::of_new_version(shard, bucket, &new.attributes, &new.extensions, condition)?;
     let object = ObjectRow {
-        seq: shard.next_seq(),
+        seq: next_place(shard, bucket, key, condition)?,
         null: versioning != Versioning::Enabled,
         modified_ms,
         size,
@@ -54,25 +58,66 @@ pub(crate) fn put(
         tags: new.tags.clone(),
         extensions,
     };
+    let kind = new.extensions.cause().unwrap_or(EventKind::Put);
+    let object = add_object(shard, bucket, key, current, condition, object, kind)?;
     match &new.body {
         NewBody::Inline(bytes) => streams::put_inline(shard, bucket, key, &object, bytes),
         NewBody::Stored(stored) => streams::commit(shard, bucket, stored),
     }
-    become_latest(shard, bucket, key, current, versioning, &object)?;
     Ok(put_done(&object, versioning, None))
 }
 
-/// Makes an object, whose bytes are referenced already, the key's latest version.
-pub(crate) fn become_latest(
+/// The place of a new version. Taken only when the command can no longer be refused.
+pub(crate) fn next_place(
+    shard: &mut Shard<'_>,
+    bucket: BucketId,
+    key: &[u8],
+    condition: &Condition,
+) -> Result<Seq, RowsError> {
+    Ok(match (condition.foreign(), foreign::salt(shard, bucket)?) {
+        (Some(foreign), _) => foreign.seq,
+        (None, None) => shard.next_seq(),
+        (None, Some(salt)) => {
+            let latest = read::select(&shard.rows, bucket, key, VersionSelector::Latest)?;
+            foreign::dated_after(shard, salt, latest.map_or(Seq(0), |latest| latest.row.seq()))
+        }
+    })
+}
+
+/// Adds an object to its key's versions, and returns it as it is stored.
+pub(crate) fn add_object(
     shard: &mut Shard<'_>,
     bucket: BucketId,
     key: &[u8],
     current: Option<ObjectRow>,
-    versioning: Versioning,
-    object: &ObjectRow,
-) -> Result<(), RowsError> {
-    versions::hide_latest(shard, bucket, key, current, versioning)?;
-    versions::set_current(shard, bucket, key, object)
+    condition: &Condition,
+    object: ObjectRow,
+    kind: EventKind,
+) -> Result<ObjectRow, RowsError> {
+    match add_version(shard, bucket, key, current, condition, VersionRow::Object(object), kind)? {
+        VersionRow::Object(object) => Ok(object),
+        VersionRow::Marker(_) => unreachable!("a version keeps its kind"),
+    }
+}
+
+fn add_version(
+    shard: &mut Shard<'_>,
+    bucket: BucketId,
+    key: &[u8],
+    current: Option<ObjectRow>,
+    condition: &Condition,
+    mut row: VersionRow,
+    kind: EventKind,
+) -> Result<VersionRow, RowsError> {
+    if let Some(foreign) = condition.foreign() {
+        foreign::insert(shard, bucket, key, foreign, &mut row)?;
+    } else {
+        let versioning = shard.config(bucket)?.versioning;
+        replicas::replicate(shard, bucket, key, &mut row)?;
+        versions::push(shard, bucket, key, current, versioning, &row)?;
+    }
+    queues::notify(shard, bucket, key, kind, &row)?;
+    Ok(row)
 }
 
 fn put_done(object: &ObjectRow, versioning: Versioning, copied: Option<Box<ObjectRow>>) -> PutDone {
@@ -98,9 +143,7 @@ pub(crate) fn delete(
     let versioning = shard.writable(bucket)?;
     let done = match version {
         VersionSelector::Latest => delete_latest(shard, bucket, key, condition, owner, versioning)?,
-        VersionSelector::Null | VersionSelector::Id(_) => {
-            delete_version(shard, bucket, key, version, condition, attempt)?
-        }
+        _ => delete_version(shard, bucket, key, version, condition, attempt)?,
     };
     let (version, marker) = done.map_or((None, false), |(row, marker)| (Some(row), marker));
     Ok(DeleteDone {
@@ -110,7 +153,7 @@ pub(crate) fn delete(
     })
 }
 
-type Ended = Option<((ids::Seq, bool), bool)>;
+type Ended = Option<((Seq, bool), bool)>;
 
 /// Without versioning the object ends; else a delete marker hides it, also where there was nothing (AWS).
 fn delete_latest(
@@ -124,25 +167,32 @@ fn delete_latest(
     let current = read::current(&shard.rows, bucket, key)?;
     check(condition, etag(current.as_ref()))?;
     let at_ms = changes::time_of(shard, bucket, key, current.as_ref(), condition)?;
-    if current.is_some() || matches!(condition, Condition::WrittenAt(_)) {
+    foreign::admit(shard, bucket, key, condition, true)?;
+    if current.is_some() && condition.foreign().is_none() || matches!(condition, Condition::WrittenAt(_)) {
         changes::deleted(shard, bucket, key, at_ms)?;
     }
     if versioning == Versioning::Off {
         let Some(object) = current else { return Ok(None) };
         versions::end_current(shard, bucket, key, &object)?;
-        return Ok(Some(((object.seq, object.null), false)));
+        let ended = (object.seq, object.null);
+        queues::notify(shard, bucket, key, EventKind::Delete, &VersionRow::Object(object))?;
+        return Ok(Some((ended, false)));
     }
-    versions::hide_latest(shard, bucket, key, current, versioning)?;
-    let seq = shard.next_seq();
-    let null = versioning == Versioning::Suspended;
-    let marker = MarkerRow {
-        seq,
-        null,
+    // A later scan for versions to replicate must leave it out too.
+    let is_by_rule = shard.is_expiring && foreign::salt(shard, bucket)?.is_some();
+    let marker = VersionRow::Marker(MarkerRow {
+        seq: match current.as_ref().filter(|_| is_by_rule) {
+            // It must not hide a newer version that is still on its way from another site.
+            Some(expired) => Seq(expired.seq.0 + 1),
+            None => next_place(shard, bucket, key, condition)?,
+        },
+        null: versioning == Versioning::Suspended,
         modified_ms: at_ms,
         owner: owner.to_owned(),
-    };
-    versions::add_marker(shard, bucket, key, marker)?;
-    Ok(Some(((seq, null), true)))
+        extensions: Extensions::default().with_cause(is_by_rule.then_some(EventKind::ExpirationMarker)),
+    });
+    let marker = add_version(shard, bucket, key, current, condition, marker, EventKind::DeleteMarker)?;
+    Ok(Some(((marker.seq(), marker.is_null()), true)))
 }
 
 /// Ends one version for good. A version that does not exist is no error (AWS: 204), unless a condition needs it.
@@ -158,22 +208,18 @@ fn delete_version(
         check(condition, None).map_err(|_| Refusal::NoSuchVersion)?;
         return Ok(None);
     };
-    let row = selected.row;
-    match &row {
+    let row = &selected.row;
+    foreign::check_removal(shard, bucket, condition, row)?;
+    match row {
         VersionRow::Object(object) => {
             check(condition, Some(&object.etag))?;
             locks::check_unprotected(object, attempt)?;
         }
         VersionRow::Marker(_) => check(condition, None)?,
     }
-    match &row {
-        VersionRow::Object(object) if selected.current => versions::end_current(shard, bucket, key, object)?,
-        _ => versions::end_noncurrent(shard, bucket, key, &row)?,
-    }
-    if selected.current || read::current(&shard.rows, bucket, key)?.is_none() {
-        versions::promote(shard, bucket, key)?;
-    }
-    if let (VersionRow::Object(object), true) = (&row, selected.current)
+    versions::end(shard, bucket, key, &selected)?;
+    queues::notify(shard, bucket, key, EventKind::Delete, row)?;
+    if let (VersionRow::Object(object), true) = (row, selected.current)
         && read::current(&shard.rows, bucket, key)?.is_none()
     {
         let at_ms = changes::time_of(shard, bucket, key, Some(object), &Condition::Always)?;
@@ -210,6 +256,7 @@ pub(crate) fn copy(shard: &mut Shard<'_>, command: &Command) -> Result<Done, Fau
     let current = read::current(&shard.rows, *bucket, key)?;
     check(condition, etag(current.as_ref()))?;
     let modified_ms = changes::time_of(shard, *bucket, key, current.as_ref(), condition)?;
+    foreign::admit(shard, *bucket, key, condition, false)?;
     let (attributes, user) = replaced
         .metadata
         .clone()
@@ -217,12 +264,12 @@ pub(crate) fn copy(shard: &mut Shard<'_>, command: &Command) -> Result<Done, Fau
     let tags = replaced.tags.clone().unwrap_or_else(|| source.tags.clone());
     check_metadata(&[&attributes, &user, &tags])?;
     quota::check(shard, *bucket, condition, current.is_some(), source.size)?;
-    let extensions = locks::of_new_version(shard, *bucket, &attributes, &replaced.extensions)?;
+    let extensions = locks::of_new_version(shard, *bucket, &attributes, &replaced.extensions, condition)?;
     let inline = read::inline(&shard.rows, *source_bucket, source_key, &source)?;
     // The new reference comes first: a copy onto itself must not end the stream it keeps.
     streams::share(shard, &source.body)?;
     let object = ObjectRow {
-        seq: shard.next_seq(),
+        seq: next_place(shard, *bucket, key, condition)?,
         null: versioning != Versioning::Enabled,
         modified_ms,
         owner: owner.clone(),
@@ -232,10 +279,10 @@ pub(crate) fn copy(shard: &mut Shard<'_>, command: &Command) -> Result<Done, Fau
         extensions,
         ..source
     };
+    let object = add_object(shard, *bucket, key, current, condition, object, EventKind::Copy)?;
     if let Some(bytes) = inline {
         streams::put_inline(shard, *bucket, key, &object, &bytes);
     }
-    become_latest(shard, *bucket, key, current, versioning, &object)?;
     Ok(Done::Put(put_done(&object, versioning, Some(Box::new(object.clone())))))
 }
 
@@ -251,7 +298,9 @@ pub(crate) fn set_tags(
     let (mut object, current) = object_of(shard, bucket, key, version)?;
     check_metadata(&[&object.attributes, &object.user, tags])?;
     object.tags.clone_from(tags);
-    rewrite(shard, bucket, key, object, current);
+    let kind = foreign::tag_event(&object);
+    let row = save_change(shard, bucket, key, object, current, |stamps| &mut stamps.tags)?;
+    queues::notify(shard, bucket, key, kind, &row)?;
     Ok(Done::Ok)
 }
 
@@ -271,7 +320,7 @@ pub(crate) fn set_metadata(
     object.attributes.clone_from(attributes);
     object.user.clone_from(user);
     object.modified_ms = changes::time_of(shard, bucket, key, Some(&object), &Condition::Always)?;
-    rewrite(shard, bucket, key, object, current);
+    save_change(shard, bucket, key, object, current, |stamps| &mut stamps.metadata)?;
     changes::written(shard, bucket, key)?;
     Ok(Done::Ok)
 }
@@ -327,12 +376,23 @@ pub(crate) fn delete_marked(
 }
 
 pub(crate) fn rewrite(shard: &mut Shard<'_>, bucket: BucketId, key: &[u8], object: ObjectRow, current: bool) {
-    if current {
-        shard.put(Family::Current, keys::current(bucket, key), &object);
-    } else {
-        let name = keys::version(bucket, key, object.seq);
-        shard.put(Family::Versions, name, &VersionRow::Object(object));
-    }
+    versions::rewrite(shard, bucket, key, &VersionRow::Object(object), current);
+}
+
+/// As [`rewrite`], for a change that replicas follow.
+pub(crate) fn save_change(
+    shard: &mut Shard<'_>,
+    bucket: BucketId,
+    key: &[u8],
+    object: ObjectRow,
+    current: bool,
+    part: impl FnOnce(&mut Stamps) -> &mut u64,
+) -> Result<VersionRow, RowsError> {
+    let mut row = VersionRow::Object(object);
+    foreign::stamp(shard, bucket, &mut row, |stamps| vec![part(stamps)])?;
+    replicas::replicate(shard, bucket, key, &mut row)?;
+    versions::rewrite(shard, bucket, key, &row, current);
+    Ok(row)
 }
 
 /// The object a request means, and whether it is the current one.

@@ -2,15 +2,17 @@
 //! decoded once and written once.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use ids::{BucketId, Seq};
 use serde::Serialize;
 
+use super::queues::Subscriptions;
 use crate::model::{BucketConfig, Totals, Versioning};
 use crate::reply::{Done, Refusal};
 use crate::rows::{Family, Overlay, ReadRows, RowChange, RowsError};
 use crate::values::Counters;
-use crate::{APPLY_VERSION, codec, keys, read};
+use crate::{APPLY_VERSION, RELEASE_0_4_SINCE, codec, keys, read};
 
 /// Why a command did not come to its end.
 #[derive(Debug)]
@@ -50,6 +52,7 @@ fn decided_by_newer(version: u32) -> RowsError {
 struct OpenBucket {
     config: BucketConfig,
     config_changed: bool,
+    subscriptions: Option<Rc<Subscriptions>>,
     totals_before: Totals,
     totals: Totals,
 }
@@ -60,6 +63,8 @@ pub(crate) struct Shard<'a> {
     pub(crate) counters: Counters,
     counters_before: Counters,
     apply_version: u32,
+    /// The command deletes by a rule, and not for a client.
+    pub(crate) is_expiring: bool,
     /// Rows that the entry may still take out of what ended.
     spare: usize,
     buckets: BTreeMap<BucketId, OpenBucket>,
@@ -77,6 +82,7 @@ impl<'a> Shard<'a> {
             counters_before: counters.clone(),
             counters,
             apply_version,
+            is_expiring: false,
             spare,
             buckets: BTreeMap::new(),
         })
@@ -130,8 +136,18 @@ impl<'a> Shard<'a> {
 
     pub(crate) fn config_mut(&mut self, bucket: BucketId) -> Result<&mut BucketConfig, RowsError> {
         let open = self.bucket(bucket)?;
-        open.config_changed = true;
+        (open.config_changed, open.subscriptions) = (true, None);
         Ok(&mut open.config)
+    }
+
+    /// The bucket's replication and notification rules.
+    pub(crate) fn subscriptions(&mut self, bucket: BucketId) -> Result<Option<Rc<Subscriptions>>, RowsError> {
+        let applies = self.applies(RELEASE_0_4_SINCE);
+        let open = self.bucket(bucket)?;
+        if applies && open.subscriptions.is_none() {
+            open.subscriptions = Subscriptions::of(&open.config).map(Rc::new);
+        }
+        Ok(open.subscriptions.clone())
     }
 
     pub(crate) fn totals_mut(&mut self, bucket: BucketId) -> Result<&mut Totals, RowsError> {
@@ -156,6 +172,7 @@ impl<'a> Shard<'a> {
             let open = OpenBucket {
                 config,
                 config_changed: false,
+                subscriptions: None,
                 totals_before: totals,
                 totals,
             };

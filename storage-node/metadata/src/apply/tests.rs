@@ -19,6 +19,7 @@ mod records;
 mod release_log;
 mod streams;
 mod system;
+mod transfers;
 mod upgrade;
 mod versions;
 

@@ -5,9 +5,9 @@ use ids::{BucketId, MultipartId};
 
 use super::conditions::check;
 use super::conditions::{check_key, check_metadata, etag};
-use super::objects::become_latest;
+use super::objects::{add_object, next_place};
 use super::shard::{Fault, Shard};
-use super::{buckets, changes, endings, locks, quota, streams};
+use super::{buckets, changes, endings, foreign, locks, quota, streams};
 use crate::command::{Command, CompletedPart, Condition, NewUpload};
 use crate::extensions::Extensions;
 use crate::model::{
@@ -15,6 +15,7 @@ use crate::model::{
     Versioning,
 };
 use crate::multipart::multipart_etag;
+use crate::outbox::EventKind;
 use crate::reply::{Done, Refusal};
 use crate::rows::{Family, ReadRows, RowsError};
 use crate::values::CompletedRow;
@@ -36,7 +37,7 @@ pub(crate) fn create(
     }
     buckets::check_encrypted(shard, bucket, &new.extensions)?;
     // The default retention begins when the upload is completed.
-    locks::of_new_version(shard, bucket, &new.attributes, &new.extensions)?;
+    locks::of_new_version(shard, bucket, &new.attributes, &new.extensions, &Condition::Always)?;
     let replaces = read::current(&shard.rows, bucket, key)?.is_some();
     quota::check(shard, bucket, &Condition::Always, replaces, 1)?;
     let row = UploadRow {
@@ -154,11 +155,17 @@ pub(crate) fn complete(shard: &mut Shard<'_>, command: &Command) -> Result<Done,
     let current = read::current(&shard.rows, *bucket, key)?;
     check(condition, etag(current.as_ref()))?;
     let modified_ms = changes::time_of(shard, *bucket, key, current.as_ref(), condition)?;
-    let listed = choose_parts(shard, *upload, parts, row.checksum, *part_bytes_min)?;
+    // A client could otherwise get the lock and metadata of a foreign version for its own data.
+    if row.extensions.upload_for() != condition.foreign().map(|foreign| foreign.seq) {
+        return Err(Refusal::NoSuchUpload.into());
+    }
+    foreign::admit(shard, *bucket, key, condition, false)?;
+    let part_bytes_min = condition.foreign().map_or(*part_bytes_min, |_| 0);
+    let listed = choose_parts(shard, *upload, parts, row.checksum, part_bytes_min)?;
     check_checksum(checksum.as_ref(), row.checksum)?;
     let size = listed.iter().map(|part| part.size()).sum();
     quota::check(shard, *bucket, condition, current.is_some(), size)?;
-    let extensions = locks::of_new_version(shard, *bucket, &row.attributes, &row.extensions)?;
+    let extensions = locks::of_new_version(shard, *bucket, &row.attributes, &row.extensions, condition)?;
 
     let mut others = read::part_numbers(&shard.rows, *upload, usize::MAX)?;
     others.retain(|number| listed.binary_search_by_key(number, |part| part.number).is_err());
@@ -169,7 +176,7 @@ pub(crate) fn complete(shard: &mut Shard<'_>, command: &Command) -> Result<Done,
     };
     shard.put(Family::Manifests, keys::manifest(*upload), &manifest);
     let object = ObjectRow {
-        seq: shard.next_seq(),
+        seq: next_place(shard, *bucket, key, condition)?,
         null: versioning != Versioning::Enabled,
         modified_ms,
         size,
@@ -182,7 +189,7 @@ pub(crate) fn complete(shard: &mut Shard<'_>, command: &Command) -> Result<Done,
         tags: row.tags.clone(),
         extensions,
     };
-    become_latest(shard, *bucket, key, current, versioning, &object)?;
+    let object = add_object(shard, *bucket, key, current, condition, object, EventKind::Complete)?;
     remember(shard, *bucket, key, row, &object)?;
     Ok(Done::Completed(Box::new(object)))
 }

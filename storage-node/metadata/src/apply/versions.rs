@@ -5,6 +5,7 @@
 //! latest is a marker:    Current(key) absent    Versions(key) = the marker, then all older ones
 //! no version:            neither
 //! Nulls(key) = where in Versions the null version or null marker is; absent when it is the current object or none
+//! Nulls(key, id) = the place of the version that has this id from another store
 //! ```
 //! A key has at most one null version or marker. Everything that leaves `Current` or `Versions` releases its bytes.
 //!
@@ -16,15 +17,63 @@ use ids::BucketId;
 
 use super::classes::{self, Count};
 use super::shard::Shard;
-use super::{changes, streams};
-use crate::model::{MarkerRow, ObjectRow, VersionRow, Versioning};
+use super::{changes, replicas, streams};
+use crate::extensions::Extensions;
+use crate::foreign::IdDigest;
+use crate::model::{ObjectRow, VersionRow, Versioning};
+use crate::read::Selected;
 use crate::rows::{Family, RowsError};
 use crate::values::NullRow;
 use crate::{keys, read};
 
+/// Adds a version as the key's latest.
+pub(crate) fn push(
+    shard: &mut Shard<'_>,
+    bucket: BucketId,
+    key: &[u8],
+    current: Option<ObjectRow>,
+    versioning: Versioning,
+    row: &VersionRow,
+) -> Result<(), RowsError> {
+    hide_latest(shard, bucket, key, current, versioning)?;
+    match row {
+        VersionRow::Object(object) => set_current(shard, bucket, key, object),
+        VersionRow::Marker(_) => add_noncurrent(shard, bucket, key, row),
+    }
+}
+
+/// Ends any version. The next one becomes the latest if this one was.
+pub(crate) fn end(shard: &mut Shard<'_>, bucket: BucketId, key: &[u8], selected: &Selected) -> Result<(), RowsError> {
+    match &selected.row {
+        VersionRow::Object(object) if selected.current => end_current(shard, bucket, key, object)?,
+        row => end_noncurrent(shard, bucket, key, row)?,
+    }
+    if selected.current || read::current(&shard.rows, bucket, key)?.is_none() {
+        promote(shard, bucket, key)?;
+    }
+    Ok(())
+}
+
+pub(crate) fn rewrite(shard: &mut Shard<'_>, bucket: BucketId, key: &[u8], row: &VersionRow, is_latest: bool) {
+    match row {
+        VersionRow::Object(object) if is_latest => shard.put(Family::Current, keys::current(bucket, key), object),
+        row => shard.put(Family::Versions, keys::version(bucket, key, row.seq()), row),
+    }
+}
+
+/// Removes the rows that point to a version that ends.
+fn unlink(shard: &mut Shard<'_>, bucket: BucketId, key: &[u8], extensions: &Extensions) -> Result<(), RowsError> {
+    if let Some(id) = extensions.version_id() {
+        shard
+            .rows
+            .remove(Family::Nulls, keys::foreign_id(bucket, key, IdDigest::of(&id)));
+    }
+    replicas::forget(shard, bucket, extensions)
+}
+
 /// Makes way for a new latest version: `current` becomes noncurrent, or ends when the newcomer replaces the null
 /// version. Afterwards the key has no row in `Current`.
-pub(crate) fn hide_latest(
+fn hide_latest(
     shard: &mut Shard<'_>,
     bucket: BucketId,
     key: &[u8],
@@ -45,28 +94,13 @@ pub(crate) fn hide_latest(
 }
 
 /// Makes an object the current one. The place must be free (see [`hide_latest`]).
-pub(crate) fn set_current(
-    shard: &mut Shard<'_>,
-    bucket: BucketId,
-    key: &[u8],
-    object: &ObjectRow,
-) -> Result<(), RowsError> {
+fn set_current(shard: &mut Shard<'_>, bucket: BucketId, key: &[u8], object: &ObjectRow) -> Result<(), RowsError> {
     shard.put(Family::Current, keys::current(bucket, key), object);
     let totals = shard.totals_mut(bucket)?;
     totals.objects += 1;
     totals.bytes += object.size;
     classes::count(shard, bucket, object, true, Count::Add)?;
     changes::written(shard, bucket, key)
-}
-
-/// Adds a delete marker. The place of the latest must be free.
-pub(crate) fn add_marker(
-    shard: &mut Shard<'_>,
-    bucket: BucketId,
-    key: &[u8],
-    marker: MarkerRow,
-) -> Result<(), RowsError> {
-    add_noncurrent(shard, bucket, key, &VersionRow::Marker(marker))
 }
 
 /// Ends the current object: its row and its bytes.
@@ -77,17 +111,14 @@ pub(crate) fn end_current(
     object: &ObjectRow,
 ) -> Result<(), RowsError> {
     take_current(shard, bucket, key, object)?;
+    unlink(shard, bucket, key, &object.extensions)?;
     streams::release(shard, bucket, key, object)
 }
 
 /// Ends a noncurrent version or marker: its row and its bytes.
-pub(crate) fn end_noncurrent(
-    shard: &mut Shard<'_>,
-    bucket: BucketId,
-    key: &[u8],
-    row: &VersionRow,
-) -> Result<(), RowsError> {
+fn end_noncurrent(shard: &mut Shard<'_>, bucket: BucketId, key: &[u8], row: &VersionRow) -> Result<(), RowsError> {
     take_noncurrent(shard, bucket, key, row)?;
+    unlink(shard, bucket, key, row.extensions())?;
     match row {
         VersionRow::Object(object) => streams::release(shard, bucket, key, object),
         VersionRow::Marker(_) => Ok(()),
@@ -95,7 +126,7 @@ pub(crate) fn end_noncurrent(
 }
 
 /// After the latest version ended: when the newest that remains is an object, it becomes the current one.
-pub(crate) fn promote(shard: &mut Shard<'_>, bucket: BucketId, key: &[u8]) -> Result<(), RowsError> {
+fn promote(shard: &mut Shard<'_>, bucket: BucketId, key: &[u8]) -> Result<(), RowsError> {
     let newest = read::newest_noncurrent(&shard.rows, bucket, key)?;
     if let Some(row @ VersionRow::Object(_)) = newest {
         take_noncurrent(shard, bucket, key, &row)?;
@@ -126,7 +157,12 @@ fn end_noncurrent_null(shard: &mut Shard<'_>, bucket: BucketId, key: &[u8]) -> R
     }
 }
 
-fn add_noncurrent(shard: &mut Shard<'_>, bucket: BucketId, key: &[u8], row: &VersionRow) -> Result<(), RowsError> {
+pub(crate) fn add_noncurrent(
+    shard: &mut Shard<'_>,
+    bucket: BucketId,
+    key: &[u8],
+    row: &VersionRow,
+) -> Result<(), RowsError> {
     shard.put(Family::Versions, keys::version(bucket, key, row.seq()), row);
     if row.is_null() {
         shard.put(

@@ -6,6 +6,7 @@ use super::rules::midnight_after;
 use super::{Action, Expired, Rules, Target};
 use crate::class::{Classes, Tier};
 use crate::model::{ObjectRow, VersionRow};
+use crate::outbox::{self, Progress, QueueId, Replica};
 use crate::rows::{Family, ReadRows, RowsError};
 use crate::{keys, read};
 
@@ -20,6 +21,8 @@ pub(crate) struct Evaluation {
     pub(crate) trusted_ms: u64,
     pub(crate) day_ms: u64,
     pub(crate) classes: Classes,
+    /// Any version may yet be queued for replication.
+    pub(crate) is_scanning: bool,
 }
 
 /// Whether the version id is `null`, the size, the rule, and the new tier of a version that is not deleted.
@@ -88,8 +91,8 @@ impl Evaluation {
         let version = |seq| read::get::<VersionRow>(rows, Family::Versions, &keys::version(self.bucket, key, seq));
         let current = read::current(rows, self.bucket, key)?;
         let since_ms = match current.as_ref().filter(|object| object.seq == newer) {
-            Some(object) => Some(object.modified_ms),
-            None => version(newer)?.as_ref().map(VersionRow::modified_ms),
+            Some(object) => Some(object.modified_ms.max(object.extensions.arrived_ms())),
+            None => version(newer)?.map(|row| row.modified_ms().max(row.extensions().arrived_ms())),
         };
         let (Some(row), Some(since_ms), true) = (version(seq)?, since_ms, newer > seq) else {
             return Ok(None);
@@ -97,7 +100,7 @@ impl Evaluation {
         // Container sync can date a newer version before this one.
         let since_ms = since_ms.max(row.modified_ms());
         let object = row.object();
-        let is_locked = object.is_some_and(|object| object.extensions.lock().protects_at(self.trusted_ms));
+        let is_locked = row.extensions().lock().protects_at(self.trusted_ms) || self.awaits_replication(rows, &row)?;
         let newer_count = self.count_newer(rows, key, &row, current.is_some())?;
         let is_due = |days, keep: Option<u8>| self.have_passed(since_ms, days) && newer_count >= keep.unwrap_or(0);
         let expiry = self.rules.earliest(key, object.map(Into::into), |action| match action {
@@ -116,6 +119,20 @@ impl Evaluation {
             Some((rule, Some(tier)))
         });
         Ok(outcome.map(|(rule, tier)| (row.is_null(), object.map_or(0, |object| object.size), rule, tier)))
+    }
+
+    /// Whether a destination of the bucket lacks the version.
+    fn awaits_replication(&self, rows: &dyn ReadRows, row: &VersionRow) -> Result<bool, RowsError> {
+        for Replica {
+            destination, progress, ..
+        } in row.extensions().replicas()
+        {
+            let bucket = self.bucket;
+            if progress != Progress::Completed && outbox::queue(rows, QueueId { bucket, destination })?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(self.is_scanning)
     }
 
     /// The number of noncurrent versions that are newer than `row`, as far as a rule asks for it.
@@ -156,6 +173,9 @@ impl Evaluation {
         let ([VersionRow::Marker(marker)], None) = (&versions[..], read::current(rows, self.bucket, key)?) else {
             return Ok(None);
         };
+        if self.awaits_replication(rows, &versions[0])? {
+            return Ok(None);
+        }
         let expiry = self.rules.earliest(key, None, |action| match action {
             Action::ExpireLoneMarkers(true) => Some(0),
             other => other.expiry_ms(marker.modified_ms, self.day_ms),

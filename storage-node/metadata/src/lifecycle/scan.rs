@@ -89,6 +89,7 @@ pub(crate) fn page(
         trusted_ms: at_ms,
         day_ms,
         classes: classes.clone(),
+        is_scanning: crate::outbox::is_scanning(rows, bucket)?,
     };
     let Cursor { phase, mut kept, .. } = cursor.clone();
     let Some((family, start, end)) = phase.range(bucket, &evaluation.rules, &cursor.from) else {

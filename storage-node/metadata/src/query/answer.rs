@@ -10,7 +10,7 @@ use crate::lifecycle::scan;
 use crate::model::{BucketInfo, VersionRow, VersionSelector, Versioning};
 use crate::reply::Refusal;
 use crate::rows::{ReadRows, RowsError};
-use crate::{PAGE_MAX, PARTS_MAX, read};
+use crate::{PAGE_MAX, PARTS_MAX, outbox, read};
 
 /// Answers a query. It costs a bounded number of rows: a page is never larger than [`PAGE_MAX`] entries and a few MiB,
 /// and no listing reads what it does not show (CON-2: what an acknowledged batch wrote is in `rows`).
@@ -130,6 +130,8 @@ pub fn answer(rows: &dyn ReadRows, query: &Query) -> Result<Answer, RowsError> {
                 |bucket: &ids::BucketId| Ok((read::bucket_totals(rows, *bucket)?, read::class_totals(rows, *bucket)?));
             Found::ClassTotals(buckets.iter().map(of).collect::<Result<_, RowsError>>()?)
         }
+        Query::Queues { after, with_work } => Found::Queues(outbox::queues(rows, *after, *with_work)?),
+        Query::Queued { queue, from, limit } => Found::Queued(outbox::entries(rows, *queue, *from, *limit)?),
         Query::ShortOf { write } => Found::ShortOf(streams::short_of(rows, *write)?),
     };
     Ok(Ok(found))
@@ -160,6 +162,10 @@ fn get_object(
     };
     let object = match selected {
         None => return Ok(Err(read::absent(version))),
+        // `Refusal::Deleted` has no room for this id, so the caller looks the marker up.
+        Some(VersionRow::Marker(marker)) if marker.extensions.version_id().is_some() => {
+            return Ok(Err(Refusal::IsDeleteMarker));
+        }
         Some(VersionRow::Marker(marker)) => return Ok(Err(read::hidden(version, &marker))),
         Some(VersionRow::Object(object)) => object,
     };

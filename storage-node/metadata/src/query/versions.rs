@@ -34,7 +34,7 @@ struct Walk {
     ended: bool,
 }
 
-pub(super) fn list(rows: &dyn ReadRows, list: &ListVersions) -> Result<Page<(Key, VersionFound)>, RowsError> {
+pub(crate) fn list(rows: &dyn ReadRows, list: &ListVersions) -> Result<Page<(Key, VersionFound)>, RowsError> {
     let page = Page {
         entries: Vec::new(),
         prefixes: Vec::new(),

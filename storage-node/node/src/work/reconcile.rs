@@ -10,7 +10,7 @@ use ids::{BucketId, ShardId, WriteId};
 use metadata::command::{Command, Condition};
 use metadata::lock::LockChange;
 use metadata::model::{Key, VersionSelector};
-use metadata::query::{Found, ListUploads, ListVersions, Query, VersionFound};
+use metadata::query::{Found, ListUploads, ListVersions, Query};
 use metadata::reply::{Refusal, Reply};
 
 use super::{SHARD_DEADLINE, WorkContext};
@@ -99,12 +99,7 @@ async fn empty(context: &WorkContext, shard: ShardId, bucket: BucketId) -> Resul
     while let Ok(Found::Versions(page)) = ask(Query::ListVersions(versions.clone())).await? {
         let mut deletions = Vec::new();
         for (key, found) in page.entries {
-            let (seq, version) = match found {
-                VersionFound::Object { object, .. } if object.null => (object.seq, VersionSelector::Null),
-                VersionFound::Object { object, .. } => (object.seq, VersionSelector::Id(object.seq)),
-                VersionFound::Marker { marker, .. } if marker.null => (marker.seq, VersionSelector::Null),
-                VersionFound::Marker { marker, .. } => (marker.seq, VersionSelector::Id(marker.seq)),
-            };
+            let (seq, version) = (found.seq(), found.selector());
             (versions.after, versions.after_version) = (Some(key.clone()), Some(seq));
             deletions.push(delete(context, shard, bucket, key, version));
         }

@@ -231,8 +231,8 @@ impl<'de> Deserializer<'de> for Sampler<'_> {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        // An option that has gained variants gives the samples that it gave before.
-        if name == "Option" {
+        // An option or a bool that has gained variants gives the samples that it gave before.
+        if ["Option", "bool"].contains(&name) {
             let mut order = variants.to_vec();
             order.swap(0, 1);
             let taken = self.choose(None, &order);

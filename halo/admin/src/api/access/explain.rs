@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use store::{Class, StoreError, VersionSelector};
 
 use crate::api::AdminParts;
-use crate::api::handlers::{Answer, Parts, context, named_bucket, parse_version};
+use crate::api::handlers::{Answer, Parts, context, named_bucket, named_version};
 use crate::api::refusal::{ApiError, Document};
 
 const CONTEXT_ENTRIES_MAX: usize = 64;
@@ -203,8 +203,7 @@ impl Target {
         target.bucket = AccessRecords::new(parts.store.clone()).current(&cx, &bucket).await?;
         let Some(key) = key else { return Ok(target) };
         let version = match Context::get(&wanted.context, Key::VersionId) {
-            Some(Value::Text(id)) if id == "null" => VersionSelector::Null,
-            Some(Value::Text(id)) => VersionSelector::Id(parse_version(&id)?),
+            Some(Value::Text(id)) => named_version(&id)?,
             _ => VersionSelector::Latest,
         };
         match parts.store.object(&cx, &bucket, key.as_bytes(), version).await {

@@ -160,7 +160,7 @@ fn public_object((key, version): &(Vec<u8>, VersionFound)) -> Option<PublicObjec
     let grants = acl.grants.iter().filter(|grant| grant.grantee.is_public());
     Some(PublicObject {
         key: String::from_utf8_lossy(key).into_owned(),
-        version: version_text(object.seq, object.null),
+        version: object.version_id(),
         permissions: grants.map(|grant| grant.permission.as_str().to_owned()).collect(),
     })
 }

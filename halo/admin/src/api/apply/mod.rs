@@ -14,6 +14,7 @@ use halo_cli::admin_documents::DeclarationsStatus;
 use http::StatusCode;
 use identity::IdentityError;
 use node::health::ProblemLine;
+pub(super) use users::{has_document, set_document};
 
 use super::AdminParts;
 use super::handlers::{Answer, Parts};
@@ -54,7 +55,7 @@ pub(super) fn warning(parts: &AdminParts) -> Option<ProblemLine> {
     })
 }
 
-async fn project(parts: &AdminParts, given: &str) -> Result<String, ApiError> {
+pub(super) async fn project(parts: &AdminParts, given: &str) -> Result<String, ApiError> {
     match parts.directory.project_meant(given).await {
         Err(IdentityError::NoSuchProject) if given == FIRST_PROJECT => Err(ApiError::new(
             StatusCode::SERVICE_UNAVAILABLE,
@@ -86,7 +87,7 @@ fn listed(items: impl Iterator<Item = String>) -> String {
         .unwrap_or_else(|| "none".to_owned())
 }
 
-fn invalid(sentence: String) -> ApiError {
+pub(super) fn invalid(sentence: String) -> ApiError {
     ApiError::new(StatusCode::BAD_REQUEST, sentence)
 }
 

@@ -90,11 +90,7 @@ impl Plan<'_> {
             match entities.find(Kind::Policy, name).await? {
                 Some(found) if has_document(&found, text) => {}
                 Some(mut policy) => {
-                    let versions = &mut policy.versions;
-                    versions.default = versions.add(text, now_ms);
-                    if versions.all.len() > VERSIONS_MAX {
-                        versions.all.pop_first();
-                    }
+                    set_document(&mut policy, text, now_ms);
                     entities.save(policy).await?;
                 }
                 None => {
@@ -277,7 +273,15 @@ fn document_of(policy: &Policy) -> Result<String, String> {
     Ok(text)
 }
 
-fn has_document(policy: &Entity, text: &str) -> bool {
+pub(crate) fn set_document(policy: &mut Entity, text: &str, now_ms: u64) {
+    let versions = &mut policy.versions;
+    versions.default = versions.add(text, now_ms);
+    if versions.all.len() > VERSIONS_MAX {
+        versions.all.pop_first();
+    }
+}
+
+pub(crate) fn has_document(policy: &Entity, text: &str) -> bool {
     let versions = &policy.versions;
     versions
         .all

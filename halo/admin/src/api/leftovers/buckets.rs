@@ -1,10 +1,10 @@
 //! The buckets of deleted projects.
 
-use ids::{BucketId, Seq};
+use ids::BucketId;
 use metadata::query::{ListUploads, ListVersions, VersionFound};
 
 use serde::{Deserialize, Serialize};
-use store::{Bucket, Condition, Key, StoreError, VersionSelector};
+use store::{Bucket, Condition, Key, StoreError};
 
 use super::{Leftover, LeftoverKind, Purged};
 use crate::api::AdminParts;
@@ -76,13 +76,13 @@ pub(super) async fn purge(
     let last = page.entries.last().filter(|_| page.more);
 
     // The newest version of a key goes last. Otherwise a locked version below it would be served again.
-    let (newest, older): (Vec<_>, Vec<_>) = page.entries.iter().partition(|(_, version)| place(version).1);
+    let (newest, older): (Vec<_>, Vec<_>) = page.entries.iter().partition(|(_, version)| version.is_latest());
     let mut kept = delete(parts, &bucket, older, &mut purged).await?;
     kept.extend(last.map(|(key, _)| key));
     let newest = newest.into_iter().filter(|(key, _)| !kept.contains(&key)).collect();
     delete(parts, &bucket, newest, &mut purged).await?;
 
-    purged.next = last.map(|(key, version)| Cursor(key.clone(), version_text(place(version).0, false)));
+    purged.next = last.map(|(key, version)| Cursor(key.clone(), version_text(version.seq(), false)));
     if purged.next.is_none() {
         purged.deleted = match parts.store.delete_bucket(&context(parts, project), &bucket).await {
             Err(StoreError::BucketNotEmpty) => false,
@@ -90,22 +90,6 @@ pub(super) async fn purge(
         };
     }
     Ok(purged)
-}
-
-/// A version's id, and whether it is its key's newest.
-fn place(version: &VersionFound) -> (Seq, bool) {
-    match version {
-        VersionFound::Object { object, latest } => (object.seq, *latest),
-        VersionFound::Marker { marker, latest } => (marker.seq, *latest),
-    }
-}
-
-fn selector(version: &VersionFound) -> VersionSelector {
-    match version {
-        VersionFound::Object { object, .. } if object.null => VersionSelector::Null,
-        VersionFound::Marker { marker, .. } if marker.null => VersionSelector::Null,
-        _ => VersionSelector::Id(place(version).0),
-    }
 }
 
 /// Returns the keys of those that are locked.
@@ -117,7 +101,7 @@ async fn delete<'a>(
 ) -> Result<Vec<&'a Key>, StoreError> {
     let deletions = versions
         .iter()
-        .map(|(key, version)| (key.clone(), selector(version), Condition::Always))
+        .map(|(key, version)| (key.clone(), version.selector(), Condition::Always))
         .collect();
     let cx = context(parts, &bucket.info.project);
     let results = parts.store.delete_objects(&cx, bucket, deletions).await;

@@ -9,7 +9,7 @@ use client::{MetadataPlane, summary_of};
 use http::StatusCode;
 use ids::{BucketId, MultipartId, Seq, ShardId, WriteId};
 use metadata::model::Body;
-use metadata::query::{Found, ListUploads, ListVersions, Query, VersionFound};
+use metadata::query::{Found, ListUploads, ListVersions, Query};
 use metadata::reply::Refusal;
 use node::work::lost_streams::lost_among;
 use node::work::passes::{self, RestoreCheck};
@@ -171,16 +171,9 @@ fn entries(found: Option<Found>) -> (Vec<Entry>, bool) {
     match found {
         Some(Found::Versions(page)) => {
             let entries = page.entries.into_iter().map(|(key, found)| {
-                let (seq, null, body) = match found {
-                    VersionFound::Object { object, .. } => (object.seq, object.null, object.body),
-                    VersionFound::Marker { marker, .. } => (marker.seq, false, Body::Inline),
-                };
-                let version = Some(if null {
-                    "null".to_owned()
-                } else {
-                    format!("{:016x}", seq.0)
-                });
-                let id = seq.0.into();
+                let row = found.into_row();
+                let body = row.object().map_or(Body::Inline, |object| object.body.clone());
+                let (id, version) = (row.seq().0.into(), Some(row.version_id()));
                 Entry { key, id, version, body }
             });
             (entries.collect(), page.more)

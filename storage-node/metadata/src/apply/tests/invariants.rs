@@ -109,6 +109,7 @@ fn check_keys(rows: &MemoryRows) -> BTreeMap<Place, ObjectRow> {
 fn check_nulls(rows: &MemoryRows, nulls: &BTreeMap<(BucketId, Vec<u8>), Seq>) {
     let found: BTreeMap<_, _> = all::<NullRow>(rows, Family::Nulls)
         .into_iter()
+        .filter(|(name, _)| name.ends_with(&[0, 0]))
         .map(|(name, row)| {
             let mut version = name.clone();
             version.extend_from_slice(&[0; 8]);

@@ -137,6 +137,7 @@ impl MVersion {
             VersionSelector::Latest => true,
             VersionSelector::Null => self.null,
             VersionSelector::Id(seq) => !self.null && self.seq == seq.0,
+            VersionSelector::Foreign(_) => false,
         }
     }
 }

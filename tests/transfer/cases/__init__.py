@@ -1,0 +1,1 @@
+"""The cases of `run.py`, one in each module."""
