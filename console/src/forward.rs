@@ -97,6 +97,9 @@ fn is_admin_route(method: &str, route: &[&str]) -> bool {
     match (method, route) {
         ("GET", ["buckets" | "overview" | "quota" | "traffic"] | ["compute", "copies" | "hosts"]) => true,
         ("GET", ["access", "public"]) => true,
+        ("GET", ["deliveries" | "endpoints" | "imports"]) => true,
+        ("POST", ["imports", "start" | "pause" | "verify" | "problems" | "finish"]) => true,
+        ("POST", ["replication", "resend"]) => true,
         ("DELETE", ["compute", "copies", _, _]) => true,
         (
             "POST",

@@ -59,6 +59,24 @@ export type ContinuousState = {
   error: string | null;
 };
 
+export type Deliveries = {
+  replication: Array<DeliveryLine>;
+  events: Array<DeliveryLine>;
+};
+
+export type DeliveryLine = {
+  bucket: string;
+  project: string;
+  destination: string;
+  backlog: number;
+  lag_s: number;
+  scanning: boolean;
+  failed: number;
+  failure: string | null;
+  dropped: number;
+  error: string | null;
+};
+
 export type DeviceChanged = {
   done: string;
   warnings?: Array<string>;
@@ -77,6 +95,20 @@ export type DeviceLine = {
   segments: number;
   corrupt_records: number;
   compared_ms: number | null;
+};
+
+export type EndpointKind = "halo" | "s3" | "webhook" | "amqp";
+
+export type EndpointLine = {
+  name: string;
+  kind: EndpointKind;
+  server: string;
+  arn: string;
+  projects: Array<string>;
+};
+
+export type EndpointLines = {
+  endpoints: Array<EndpointLine>;
 };
 
 export type Failed = {
@@ -123,6 +155,37 @@ export type HostView = {
   disabled_reason: string | null;
   forced_down: boolean;
   live: LiveFigures | null;
+};
+
+export type Import = {
+  bucket: string;
+  project: string;
+  remote: string;
+  source: string;
+  state: ImportState;
+  pass: PassKind;
+  started_ms: number;
+  progress: PassProgress;
+  bytes_per_s: number | null;
+  error: string | null;
+  notes: Array<string>;
+};
+
+export type ImportProblem = {
+  key: string;
+  version: string;
+  reason: string;
+};
+
+export type ImportProblems = {
+  problems: Array<ImportProblem>;
+  next: string | null;
+};
+
+export type ImportState = "running" | "paused" | "idle";
+
+export type Imports = {
+  imports: Array<Import>;
 };
 
 export type LastPasses = {
@@ -204,6 +267,18 @@ export type NodeLine = {
 export type Overview = {
   status: FullStatus;
   activity: Activity | null;
+};
+
+export type PassKind = "copy" | "copy_details" | "verify" | "verify_data";
+
+export type PassProgress = {
+  versions: number;
+  copied: number;
+  bytes: number;
+  updated: number;
+  removed: number;
+  postponed: number;
+  problems: number;
 };
 
 export type Placement = {

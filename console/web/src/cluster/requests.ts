@@ -8,7 +8,7 @@ const FRESH_MS = 10_000;
 let freshUntil = 0;
 
 /** A request that hangs must not leave "healthy" on the page. */
-function poll<T>(api: Api, path: string, query?: Query): Promise<T> {
+export function poll<T>(api: Api, path: string, query?: Query): Promise<T> {
   const signal = AbortSignal.timeout(RESPONSE_MS_MAX);
   return api.json<T>("GET", `admin/v1/${path}`, { query, signal }).catch((error: unknown) => {
     throw signal.aborted ? unreachable() : error;

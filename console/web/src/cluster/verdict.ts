@@ -49,6 +49,10 @@ const CAUSES: Record<string, string> = {
   host_down: "a VM host is down",
   host_cannot_enforce_networks: "a VM host needs an upgrade",
   host_network_error: "a VM host has a network error",
+  import_stopped: "an import has stopped",
+  delivery_behind: "replicas or events are delayed",
+  replicas_failed: "some versions were not replicated",
+  events_dropped: "events were dropped",
 };
 
 export function causeOf(kind: string): string {

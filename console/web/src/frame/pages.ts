@@ -5,6 +5,7 @@ import { area as images } from "../images/area";
 import { area as network } from "../network/area";
 import { area as permissions } from "../permissions/area";
 import { area as storage } from "../storage/area";
+import { area as transfers } from "../transfers/area";
 import { area as usage } from "../usage/area";
 import { area as volumes } from "../volumes/area";
 import type { PageRoute } from "./area";
@@ -13,6 +14,7 @@ import type { PageRoute } from "./area";
 export const PAGES: PageRoute[] = [
   ...storage,
   ...cluster,
+  ...transfers,
   ...compute,
   ...volumes,
   ...images,

@@ -46,7 +46,7 @@ export function BucketPage({ prefix = "", deleted, menu = [], button, children }
   const canConnect = useCanConnect();
   const summary = buckets.data?.find(({ name }) => name === bucket.name);
   const totals = summary && `${prefix && "Whole bucket: "}${plural(summary.objects, "object")} · ${exactSize(summary.bytes)}`;
-  const tabs = ["Settings", "Permissions", "Lifecycle", "CORS", "Uploads"].map((label) => ({
+  const tabs = ["Settings", "Permissions", "Lifecycle", "CORS", "Replication", "Notifications", "Uploads"].map((label) => ({
     label,
     to: `${bucket.url}/${label.toLowerCase()}`,
   }));

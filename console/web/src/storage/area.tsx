@@ -7,6 +7,7 @@ import { useBucket } from "./bucket";
 import { LinksPage } from "./links";
 import { FolderPage } from "./objects/FolderPage";
 import { ObjectPage } from "./objects/ObjectPage";
+import { NOTIFICATIONS, REPLICATION } from "./settings/deliveries";
 import { CORS, LIFECYCLE } from "./settings/lists";
 import { RulesPage, SettingsPage } from "./settings/SettingsPage";
 import { UnfinishedUploads } from "./upload";
@@ -27,6 +28,8 @@ const pages: Area = [
   { path: "buckets/:bucket/settings", element: <SettingsPage /> },
   { path: "buckets/:bucket/lifecycle", element: <RulesPage kind={LIFECYCLE} /> },
   { path: "buckets/:bucket/cors", element: <RulesPage kind={CORS} /> },
+  { path: "buckets/:bucket/replication", element: <RulesPage kind={REPLICATION} /> },
+  { path: "buckets/:bucket/notifications", element: <RulesPage kind={NOTIFICATIONS} /> },
   { path: "buckets/:bucket/uploads", element: <UploadsPage /> },
   { path: "links", element: <LinksPage />, nav: { group: "Storage", label: "Share links", icon: Link2 } },
 ];

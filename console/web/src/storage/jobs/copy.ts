@@ -83,7 +83,7 @@ async function copyObject(from: Place, to: Place, options: { replace: boolean; e
   if (!head) throw new Error("The file no longer exists.");
   const size = Number(head.get("content-length"));
   const source = {
-    "x-amz-copy-source": `${from.bucket.name}/${encodeURIComponent(from.key)}${from.version ? `?versionId=${from.version}` : ""}`,
+    "x-amz-copy-source": `${from.bucket.name}/${encodeURIComponent(from.key)}${from.version ? `?versionId=${encodeURIComponent(from.version)}` : ""}`,
     "x-amz-copy-source-if-match": head.get("etag")?.replace("W/", "") ?? "",
   };
   // S3 would store the copy of an encrypted object unencrypted, unless the bucket has a default.

@@ -27,6 +27,7 @@ function facts(head: Headers | undefined): Record<string, ReactNode> {
     ETag: head?.get("etag")?.replaceAll('"', ""),
     Encryption: head && (encryption === "AES256" ? "SSE-S3" : encryption ? "SSE-KMS" : "None"),
     "Storage class": amz("storage-class"),
+    Replication: amz("replication-status"),
     "Locked until": locked && (
       <>
         <Time value={locked} /> <Badge>{amz("object-lock-mode") === "COMPLIANCE" ? "Compliance" : "Governance"}</Badge>

@@ -14,7 +14,7 @@ import {
   visible,
 } from "../../ui";
 import { useBucket } from "../bucket";
-import { child, element, type Xml } from "../xml";
+import { child, children, element, type Xml } from "../xml";
 import { changeSetting, type SettingName, useSetting, withEntry } from "./document";
 
 /** A setting that is a list of rules or tags. */
@@ -30,6 +30,12 @@ export interface ListKind {
   nameOf: (entry: Xml) => string;
   fields: (entry: Xml) => ReactNode;
   changed: (entry: Xml, values: Values) => Xml;
+  /** Entries can only be added and deleted. */
+  noEdit?: boolean;
+  /** What deleting an entry does to the data. */
+  deletion?: string;
+  /** For a document that holds more than its entries. */
+  withEntry?: typeof withEntry;
 }
 
 export function SettingList({ kind }: { kind: ListKind }): ReactNode {
@@ -39,10 +45,10 @@ export function SettingList({ kind }: { kind: ListKind }): ReactNode {
   const canWrite = useCan()("s3:write_bucket");
   const show = useDialog();
   const listOf = (root: Xml): Xml => (wrapper ? (child(root, wrapper) ?? element(wrapper, [])) : root);
-  const rows = query.data && listOf(query.data.root).children;
+  const rows = query.data && children(listOf(query.data.root), blank.name);
   const save = (before?: Xml, after?: Xml): Promise<void> =>
     changeSetting(bucket, setting, (root) => {
-      const list = withEntry(listOf(root), before, after);
+      const list = (kind.withEntry ?? withEntry)(listOf(root), before, after);
       return wrapper ? element(root.name, [list.children.length > 0 && list]) : list;
     });
   const edit = (entry?: Xml): void =>
@@ -59,7 +65,7 @@ export function SettingList({ kind }: { kind: ListKind }): ReactNode {
   const remove = (entry: Xml): void =>
     show(
       <Confirm title={`Delete ${noun}`} submit="Delete" done={`Deleted the ${noun}.`} onSubmit={() => save(entry)}>
-        The {noun} “{visible(nameOf(entry))}” will be lost. Objects do not change.
+        The {noun} “{visible(nameOf(entry))}” will be lost. {kind.deletion ?? "Objects do not change."}
       </Confirm>,
     );
   return (
@@ -81,7 +87,7 @@ export function SettingList({ kind }: { kind: ListKind }): ReactNode {
         rowKey={(entry) => String(rows?.indexOf(entry))}
         rowName={nameOf}
         actions={(entry) => [
-          canWrite && { label: "Edit", onSelect: () => edit(entry) },
+          canWrite && !kind.noEdit && { label: "Edit", onSelect: () => edit(entry) },
           canWrite && { label: "Delete", danger: true, onSelect: () => remove(entry) },
         ]}
       />

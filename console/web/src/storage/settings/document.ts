@@ -11,6 +11,8 @@ const ROOTS = {
   lifecycle: "LifecycleConfiguration",
   encryption: "ServerSideEncryptionConfiguration",
   cors: "CORSConfiguration",
+  replication: "ReplicationConfiguration",
+  notification: "NotificationConfiguration",
   tagging: "Tagging",
   publicAccessBlock: "PublicAccessBlockConfiguration",
   ownershipControls: "OwnershipControls",
@@ -38,7 +40,9 @@ export function useSetting(bucket: Bucket, name: SettingName): UseQueryResult<Se
 export async function changeSetting(bucket: Bucket, name: SettingName, change: (root: Xml) => Xml): Promise<void> {
   const { root, headers } = await loadSetting(bucket, name);
   const changed = change(root);
-  const request = changed.children.length > 0 ? { method: "PUT", headers, body: toXml(changed) } : { method: "DELETE" };
+  // S3 has no DELETE for notifications.
+  const isPut = changed.children.length > 0 || name === "notification";
+  const request = isPut ? { method: "PUT", headers, body: toXml(changed) } : { method: "DELETE" };
   await s3(bucket, { query: { [name]: "" }, ...request });
 }
 

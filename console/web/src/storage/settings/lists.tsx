@@ -1,6 +1,6 @@
 import { Globe, Hourglass, Tag } from "lucide-react";
 import type { ReactNode } from "react";
-import { Badge, Checkbox, FieldGroup, FieldRow, Notice, SelectField, TextArea, TextField, visible } from "../../ui";
+import { Badge, Checkbox, type Column, FieldGroup, FieldRow, Notice, SelectField, TextArea, TextField, visible } from "../../ui";
 import { children, element, replaced, textOf, withText, type Xml } from "../xml";
 import { edited } from "./document";
 import { changedRule, describeActions, describeFilter, fieldPaths } from "./lifecycle-rule";
@@ -61,6 +61,12 @@ function lifecycleFields(rule: Xml): ReactNode {
   );
 }
 
+export const STATUS: Column<Xml> = {
+  header: "Status",
+  width: 28,
+  cell: (rule) => <Badge tone={textOf(rule, "Status") === "Enabled" ? "good" : "neutral"}>{textOf(rule, "Status")}</Badge>,
+};
+
 export const LIFECYCLE: ListKind = {
   setting: "lifecycle",
   title: "Lifecycle rules",
@@ -71,18 +77,14 @@ export const LIFECYCLE: ListKind = {
     { header: "Name", width: 36, cell: (rule) => textOf(rule, "ID") },
     { header: "Applies to", width: 44, priority: 2, cell: describeFilter },
     { header: "Effect", priority: 1, cell: describeActions },
-    {
-      header: "Status",
-      width: 28,
-      cell: (rule) => <Badge tone={textOf(rule, "Status") === "Enabled" ? "good" : "neutral"}>{textOf(rule, "Status")}</Badge>,
-    },
+    STATUS,
   ],
   nameOf: (rule) => textOf(rule, "ID"),
   fields: lifecycleFields,
   changed: (rule, values) => changedRule(rule, (name) => values.text(name)),
 };
 
-function texts(rule: Xml, name: string): string[] {
+export function texts(rule: Xml, name: string): string[] {
   return children(rule, name).map(({ text }) => text);
 }
 
