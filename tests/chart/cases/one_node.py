@@ -10,6 +10,8 @@ from kit.waiting import wait_for
 from kubernetes import SECONDS_MAX
 from release import ADMIN, processes, refusal, restarts
 
+IDLE_MIB_MAX = 150
+
 
 def run(world):
     with world.release("one") as release:
@@ -55,6 +57,7 @@ def run(world):
         check_service_account(release, admin)
         check_tls(release, admin)
         assert stored["secret_key"] not in release.log("halo-0") and secret not in release.log("halo-0")
+    assert idle_mib < IDLE_MIB_MAX or "debug" in world.halo.parts, idle_mib
     return {"idle memory, MiB": idle_mib}
 
 
