@@ -15,12 +15,18 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const PURGE_DELAY: mi_option_t = 15;
 /// Ten times mimalloc's own.
 const PURGE_DELAY_MS: c_long = 10_000;
+/// `mi_option_arena_max_object_size`: a larger allocation returns to the kernel when it is freed.
+const RETAINED_MAX: mi_option_t = 45;
+/// Above a chunk's buffers, and below the 19 MiB that hashing a password takes.
+const RETAINED_MAX_KIB: c_long = 18 << 10;
 
 /// Has freed memory kept for longer, unless `MIMALLOC_PURGE_DELAY` is set. To be called before a second thread runs.
 #[expect(unsafe_code, reason = "mimalloc's options are set through C alone")]
 pub fn keep_freed_memory() {
-    // SAFETY: the call stores one number in a table, and checks the index. No other thread reads the table yet.
-    unsafe { mi_option_set_default(PURGE_DELAY, PURGE_DELAY_MS) }
+    for (option, value) in [(PURGE_DELAY, PURGE_DELAY_MS), (RETAINED_MAX, RETAINED_MAX_KIB)] {
+        // SAFETY: the call stores one number in a table, and checks the index. No other thread reads the table yet.
+        unsafe { mi_option_set_default(option, value) }
+    }
 }
 
 #[cfg(test)]
@@ -31,6 +37,11 @@ mod tests {
 
     const EXPECTED: &str = "EXPECTED_PURGE_DELAY_MS";
 
+    fn resident_pages() -> u64 {
+        let sizes = std::fs::read_to_string("/proc/self/statm").unwrap();
+        sizes.split(' ').nth(1).unwrap().parse().unwrap()
+    }
+
     /// mimalloc reads its variables when a program is loaded, so each case runs in a process of its own. The second one shows that
     /// the option's number is still right.
     #[test]
@@ -38,6 +49,10 @@ mod tests {
     fn freed_memory_is_kept_for_ten_seconds_unless_the_environment_says_otherwise() {
         if let Ok(expected) = std::env::var(EXPECTED) {
             keep_freed_memory();
+            let large = std::hint::black_box(vec![1_u8; 19 << 20]);
+            let before = resident_pages();
+            drop(large);
+            assert!(resident_pages() < before, "a large allocation was retained");
             // SAFETY: the call reads one number, and nobody writes it meanwhile.
             let delay = unsafe { libmimalloc_sys::mi_option_get(PURGE_DELAY) };
             return assert_eq!(delay.to_string(), expected);
