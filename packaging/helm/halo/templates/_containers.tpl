@@ -161,8 +161,8 @@ livenessProbe:
   terminationGracePeriodSeconds: 30
 readinessProbe:
   httpGet: {path: /readyz, port: metrics}
-  periodSeconds: 2
+  periodSeconds: 1
   timeoutSeconds: 5
-  failureThreshold: 5
+  failureThreshold: 10
 {{- end }}
 {{- end }}
