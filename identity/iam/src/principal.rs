@@ -84,6 +84,12 @@ impl Principal {
         }
     }
 
+    /// The ids of the project and the user, which are never reused.
+    #[must_use]
+    pub fn holder(&self) -> String {
+        format!("{}/{}", self.project, self.actor().user.unwrap_or_default())
+    }
+
     /// The caller as the audit log names it.
     #[must_use]
     pub fn actor(&self) -> Actor {

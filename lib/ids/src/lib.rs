@@ -72,7 +72,7 @@ number_id! {
     BucketId
 }
 number_id! {
-    /// A version's sort position: a counter of its shard, advanced in `apply`. Larger is newer.
+    /// A version's sort position: a counter of its shard, or a time in a bucket with an import or replication. Larger is newer.
     Seq
 }
 

@@ -158,7 +158,11 @@ pub async fn timeline(store: &Store, cx: &RequestContext, bucket: &Bucket) -> Re
 /// Returns the header's text if the operator has allowed the sender.
 fn authorize<'a>(caller: &Caller, headers: &'a HeaderMap) -> S3Result<&'a str> {
     let allowed = &caller.access()?.settings.replica_keys;
-    if !caller.is_signer || !caller.ticket.replica_key.get().is_some_and(|key| allowed.contains(key)) {
+    let holder = caller.ticket.replica_key.get().and_then(|key| allowed.get(key));
+    let is_allowed = holder
+        .zip(caller.principal.as_ref())
+        .is_some_and(|(holder, signer)| *holder == signer.holder());
+    if !caller.is_signer || !is_allowed {
         let why = "This access key may not write replicas to the bucket: run `halo admin replication allow` on the receiving cluster.";
         return Err(error_with("AccessDenied", why));
     }

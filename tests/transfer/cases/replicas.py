@@ -4,7 +4,7 @@ import json
 
 import requests
 from kit.cluster import variables
-from kit.iam import Account
+from kit.iam import Account, allow, policy
 from kit.locks import refused, retain_for_a_day
 from servers import Link, self_signed
 from sites import (
@@ -19,6 +19,7 @@ from sites import (
     queues,
     replicate,
     rule,
+    secret_file,
     set_rules,
     wait_drained,
     wait_warning,
@@ -145,9 +146,28 @@ def rights(east, west, one, other):
     assert east.s3["secret_key"] not in str(west.admin("remote", "list"))
     assert "uses other" in east.admin_refused("remote", "remove", "other")
     west.admin("replication", "revoke", "data", "--access-key", west.s3["access_key"])
+    assert "create it first" in west.admin_refused("replication", "allow", "data", "--access-key", "link")
     one.put_object(Bucket="data", Key="in/refused", Body=b"x", Tagging="send=yes")
     wait_warning(east, "may not write replicas")
+    reused_key(west, other)
     one.delete_bucket_replication(Bucket="data")
     wait_drained(east)
     assert queues(east) == [] and status(one, "in/refused") is None
     east.admin("remote", "remove", "other")
+
+
+def reused_key(west, other):
+    def greet(project):
+        west.admin("key", "create", "--project", project, "--root", "--access-key", "link", "--secret-key-file", secret_file(west, "s" * 20))
+        s3 = west.boto_of({"access": "link", "secret": "s" * 20})
+        s3.get_bucket_versioning(Bucket="data")
+        s3.meta.events.register("before-sign", lambda request, **_: request.headers.add_header("x-amz-if-halo-replica", "1"))
+        return lambda: s3.get_bucket_versioning(Bucket="data")
+
+    heirs = Account(west, "heirs")
+    other.put_bucket_policy(Bucket="data", Policy=policy(allow("s3:*", "arn:aws:s3:::data", Principal={"AWS": heirs.number})))
+    first = greet("default")
+    west.admin("replication", "allow", "data", "--access-key", "link")
+    first()
+    west.admin("key", "revoke", "link")
+    refused("AccessDenied", greet(heirs.id))

@@ -190,15 +190,30 @@ pub(super) async fn senders(State(parts): Parts, Document(wanted): Document<OfRe
         AccessRecords::new(parts.store.clone()),
         context(&parts, &bucket.info.project),
     );
-    if wanted.allow.is_some() {
+    let mut allowed = None;
+    if let Some(key) = wanted.allow {
+        let unknown = || {
+            ApiError::new(
+                StatusCode::NOT_FOUND,
+                "that access key is not active on this cluster: create it first",
+            )
+        };
+        let holder = parts
+            .iam
+            .credential(&key)
+            .await?
+            .ok_or_else(unknown)?
+            .principal
+            .holder();
+        allowed = Some((key, holder));
         records.allow_foreign_versions(&cx, &bucket).await?;
     }
     let edit = |settings: &mut AccessSettings| {
-        settings.replica_keys.extend(wanted.allow.clone());
+        settings.replica_keys.extend(allowed.clone());
         match wanted
             .revoke
             .as_ref()
-            .is_none_or(|key| settings.replica_keys.remove(key))
+            .is_none_or(|key| settings.replica_keys.remove(key).is_some())
         {
             true => Ok(()),
             false => Err(ApiError::new(
@@ -209,7 +224,7 @@ pub(super) async fn senders(State(parts): Parts, Document(wanted): Document<OfRe
     };
     records.change(&cx, &bucket, edit).await??;
     Ok(Json(Senders {
-        access_keys: records.read(&cx, &bucket).await?.replica_keys,
+        access_keys: records.read(&cx, &bucket).await?.replica_keys.into_keys().collect(),
     }))
 }
 

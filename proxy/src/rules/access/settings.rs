@@ -9,7 +9,7 @@
 //! Releases 0.1 and 0.2 keep the block in the document, which counts while the bucket has no record. An unknown key makes a record
 //! unreadable, because it might restrict access.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use access_policy::{Acl, Bindings, Ownership, PublicAccessBlock};
 use bytes::Bytes;
@@ -42,9 +42,10 @@ pub struct AccessSettings {
     /// Set for ever by an import or by replication. Proxies of release 0.3 would show wrong version ids, and refuse the bucket.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub foreign_versions: bool,
-    /// The access keys that the operator allows to write replicas.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub replica_keys: BTreeSet<String>,
+    /// The access keys that the operator allows to write replicas, each with its [holder](iam::Principal::holder), because
+    /// somebody else can get a deleted key's id.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub replica_keys: BTreeMap<String, String>,
 }
 
 impl AccessSettings {

@@ -107,8 +107,11 @@ impl Errand {
         for name in NOT_SENT {
             headers.remove(name);
         }
-        // The tag of an object of parts, or with SSE-KMS, is not the digest of its bytes.
-        if row.etag.parts == 0 && !row.extensions.encryption().is_some_and(|its| its.hides_md5) {
+        // The tag of an object of parts, or with SSE-KMS, is not the digest of its bytes. Another store's may not be.
+        if row.etag.parts == 0
+            && row.extensions.origin().is_none()
+            && !row.extensions.encryption().is_some_and(|its| its.hides_md5)
+        {
             put(&mut headers, "etag", etag_text(&row.etag));
         }
         put(&mut headers, "content-length", size.to_string());
