@@ -13,7 +13,7 @@ sys.path.append(str(Path(__file__).resolve().parents[1]))
 from kit import runner
 
 SMALL = ("sources", "replicas", "events")
-CASES = (*SMALL, "from_minio", "users", "two_sites", "to_minio", "event_faults", "full_disk", "upgrade_transfers", "speed")
+CASES = (*SMALL, "from_minio", "users", "two_sites", "to_minio", "event_faults", "rare_faults", "full_disk", "upgrade_transfers", "speed")
 
 
 def main():

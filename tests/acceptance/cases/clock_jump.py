@@ -1,12 +1,12 @@
 """LOCK-1: the clocks of five nodes and the client jump three days ahead. Nothing expires until `halo admin clock accept`."""
 
 import subprocess
-from pathlib import Path
 
 from kit import metrics
+from kit.clock import faked_clock
 from kit.cluster import Cluster, variables
 from kit.locks import expire_after, retain_for_a_day
-from kit.runner import Figures, OwnClusters, Skipped
+from kit.runner import Figures, OwnClusters
 from kit.waiting import wait_for
 
 DAY = 86_400
@@ -16,20 +16,8 @@ SECONDS_MAX = 90
 
 
 def run(world: OwnClusters) -> Figures:
-    library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
-    if library is None:
-        raise Skipped("faketime is not installed")
-    clock = world.folder / "clock"
-    set_clock(clock, 0)
-    environment = {
-        "LD_PRELOAD": str(library),
-        "FAKETIME_TIMESTAMP_FILE": str(clock),
-        "FAKETIME_CACHE_DURATION": "1",
-        "FAKETIME_DONT_FAKE_MONOTONIC": "1",
-        "NO_FAKE_STAT": "1",
-        "HALO_PROXY__LIFECYCLE_DAY_S": str(LIFECYCLE_DAY),
-    }
-    with variables(environment), world.cluster("jump", nodes=5) as cluster:
+    environment = {"HALO_PROXY__LIFECYCLE_DAY_S": str(LIFECYCLE_DAY)}
+    with faked_clock(world.folder) as set_clock, variables(environment), world.cluster("jump", nodes=5) as cluster:
         s3 = cluster.boto()
         s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
         retain_for_a_day(s3, "locked")
@@ -39,7 +27,7 @@ def run(world: OwnClusters) -> Figures:
         s3.put_object(Bucket="ageing", Key="k", Body=b"x")
         delete, head = f"delete-object --bucket locked --key k --version-id {version}", "head-object --bucket ageing --key k"
 
-        set_clock(clock, 3 * DAY)
+        set_clock(3 * DAY)
         wait_for(lambda: set(metrics.values(cluster, "halo_lifecycle_stopped")) == {1}, SECONDS_MAX, "every expirer to stop", cluster.problems)
         wait_for(lambda: "clock_off" not in cluster.problems(), SECONDS_MAX, "the clocks to agree", cluster.problems)
         said = cluster.problems()["clock_jump"]
@@ -54,13 +42,6 @@ def run(world: OwnClusters) -> Figures:
         wait_for(lambda: "404" in error_of(cluster, head), SECONDS_MAX, "the rule to act", cluster.status)
         assert not error_of(cluster, "head-object --bucket ageing --key new")
     return {"the status says": said}
-
-
-def set_clock(clock: Path, seconds: int) -> None:
-    """Replaces the file in one step, so that no process reads it empty."""
-    new = clock.with_suffix(".new")
-    new.write_text(f"{seconds:+d}")
-    new.replace(clock)
 
 
 def error_of(cluster: Cluster, words: str) -> str:

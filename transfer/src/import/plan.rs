@@ -57,7 +57,7 @@ impl Transfer {
                 (true, "ACLs, owners, quotas and unfinished uploads are not imported"),
                 (
                     source.is_minio,
-                    "not checked: MinIO hides the keys below an object's name (a/b below a), and any such keys are not imported",
+                    "not checked: MinIO hides the keys below an object's name (a/b below a), so they are not imported; docs/from-minio.md shows how to find them",
                 ),
                 (
                     source.has_exclusions,
