@@ -48,6 +48,8 @@ def run(world):
         figures = imports(world, cluster) | deliveries(world, cluster)
     if world.options.previous:
         with world.cluster("now") as now, world.cluster("previous", halo=world.options.previous) as previous:
+            for side in (now, previous):
+                side.boto().create_bucket(Bucket="plain")
             for what in ("put", "get"):
                 figures[f"plain {what}, to 0.3"] = median(
                     rate(world, now, "plain", what) / rate(world, previous, "plain", what) for _ in range(3 * ROUNDS)
