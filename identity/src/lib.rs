@@ -35,7 +35,6 @@ mod secrets;
 mod service;
 pub mod session;
 mod source;
-pub mod sso;
 mod sweep;
 #[cfg(feature = "testing")]
 pub mod testing;

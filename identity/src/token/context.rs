@@ -94,8 +94,6 @@ pub enum AuthMethod {
     Totp,
     /// A signature made with an EC2 credential.
     Ec2credential,
-    /// Single sign-on.
-    Openid,
 }
 
 impl AuthMethod {
@@ -108,7 +106,6 @@ impl AuthMethod {
             Self::ApplicationCredential => "application_credential",
             Self::Totp => "totp",
             Self::Ec2credential => "ec2credential",
-            Self::Openid => "openid",
         }
     }
 }

@@ -57,7 +57,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "identity",
         &[
-            "oidc",
             "clock",
             "tasks",
             "text",
@@ -75,8 +74,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     ("access-policy", &[]),
     ("iam", &["clock", "store", "audit", "identity", "access-policy"]),
-    ("oidc", &["http-client"]),
-    ("iam-api", &["oidc", "text", "identity", "access-policy", "iam"]),
+    ("iam-api", &["http-client", "text", "identity", "access-policy", "iam"]),
     ("keystone", &["ledger", "identity", "openstack"]),
     (
         "proxy",

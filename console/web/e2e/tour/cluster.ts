@@ -39,7 +39,6 @@ export const tour: Tour = {
       empty: true,
       failedDisk: true,
     },
-    { name: "nodes", path: "/cluster/nodes" },
     { name: "disk", path: "/cluster", open: (page) => choose(page, "disk 3", "Details") },
     { name: "drain", path: "/cluster", open: (page) => choose(page, "disk 3", "Drain") },
   ],

@@ -3,8 +3,7 @@ import type { ReactNode } from "react";
 import type { Overview } from "../api/admin.generated";
 import { Badge, Bytes, formatBytes, Menu, Name, Section, Skeleton, TONES, useDialog } from "../ui";
 import { DiskDetails, FailDisk, PlannedChange } from "./DiskDialogs";
-import { actionsOf, type Disk, formatShare, STATES, zonesOf } from "./disks";
-import { NodeState } from "./Nodes";
+import { actionsOf, type Disk, formatShare, STATES, scaleOf, zonesOf } from "./disks";
 
 const STRIPES = "bg-[repeating-linear-gradient(135deg,var(--color-accent)_0_2px,var(--color-accent-soft)_2px_5px)]";
 
@@ -15,12 +14,14 @@ interface MapProps {
 }
 
 export function DiskMap({ overview, disks, canChange }: MapProps): ReactNode {
-  const scale = Math.max(1, ...disks.map((disk) => disk.capacity));
+  const scale = scaleOf(disks);
   const legend = (
     <p className="flex items-center gap-1.5 text-muted text-xs">
       <span className="size-2.5 bg-accent" /> Used
       <span className={`ml-3 size-2.5 ${STRIPES}`} /> Arriving
-      <span className="ml-3 tabular-nums">Full width: {formatBytes(scale)}</span>
+      <span className="ml-3 tabular-nums">
+        {disks.some((disk) => disk.capacity > scale) ? "Zoomed to the first" : "Full width:"} {formatBytes(scale)}
+      </span>
     </p>
   );
   return (
@@ -39,7 +40,9 @@ export function DiskMap({ overview, disks, canChange }: MapProps): ReactNode {
                     <span className="min-w-0 flex-1 text-muted">
                       <Name>{node.name ?? ""}</Name>
                     </span>
-                    <NodeState node={node} />
+                    <Badge tone={node.problem ? "bad" : "good"}>
+                      {node.up ? (node.problem ? "Faulty" : "Up") : "Unreachable"}
+                    </Badge>
                   </div>
                   <ul aria-label={`Disks of node ${node.node}`}>
                     {node.disks.map((disk) => (
@@ -97,6 +100,7 @@ function DiskRow({
 function DiskBar({ disk: { used, capacity, incoming, state }, scale }: { disk: Disk; scale: number }): ReactNode {
   if (capacity === 0)
     return <div role="img" aria-label="Usage unknown" className="h-2.5 rounded-sm border border-edge border-dashed" />;
+  const shown = Math.min(capacity, scale);
   const label = `${formatBytes(used)} of ${formatBytes(capacity)} used${incoming ? `, about ${formatBytes(incoming)} arriving` : ""}`;
   const tone = state === "In service" ? "busy" : STATES[state];
   return (
@@ -104,11 +108,11 @@ function DiskBar({ disk: { used, capacity, incoming, state }, scale }: { disk: D
       role="img"
       aria-label={label}
       title={label}
-      className="flex h-2.5 overflow-hidden rounded-sm bg-line *:transition-[width]"
-      style={{ width: `${(100 * capacity) / scale}%` }}
+      className={`flex h-2.5 overflow-hidden rounded-sm bg-line *:transition-[width] ${capacity > scale ? "mask-r-from-85%" : ""}`}
+      style={{ width: `${(100 * shown) / scale}%` }}
     >
-      <div className={`shrink-0 bg-current! ${TONES[tone]}`} style={{ width: `${(100 * used) / capacity}%` }} />
-      {incoming > 0 && <div className={`min-w-1 ${STRIPES}`} style={{ width: `${(100 * incoming) / capacity}%` }} />}
+      <div className={`shrink-0 bg-current! ${TONES[tone]}`} style={{ width: `${(100 * used) / shown}%` }} />
+      {incoming > 0 && <div className={`min-w-1 ${STRIPES}`} style={{ width: `${(100 * incoming) / shown}%` }} />}
     </div>
   );
 }

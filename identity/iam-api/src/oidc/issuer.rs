@@ -17,9 +17,9 @@ use tokio::time::Instant;
 use url::Url;
 
 use super::fetch::{self, Failure};
-use super::jwt::{Jwt, WebClaims};
+use super::jwt::{Jwt, WebClaims, invalid_token};
 use super::keys::KeySet;
-use crate::Error;
+use crate::query::Error;
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 const FETCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -43,11 +43,10 @@ pub struct IssuerOptions {
     pub token_file: Option<PathBuf>,
 }
 
-/// The issuers whose tokens can assume IAM roles.
 #[derive(Default)]
-pub struct Issuers(Vec<Arc<Issuer>>);
+pub(crate) struct Issuers(Vec<Arc<Issuer>>);
 
-pub(super) struct Issuer {
+struct Issuer {
     url: String,
     source: Source,
     tls: Option<Trust>,
@@ -56,7 +55,7 @@ pub(super) struct Issuer {
     waiting: Semaphore,
 }
 
-pub(super) enum Source {
+enum Source {
     Discovery(Url),
     Keys(Url),
 }
@@ -77,8 +76,7 @@ struct Discovery {
 }
 
 impl Issuers {
-    /// Fails when a URL is not safe, or a CA file cannot be read.
-    pub fn new(options: &[IssuerOptions]) -> Result<Self, String> {
+    pub(crate) fn new(options: &[IssuerOptions]) -> Result<Self, String> {
         let mut issuers = Self::default();
         for (number, options) in (1..).zip(options) {
             if issuers.find(&options.url).is_some() {
@@ -91,11 +89,11 @@ impl Issuers {
     }
 
     /// Checks a token's issuer, signature and lifetime. The caller checks its audience.
-    pub async fn verify(&self, token: &str, now_ms: u64) -> Result<WebClaims, Error> {
+    pub(crate) async fn verify(&self, token: &str, now_ms: u64) -> Result<WebClaims, Error> {
         let token = Jwt::parse(token)?;
-        let issuer = self.find(&token.claims.iss).ok_or(Error::Invalid(
-            "The token's issuer is not allowed. Ask the operator to add it to proxy.oidc_issuers.",
-        ))?;
+        let issuer = self.find(&token.claims.iss).ok_or_else(|| {
+            invalid_token("The token's issuer is not allowed. Ask the operator to add it to proxy.oidc_issuers.")
+        })?;
         token.claims.check_time(now_ms)?;
         issuer.verify(&token).await?;
         Ok(token.claims)
@@ -106,44 +104,30 @@ impl Issuers {
     }
 }
 
-pub(super) fn discovery_url(issuer: &str) -> Result<Url, Failure> {
-    if issuer.contains(['?', '#']) {
-        return Err("url must have no query or fragment".into());
-    }
-    fetch::secure_url(&format!(
-        "{}/.well-known/openid-configuration",
-        issuer.trim_end_matches('/')
-    ))
-}
-
 impl Issuer {
     fn new(options: &IssuerOptions) -> Result<Self, Failure> {
-        let discovery = discovery_url(&options.url)?;
+        if options.url.contains(['?', '#']) {
+            return Err("url must have no query or fragment".into());
+        }
+        let base = options.url.trim_end_matches('/');
+        let discovery = fetch::secure_url(&format!("{base}/.well-known/openid-configuration"))?;
         let source = match &options.jwks_url {
             Some(url) => Source::Keys(fetch::secure_url(url)?),
             None => Source::Discovery(discovery),
         };
         let (Source::Keys(url) | Source::Discovery(url)) = &source;
         let tls = (url.scheme() == "https").then(|| Trust::load(options.ca_file.as_deref()));
-        let tls = tls.transpose().map_err(|error| format!("ca_file: {error}"))?;
         Ok(Self {
+            url: options.url.clone(),
+            source,
+            tls: tls.transpose().map_err(|error| format!("ca_file: {error}"))?,
             token_file: options.token_file.clone(),
-            ..Self::at(&options.url, source, tls)
+            state: Mutex::default(),
+            waiting: Semaphore::new(WAITING_MAX),
         })
     }
 
-    pub(super) fn at(url: &str, source: Source, tls: Option<Trust>) -> Self {
-        Self {
-            url: url.to_owned(),
-            source,
-            tls,
-            token_file: None,
-            state: Mutex::default(),
-            waiting: Semaphore::new(WAITING_MAX),
-        }
-    }
-
-    pub(super) async fn verify(self: &Arc<Self>, token: &Jwt<'_>) -> Result<(), Error> {
+    async fn verify(self: &Arc<Self>, token: &Jwt<'_>) -> Result<(), Error> {
         let cached = self.state.lock().keys.clone();
         let age = cached.and_then(|(keys, fetched)| keys.verifies(token).then(|| fetched.elapsed()));
         if age.is_some_and(|age| age < KEYS_FRESH) {
@@ -155,11 +139,13 @@ impl Issuer {
         };
         match fetched {
             Some(keys) if keys.verifies(token) => Ok(()),
-            Some(_) => Err(Error::Invalid(
+            Some(_) => Err(invalid_token(
                 "None of the issuer's keys verifies the token's signature.",
             )),
             None if age.is_some_and(|age| age < KEYS_USABLE) => Ok(()),
-            None => Err(Error::Unreachable(
+            None => Err(Error::new(
+                400,
+                "IDPCommunicationError",
                 "The issuer's signing keys could not be fetched. Try again; the server's log has the cause.",
             )),
         }
@@ -192,7 +178,7 @@ impl Issuer {
         keys
     }
 
-    pub(super) async fn fetch(&self) -> Result<KeySet, Failure> {
+    async fn fetch(&self) -> Result<KeySet, Failure> {
         let url = match &self.source {
             Source::Keys(url) => url.clone(),
             Source::Discovery(url) => self.discover(url).await?,
