@@ -161,8 +161,8 @@ livenessProbe:
   terminationGracePeriodSeconds: 30
 readinessProbe:
   httpGet: {path: /readyz, port: metrics}
-  periodSeconds: 1
+  periodSeconds: 2
   timeoutSeconds: 5
-  failureThreshold: 10
+  failureThreshold: 5
 {{- end }}
 {{- end }}
