@@ -1,4 +1,4 @@
-//! Audit log entries for the changes that go through no API: share links and logouts.
+//! Audit log entries for the changes that go through no API: share links, single sign-on and logouts.
 
 use audit::{AuditLog, Change, Importance};
 use axum::response::Response;

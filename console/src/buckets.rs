@@ -1,14 +1,16 @@
-//! What S3's bucket list lacks: the size of each bucket, and whether it is public.
+//! What S3 does not tell about buckets: their sizes, whether they are public, and whether an encryption key exists.
 
 use std::sync::Arc;
 
 use axum::Json;
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, stream};
-use identity::policy::Action;
+use identity::policy::{self, Action, Target};
+use identity::token::TokenSource;
 use proxy::rules::access::AccessRecords;
 use proxy::swift::exposure::{self, BucketExposure};
 use serde_json::{Value, json};
+use store::EncryptionMethod;
 use store::{Bucket, BucketInfo, BucketState, RequestContext, Store, StoreError};
 
 use crate::call::Call;
@@ -35,7 +37,7 @@ async fn of_project(store: &Store, context: &RequestContext, prefix: &str) -> Re
     )))
 }
 
-/// The project's buckets with the totals of their current versions. Swift's listing would include older versions.
+/// The project's buckets with the totals of their current and older versions, which Swift's listing adds up.
 pub(crate) async fn list(call: &Call) -> Result<Response> {
     let parts = &call.console.parts;
     let context = store_context(parts, call.authorize(Action::S3ListBuckets)?);
@@ -43,7 +45,10 @@ pub(crate) async fn list(call: &Call) -> Result<Response> {
     for page in of_project(&parts.store, &context, "").await?.chunks(PAGE) {
         let totals = parts.store.totals(&context, page).await?;
         buckets.extend(page.iter().zip(totals).map(|(info, totals)| {
-            json!({ "name": info.name, "objects": totals.objects, "bytes": totals.bytes, "created_ms": info.created_ms })
+            json!({
+                "name": info.name, "objects": totals.objects, "bytes": totals.bytes,
+                "old_bytes": totals.noncurrent_bytes, "created_ms": info.created_ms,
+            })
         }));
     }
     Ok(Json(json!({ "buckets": buckets })).into_response())
@@ -86,4 +91,45 @@ async fn check(records: &AccessRecords, context: &RequestContext, info: BucketIn
         "bucket": bucket.info.name, "project": context.project, "grants": found.grants,
         "object_acls": found.object_acls, "error": error,
     }))
+}
+
+/// S3 accepts any name as a bucket's default key, and then refuses the uploads.
+pub(crate) async fn check_key(call: &Call) -> Result<Response> {
+    let parts = &call.console.parts;
+    let context = store_context(parts, call.authorize(Action::S3WriteBucket)?);
+    let wanted = EncryptionMethod::Kms {
+        key_id: Query::parse(&call.head.uri)?.take("name"),
+        context: None,
+    };
+    match parts.store.closest_method(&context, &wanted).await {
+        Ok(method) if method == wanted => Ok(Json(()).into_response()),
+        Ok(_) => Err(Error::bad_request(
+            "This project has no key of that name. An administrator creates one with “halo admin keys create”.",
+        )),
+        Err(StoreError::Key(cause)) => Err(Error::bad_request(cause.to_string())),
+        Err(other) => Err(other.into()),
+    }
+}
+
+/// Keystone deletes a project and leaves its buckets, which no page can open afterwards.
+pub(crate) async fn require_none(call: &Call, project: &str) -> Result<()> {
+    let parts = &call.console.parts;
+    let domain = parts.identity.domain_of(project).await?;
+    let may_delete = domain.is_some_and(|domain| {
+        policy::allowed(
+            Action::IdentityWriteProject,
+            Some(&call.user.context),
+            &Target::domain(&domain),
+        )
+    });
+    if may_delete
+        && !of_project(&parts.store, &store_context(parts, project), "")
+            .await?
+            .is_empty()
+    {
+        return Err(Error::bad_request(
+            "The project still has buckets. Delete them first, or disable the project.",
+        ));
+    }
+    Ok(())
 }

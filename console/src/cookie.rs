@@ -29,6 +29,14 @@ impl Cookie {
         }
     }
 
+    /// The second cookie of [`crate::health`].
+    pub(crate) fn for_status(&self) -> Self {
+        Self {
+            name: format!("{}-status", self.name),
+            ..*self
+        }
+    }
+
     /// All values under its name. Other programs' cookies may hold any bytes.
     pub(crate) fn values<'a>(&self, headers: &'a HeaderMap) -> Vec<&'a str> {
         let lines = headers.get_all(COOKIE).into_iter();

@@ -42,6 +42,10 @@ impl Error {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message)
     }
 
+    pub(crate) fn outage() -> Self {
+        Self::unavailable("The cluster's metadata is unavailable. Check that most nodes are running, then try again.")
+    }
+
     pub(crate) fn no_route() -> Self {
         Self::not_found("The console does not serve this request. If Halo was upgraded, reload the page.")
     }
@@ -67,7 +71,7 @@ impl From<StoreError> for Error {
             return Self::not_found("The bucket does not exist.");
         }
         tracing::debug!(%error, "the console cannot reach the metadata");
-        Self::unavailable("The cluster's metadata is unavailable. Check that most nodes are running, then try again.")
+        Self::outage()
     }
 }
 

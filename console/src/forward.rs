@@ -5,7 +5,7 @@ use axum::response::Response;
 
 use crate::call::Call;
 use crate::error::{Error, Result};
-use crate::{headers, query};
+use crate::{buckets, headers, query};
 
 const REQUEST_HEADERS: &[&str] = &[
     "accept",
@@ -45,6 +45,11 @@ const IDENTITY_COLLECTIONS: &[&str] = &[
 pub(crate) async fn send(call: &Call, service: &str, path: &str, body: Body) -> Result<Response> {
     if !is_allowed(service, call.head.method.as_str(), path, call.head.uri.query()) {
         return Err(Error::no_route());
+    }
+    if let ("identity", "DELETE", Some(project)) =
+        (service, call.head.method.as_str(), path.strip_prefix("v3/projects/"))
+    {
+        buckets::require_none(call, &query::decode(project)?).await?;
     }
     let target = call.console.parts.targets.all().find(|(name, _)| *name == service);
     let (_, target) = target.ok_or_else(|| Error::not_found(format!("This console has no {service} service.")))?;
@@ -96,7 +101,8 @@ fn is_allowed(service: &str, method: &str, path: &str, parameters: Option<&str>)
 fn is_admin_route(method: &str, route: &[&str]) -> bool {
     match (method, route) {
         ("GET", ["buckets" | "overview" | "quota" | "traffic"] | ["compute", "copies" | "hosts"]) => true,
-        ("GET", ["access", "public"]) => true,
+        ("GET", ["access", "public"] | ["leftovers"] | ["sso", "providers"]) => true,
+        ("POST", ["sso", "providers", _, "grant" | "revoke"]) => true,
         ("GET", ["deliveries" | "endpoints" | "imports"]) => true,
         ("POST", ["imports", "start" | "pause" | "verify" | "problems" | "finish"]) => true,
         ("POST", ["replication", "resend"]) => true,

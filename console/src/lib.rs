@@ -23,6 +23,7 @@ mod entry_names;
 mod error;
 mod forward;
 mod headers;
+mod health;
 mod links;
 mod login;
 mod origin;
@@ -31,6 +32,7 @@ mod query;
 mod routes;
 mod screen;
 mod session;
+mod sso;
 mod storage;
 mod target;
 
@@ -65,6 +67,10 @@ pub struct ConsoleParts {
     pub swift: SwiftEdge,
     /// The S3 region.
     pub region: String,
+    /// The domain below which buckets are websites.
+    pub website_domain: Option<String>,
+    /// The admin API's overview without its authorization, which needs the metadata.
+    pub overview: Target,
     /// The other APIs.
     pub targets: Targets,
     /// Where browsers reach the console, if a reverse proxy hides that.

@@ -2,7 +2,7 @@
 
 use audit::Importance;
 use axum::body::Body;
-use axum::response::{IntoResponse, Response};
+use axum::response::{AppendHeaders, IntoResponse, Response};
 use http::header::{CONTENT_TYPE, ORIGIN, SET_COOKIE};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
@@ -15,7 +15,7 @@ use crate::cookie::Cookie;
 use crate::error::{Error, Result};
 use crate::headers::text_of;
 use crate::session::LoggedIn;
-use crate::{ConsoleParts, auditing, origin, profile, query};
+use crate::{ConsoleParts, auditing, health, origin, profile, query};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -56,6 +56,9 @@ pub(crate) async fn log_in(parts: &ConsoleParts, head: &Parts, body: Body) -> Re
 }
 
 async fn start_session(parts: &ConsoleParts, head: &Parts, credentials: &Credentials) -> Result<Response> {
+    if !health::is_available(parts).await {
+        return Err(Error::outage());
+    }
     if let Some(new) = filled(&credentials.new_password) {
         change_password(parts, head, credentials, new).await?;
     }
@@ -64,6 +67,11 @@ async fn start_session(parts: &ConsoleParts, head: &Parts, credentials: &Credent
         return Err(refusal(issued, credentials).await);
     }
     let token = text_of(issued.headers(), "x-subject-token").unwrap_or_default();
+    session_of(parts, head, token).await
+}
+
+/// The response to a login that gave this token.
+pub(crate) async fn session_of(parts: &ConsoleParts, head: &Parts, token: &str) -> Result<Response> {
     let is_secure = origin::is_https(&head.extensions)
         || text_of(&head.headers, ORIGIN).is_some_and(|origin| origin.starts_with("https://"));
     let session = parts.identity.start_session(token).await.map_err(|error| match error {
@@ -140,7 +148,12 @@ pub(crate) async fn log_out(parts: &ConsoleParts, head: &Parts, user: &LoggedIn)
     let change = auditing::begin(head, &context, Importance::Routine, "Logout");
     let result = async {
         parts.identity.end_session(&user.session).await?;
-        Ok((StatusCode::NO_CONTENT, [(SET_COOKIE, user.cookie.header(None)?)]).into_response())
+        let cookies = [user.cookie.header(None)?, user.cookie.for_status().header(None)?];
+        Ok((
+            StatusCode::NO_CONTENT,
+            AppendHeaders(cookies.map(|value| (SET_COOKIE, value))),
+        )
+            .into_response())
     };
     auditing::end(change, result.await)
 }

@@ -29,16 +29,25 @@ pub(crate) async fn session(parts: &ConsoleParts, session: &Session) -> Result<R
         .chain(parts.targets.all().map(|(name, _)| name));
     let document = json!({
         "user": { "id": user.id, "name": user.name, "domain": user.domain, "local": profile.is_local },
+        "access_until_ms": profile.access_until_ms,
         "projects": projects.collect::<Value>(),
         "default_project": profile.default_project,
         "admin": admin,
         "services": services.collect::<Value>(),
         "s3": { "endpoint": parts.options.s3_url.clone().or(endpoint), "region": parts.region, "private_ca": private_ca },
+        "website_domain": parts.website_domain,
         "identity_url": identity_url,
         "ec2_url": parts.options.ec2_url,
         "version": env!("CARGO_PKG_VERSION"),
     });
     Ok(Json(document).into_response())
+}
+
+pub(crate) async fn reads_cluster(parts: &ConsoleParts, session: &Session) -> Result<bool> {
+    let admin = admin_scope(parts, session, &parts.identity.profile(session).await?).await?;
+    Ok(admin["actions"]
+        .as_array()
+        .is_some_and(|all| all.contains(&Action::ClusterRead.name().into())))
 }
 
 /// The user's strongest scope for administration, or null.

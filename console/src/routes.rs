@@ -13,7 +13,8 @@ use crate::error::{Error, Result};
 use crate::session::LoggedIn;
 use crate::storage::S3Error;
 use crate::{
-    Console, archive, assets, buckets, download, forward, headers, links, login, origin, profile, screen, storage,
+    Console, archive, assets, buckets, download, forward, headers, health, links, login, origin, profile, screen, sso,
+    storage,
 };
 
 pub(crate) async fn serve(State(console): State<Console>, request: Request) -> Response {
@@ -44,8 +45,13 @@ async fn api(console: &Console, head: &Parts, path: &[&str], body: Body) -> Resu
     let parts = &*console.parts;
     origin::check(head, parts.public_url.as_deref())?;
     let route = (head.method.as_str(), path);
-    if let ("POST", ["session"]) = route {
-        return login::log_in(parts, head, body).await;
+    match route {
+        ("POST", ["session"]) => return login::log_in(parts, head, body).await,
+        ("GET", ["health"]) => return Box::pin(health::serve(parts, head)).await,
+        ("GET", ["sso"]) => return sso::providers(parts).await,
+        ("POST", ["sso", name, "begin"]) => return sso::begin(parts, head, name, body).await,
+        ("POST", ["sso", name, "finish"]) => return Box::pin(sso::finish(parts, head, name, body)).await,
+        _ => {}
     }
     let Some(user) = LoggedIn::find(parts, head).await? else {
         return match route {
@@ -81,6 +87,7 @@ async fn scoped(call: Call, method: &str, path: &[&str], body: Body) -> Result<R
         (_, ["s3"]) => storage::s3(&call, body).await,
         ("HEAD" | "POST", ["swift"]) => storage::swift(&call).await,
         ("GET", ["buckets"]) => buckets::list(&call).await,
+        ("GET", ["encryption-key"]) => buckets::check_key(&call).await,
         ("GET", ["public"]) => buckets::public(&call).await,
         ("GET" | "HEAD", ["download"]) => download::serve(&call).await,
         ("GET", ["zip"]) => archive::serve(call).await,

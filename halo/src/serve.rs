@@ -294,8 +294,7 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
         clock,
         rng,
     });
-    let admin_router = api::router(parts_of_api.clone());
-    let console = foundation.serve_console(handlers, admin_router).await?;
+    let console = foundation.serve_console(handlers, &parts_of_api).await?;
     // They hold the node's client, which would keep its stores open at the end.
     drop((store, identity, iam));
     beside.spawn(supervise_with(

@@ -28,6 +28,7 @@ use crate::row::PROJECT_DELETIONS;
 use crate::row::{ACCESS_KEYS, DEFAULT_DOMAIN, DOMAINS, PROJECTS, decode};
 use crate::seal::{Sealed, Sealer};
 use crate::source::{AccessKey, KeySource};
+use crate::sso::Sso;
 use crate::token::{AuthMethod, DomainRef, ProjectRef, ROLE_MEMBER, ROLE_READER, Scope, TokenContext, TokenError};
 use crate::token_rights::TokenRights;
 
@@ -148,6 +149,7 @@ pub struct Directory {
     token_rights: TokenRights,
     cache: Cache<String, Arc<Cached>>,
     uses: KeyUses,
+    sso: Sso,
 }
 
 /// Validates an S3 key that a user has chosen.
@@ -176,6 +178,7 @@ impl Directory {
 
     pub(crate) fn over(records: Arc<Records>, sealer: Arc<Sealer>, token_rights: TokenRights) -> Self {
         Self {
+            sso: Sso::new(records.clone(), sealer.clone()),
             records,
             sealer,
             token_rights,
@@ -188,6 +191,12 @@ impl Directory {
     #[must_use]
     pub fn records(&self) -> &Records {
         &self.records
+    }
+
+    /// Single sign-on.
+    #[must_use]
+    pub fn sso(&self) -> &Sso {
+        &self.sso
     }
 
     /// A key for one purpose, derived from the cluster's.

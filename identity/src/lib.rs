@@ -35,6 +35,7 @@ mod secrets;
 mod service;
 pub mod session;
 mod source;
+pub mod sso;
 mod sweep;
 #[cfg(feature = "testing")]
 pub mod testing;

@@ -168,6 +168,16 @@ impl Identity {
         }
     }
 
+    /// Removes a deleted user's links. A user of LDAP or single sign-on can return with the same id.
+    ///
+    /// # Errors
+    /// When the cluster does not respond.
+    pub async fn remove_links_of(&self, user: &str) -> Result<(), IdentityError> {
+        self.records
+            .sweep(TABLE, |link: Link<IgnoredAny>| link.user == user)
+            .await
+    }
+
     /// Removes the records of expired links.
     ///
     /// # Errors

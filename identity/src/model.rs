@@ -80,6 +80,8 @@ pub(crate) struct User {
     /// Its id in the directory that keeps it.
     #[serde(default, rename = "_ldap_id")]
     pub(crate) ldap_id: Option<String>,
+    #[serde(default, rename = "_sso")]
+    pub(crate) sso: Option<crate::sso::LastLogin>,
 }
 
 /// What a user is exempt from.

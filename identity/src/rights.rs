@@ -11,10 +11,12 @@
 use std::collections::BTreeSet;
 
 use crate::error::IdentityError;
-use crate::model::{ApplicationCredential, Domain, Mark, Project, Role, Trust};
+use crate::model::{ApplicationCredential, Domain, Mark, Project, Role, Trust, User};
 use crate::policy::is_service_project;
 use crate::records::Records;
-use crate::row::{APPLICATION_CREDENTIALS, ASSIGNMENTS, DOMAINS, IMPLIED_ROLES, MEMBERS, PROJECTS, ROLES, TRUSTS};
+use crate::row::{
+    APPLICATION_CREDENTIALS, ASSIGNMENTS, DOMAINS, IMPLIED_ROLES, MEMBERS, PROJECTS, ROLES, TRUSTS, USERS,
+};
 use crate::token::{DomainRef, ProjectRef, RoleRef, Scope};
 
 /// How deep projects may be nested, the domain not counted.
@@ -215,10 +217,18 @@ pub async fn usable_project(records: &Records, id: &str) -> Result<Option<Locate
 pub async fn groups_of(records: &Records, user: &str) -> Result<Vec<String>, IdentityError> {
     let prefix = format!("{user}/");
     let rows = records.scan::<Mark>(MEMBERS, &prefix).await?;
-    Ok(rows
-        .into_iter()
-        .filter_map(|(key, _)| Some(key.strip_prefix(&prefix)?.to_owned()))
-        .collect())
+    let login = match rows.is_empty() {
+        true => None,
+        false => records.recent::<User>(USERS, user).await?.and_then(|row| row.sso),
+    };
+    let mut groups = Vec::new();
+    for group in rows.iter().filter_map(|(key, _)| key.strip_prefix(&prefix)) {
+        let is_unclaimed = login.as_ref().is_some_and(|login| !login.groups.contains(group));
+        if !is_unclaimed || !crate::sso::is_of_rule(records, group).await? {
+            groups.push(group.to_owned());
+        }
+    }
+    Ok(groups)
 }
 
 /// Everything assigned to a user, directly and through groups.

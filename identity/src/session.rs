@@ -53,8 +53,10 @@ impl Session {
 /// Where a session's user can work.
 #[derive(Clone, Debug)]
 pub struct Profile {
-    /// False for a user from an LDAP directory.
+    /// False for a user from an LDAP directory or single sign-on.
     pub is_local: bool,
+    /// For single sign-on: when the user's keys stop working, unless the user logs in again.
+    pub access_until_ms: Option<u64>,
     /// The projects in which the user has a role, by name.
     pub projects: Vec<ProjectRef>,
     /// The id of one of them.
@@ -68,13 +70,17 @@ fn session_key(token_key: &[u8; 32]) -> Zeroizing<[u8; 32]> {
 }
 
 impl Identity {
-    /// Starts a session with the unscoped token of a password login.
+    /// Starts a session with the unscoped token of a login with a password or single sign-on.
     ///
     /// # Errors
     /// [`TokenError::Invalid`] for any other token.
     pub async fn start_session(&self, token: &str) -> Result<Session, TokenError> {
         let payload = self.open(token, TOKEN_MS).await?;
-        let is_login = payload.methods.contains(&AuthMethod::Password) && payload.parent_audit.is_none();
+        let is_login = payload
+            .methods
+            .iter()
+            .any(|method| matches!(method, AuthMethod::Password | AuthMethod::Openid))
+            && payload.parent_audit.is_none();
         if !is_login || payload.scope != ScopeId::Unscoped || payload.trust.is_some() {
             return Err(TokenError::Invalid);
         }
@@ -180,7 +186,8 @@ impl Identity {
         let row = records.peek::<User>(USERS, user).await?;
         let row = row.ok_or_else(|| IdentityError::NotFound("user", user.clone()))?;
         Ok(Profile {
-            is_local: row.ldap_id.is_none(),
+            is_local: row.ldap_id.is_none() && row.sso.is_none(),
+            access_until_ms: row.sso.map(|login| login.until_ms),
             default_project: row
                 .default_project_id
                 .filter(|id| projects.iter().any(|one| one.id == *id)),

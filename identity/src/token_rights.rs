@@ -90,6 +90,11 @@ impl TokenRights {
         let row = self.records.peek::<User>(USERS, id).await;
         let row = row.map_err(TokenError::Unavailable)?.filter(|user| user.enabled);
         let row = row.ok_or(TokenError::Invalid)?;
+        if let Some(login) = &row.sso
+            && !login.is_valid(&self.records).await.map_err(TokenError::Unavailable)?
+        {
+            return Err(TokenError::Invalid);
+        }
         let domain = rights::usable_domain(&self.records, &row.domain_id).await;
         let (domain, since) = domain.map_err(TokenError::Unavailable)?.ok_or(TokenError::Invalid)?;
         let user = UserRef {

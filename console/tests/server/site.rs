@@ -99,6 +99,8 @@ fn process(cluster: &Cluster, options: &IdentityOptions) -> ConsoleParts {
             Default::default(),
         ),
         region: "here".into(),
+        website_domain: None,
+        overview: Target::local(Router::new().fallback(async || r#"{"status": {"nodes": [1]}}"#)),
         targets: Targets {
             identity: Target::local(keystone_api(&identity)),
             admin: echo.clone(),

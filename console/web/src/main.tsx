@@ -1,3 +1,5 @@
+import { Outage, useHealth } from "./cluster/Trouble";
+import { finishSingleSignOn } from "./login/sso";
 import "./styles.css";
 import { CSPProvider } from "@base-ui/react/csp-provider";
 import { focusManager, QueryClientProvider, useQuery } from "@tanstack/react-query";
@@ -13,11 +15,13 @@ let firstUser: string | undefined;
 
 function App(): ReactNode {
   const session = useQuery({ queryKey: ["session"], queryFn: () => sessionApi.get<Session | null>("session") });
+  const isDown = useHealth(true)?.available === false;
   if (session.data === null) return <Login />;
   if (!session.data) {
     return (
-      <main aria-busy={!session.error} className="grid min-h-dvh place-items-center">
-        <LoadError query={session} />
+      <main aria-busy={!session.error && !isDown} className="mx-auto grid min-h-dvh max-w-xl place-items-center p-4">
+        {isDown && <h1 className="sr-only">Halo</h1>}
+        {isDown ? <Outage /> : <LoadError query={session} />}
       </main>
     );
   }
@@ -31,13 +35,15 @@ function App(): ReactNode {
 // TanStack Query watches only visibility, which does not change when the user returns from a terminal beside the page.
 addEventListener("focus", () => focusManager.onFocus());
 restoreTheme();
-createRoot(document.getElementById("root") as HTMLElement).render(
-  <CSPProvider disableStyleElements>
-    <QueryClientProvider client={queries}>
-      <BrowserRouter useTransitions={false}>
-        <App />
-        <Toasts />
-      </BrowserRouter>
-    </QueryClientProvider>
-  </CSPProvider>,
+void finishSingleSignOn().then(() =>
+  createRoot(document.getElementById("root") as HTMLElement).render(
+    <CSPProvider disableStyleElements>
+      <QueryClientProvider client={queries}>
+        <BrowserRouter useTransitions={false}>
+          <App />
+          <Toasts />
+        </BrowserRouter>
+      </QueryClientProvider>
+    </CSPProvider>,
+  ),
 );

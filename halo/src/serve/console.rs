@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::Router;
+use halo_admin::api::{self, AdminParts};
 use halo_config::{ConsoleSection, Role};
 use halo_console::{Console, ConsoleParts, Target, Targets};
 use proxy::s3::S3Edge;
@@ -24,7 +25,7 @@ pub(super) struct Handlers {
 
 impl Foundation<'_> {
     /// The listeners of the console; none without `[console]`.
-    pub(super) async fn serve_console(&self, handlers: Handlers, admin: Router) -> anyhow::Result<Edges> {
+    pub(super) async fn serve_console(&self, handlers: Handlers, admin: &Arc<AdminParts>) -> anyhow::Result<Edges> {
         let config = self.config;
         let (Some(section), Some(proxy), Some((s3, swift))) =
             (config.served_console(), &config.proxy, handlers.storage)
@@ -36,7 +37,7 @@ impl Foundation<'_> {
             // Every process has the users' records, so it can log them in without the role.
             identity: target(handlers.identity, &section.identity_urls, section)?
                 .unwrap_or_else(|| Target::local(keystone::router(self.identity.clone(), kit))),
-            admin: Some(Target::local(admin)),
+            admin: Some(Target::local(api::router(admin.clone()))),
             image: target(handlers.image, &section.image_urls, section)?,
             compute: target(handlers.compute, &section.compute_urls, section)?,
             network: target(handlers.network, &section.network_urls, section)?,
@@ -55,6 +56,8 @@ impl Foundation<'_> {
             s3,
             swift,
             region: proxy.s3.region.clone(),
+            website_domain: proxy.s3.website_domains.first().cloned(),
+            overview: Target::local(api::overview_router(admin.clone())),
             targets,
             public_url: section.public_url.clone(),
             ca: Arc::new(ca),

@@ -6,7 +6,7 @@ use access_policy::IdentityKind;
 use iam::Iam;
 use iam::query::{QueryApi, Request, Response, error_document, namespace, version};
 
-use crate::oidc::providers;
+use crate::federation::providers;
 use crate::operations::OPERATIONS;
 use crate::query::{Call, Error, Xml};
 use crate::sts::{self, Sts};

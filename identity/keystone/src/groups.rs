@@ -106,6 +106,11 @@ pub(crate) async fn add_user(call: Arc<Call>) -> Result<Answer, Refusal> {
     refuse_above(&call, &Actor::User(call.parameter("user_id").to_owned())).await?;
     refuse_above(&call, &Actor::Group(call.parameter("group_id").to_owned())).await?;
     refuse_shadow(&require(&call, &GROUP, call.parameter("group_id")).await?)?;
+    if identity::sso::is_of_rule(call.service.records(), call.parameter("group_id")).await? {
+        return Err(Refusal::Forbidden(
+            "Single sign-on sets the members of this group. Add the user at the identity provider.".into(),
+        ));
+    }
     call.service.records().put(MEMBERS, &key, &Mark {}).await?;
     Ok(Answer::nothing())
 }

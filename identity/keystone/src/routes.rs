@@ -21,6 +21,7 @@ openstack::routes! {
     GET "/v3/auth/projects" IdentitySelf => tokens::auth_projects,
     GET "/v3/auth/domains" IdentitySelf => tokens::auth_domains,
     GET "/v3/auth/system" IdentitySelf => tokens::auth_system,
+    POST "/v3/OS-FEDERATION/identity_providers/{id}/protocols/openid/auth" IdentityOpen => tokens::create_federated,
     POST "/v3/ec2tokens" IdentityEc2Authenticate => ec2::ec2_token,
     POST "/v3/s3tokens" IdentityEc2Authenticate => ec2::s3_token,
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use identity::registry::TokenPayload;
 use identity::registry::rights::{self, Place};
 use identity::token::{Scope, TokenContext};
-use identity::{Identity, IssuedToken, policy};
+use identity::{Identity, IssuedToken, LoginError, policy};
 use openstack::form::{Document, moment};
 use openstack::{Action, Answer, Content, Refusal, Target};
 use serde_json::{Value, json};
@@ -26,6 +26,27 @@ const EXPIRED_SHOWN_MS: u64 = 48 * 3_600_000;
 
 pub(crate) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
     let issued = call.service.log_in(&call.body, call.peer).await?;
+    call.logged_in(&issued.context);
+    issued_answer(&call, &issued).await
+}
+
+/// Exchanges a token of an OpenID Connect provider for an unscoped one.
+pub(crate) async fn create_federated(call: Arc<Call>) -> Result<Answer, Refusal> {
+    let given = call.header("authorization").and_then(|text| text.split_once(' '));
+    let (_, token) = given
+        .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))
+        .ok_or(Refusal::Unauthorized)?;
+    let user = call
+        .service
+        .directory()
+        .sso()
+        .log_in(Some(call.parameter("id")), token)
+        .await;
+    let issued = call
+        .service
+        .sso_token(user.map_err(LoginError::from)?)
+        .await
+        .map_err(LoginError::from)?;
     call.logged_in(&issued.context);
     issued_answer(&call, &issued).await
 }

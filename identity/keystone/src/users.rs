@@ -108,6 +108,7 @@ pub(crate) async fn remove_with_all(call: &Call, id: &str, row: &Document) -> Re
     let domain = text(row, "domain_id").unwrap_or_default();
     unmake(call, &USER, domain, id, row).await?;
     crate::assignments::forget(call, |one| one.actor == Actor::User(id.to_owned())).await?;
+    call.service.remove_links_of(id).await?;
     crate::groups::forget_user(call, id).await?;
     crate::credentials::forget(call, |user, _| user == Some(id)).await?;
     crate::application_credentials::forget(call, |credential| credential.user == id).await?;

@@ -135,7 +135,7 @@ async fn authenticate(
     Ok(identity.issue(payload).await?)
 }
 
-fn expiry(identity: &Identity, bound: Option<u64>) -> u64 {
+pub(crate) fn expiry(identity: &Identity, bound: Option<u64>) -> u64 {
     let token_ms = identity.options.token_s.saturating_mul(1000);
     let full = identity.records.now_ms().saturating_add(token_ms);
     bound.map_or(full, |bound| bound.min(full))
@@ -165,7 +165,7 @@ async fn prove_each<'a>(
             AuthMethod::ApplicationCredential => {
                 by_application_credential(identity, from, request.application_credential()?).await?
             }
-            AuthMethod::Ec2credential => return Err(LoginError::Unproven),
+            AuthMethod::Ec2credential | AuthMethod::Openid => return Err(LoginError::Unproven),
         };
         proven = Some(match proven {
             None => one,

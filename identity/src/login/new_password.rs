@@ -79,6 +79,11 @@ impl Identity {
     /// # Errors
     /// [`LoginError::Malformed`] when it does not match the requirements.
     pub async fn set_password(&self, row: &mut Document, password: &str, setter: Setter) -> Result<(), LoginError> {
+        if row.contains_key(crate::sso::FIELD) {
+            return Err(LoginError::Forbidden(
+                "A user of single sign-on cannot have a password.".into(),
+            ));
+        }
         if password.len() > PASSWORD_BYTES_MAX {
             return Err(LoginError::Malformed(
                 "Invalid input for field 'password': it is too long".into(),

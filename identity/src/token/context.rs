@@ -94,6 +94,8 @@ pub enum AuthMethod {
     Totp,
     /// A signature made with an EC2 credential.
     Ec2credential,
+    /// Single sign-on.
+    Openid,
 }
 
 impl AuthMethod {
@@ -106,6 +108,7 @@ impl AuthMethod {
             Self::ApplicationCredential => "application_credential",
             Self::Totp => "totp",
             Self::Ec2credential => "ec2credential",
+            Self::Openid => "openid",
         }
     }
 }

@@ -11,15 +11,17 @@ use crate::line::{self, Actor, Line, Outcome, bounded, cut};
 use crate::queue::{AuditLog, Queue};
 
 /// The fields of JSON documents whose values are recorded. All others may hold a secret, and only their names are.
-const SAFE_FIELDS: [&str; 21] = [
+const SAFE_FIELDS: [&str; 25] = [
     "bucket",
     "bytes",
+    "claim",
     "domain_id",
     "enabled",
     "failed",
     "folder",
     "force",
     "id",
+    "issuer",
     "member_id",
     "name",
     "node",
@@ -30,6 +32,8 @@ const SAFE_FIELDS: [&str; 21] = [
     "project_id",
     "protected",
     "resource_limit",
+    "role",
+    "system",
     "trustee_user_id",
     "user_id",
     "visibility",

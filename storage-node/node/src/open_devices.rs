@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use blobs::{BlobKey, BlobStore, DeviceError, DeviceSet, DeviceState, Usage};
@@ -109,6 +109,14 @@ impl OpenDevices {
     /// The devices that serve.
     pub(crate) fn set(&self) -> &DeviceSet {
         &self.set
+    }
+
+    /// Names a device's file system, uniquely among all computers.
+    pub(crate) fn file_system(&self, id: DeviceId) -> Option<String> {
+        static BOOT: LazyLock<Option<String>> =
+            LazyLock::new(|| std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok());
+        let number = self.state.lock().folders.get(&id)?.file_system;
+        Some(format!("{}/{number}", BOOT.as_ref()?.trim()))
     }
 
     /// All configured devices.

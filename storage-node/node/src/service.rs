@@ -167,6 +167,7 @@ impl NodeService {
         let devices = open.map(|(device, store)| DeviceDetails {
             device: device.0,
             compared_ms: self.board.comparisons().compared_ms(device, &store),
+            file_system: self.devices.file_system(device),
         });
         NodeDetails {
             devices: devices.collect(),
@@ -174,6 +175,8 @@ impl NodeService {
             backup_held_bytes: self.holds().map_or(0, |holds| holds.held_bytes()),
             metadata_sync_ms: self.shards.sync_time().map(clock::milliseconds),
             refused_appends: self.shards.refused_appends(),
+            version: Some(env!("CARGO_PKG_VERSION").to_owned()),
+            heard_s: self.shards.heard_s(),
             loads: self.shards.loads(),
             continuous_backups: self.holds().map(|holds| holds.reports.all()).unwrap_or_default(),
         }

@@ -57,6 +57,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "identity",
         &[
+            "oidc",
             "clock",
             "tasks",
             "text",
@@ -74,7 +75,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     ("access-policy", &[]),
     ("iam", &["clock", "store", "audit", "identity", "access-policy"]),
-    ("iam-api", &["http-client", "text", "identity", "access-policy", "iam"]),
+    ("oidc", &["http-client"]),
+    ("iam-api", &["oidc", "text", "identity", "access-policy", "iam"]),
     ("keystone", &["ledger", "identity", "openstack"]),
     (
         "proxy",

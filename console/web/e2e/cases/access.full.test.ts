@@ -73,19 +73,19 @@ test.each(["manager", "admin"])("as %s, every button of projects, users and grou
 
   await navigate(page, "Users");
   await click(page, "Create user");
-  await submitFails(page, { Name: name, Password: "first", "Repeat the password": "typo", Project: name }, "differ");
+  await submitFails(page, { Name: name, Password: "first password", "Repeat the password": "typo", Project: name }, "differ");
   if (role === "manager")
     await expect
       .poll(() => page.getByLabel("Role", { exact: true }).locator("option").allTextContents())
       .toEqual(["member", "reader"]);
-  await submit(page, { "Repeat the password": "first", Role: "reader" });
+  await submit(page, { "Repeat the password": "first password", Role: "reader" });
   const [user, project] = [await idOf(cluster, "users", name), await idOf(cluster, "projects", name)];
-  await cluster.token({ name, password: "first", project });
+  await cluster.token({ name, password: "first password", project });
   const key = await keyOf(user, project);
   expect(await s3Status(key, "PUT", role)).toBe(403);
   await choose(page, name, "Set password");
-  await submit(page, { "New password": "second", "Repeat the new password": "second" });
-  await cluster.token({ name, password: "second", project });
+  await submit(page, { "New password": "second password", "Repeat the new password": "second password" });
+  await cluster.token({ name, password: "second password", project });
   await toggle(page, name, key);
   await expect.poll(() => menuOf(page, `the-${role}`)).toEqual(["Edit"]);
   await expect.poll(() => menuOf(page, "admin")).toEqual(role === "admin" ? ["Edit", "Set password", "Disable", "Delete"] : []);
@@ -162,7 +162,14 @@ test("quotas bind one project, and deleting it says what stays", async () => {
   await navigate(admin, "Projects");
   await choose(admin, "deploy", "Delete");
   await admin.getByText("It still has 1 bucket, 1 object, and 1 image.").waitFor();
-  await submit(admin, { [CONFIRM]: "deploy" });
+  await admin.getByLabel(CONFIRM).fill("deploy");
+  expect(await admin.getByRole("button", { name: "Delete project" }).isDisabled()).toBe(true);
+  await click(admin, "Cancel");
+  const url = `/api/system/identity/v3/projects/${user.project}`;
+  expect(await (await admin.request.delete(url, { headers: { origin: cluster.url } })).text()).toContain("still has buckets");
+  await cluster.api("identity", "DELETE", `/v3/projects/${user.project}`);
+  await click(admin, "Leftovers");
+  await admin.getByRole("cell", { name: "releases" }).waitFor();
   expect(await s3Status(key)).toBe(403);
   expect(await cluster.halo("admin", "bucket", "list")).toContain("releases");
   expect(await cluster.api("image", "GET", `/v2/images?owner=${user.project}`)).toMatchObject({ images: [{ name: "base" }] });
@@ -270,11 +277,11 @@ test.each(["reader", "member"])("a project's %s manages own keys, credentials an
   await click(page, "Change password");
   await submitFails(
     page,
-    { "Current password": "wrong", "New password": "new one", "Repeat the new password": "new one" },
+    { "Current password": "wrong", "New password": "new one password", "Repeat the new password": "new one password" },
     "current password is wrong",
   );
   await submit(page, { "Current password": user.password });
-  await logIn(page, { ...user, password: "new one" });
+  await logIn(page, { ...user, password: "new one password" });
   await expect(cluster.token(user)).rejects.toThrow("401");
 });
 

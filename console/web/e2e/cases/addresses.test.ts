@@ -34,7 +34,9 @@ test("the printed URL works with --tls, and names a service whose process is dow
   const page = await newPage(url);
   await page.goto(`/projects/${cluster.project}/images`);
   await logIn(page, { name, password: JSON.parse(readFileSync(file, "utf8")).admin_password });
-  expect(await page.context().cookies()).toMatchObject([{ secure: true, httpOnly: true, sameSite: "Strict" }]);
+  await expect
+    .poll(() => page.context().cookies())
+    .toMatchObject(Array(2).fill({ secure: true, httpOnly: true, sameSite: "Strict" }));
   await page.getByRole("link", { name: "debian" }).waitFor();
   await page.getByRole("link", { name: "Networks", exact: true }).click();
   await page.getByRole("link", { name: "backend" }).waitFor();
@@ -95,7 +97,7 @@ test.runIf(full && hasNginx)("behind nginx, all nodes serve one session, and a b
   await limited.getByText("A proxy in front of Halo limits the size of requests").first().waitFor();
 
   const page = await openAt(await startNginx(urls), cluster);
-  expect(await page.context().cookies()).toMatchObject([{ secure: true }]);
+  await expect.poll(() => page.context().cookies()).toMatchObject(Array(2).fill({ secure: true }));
   await openPhotos(page, cluster);
   await upload(page, "video", content);
   await page.getByRole("table").getByRole("link", { name: "video", exact: true }).waitFor();

@@ -1,6 +1,6 @@
 import type { Page } from "playwright-core";
 import { beforeAll, expect, test } from "vitest";
-import { type Cluster, checkPage, openConsole, startCluster, visit } from "../harness";
+import { allowErrors, type Cluster, checkPage, openConsole, startCluster, visit } from "../harness";
 import { button, choose, submit } from "../harness/steps";
 import { putKeys } from "../harness/storage";
 
@@ -68,7 +68,11 @@ test("encryption keeps the block of clients' keys", async () => {
   const hidden = { BucketKeyEnabled: true, BlockedEncryptionTypes: { EncryptionType: ["SSE-C"] } };
   await s3api("put-bucket-encryption", "--server-side-encryption-configuration", JSON.stringify({ Rules: [hidden] }));
   await open("/settings");
-  await change("Change encryption", { "Encrypt new objects with": "aws:kms", "Key name": "payroll" });
+  await page.getByRole("button", { name: "Change encryption" }).click();
+  allowErrors(page, /status of 400/);
+  await submit(page, { "Encrypt new objects with": "aws:kms", "Key name": "payroll" }, "no key of that name");
+  await cluster.admin("keys", "create", "payroll");
+  await submit(page);
   expect((await s3api("get-bucket-encryption")).ServerSideEncryptionConfiguration).toEqual({
     Rules: [{ ...hidden, ApplyServerSideEncryptionByDefault: { SSEAlgorithm: "aws:kms", KMSMasterKeyID: "payroll" } }],
   });

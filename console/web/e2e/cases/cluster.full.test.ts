@@ -164,10 +164,7 @@ test("a lost node is named, and a cluster that does not respond is unknown", asy
   if (full) await page.getByText("not counted: node 1.").waitFor(SLOWLY);
   await cluster.kill(2);
   await cluster.kill(3);
-  if (full)
-    await region("Health")
-      .getByText(/health is unknown|degraded: metadata has no majority/)
-      .waitFor();
+  await page.getByText("The cluster is unavailable").waitFor();
   await cluster.kill(4);
   await region("Health").getByText("The cluster's health is unknown.").waitFor();
   await checkPage(page);

@@ -70,9 +70,12 @@ test("a first backup over plain HTTP under a host name", async () => {
   await submit(page, { Name: "My Backups" }, "A name has 3 to 63");
   await submit(page, { Name: "backups" });
   await button(page, "Connect").click();
+  await page.getByLabel("Expires").selectOption("7");
   await button(page, "Create key").click();
   await button(page, "Copy Lines for aws").click();
   await button(page, "Copied").waitFor();
+  const key = (await cluster.admin("key", "list")).keys.find(({ description }) => description === "backups");
+  expect([key.scope.buckets, Math.round((key.expires_ms - Date.now()) / 86_400_000)]).toEqual([["backups"], 7]);
   await page.getByText("Other computers cannot reach 127.0.0.1").waitFor();
   const HOME = await backUp(cluster, page, (client) => page.getByRole("radio", { name: client }).check());
   await page.getByLabel("Jump to prefix").press("Control+V");

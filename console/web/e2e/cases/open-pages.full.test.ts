@@ -4,7 +4,7 @@ import { type Cluster, openConsole, recordFigure, startCluster } from "../harnes
 import { send } from "../harness/http";
 
 const WINDOW_MS = 60_000;
-const POLL_MS = { overview: 3000, traffic: 10_000 };
+const POLL_MS = { overview: 3000, traffic: 10_000, health: 10_000 };
 
 /** Raft's heartbeats and the long polls are left out: they depend only on time, and would hide the pages' share. */
 async function requestsBetweenNodes(cluster: Cluster): Promise<number> {

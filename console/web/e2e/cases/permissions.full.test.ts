@@ -49,8 +49,8 @@ test("a folder is made public, shown as public, and blocked", async () => {
   await shows(page, "Public");
   await checkPage(page);
   const row = page.getByRole("row").filter({ hasText: "files" });
-  for (const entry of ["Buckets", "Public data", "Public access"]) {
-    await navigate(page, entry);
+  for (const links of [["Buckets"], ["Public access", "All projects"], ["Public access"]]) {
+    await navigate(page, ...links);
     await shows(row, "Public");
   }
   await choose(page, "files", "Block public access");

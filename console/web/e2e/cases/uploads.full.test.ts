@@ -175,8 +175,8 @@ test("an object is replaced only on request, even if it appears during the uploa
 
   proxy.fault = () => false;
   await drop(page, ...Object.values(paths));
+  await newestUpload(page).getByText("stays as an old version").waitFor();
   await click(page, "Replace");
-  await confirm(page, "Replace");
   await newestUpload(page).getByText("3 files uploaded").waitFor();
   for (const [key, path] of Object.entries(paths)) await expectStored(`existing/${key}`, path);
   await drop(page, ...Object.values(paths));
@@ -275,6 +275,11 @@ test.runIf(full)("a proxy's limit, a full quota and a lost role are named, and t
   await expect.poll(() => page.evaluate(async (id) => (await fetch(`/api/p-${id}/buckets`)).status, cluster.project)).toBe(403);
   await drop(page, file("late", 1));
   await failsWith(/role/);
+  await page.reload();
+  await page
+    .getByRole("region", { name: "Uploads" })
+    .getByText(/role.* Add late to/)
+    .waitFor();
 });
 
 test.runIf(full)("the button takes files and folders, and names are stored exactly", async () => {

@@ -32,7 +32,10 @@ export async function follow(within: Page | Locator, name: string): Promise<void
 
 /** Follows a link of the sidebar, then links of the pages. */
 export async function navigate(page: Page, entry: string, ...links: string[]): Promise<void> {
-  await follow(page.getByRole("navigation", { name: "Main" }), entry);
+  const sidebar = page.getByRole("navigation", { name: "Main" });
+  const group = sidebar.locator("details", { has: page.locator("a").getByText(entry, { exact }) });
+  await group.evaluate((element) => element.setAttribute("open", ""));
+  await follow(sidebar, entry);
   for (const name of links) await follow(page.getByRole("main"), name);
 }
 

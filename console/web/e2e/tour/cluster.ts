@@ -39,6 +39,7 @@ export const tour: Tour = {
       empty: true,
       failedDisk: true,
     },
+    { name: "nodes", path: "/cluster/nodes" },
     { name: "disk", path: "/cluster", open: (page) => choose(page, "disk 3", "Details") },
     { name: "drain", path: "/cluster", open: (page) => choose(page, "disk 3", "Drain") },
   ],

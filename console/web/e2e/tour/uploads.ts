@@ -41,7 +41,7 @@ export const tour: Tour = {
       path,
       async open(page) {
         await dropExisting(page);
-        await page.getByRole("button", { name: "Replace" }).click();
+        await page.getByRole("button", { name: "Show names" }).click();
       },
     },
   ],

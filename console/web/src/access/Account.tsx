@@ -1,7 +1,21 @@
 import { CircleUser } from "lucide-react";
 import type { ReactNode } from "react";
 import { ApiError, projectUrl, queries, useApi, useData, useSession } from "../api";
-import { Button, Facts, FormDialog, LoadError, Name, Page, Section, Table, TextField, useDialog, type Values } from "../ui";
+import {
+  Button,
+  Facts,
+  FormDialog,
+  LoadError,
+  Name,
+  Notice,
+  Page,
+  Section,
+  Table,
+  TextField,
+  Time,
+  useDialog,
+  type Values,
+} from "../ui";
 import { entryPath } from "./directory";
 import { ICONS } from "./EntryName";
 import { Expiry, NewPasswordFields, newPassword } from "./fields";
@@ -43,7 +57,12 @@ export function Account(): ReactNode {
   const show = useDialog();
   const query = useData(["access", "account"], (api) => api.get<{ user: OwnUser }>(entryPath("user", user.id)));
   const own = query.data?.user;
-  const fixed = user.local ? !!own?.options.lock_password && "Set by an administrator" : "Managed in LDAP";
+  const until = useSession().access_until_ms;
+  const fixed = user.local
+    ? !!own?.options.lock_password && "Set by an administrator"
+    : until
+      ? "Managed by your identity provider"
+      : "Managed in LDAP";
   return (
     <Page
       title="Account"
@@ -57,6 +76,11 @@ export function Account(): ReactNode {
       }
     >
       <LoadError query={query} />
+      {until && (
+        <Notice>
+          Your keys, credentials and share links stop working on <Time value={until} />, unless you log in again.
+        </Notice>
+      )}
       <Facts
         facts={{
           User: user.name,

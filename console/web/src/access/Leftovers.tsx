@@ -6,35 +6,43 @@ import { Code, Dialog, formatBytes, None, Notice, plural, Skeleton, Table, visib
 import { METERS } from "../usage/meters";
 
 /** What deleting a project does not delete. A domain's manager has no right to count it. */
-export function Leftovers({ project }: { project: string }): ReactNode {
+export function useContents(project: string | false): { mayDelete: boolean; notice: ReactNode } {
   const { services } = useSession();
-  const enabled = useCan()("cluster:read");
+  const enabled = useCan()("cluster:read") && !!project;
   const { data, error } = useData(
     ["access", "leftovers", project],
     async (api) => {
       const usage = await Promise.all(
-        METERS.filter(({ service }) => services.includes(service)).map(({ load }) => load(api, project)),
+        METERS.filter(({ service }) => services.includes(service)).map(({ load }) => load(api, project || "")),
       );
       return usage.flat().flatMap(({ used, noun }) => (used && noun ? plural(used, noun) : []));
     },
     // Counted each time the dialog opens, but not again after the deletion.
     { enabled, gcTime: 0, staleTime: "static" },
   );
-  if (enabled && !data && !error) return <Skeleton className="block! h-11 w-full" />;
-  if (data?.length === 0) return <Notice>No buckets, images, VMs or networks were found in it.</Notice>;
-  return (
-    <Notice tone="warn" title="Buckets, images, VMs and networks are not deleted">
-      <p>
-        Data keeps its space, bucket names stay taken and VMs keep running, but this console can no longer open them. An operator
-        can purge them later.
-      </p>
-      {enabled && (
-        <p className="mt-2 font-medium">
-          {data ? `It still has ${new Intl.ListFormat("en").format(data)}.` : `They could not be counted. ${messageOf(error)}`}
-        </p>
-      )}
-    </Notice>
-  );
+  const notice = (): ReactNode => {
+    if (!enabled)
+      return (
+        <Notice tone="warn">
+          It must have no buckets. Delete its images, VMs, volumes and networks first too, or they stay until an operator purges
+          them.
+        </Notice>
+      );
+    if (error)
+      return (
+        <Notice tone="bad" title="Its contents could not be counted">
+          {messageOf(error)}
+        </Notice>
+      );
+    if (!data) return <Skeleton className="block! h-11 w-full" />;
+    if (data.length === 0) return <Notice>No buckets, images, VMs or networks were found in it.</Notice>;
+    return (
+      <Notice tone="warn" title={`It still has ${new Intl.ListFormat("en").format(data)}.`}>
+        Delete them first, or disable the project to keep them.
+      </Notice>
+    );
+  };
+  return { mayDelete: !enabled || data?.length === 0, notice: project && notice() };
 }
 
 /** What all deleted projects have left. */

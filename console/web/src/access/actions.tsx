@@ -5,7 +5,7 @@ import { Confirm, FormDialog, type MenuItems, run, useDialog } from "../ui";
 import { entryPath, type Kind } from "./directory";
 import { EditEntry, type EntryProps } from "./EntryForm";
 import { NewPasswordFields, newPassword } from "./fields";
-import { Leftovers } from "./Leftovers";
+import { useContents } from "./Leftovers";
 import { Remove } from "./Remove";
 import { allowed, involves } from "./rules";
 
@@ -19,8 +19,10 @@ const LOSSES: Record<Kind, string> = {
 function DeleteEntry({ kind, entry }: EntryProps): ReactNode {
   const navigate = useNavigate();
   const isList = useMatch(`/access/${kind}s`);
+  const contents = useContents(kind === "project" && entry.id);
   return (
     <Remove
+      disabled={!contents.mayDelete}
       title={`Delete ${entry.name}?`}
       submit={`Delete ${kind}`}
       done={`Deleted ${entry.name}`}
@@ -30,7 +32,7 @@ function DeleteEntry({ kind, entry }: EntryProps): ReactNode {
       onDone={() => isList || navigate(`/access/${kind}s`)}
     >
       <p>{LOSSES[kind]} This cannot be undone.</p>
-      {kind === "project" && <Leftovers project={entry.id} />}
+      {contents.notice}
     </Remove>
   );
 }

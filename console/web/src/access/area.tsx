@@ -1,10 +1,11 @@
-import { Bot, KeyRound } from "lucide-react";
+import { Bot, KeyRound, LogIn } from "lucide-react";
 import type { Area } from "../frame/area";
 import { Account } from "./Account";
 import { Credentials } from "./Credentials";
 import { EntryList, TITLES } from "./EntryList";
 import { ICONS } from "./EntryName";
 import { EntryPage, TABS } from "./EntryPage";
+import { Providers } from "./Providers";
 import { S3Keys } from "./S3Keys";
 
 const READ = "identity:list_users";
@@ -39,5 +40,12 @@ export const area: Area = [
     element: <EntryPage kind={kind} tab={tab} />,
     action,
   })),
+  {
+    path: "/access/sso",
+    element: <Providers />,
+    service: "admin",
+    action: "cluster:read",
+    nav: { group: "Access", label: "Single sign-on", icon: LogIn },
+  },
   { path: "/account", element: <Account /> },
 ];

@@ -1,15 +1,27 @@
 import { type ReactNode, useState } from "react";
-import { ApiError } from "../api";
+import { ApiError, useSession } from "../api";
 import { Badge, FieldRow, None, parseTime, plural, SelectField, TextField, Time, type Values } from "../ui";
 
 const DAY_MS = 86_400_000;
+export const NEW_PASSWORD = {
+  type: "password",
+  autoComplete: "new-password",
+  required: true,
+  minLength: 8,
+  hint: "At least 8 characters.",
+};
 
 export function NewPasswordFields({ label = "New password" }: { label?: string }): ReactNode {
-  const input = { type: "password", autoComplete: "new-password", required: true };
   return (
     <FieldRow>
-      <TextField label={label} name="password" {...input} />
-      <TextField label={`Repeat the ${label.toLowerCase()}`} name="repeated" {...input} />
+      <TextField label={label} name="password" {...NEW_PASSWORD} />
+      <TextField
+        label={`Repeat the ${label.toLowerCase()}`}
+        name="repeated"
+        type="password"
+        autoComplete="new-password"
+        required
+      />
     </FieldRow>
   );
 }
@@ -21,6 +33,12 @@ export function newPassword(values: Values): string {
 
 export function ExpiryField(): ReactNode {
   const [days, setDays] = useState("");
+  const until = useSession().access_until_ms;
+  const hint = until && (
+    <>
+      Unless you log in again, it stops working on <Time value={until} />.
+    </>
+  );
   const options = [
     { value: "", label: "Never" },
     ...[1, 7, 30, 90, 365].map((count) => ({ value: String(count), label: `In ${plural(count, "day")}` })),
@@ -28,7 +46,14 @@ export function ExpiryField(): ReactNode {
   ];
   return (
     <FieldRow>
-      <SelectField label="Expires" name="days" options={options} value={days} onChange={(event) => setDays(event.target.value)} />
+      <SelectField
+        label="Expires"
+        name="days"
+        hint={hint}
+        options={options}
+        value={days}
+        onChange={(event) => setDays(event.target.value)}
+      />
       {days === "date" && (
         <TextField label="Date and local time" name="date" type="datetime-local" max="9999-01-01T00:00" required />
       )}

@@ -115,12 +115,20 @@ export type Failed = {
   failed: boolean;
 };
 
+export type FreeSpace = {
+  policy: string;
+  pieces: number;
+  pieces_needed: number;
+  bytes: number | null;
+};
+
 export type FullStatus = {
   lifecycle_moves: number | null;
   warnings: Array<ProblemLine>;
   advice: Array<ProblemLine>;
   placement: Array<Placement>;
   survives: Tolerance | null;
+  free_space: Array<FreeSpace>;
   closed_containers?: ClosedContainers | null;
   cluster: string;
   taken_ms: number;
@@ -259,6 +267,10 @@ export type NodeLine = {
   node: number;
   name: string | null;
   up: boolean;
+  address: string | null;
+  version: string | null;
+  started_ms: number | null;
+  last_heard_ms: number | null;
   leads: number;
   syncs: number;
   problem: string | null;

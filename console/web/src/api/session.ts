@@ -1,5 +1,6 @@
 import { type UseQueryOptions, type UseQueryResult, useQuery } from "@tanstack/react-query";
 import { createContext, use } from "react";
+import { browserStore } from "../ui/stored";
 import { Api } from "./client";
 
 export type Service = "s3" | "swift" | "identity" | "admin" | "image" | "compute" | "network" | "volume";
@@ -18,6 +19,9 @@ export interface Session {
   admin: { scope: string; actions: string[]; domain_id: string | null } | null;
   services: Service[];
   s3: { endpoint: string; region: string; private_ca: boolean };
+  website_domain: string | null;
+  /** For single sign-on: when the user's keys stop working without another login. */
+  access_until_ms: number | null;
   identity_url: string;
   ec2_url: string | null;
   version: string;
@@ -89,6 +93,7 @@ export function useData<T>(
 
 export async function logOut(): Promise<void> {
   await sessionApi.send("DELETE", "session");
+  browserStore.setItem("logged-out", "1");
   // A reload leaves nothing of this user in memory.
   location.assign("/");
 }

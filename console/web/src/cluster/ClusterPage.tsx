@@ -4,12 +4,13 @@ import type { FullStatus } from "../api/admin.generated";
 import { Amount, Bytes, formatBytes, formatDuration, Page, plural, Stat, Stats, Time } from "../ui";
 import { Advice } from "./Advice";
 import { DiskMap } from "./DiskMap";
-import { type Disk, disksOf, formatShare, STATES, sum } from "./disks";
+import { type Disk, disksOf, STATES, sum } from "./disks";
 import { Health } from "./Health";
 import { Movement } from "./Movement";
 import { Redundancy } from "./Redundancy";
 import { useOverview } from "./requests";
 import { TrafficCharts } from "./TrafficCharts";
+import { useHealth } from "./Trouble";
 
 export function ClusterPage(): ReactNode {
   const query = useOverview();
@@ -18,6 +19,8 @@ export function ClusterPage(): ReactNode {
   const error = query.error ? messageOf(query.error) : !overview && query.isFetched ? "Trying again." : undefined;
   const canChange = useCan()("cluster:write") && !error && !!overview?.activity;
   const disks = useMemo(() => (overview ? disksOf(overview) : []), [overview]);
+  // The frame shows the outage, and the last known state would contradict it.
+  if (useHealth()?.available === false) return <Page title="Overview" />;
   return (
     <Page title="Overview">
       <Health overview={overview} error={error} />
@@ -43,18 +46,18 @@ export function ClusterPage(): ReactNode {
 
 function Figures({ status, disks }: { status?: FullStatus; disks: Disk[] }): ReactNode {
   const working = disks.filter((disk) => disk.capacity > 0 && !["bad", "neutral"].includes(STATES[disk.state]));
-  const [used, capacity] = [sum(working, (disk) => disk.used), sum(working, (disk) => disk.capacity)];
+  const free = status?.free_space[0]?.bytes ?? null;
   const note = (text: (status: FullStatus) => string): string => (status ? text(status) : "\u00a0");
   return (
     <Stats>
-      <Stat label="Disk space used" value={status && <Bytes value={used} />}>
-        {note(() => `${formatShare(used, capacity)} of ${formatBytes(capacity)}`)}
+      <Stat label="Can still be stored" value={status && (free === null ? "Unknown" : <Bytes value={free} />)}>
+        {note(() => `Disks hold ${formatBytes(sum(working, (disk) => disk.used))}, with all copies`)}
       </Stat>
       <Stat
         label="Nodes up"
         value={status && <Amount value={status.nodes.filter((node) => node.up).length} unit={`of ${status.nodes.length}`} />}
       >
-        {note(({ shards }) => `${shards.filter((shard) => shard.health === "ok").length} of ${shards.length} shards in sync`)}
+        {note(({ shards }) => `${shards.filter((shard) => shard.health !== "down").length} of ${shards.length} shards serving`)}
       </Stat>
       <Stat label="Disks in service" value={status && <Amount value={working.length} unit={`of ${disks.length}`} />}>
         {note(({ short_chunks }) =>

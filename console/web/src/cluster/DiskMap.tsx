@@ -3,7 +3,8 @@ import type { ReactNode } from "react";
 import type { Overview } from "../api/admin.generated";
 import { Badge, Bytes, formatBytes, Menu, Name, Section, Skeleton, TONES, useDialog } from "../ui";
 import { DiskDetails, FailDisk, PlannedChange } from "./DiskDialogs";
-import { actionsOf, type Disk, formatShare, STATES, scaleOf, zonesOf } from "./disks";
+import { actionsOf, type Disk, formatShare, STATES, zonesOf } from "./disks";
+import { NodeState } from "./Nodes";
 
 const STRIPES = "bg-[repeating-linear-gradient(135deg,var(--color-accent)_0_2px,var(--color-accent-soft)_2px_5px)]";
 
@@ -14,14 +15,12 @@ interface MapProps {
 }
 
 export function DiskMap({ overview, disks, canChange }: MapProps): ReactNode {
-  const scale = scaleOf(disks);
+  const scale = Math.max(1, ...disks.map((disk) => disk.capacity));
   const legend = (
     <p className="flex items-center gap-1.5 text-muted text-xs">
       <span className="size-2.5 bg-accent" /> Used
       <span className={`ml-3 size-2.5 ${STRIPES}`} /> Arriving
-      <span className="ml-3 tabular-nums">
-        {disks.some((disk) => disk.capacity > scale) ? "Zoomed to the first" : "Full width:"} {formatBytes(scale)}
-      </span>
+      <span className="ml-3 tabular-nums">Full width: {formatBytes(scale)}</span>
     </p>
   );
   return (
@@ -40,9 +39,7 @@ export function DiskMap({ overview, disks, canChange }: MapProps): ReactNode {
                     <span className="min-w-0 flex-1 text-muted">
                       <Name>{node.name ?? ""}</Name>
                     </span>
-                    <Badge tone={node.problem ? "bad" : "good"}>
-                      {node.up ? (node.problem ? "Faulty" : "Up") : "Unreachable"}
-                    </Badge>
+                    <NodeState node={node} />
                   </div>
                   <ul aria-label={`Disks of node ${node.node}`}>
                     {node.disks.map((disk) => (
@@ -100,7 +97,6 @@ function DiskRow({
 function DiskBar({ disk: { used, capacity, incoming, state }, scale }: { disk: Disk; scale: number }): ReactNode {
   if (capacity === 0)
     return <div role="img" aria-label="Usage unknown" className="h-2.5 rounded-sm border border-edge border-dashed" />;
-  const shown = Math.min(capacity, scale);
   const label = `${formatBytes(used)} of ${formatBytes(capacity)} used${incoming ? `, about ${formatBytes(incoming)} arriving` : ""}`;
   const tone = state === "In service" ? "busy" : STATES[state];
   return (
@@ -108,11 +104,11 @@ function DiskBar({ disk: { used, capacity, incoming, state }, scale }: { disk: D
       role="img"
       aria-label={label}
       title={label}
-      className={`flex h-2.5 overflow-hidden rounded-sm bg-line *:transition-[width] ${capacity > scale ? "mask-r-from-85%" : ""}`}
-      style={{ width: `${(100 * shown) / scale}%` }}
+      className="flex h-2.5 overflow-hidden rounded-sm bg-line *:transition-[width]"
+      style={{ width: `${(100 * capacity) / scale}%` }}
     >
-      <div className={`shrink-0 bg-current! ${TONES[tone]}`} style={{ width: `${(100 * used) / shown}%` }} />
-      {incoming > 0 && <div className={`min-w-1 ${STRIPES}`} style={{ width: `${(100 * incoming) / shown}%` }} />}
+      <div className={`shrink-0 bg-current! ${TONES[tone]}`} style={{ width: `${(100 * used) / capacity}%` }} />
+      {incoming > 0 && <div className={`min-w-1 ${STRIPES}`} style={{ width: `${(100 * incoming) / capacity}%` }} />}
     </div>
   );
 }

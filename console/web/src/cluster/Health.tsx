@@ -1,9 +1,9 @@
 import { CircleAlert, CircleCheck, CircleHelp, ScanSearch, TriangleAlert } from "lucide-react";
 import type { ReactNode } from "react";
 import { sentence } from "../api";
-import type { Overview } from "../api/admin.generated";
+import type { FullStatus, Overview, ProblemLine } from "../api/admin.generated";
 import { Skeleton, TONES, visible } from "../ui";
-import { causeOf, failedDisks, UNKNOWN, verdictOf } from "./verdict";
+import { causeOf, downSince, failedDisks, START_NODE, UNKNOWN, verdictOf } from "./verdict";
 
 const ICONS = { good: CircleCheck, warn: TriangleAlert, bad: CircleAlert, busy: ScanSearch, neutral: CircleHelp };
 
@@ -20,13 +20,26 @@ export function Advice({ children }: { children: string }): ReactNode {
   );
 }
 
-function problemsOf({ status, activity }: Overview): [title: string, advice: string][] {
+/** A node that is being drained keeps the server's advice. The page of nodes has the network's error. */
+function adviceFor({ kind, sentence }: ProblemLine, status: FullStatus): string {
+  const node = status.nodes.find(({ node }) => kind === "node_away" && sentence.startsWith(`node ${node} `));
+  if (!node || !status.placement.some((disk) => disk.node === node.node && disk.weight > 0)) return sentence;
+  const down = status.nodes.filter(({ up }) => !up).length;
+  const isServed =
+    verdictOf(status).tone !== "bad" && status.free_space.every(({ pieces, pieces_needed }) => pieces - down > pieces_needed);
+  return `${downSince(node)} ${isServed ? "Clients are still served." : "Some requests may fail."} ${START_NODE} If it runs, check the network.`;
+}
+
+export function problemsOf({ status, activity }: Overview): [title: string, advice: string][] {
   const replace = (id: number): string => {
     const node = status.placement.find(({ device }) => device === id)?.node;
     return `Mount a new disk on node ${node}, in the folder that Details shows, and choose Replace. To remove the failed disk, choose Drain. No other disk can be drained until then.`;
   };
   return [
-    ...[...status.problems, ...status.warnings].map(({ kind, sentence }): [string, string] => [causeOf(kind), sentence]),
+    ...[...status.problems, ...status.warnings].map((problem): [string, string] => [
+      causeOf(problem.kind),
+      adviceFor(problem, status),
+    ]),
     ...(activity?.asks ?? []).map((ask): [string, string] => ["a task needs a decision", ask]),
     ...failedDisks(status.placement).map((id): [string, string] => [`disk ${id} has failed`, replace(id)]),
   ];

@@ -1,6 +1,7 @@
-import { Activity } from "lucide-react";
+import { Activity, Server } from "lucide-react";
 import type { Area } from "../frame/area";
 import { ClusterPage } from "./ClusterPage";
+import { Nodes } from "./Nodes";
 
 export const area: Area = [
   {
@@ -9,5 +10,12 @@ export const area: Area = [
     service: "admin",
     action: "cluster:read",
     nav: { group: "Cluster", label: "Overview", icon: Activity },
+  },
+  {
+    path: "/cluster/nodes",
+    element: <Nodes />,
+    service: "admin",
+    action: "cluster:read",
+    nav: { group: "Cluster", label: "Nodes", icon: Server },
   },
 ];

@@ -1,14 +1,14 @@
 import { expect, test } from "vitest";
 import type { DeviceLine, Overview, Placement, TrafficPoint } from "../api/admin.generated";
 import { secondsLeft } from "./backlog";
-import { actionsOf, disksOf, scaleOf } from "./disks";
+import { actionsOf, disksOf } from "./disks";
 import { axisTop, stepsOf } from "./series";
 import { UNKNOWN, verdictOf } from "./verdict";
 
 function overviewOf(report: Partial<DeviceLine>, rings: Partial<Placement>[], up = true): Overview {
   const devices = [{ device: 0, node: 1, state: "ok", used_bytes: 1, capacity_bytes: 100, ...report }];
   const placement = rings.map((ring) => ({ device: 0, node: 1, weight: 1, partitions: 9, partitions_before: 0, ...ring }));
-  return { status: { nodes: [{ node: 1, up }], devices, placement }, activity: null } as Overview;
+  return { status: { nodes: [{ node: 1, up }], devices, placement, free_space: [] }, activity: null } as Overview;
 }
 
 const EMPTY = { weight: 0, partitions: 0 };
@@ -33,9 +33,16 @@ test.each([
   expect(found).toEqual([[state, actions]]);
 });
 
-test("the scale is the largest disk, unless all are almost empty", () => {
-  const scale = (used: number): number => scaleOf([2 ** 39, 2 ** 40].map((capacity) => ({ used, capacity, incoming: used })));
-  expect([0, 2 ** 29, 2 ** 37].map(scale)).toEqual([2 ** 40, 2 ** 31, 2 ** 40]);
+test("a disk can be drained only if enough others remain", () => {
+  const drains = (count: number): boolean => {
+    const overview = overviewOf(
+      {},
+      Array.from({ length: count }, (_, device) => ({ device, policy: "p" })),
+    );
+    overview.status.free_space = [{ policy: "p", pieces: 3, pieces_needed: 1, bytes: 0 }];
+    return disksOf(overview).some((disk) => actionsOf(disk, overview).drain);
+  };
+  expect([3, 4].map(drains)).toEqual([false, true]);
 });
 
 test("only the server calls a cluster healthy", () => {

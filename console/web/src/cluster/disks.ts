@@ -96,13 +96,6 @@ export function zonesOf({ status }: Overview, disks: Disk[]): Zone[] {
     .sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
 }
 
-/** The bytes of a full-width bar: the largest disk, or less while all disks are too empty to show anything. */
-export function scaleOf(disks: Pick<Disk, "used" | "capacity" | "incoming">[]): number {
-  const largest = Math.max(1, ...disks.map((disk) => disk.capacity));
-  const fullest = Math.max(0, ...disks.map((disk) => disk.used + disk.incoming));
-  return fullest < 2 ** 20 || fullest > largest / 20 ? largest : 2 ** Math.ceil(Math.log2(fullest * 1.25));
-}
-
 export function actionsOf(
   { node, report, rings }: Disk,
   { status, activity }: Overview,
@@ -115,8 +108,12 @@ export function actionsOf(
   const isUp = status.nodes.some((one) => one.node === node && one.up);
   // The server refuses a ring that gives partitions to a failed disk.
   const isBlocked = !isFailed && status.placement.some((one) => one.failed && one.weight > 0);
+  const hasSuccessor = inUse.every(({ policy, device }) => {
+    const others = status.placement.filter((one) => one.policy === policy && one.device !== device && one.weight > 0);
+    return others.length >= (status.free_space.find((space) => space.policy === policy)?.pieces ?? 0);
+  });
   return {
-    drain: inUse.length > 0 && !isMoving && !isBlocked,
+    drain: inUse.length > 0 && hasSuccessor && !isMoving && !isBlocked,
     fail: inUse.length > 0 && !isFailed,
     replace: rings.length > 0 && isUp && !!report && (isFailed || !!report.problem),
   };

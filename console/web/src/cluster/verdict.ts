@@ -1,5 +1,6 @@
-import type { FullStatus, Placement } from "../api/admin.generated";
+import type { FullStatus, NodeLine, Placement } from "../api/admin.generated";
 import type { Tone } from "../ui";
+import { visible } from "../ui/format";
 
 /** By kind. The details, and what to do, are in the server's sentence. */
 const CAUSES: Record<string, string> = {
@@ -86,4 +87,16 @@ export function verdictOf({
   if (kind === "not_compared") return { tone: "busy", text: `The cluster is being checked: ${causeOf(kind)}.` };
   const failsRequests = problems.some((problem) => ["no_majority", "lost_chunks", "no_room"].includes(problem.kind));
   return { tone: failsRequests ? "bad" : "warn", text: `The cluster is degraded: ${causeOf(kind)}.` };
+}
+
+export const START_NODE =
+  "Start a node with `systemctl restart halo` on its computer, or with `halo up` if that created the cluster.";
+
+export function nodeName({ node, name }: NodeLine): string {
+  return `Node ${node}${name ? ` (${visible(name)})` : ""}`;
+}
+
+export function downSince(node: NodeLine): string {
+  const time = node.last_heard_ms && new Date(node.last_heard_ms).toLocaleString([], { dateStyle: "medium", timeStyle: "short" });
+  return `${nodeName(node)} ${time ? `has been unreachable since ${time}` : "is unreachable"}.`;
 }

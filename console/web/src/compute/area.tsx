@@ -31,7 +31,7 @@ export const area: Area = [
     ...admin,
     path: "/cluster/hosts",
     element: <Lazy script={script} page="hosts" />,
-    nav: { group: "Cluster", label: "Hosts", icon: Cpu },
+    nav: { group: "Compute", label: "Hosts", icon: Cpu },
   },
   { ...admin, path: "/cluster/hosts/aggregates", element: <Lazy script={script} page="aggregates" /> },
   { ...admin, path: "/cluster/hosts/hours", element: <Lazy script={script} page="allHours" /> },
@@ -39,6 +39,6 @@ export const area: Area = [
     ...admin,
     path: "/cluster/flavors",
     element: <Lazy script={script} page="flavors" />,
-    nav: { group: "Cluster", label: "Flavors", icon: Ruler },
+    nav: { group: "Compute", label: "Flavors", icon: Ruler },
   },
 ];

@@ -3,9 +3,11 @@ import { CircleAlert, Compass, Lock } from "lucide-react";
 import { Component, type ReactNode, useEffect, useMemo, useState } from "react";
 import { Navigate, Route, Routes, useLocation, useMatch } from "react-router";
 import { CurrentContext, messageOf, type Project, projectUrl, type Scope, type Session, scopedApi } from "../api";
+import { Trouble } from "../cluster/Trouble";
 import { UploadPanel } from "../storage/upload";
 import { Button, browserStore, type Crumb, DialogHost, Empty, Loaded, Page, PlaceContext } from "../ui";
 import type { PageRoute } from "./area";
+import { JumpBox } from "./JumpBox";
 import { currentEntry, isProjectPage, refusal, sidebarEntries } from "./navigation";
 import { PAGES } from "./pages";
 import { Drawer, Sidebar } from "./Sidebar";
@@ -77,12 +79,20 @@ export function Frame({ session }: { session: Session }): ReactNode {
 
   return (
     <CurrentContext value={{ session, project, roles: rights.data?.roles ?? [], admin, page: inUrl ? own : admin }}>
-      <PlaceContext value={{ crumbs, icon: entry?.icon, navigation: <Drawer>{sidebar}</Drawer> }}>
+      <PlaceContext
+        value={{
+          crumbs,
+          icon: entry?.icon,
+          navigation: <Drawer>{sidebar}</Drawer>,
+          jump: <JumpBox {...{ project, entries }} />,
+          notice: <Trouble />,
+        }}
+      >
         <a href="#content" className="fixed top-2 left-2 z-50 not-focus:-translate-y-20 rounded-md bg-accent p-2.5 text-page">
           Skip to content
         </a>
         <aside className="fixed inset-y-0 w-60 max-lg:hidden">{sidebar}</aside>
-        <div className="lg:pl-60">
+        <div className="flex min-h-dvh flex-col lg:pl-60">
           <ErrorBoundary pathname={pathname}>
             <DialogHost>
               <Routes key={pathname}>

@@ -1,8 +1,8 @@
 import { Dialog } from "@base-ui/react/dialog";
-import { ChevronsUpDown, CircleUser, MenuIcon, X } from "lucide-react";
+import { ChevronRight, ChevronsUpDown, CircleUser, MenuIcon, X } from "lucide-react";
 import type { ReactNode } from "react";
 import { Link, useLocation, useNavigate } from "react-router";
-import { logOut, messageOf, type Project, projectUrl, useSession } from "../api";
+import { logOut, messageOf, type Project, projectUrl, scopedApi, useData, useSession } from "../api";
 import { Button, Menu, Name, setTheme, toast, useTheme } from "../ui";
 import { type Entry, isProjectPage } from "./navigation";
 
@@ -14,16 +14,31 @@ interface SidebarProps {
   current?: Entry;
 }
 
+/** Members may not list hosts, but a zone is available only if one of them works. */
+function useHasHosts({ project, entries }: SidebarProps): boolean {
+  type Zones = { availabilityZoneInfo: { zoneState: { available: boolean } }[] };
+  const { data } = useData(["zones"], (api) => api.get<Zones>("compute/v2.1/os-availability-zone"), {
+    api: scopedApi(project?.scope ?? ""),
+    enabled: entries.some(({ page }) => page.path === "vms"),
+    staleTime: "static",
+    placeholderData: (previous) => previous,
+  });
+  return data?.availabilityZoneInfo.some(({ zoneState }) => zoneState.available) ?? false;
+}
+
 export function Sidebar({ project, entries, current }: SidebarProps): ReactNode {
+  const closed = useHasHosts({ project, entries }) ? [] : ["Compute", "Network"];
   return (
     <div className="flex h-full flex-col border-r bg-surface">
       <div className="flex h-14 shrink-0 items-center border-b px-2">
         <ProjectSwitcher project={project} current={current} />
       </div>
-      <nav aria-label="Main" className="flex-1 space-y-3.5 overflow-y-auto px-2 py-4">
+      <nav aria-label="Main" className="flex-1 space-y-2.5 overflow-y-auto px-2 py-4">
         {[...Map.groupBy(entries, ({ group }) => group)].map(([group, links]) => (
-          <div key={group}>
-            <p className="caption mb-1 px-2.5">{group}</p>
+          <details key={group} className="group/section" open={group === current?.group || !closed.includes(group)}>
+            <summary className="caption flex h-6 items-center justify-between rounded-md px-2.5 hover:text-ink">
+              {group} <ChevronRight className="size-3 group-open/section:rotate-90" />
+            </summary>
             {links.map(({ to, label, icon: Icon }) => (
               <Link
                 key={to}
@@ -35,7 +50,7 @@ export function Sidebar({ project, entries, current }: SidebarProps): ReactNode 
                 {label}
               </Link>
             ))}
-          </div>
+          </details>
         ))}
       </nav>
       <div className="border-t p-2">

@@ -1,6 +1,9 @@
 import { type ReactNode, useEffect, useState } from "react";
+import { NEW_PASSWORD } from "../access/fields";
 import { ApiError, queries, type Session, sessionApi } from "../api";
+import { Outage } from "../cluster/Trouble";
 import { Button, browserStore, Disclosure, Notice, TextField, useSubmit } from "../ui";
+import { SingleSignOn } from "./sso";
 
 /** Responses that ask for one more field. */
 const STEPS = ["passcode_required", "password_expired"];
@@ -27,6 +30,11 @@ export function Login(): ReactNode {
       if (!(await sessionApi.get("session"))) throw new Error("The browser did not keep the login. Allow cookies for this site.");
       queries.removeQueries({ type: "inactive" });
       queries.setQueryData(["session"], session);
+      void queries
+        .getQueryCache()
+        .find({ queryKey: ["health"] })
+        ?.fetch(undefined, { cancelRefetch: true })
+        .catch(() => {});
     } catch (failure) {
       if (!(failure instanceof ApiError && STEPS.includes(failure.code)) || asked.includes(failure.code)) throw failure;
       setAsked([...asked, failure.code]);
@@ -37,6 +45,9 @@ export function Login(): ReactNode {
     <main className="flex min-h-dvh flex-col items-center gap-6 px-4 pt-[14dvh] pb-8">
       <img src="/assets/icon.svg" alt="" className="size-12" />
       <h1 className="font-medium text-xl tracking-tight">Log in to Halo</h1>
+      <div className="w-full max-w-sm empty:hidden">
+        <Outage />
+      </div>
       <form method="post" onSubmit={onSubmit} className="flex w-full max-w-sm flex-col gap-4 rounded-lg border bg-surface p-6">
         <TextField label="User name" name="user" autoComplete="username" required autoFocus onChange={() => setAsked([])} />
         <TextField label="Password" name="password" type="password" autoComplete="current-password" required />
@@ -54,7 +65,7 @@ export function Login(): ReactNode {
         {asked.includes("password_expired") && (
           <>
             <Notice tone="warn">Your password has expired. Choose a new one.</Notice>
-            <TextField label="New password" name="new" type="password" autoComplete="new-password" required autoFocus />
+            <TextField label="New password" name="new" {...NEW_PASSWORD} autoFocus />
             <TextField label="Repeat the new password" name="repeated" type="password" autoComplete="new-password" required />
           </>
         )}
@@ -72,6 +83,7 @@ export function Login(): ReactNode {
         </Button>
         {error && <Notice tone="bad">{error}</Notice>}
       </form>
+      <SingleSignOn />
     </main>
   );
 }

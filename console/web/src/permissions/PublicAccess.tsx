@@ -1,6 +1,6 @@
 import { Lock } from "lucide-react";
 import type { ReactNode } from "react";
-import { type Api, useCan, useData, useSession } from "../api";
+import { type Api, useAdmin, useCan, useData, useSession } from "../api";
 import type { PublicBucket, PublicBuckets } from "../api/admin.generated";
 import { useBucketNamed } from "../storage/bucket";
 import { isPublic, PublicBadge, useExposures } from "../storage/exposure";
@@ -83,8 +83,9 @@ export function PublicAccess(): ReactNode {
   const named = useBucketNamed();
   const show = useDialog();
   const canWrite = useCan()("s3:write_bucket");
+  const all = useAdmin().can("cluster:read") && <Button to="/access/public">All projects</Button>;
   return (
-    <Page title="Public access" description="Buckets of this project that anyone can use, in whole or in part.">
+    <Page title="Public access" buttons={all} description="Buckets of this project that anyone can use, in whole or in part.">
       <Table
         filter
         label="Public buckets"
@@ -131,7 +132,7 @@ export function AllPublicAccess(): ReactNode {
     api.get<{ projects: { id: string; name: string }[] }>("identity/v3/projects"),
   );
   return (
-    <Page title="Public data" description="Buckets of all projects that anyone can use, in whole or in part.">
+    <Page title="Public access" description="Buckets of all projects that anyone can use, in whole or in part.">
       <Table
         filter
         label="Public buckets"

@@ -30,6 +30,5 @@ export const area: Area = [
     element: <Lazy script={script} page="allPublic" />,
     service: "admin",
     action: "cluster:read",
-    nav: { group: "Access", label: "Public data", icon: Globe },
   },
 ];

@@ -45,7 +45,9 @@ export function BucketPage({ prefix = "", deleted, menu = [], button, children }
   const can = useCan();
   const canConnect = useCanConnect();
   const summary = buckets.data?.find(({ name }) => name === bucket.name);
-  const totals = summary && `${prefix && "Whole bucket: "}${plural(summary.objects, "object")} · ${exactSize(summary.bytes)}`;
+  const old = summary?.old_bytes ? ` · ${formatBytes(summary.old_bytes)} in old versions` : "";
+  const totals =
+    summary && `${prefix && "Whole bucket: "}${plural(summary.objects, "object")} · ${exactSize(summary.bytes)}${old}`;
   const tabs = ["Settings", "Permissions", "Lifecycle", "CORS", "Replication", "Notifications", "Uploads"].map((label) => ({
     label,
     to: `${bucket.url}/${label.toLowerCase()}`,
@@ -56,7 +58,7 @@ export function BucketPage({ prefix = "", deleted, menu = [], button, children }
       icon={prefix ? Folder : undefined}
       badge={!prefix && <PublicBadge exposure={exposures.data?.[0]} />}
       crumbs={prefix ? crumbsTo(bucket, prefix.slice(0, -1), deleted) : []}
-      description={<span className="block h-5 truncate">{buckets.isPending ? <Skeleton /> : totals}</span>}
+      description={<span className="block min-h-5">{buckets.isPending ? <Skeleton /> : totals}</span>}
       tabs={[{ label: "Objects", to: bucket.url }, ...tabs]}
       menu={[
         ...menu,

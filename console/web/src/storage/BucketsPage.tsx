@@ -96,8 +96,21 @@ export function BucketsPage(): ReactNode {
         columns={[
           { header: "Name", cell: nameCell },
           { header: "Objects", numeric: true, width: 36, priority: 2, cell: ({ objects }) => <Amount value={objects} /> },
-          { header: "Size", numeric: true, width: 28, priority: 1, cell: ({ bytes }) => <Bytes value={bytes} /> },
-          { header: "Created", width: 44, cell: ({ created_ms }) => <Time value={created_ms} /> },
+          {
+            header: "Size",
+            numeric: true,
+            width: 28,
+            priority: 1,
+            cell: ({ bytes, old_bytes }) => <Bytes value={bytes + old_bytes} />,
+          },
+          {
+            header: "In old versions",
+            numeric: true,
+            width: 36,
+            priority: 3,
+            cell: ({ old_bytes }) => <Bytes value={old_bytes} />,
+          },
+          { header: "Created", width: 44, priority: 2, cell: ({ created_ms }) => <Time value={created_ms} /> },
         ]}
         actions={({ name }) => (isS3Name(name) ? actions(name) : [])}
         empty={{

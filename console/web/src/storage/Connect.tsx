@@ -1,4 +1,5 @@
 import { type ReactElement, type ReactNode, useEffect, useState } from "react";
+import { ExpiryField, expiryMs } from "../access/fields";
 import { createKey } from "../access/keys";
 import { refresh, sessionApi, useApi, useCan, useProject, useSession } from "../api";
 import { Checkbox, Code, Dialog, FieldGroup, FormDialog, Notice, TextField, type Values, visible } from "../ui";
@@ -68,7 +69,14 @@ export function Connect({ bucket }: { bucket: string }): ReactNode {
     const ca = s3.private_ca ? await (await sessionApi.request("GET", "ca.pem")).text() : null;
     const hasRepository = (await headObject({ api, name: bucket }, "restic/config")) !== null;
     const [name, limits] = [values.text("name"), { buckets: [bucket] }];
-    const key = await createKey({ scope: project.scope, user: user.id, project: project.id, name, limits });
+    const key = await createKey({
+      scope: project.scope,
+      user: user.id,
+      project: project.id,
+      name,
+      limits,
+      expiresMs: expiryMs(values),
+    });
     return <Lines connection={{ ...s3, ...key, bucket, ca, hasRepository }} />;
   };
   return (
@@ -83,8 +91,9 @@ export function Connect({ bucket }: { bucket: string }): ReactNode {
         name="name"
         required
         defaultValue={bucket}
-        hint={`The key opens only ${visible(bucket)}, with your rights, until you delete it.`}
+        hint={`The key opens only ${visible(bucket)}, with your rights.`}
       />
+      <ExpiryField />
     </FormDialog>
   );
 }

@@ -1,17 +1,21 @@
 import type { UseQueryResult } from "@tanstack/react-query";
 import { useParams } from "react-router";
-import { type Query, useApi, useData, useProject, withQuery } from "../api";
+import { type Api, type Query, useApi, useData, useProject, withQuery } from "../api";
 import { checkAndDownload, download, run } from "../ui";
 import type { Bucket } from "./s3";
 import { useSetting } from "./settings/document";
 import { textOf } from "./xml";
 
-export type BucketSummary = { name: string; objects: number; bytes: number; created_ms: number };
+export type BucketSummary = { name: string; objects: number; bytes: number; old_bytes: number; created_ms: number };
 /** `url` is the bucket's page. */
 export type ShownBucket = Bucket & { url: string };
 
+export async function loadBuckets(api: Api): Promise<BucketSummary[]> {
+  return (await api.get<{ buckets: BucketSummary[] }>("buckets")).buckets;
+}
+
 export function useBuckets(): UseQueryResult<BucketSummary[]> {
-  return useData(["storage", "buckets"], async (api) => (await api.get<{ buckets: BucketSummary[] }>("buckets")).buckets);
+  return useData(["storage", "buckets"], loadBuckets);
 }
 
 export function useBucketNamed(): (name: string) => ShownBucket {

@@ -27,7 +27,7 @@ function entryOf(item: Xml): Entry {
 }
 
 /** One request: folders, then objects by key, newest version first. */
-async function list(bucket: Bucket, options: ListOptions, signal?: AbortSignal): Promise<Listing> {
+export async function list(bucket: Bucket, options: ListOptions, signal?: AbortSignal): Promise<Listing> {
   const { prefix, versions, folders, after, limit = BATCH_KEYS } = options;
   const start = versions
     ? { versions: "", "key-marker": after?.key, "version-id-marker": after?.version }

@@ -1,6 +1,6 @@
 import { Ellipsis, type LucideIcon } from "lucide-react";
-import { createContext, type ReactNode, use, useEffect } from "react";
-import { Link, NavLink } from "react-router";
+import { createContext, type ReactNode, use, useEffect, useRef } from "react";
+import { Link, NavLink, useNavigationType } from "react-router";
 import { Button } from "./Button";
 import { visible } from "./format";
 import { Menu, type MenuItems } from "./Menu";
@@ -12,8 +12,9 @@ export interface Crumb {
   to?: string;
 }
 
-/** What the frame adds to a page: the start of its breadcrumb, its icon, and the navigation button of small screens. */
-export const PlaceContext = createContext<{ crumbs: Crumb[]; icon?: LucideIcon; navigation?: ReactNode }>({ crumbs: [] });
+/** What the frame adds to a page. `navigation` is the button of small screens. */
+type Place = { crumbs: Crumb[]; icon?: LucideIcon; navigation?: ReactNode; jump?: ReactNode; notice?: ReactNode };
+export const PlaceContext = createContext<Place>({ crumbs: [] });
 
 interface PageProps {
   /** Undefined while it loads. */
@@ -32,12 +33,22 @@ interface PageProps {
   children?: ReactNode;
 }
 
+function revealCurrentTab(tabs: HTMLElement | null): void {
+  tabs?.scrollTo((tabs.querySelector<HTMLElement>("[aria-current]")?.offsetLeft ?? 0) - tabs.clientWidth / 3, 0);
+}
+
 export function Page({ title, description, icon, badge, crumbs = [], buttons, menu = [], tabs, children }: PageProps): ReactNode {
   const place = use(PlaceContext);
   const Icon = icon ?? place.icon;
   useEffect(() => {
     document.title = title ? `${visible(title)} · Halo` : "Halo";
   }, [title]);
+  const heading = useRef<HTMLHeadingElement>(null);
+  const isEntered = useNavigationType() === "PUSH";
+  useEffect(() => {
+    // The link or dialog that had the focus has gone with the last page.
+    if (isEntered && document.activeElement === document.body) heading.current?.focus({ preventScroll: true });
+  }, [isEntered]);
   return (
     <>
       <header className="flex h-14 items-center gap-2 border-b px-4 lg:px-10">
@@ -61,12 +72,14 @@ export function Page({ title, description, icon, badge, crumbs = [], buttons, me
             <Name>{title ?? ""}</Name>
           </span>
         </nav>
+        {place.jump}
       </header>
       <main id="content" tabIndex={-1} className="flex max-w-400 flex-col gap-6 px-4 pt-6 pb-12 outline-none lg:px-10 lg:pt-10">
+        {place.notice}
         <div className="flex flex-wrap items-center gap-x-4 gap-y-2">
           <div className="flex h-9 min-w-0 grow items-center gap-3 sm:basis-0">
             {Icon && <Icon className="size-6 text-accent" />}
-            <h1 className="min-w-0 font-medium text-lg tracking-tight sm:text-xl">
+            <h1 ref={heading} tabIndex={-1} className="outline-none min-w-0 font-medium text-lg tracking-tight sm:text-xl">
               {title === undefined ? <Skeleton className="h-5 w-48" /> : <Name>{title}</Name>}
             </h1>
             {badge}
@@ -78,7 +91,11 @@ export function Page({ title, description, icon, badge, crumbs = [], buttons, me
           {description && description !== title && <p className="wrap-anywhere w-full text-muted">{description}</p>}
         </div>
         {tabs && (
-          <nav aria-label="Sections" className="flex flex-wrap gap-x-4 sm:gap-x-6 shadow-[inset_0_-1px_var(--color-line)]">
+          <nav
+            ref={revealCurrentTab}
+            aria-label="Sections"
+            className="relative flex overflow-x-auto gap-x-4 sm:gap-x-6 shadow-[inset_0_-1px_var(--color-line)]"
+          >
             {tabs
               .filter((tab) => !!tab)
               .map(({ label, to }) => (

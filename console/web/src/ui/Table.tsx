@@ -5,6 +5,7 @@ import { Button } from "./Button";
 import { SearchField } from "./Fields";
 import { formatNumber, visible } from "./format";
 import { Menu, type MenuItems } from "./Menu";
+import { SortLink, type SortValue, shownValue, sorted, useOrder } from "./order";
 import { Empty, type EmptyProps, type Loadable, LoadError, Skeleton } from "./States";
 
 const PAGE_ROWS = 50;
@@ -32,8 +33,10 @@ interface TableProps<T> {
   rowName?: (row: T) => string;
   actions?: (row: T) => MenuItems;
   empty: EmptyProps;
-  /** Adds a filter by name, kept in the URL. For a page's main table. */
+  /** Adds a filter by name and sorting, kept in the URL. For a page's main table. */
   filter?: boolean;
+  /** Adds sorting, for a caller that orders the rows itself. */
+  sortable?: boolean;
   selection?: { keys: ReadonlySet<string>; onChange: (keys: Set<string>) => void };
   /** For lists that the server pages. Without it the table pages its rows itself. */
   pager?: PagerProps;
@@ -77,14 +80,18 @@ export function Table<T>(props: TableProps<T>): ReactNode {
   const [search, setSearch] = useSearchParams();
   const filter = (props.filter && search.get("filter")) || "";
   const matching = (props.rows ?? []).filter((row) => !filter || rowName(row).toLowerCase().includes(filter.toLowerCase()));
-  const paged = usePages(matching, filter);
-  const rows = props.pager ? matching : paged.rows;
   const columns = props.columns
     .filter((column) => !!column)
     .map((column, at) => ({
       ...column,
+      value: (row: T): SortValue => (at === 0 ? rowName(row) : shownValue(column.cell(row))),
       classes: `truncate px-3 first:pl-4 last:pr-4 ${column.numeric ? "text-right tabular-nums @2xl:not-last:pr-6" : "text-left"} ${PRIORITY[column.priority ?? (at < 2 ? 1 : at < 4 ? 2 : 3)]}`,
     }));
+  const order = useOrder();
+  const sortsItself = props.filter && !props.pager;
+  const by = sortsItself && columns.find(({ header }) => header === order.header);
+  const paged = usePages(by ? sorted(matching, by.value, order.sign) : matching, JSON.stringify([filter, order]));
+  const rows = props.pager ? matching : paged.rows;
 
   const setFilter = (text: string): void => {
     const others = [...search].filter(([name]) => name !== "filter");
@@ -115,9 +122,20 @@ export function Table<T>(props: TableProps<T>): ReactNode {
           <thead>
             <tr className="h-9 border-b bg-surface">
               {checkbox("all", rows.map(rowKey))}
-              {columns.map(({ header, width, classes }) => (
-                <th key={header} className={`caption ${classes}`} style={{ width: width && `${width / 4}rem` }}>
-                  {header}
+              {columns.map(({ header, width, classes, value }) => (
+                <th
+                  key={header}
+                  aria-sort={
+                    (by || props.sortable) && header === order.header ? (order.sign > 0 ? "ascending" : "descending") : undefined
+                  }
+                  className={`caption ${classes}`}
+                  style={{ width: width && `${width / 4}rem` }}
+                >
+                  {props.sortable || (sortsItself && rows.some((row) => value(row) !== undefined)) ? (
+                    <SortLink header={header} />
+                  ) : (
+                    header
+                  )}
                 </th>
               ))}
               {actions && (

@@ -66,6 +66,9 @@ pub(super) async fn run(change: &mut Change, request: Request, next: Next) -> Re
     if document["root"] == true && route == "/v1/keys" {
         change.detail("root", true);
     }
+    if route.starts_with("/v1/sso/") && document["value"].is_string() {
+        change.detail("value", document["value"].clone());
+    }
     if document["dry_run"] == true && PLANNING.contains(&route) {
         change.detail("dry_run", true);
     }

@@ -10,9 +10,9 @@ use halo_cli::terminal;
 use http::StatusCode;
 use ids::DeviceId;
 use parking_lot::Mutex;
-use ring::change::even_partition_bytes;
 use ring::{Builder, Ring};
 use sha2::{Digest, Sha256};
+use wire::status::ClusterStatus;
 
 use super::handlers::{Answer, Parts, parse_device};
 use super::nodes::{self, LiveRingFile, Nodes};
@@ -90,7 +90,7 @@ async fn replacement_plan(parts: &AdminParts, device: DeviceId) -> Result<Change
             format!("device {device} is not in any ring"),
         ));
     }
-    let stored_bytes = rings::stored_bytes(&client.cluster_status(STATUS_MAX).await);
+    let status = client.cluster_status(STATUS_MAX).await;
     let (mut plans, mut basis) = (Vec::new(), Sha256::new());
     let mut policies = client.policies_of(device);
     policies.sort_unstable();
@@ -102,11 +102,31 @@ async fn replacement_plan(parts: &AdminParts, device: DeviceId) -> Result<Change
         plans.push(RingPlan {
             policy: parts.store.policies().name_of(policy),
             replicas_moved,
-            bytes_moved_estimate: replicas_moved.saturating_mul(even_partition_bytes(&ring, stored_bytes)),
+            bytes_moved_estimate: replicas_moved.saturating_mul(partition_bytes(
+                &ring,
+                &state.current.failed,
+                device,
+                &status,
+            )),
             replicas_waiting: 0,
         });
     }
     Ok(ChangePlan::new(basis, plans))
+}
+
+/// The size of one copy of a partition, by the disks that still have their data.
+fn partition_bytes(whole: &Ring, failed: &BTreeSet<u32>, replaced: DeviceId, status: &ClusterStatus) -> u64 {
+    let devices = status
+        .nodes
+        .iter()
+        .flat_map(|(_, node)| node)
+        .flat_map(|node| &node.devices);
+    let working = devices.filter(|one| one.device != replaced && !failed.contains(&one.device.0));
+    let stored = BTreeMap::from_iter(working.filter_map(|one| Some((one.device, one.usage.as_ref().ok()?.live_bytes))));
+    let ring = whole.without(&failed.iter().copied().map(DeviceId).collect());
+    let copies = ring.partition_ids().flat_map(|partition| ring.primaries(partition));
+    let copies = copies.filter(|device| stored.contains_key(device)).count();
+    stored.values().sum::<u64>().div_ceil(copies.max(1) as u64)
 }
 
 /// Its own partitions, and those that it takes over from other failed disks.

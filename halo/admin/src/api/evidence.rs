@@ -1,13 +1,14 @@
 //! Gathers the inputs of the cluster status: reports from nodes and shards, and this process's own state.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use client::{ClusterClient, DataPlane, LiveRing};
+use client::{ClusterClient, DataPlane, LiveRing, LiveRings};
 use halo_cli::terminal;
 use identity::Identity;
 use ids::DeviceId;
-use node::health::{self, Answers, LifecycleLine, Status, Tolerance};
+use node::health::{self, Answers, FreeSpace, LifecycleLine, Status, Tolerance};
 use node::shard::{RESTORED_KEY, RESTORED_TABLE};
 use store::LifecycleBacklog;
 
@@ -43,8 +44,13 @@ pub(super) async fn status_and_answers(parts: &AdminParts) -> (FullStatus, Answe
     // The one problem that needs no action stays last.
     status.problems.sort_by_key(|problem| problem.kind == "not_compared");
     status.healthy = status.problems.is_empty();
+    let policies = policies(parts);
     let full = FullStatus {
-        survives: tolerance(parts, &answers, &status).await,
+        free_space: policies
+            .iter()
+            .map(|(name, live)| FreeSpace::now(&answers, &status, name, live))
+            .collect(),
+        survives: tolerance(policies, &answers, &status).await,
         status,
         lifecycle_moves,
         warnings,
@@ -55,10 +61,17 @@ pub(super) async fn status_and_answers(parts: &AdminParts) -> (FullStatus, Answe
     (full, answers)
 }
 
-async fn tolerance(parts: &AdminParts, answers: &Answers, status: &Status) -> Option<Tolerance> {
-    let client = parts.operator.cluster()?;
+fn policies(parts: &AdminParts) -> Vec<(String, Arc<LiveRings>)> {
+    let Some(client) = parts.operator.cluster() else {
+        return Vec::new();
+    };
+    let mut ids = client.placed_policies();
+    ids.sort_unstable();
     let named = |policy| Some((parts.store.policies().name_of(policy), client.rings(policy)?));
-    let policies: Vec<_> = client.placed_policies().into_iter().filter_map(named).collect();
+    ids.into_iter().filter_map(named).collect()
+}
+
+async fn tolerance(policies: Vec<(String, Arc<LiveRings>)>, answers: &Answers, status: &Status) -> Option<Tolerance> {
     let (answers, status) = (answers.clone(), status.clone());
     let computed = tokio::task::spawn_blocking(move || Tolerance::now(&answers, &status, &policies));
     computed.await.ok()?
@@ -66,16 +79,11 @@ async fn tolerance(parts: &AdminParts, answers: &Answers, status: &Status) -> Op
 
 fn placement(parts: &AdminParts) -> Vec<Placement> {
     let mut all = Vec::new();
-    let Some(client) = parts.operator.cluster() else {
-        return all;
-    };
-    let mut policies = client.placed_policies();
-    policies.sort_unstable();
-    for (policy, live) in policies.into_iter().filter_map(|id| Some((id, client.rings(id)?))) {
+    for (policy, live) in policies(parts) {
         let now = partitions(&live.current);
         let before = live.previous.as_ref().map(partitions).unwrap_or_default();
         all.extend(live.current.whole.devices().map(|device| Placement {
-            policy: parts.store.policies().name_of(policy),
+            policy: policy.clone(),
             device: device.id.0,
             node: device.node,
             region: device.region,

@@ -48,6 +48,7 @@ pub mod ring_model;
 mod rings;
 mod routes;
 pub(crate) mod shard_count;
+pub(crate) mod sso;
 pub mod stopping;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -81,7 +82,7 @@ use wire::status::{NodeDetails, NodeStatus};
 use self::certificates::ReloadCertificates;
 use self::refusal::ApiError;
 use crate::monitoring::Monitoring;
-pub use routes::{ROUTES, Route, health_router, router};
+pub use routes::{ROUTES, Route, health_router, overview_router, router};
 
 /// The largest request body; all of ours are small documents.
 const BODY_BYTES_MAX: usize = 64 * 1024;

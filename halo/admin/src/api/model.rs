@@ -378,6 +378,9 @@ pub struct FullStatus {
     /// How many more nodes may fail. Null while no ring is known.
     #[serde(default)]
     pub survives: Option<node::health::Tolerance>,
+    /// What each policy can still store.
+    #[serde(default)]
+    pub free_space: Vec<node::health::FreeSpace>,
     /// Public Swift containers that a public access block closes. Null while unknown, and in the overview.
     #[ts(optional = nullable)]
     pub closed_containers: Option<super::access::closed::ClosedContainers>,

@@ -56,7 +56,7 @@ impl Caches {
     /// form needs a new name.
     pub(super) fn new() -> Arc<Self> {
         Arc::new(Self {
-            overview: Cache::new("cache/2/overview", Duration::from_secs(3)),
+            overview: Cache::new("cache/3/overview", Duration::from_secs(3)),
             traffic: Cache::new("cache/1/traffic", Duration::from_secs(10)),
         })
     }

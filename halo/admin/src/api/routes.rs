@@ -15,7 +15,7 @@ use super::{
     AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, access, apply, certificates, classes, copies, deliveries, disks,
     doctor_vm, encryption, endpoints, handlers, health, hosts, identity_admin, import_users, imports, leftovers,
     lifecycle, metadata_copies, nodes, overview, policies, public_network, quota, recovery, repairs, rings,
-    shard_count, stopping, upgrade, uploads, volumes,
+    shard_count, sso, stopping, upgrade, uploads, volumes,
 };
 
 /// One endpoint, for the test that walks them.
@@ -67,6 +67,12 @@ routes! {
     post "/v1/apply" IdentityWriteCredential => apply::apply, body up to crate::declarations::BYTES_MAX;
     get "/v1/declarations" ClusterRead => apply::status; // of this process's file
     post "/v1/identity/bootstrap" IdentityWriteCredential => identity_admin::bootstrap;
+    get "/v1/sso/providers" ClusterRead => sso::list;
+    post "/v1/sso/providers/{name}" IdentityWriteCredential => sso::add;
+    delete "/v1/sso/providers/{name}" ClusterWrite => sso::remove;
+    post "/v1/sso/providers/{name}/grant" IdentityWriteCredential => sso::grant;
+    post "/v1/sso/providers/{name}/revoke" ClusterWrite => sso::revoke;
+    post "/v1/sso/explain" ClusterWrite => sso::explain;
     post "/v1/identity/rotate-keys" ClusterWrite => identity_admin::rotate_keys;
     post "/v1/certificates/reload" ClusterWrite => certificates::reload; // this process takes what its files hold
     get "/v1/buckets" ClusterRead => handlers::buckets;
@@ -171,6 +177,14 @@ pub fn health_router(parts: Arc<AdminParts>) -> Router {
         .route("/healthz", get(health::healthz))
         .route("/readyz", get(health::readyz))
         .route("/metrics", get(health::metrics))
+        .with_state(parts)
+}
+
+/// The overview for the console, which authorizes its users for it. It must not be served on a port.
+pub fn overview_router(parts: Arc<AdminParts>) -> Router {
+    Router::new()
+        .route("/v1/overview", get(overview::overview))
+        .layer(Extension(overview::Caches::new()))
         .with_state(parts)
 }
 

@@ -32,6 +32,7 @@ mod responses;
 mod restore;
 mod ring_builders;
 mod shard_count;
+mod sso;
 mod tables;
 mod traffic;
 mod volumes;
@@ -156,6 +157,9 @@ enum Action {
     /// Rotate token keys. Use the openstack client to manage users and tokens.
     #[command(subcommand)]
     Identity(IdentityAction),
+    /// Set up single sign-on with OpenID Connect.
+    #[command(subcommand)]
+    Sso(sso::SsoAction),
     /// Add, list and remove VM hosts. Use the openstack client to manage VMs.
     #[command(subcommand)]
     Compute(hosts::ComputeAction),
@@ -324,6 +328,7 @@ pub async fn run(args: AdminArgs) -> anyhow::Result<bool> {
             return Ok(full.status.short_chunks.is_some());
         }
         Action::Apply(wanted) => apply::run(&client, &wanted, &shown).await?,
+        Action::Sso(action) => return sso::run(&client, action, &shown).await,
         Action::Remote(action) => endpoints::remote(&client, action, &shown).await?,
         Action::Import(action) => return import::run(&client, action, &shown).await,
         Action::Replication(action) => return replication::run(&client, action, &shown).await,

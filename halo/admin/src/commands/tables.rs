@@ -29,6 +29,16 @@ pub(super) fn status(full: &FullStatus) {
     if let Some(survives) = &full.survives {
         terminal::line(format!("it now survives {}", survives.sentence));
     }
+    for (policy, bytes) in full
+        .free_space
+        .iter()
+        .filter_map(|space| Some((&space.policy, space.bytes?)))
+    {
+        terminal::line(format!(
+            "policy {policy} can store about {} more",
+            terminal::bytes(bytes)
+        ));
+    }
     status
         .metadata_backup
         .iter()

@@ -58,6 +58,7 @@ catalog! {
     Gauge "halo_compute_vnc_sessions" () "Open VNC consoles of this process";
     Counter "halo_compute_vnc_connections_total" (result) "Attempts to open a VNC console: opened or refused";
     Counter "halo_console_requests_total" (route status) "Requests to the web console: route is page, api or share";
+    Counter "halo_sso_logins_total" (result) "Logins with single sign-on: success, denied, invalid or unavailable";
     Counter "halo_console_logins_total" (result) "Logins at the web console: success, or the error's code";
     Counter "halo_console_zip_failures_total" () "Zip downloads that the console aborted because it could not read an object";
     Counter "halo_audit_lines_total" () "Lines written to the audit log";

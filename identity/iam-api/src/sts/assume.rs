@@ -7,7 +7,7 @@ use iam::session::{AssumedRole, Claims, ParentKey, Session, Subject};
 use super::request::{Attributes, RoleRequest};
 use super::trust::{Attempt, Caller, WebIdentity};
 use super::{HOUR_S, issue, signing_key, starting_now};
-use crate::oidc::{invalid_token, provider_name};
+use crate::federation::{invalid_token, provider_name};
 use crate::query::{Call, Error, Params, Xml};
 
 pub(super) async fn with_signature(call: &Call<'_>) -> Result<Xml, Error> {
@@ -151,6 +151,11 @@ async fn parent_key(call: &Call<'_>, caller: Caller<'_>) -> Result<Option<Parent
         return Ok(None);
     };
     if let Some(session) = &caller.session {
+        if session.parent_key.is_none() && caller.token.is_some() {
+            return Err(Error::denied(
+                "A session of single sign-on cannot assume a role, which would outlast its user's access. Use an access key.",
+            ));
+        }
         return Ok(session.parent_key.clone());
     }
     let access_key = signing_key(call)?;

@@ -2,13 +2,14 @@
 
 mod assume;
 mod request;
+mod sso;
 #[cfg(test)]
 mod tests;
 mod trust;
 
 use iam::session::{Claims, Session, Subject};
 
-use crate::oidc::{IssuerOptions, Issuers};
+use crate::federation::{IssuerOptions, Issuers};
 use crate::query::{Call, Error, Xml};
 
 pub(crate) const ACTIONS: &[&str] = &[
@@ -39,7 +40,14 @@ impl Sts {
 pub(crate) async fn handle(call: &Call<'_>) -> Result<Xml, Error> {
     match call.action {
         "sts:AssumeRole" => assume::with_signature(call).await,
-        "sts:AssumeRoleWithWebIdentity" => assume::with_web_identity(call).await,
+        "sts:AssumeRoleWithWebIdentity" => match call
+            .params
+            .optional("RoleArn")
+            .and_then(|arn| arn.strip_prefix(sso::ARN_PREFIX))
+        {
+            Some(project) => sso::assume(call, project).await,
+            None => assume::with_web_identity(call).await,
+        },
         "sts:GetCallerIdentity" => caller_identity(call),
         "sts:GetSessionToken" => session_token(call).await,
         _ => Err(Error::new(400, "InvalidAction", "Halo does not support this action.")),

@@ -4,7 +4,7 @@ use access_policy::{Action, Context, Controls, Key, Request, Requester, Resource
 use iam::{Principal, Role};
 
 use super::request::{Attributes, RoleRequest, tag};
-use crate::oidc::{WebClaims, provider_name};
+use crate::federation::{WebClaims, provider_name};
 
 #[derive(Clone, Copy)]
 pub(super) enum Caller<'a> {

@@ -313,7 +313,7 @@ async fn a_root_key_rotates_root_keys_without_extending_its_expiry() {
 #[test]
 fn the_parser_of_policies_knows_every_action() {
     let operations = crate::operations::OPERATIONS.iter().map(|operation| &operation.action);
-    for action in operations.chain(crate::oidc::providers::ACTIONS) {
+    for action in operations.chain(crate::federation::providers::ACTIONS) {
         assert!(access_policy::is_served(action), "{action}");
     }
 }

@@ -19,6 +19,13 @@ pub enum Subject {
     Key(ParentKey),
     /// An assumed role.
     Role(AssumedRole),
+    /// A user of single sign-on.
+    User {
+        /// The project's id.
+        project: String,
+        /// The user's id.
+        user: String,
+    },
 }
 
 /// The long-term key that a session ends with.

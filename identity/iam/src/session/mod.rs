@@ -6,7 +6,9 @@ mod token;
 use std::sync::{Arc, Weak};
 
 use access_policy::{IdentityKind, Policy, PolicyKind, equal_ignoring_case};
+use identity::registry::COMPUTED_MAX;
 use identity::{Directory, IdentityError};
+use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 pub use claims::{AssumedRole, Claims, ParentKey, Session, Subject};
@@ -60,6 +62,8 @@ struct Cached {
 enum Parent {
     Key(Weak<Credential>),
     Role(Weak<Role>),
+    /// When the user's roles were read.
+    User(Instant),
 }
 
 impl Sessions {
@@ -120,6 +124,27 @@ impl Iam {
                     return Ok(cached.credential.clone());
                 }
                 (Parent::Key(Arc::downgrade(&key)), Principal::clone(&key.principal))
+            }
+            Subject::User { project, user } => {
+                if let Some(cached) = cached
+                    && matches!(cached.parent, Parent::User(read) if read.elapsed() < COMPUTED_MAX)
+                {
+                    return Ok(cached.credential.clone());
+                }
+                let read = Instant::now();
+                if self
+                    .directory
+                    .sso()
+                    .has_ended(user, opened.claims.session.issued_ms)
+                    .await?
+                {
+                    return Err(SessionError::Revoked);
+                }
+                let principal = self
+                    .of_keystone_user(project, user)
+                    .await?
+                    .ok_or(SessionError::Revoked)?;
+                (Parent::User(read), Principal::clone(&principal))
             }
             Subject::Role(assumed) => {
                 if let Some(parent) = &opened.claims.session.parent_key {

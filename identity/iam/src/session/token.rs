@@ -70,6 +70,7 @@ impl TokenKey {
         let (mut claims, rest): (Claims, _) = postcard::take_from_bytes(&plain).ok()?;
         claims.session.parent_key = match &claims.subject {
             Subject::Key(parent) => Some(parent.clone()),
+            Subject::User { .. } => None,
             Subject::Role(_) if rest.is_empty() => None,
             Subject::Role(_) => Some(postcard::from_bytes(rest).ok()?),
         };

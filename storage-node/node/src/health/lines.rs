@@ -104,6 +104,18 @@ pub struct NodeLine {
     pub name: Option<String>,
     /// Whether it answers.
     pub up: bool,
+    /// Where other nodes reach it. Null while it is down, as are the next two.
+    #[serde(default)]
+    pub address: Option<String>,
+    /// Its release; null before 0.4.
+    #[serde(default)]
+    pub version: Option<String>,
+    /// When it started.
+    #[serde(default)]
+    pub started_ms: Option<u64>,
+    /// While it is down: when another node last heard from it.
+    #[serde(default)]
+    pub last_heard_ms: Option<u64>,
     /// How many shards it leads.
     pub leads: u64,
     /// Syncs of its log and its devices since it started.

@@ -6,6 +6,7 @@
 mod advice;
 mod backups;
 mod evidence;
+mod free_space;
 mod lines;
 mod placement;
 mod problems;
@@ -19,6 +20,7 @@ mod waiting;
 
 pub use advice::advice;
 pub use evidence::ask;
+pub use free_space::FreeSpace;
 pub use lines::{
     DELETED_COUNTED_MAX, DeviceLine, LastPasses, LifecycleLine, MemberLine, NodeLine, ProblemLine, ShardHealth,
     ShardLine, Status,

@@ -102,7 +102,7 @@ pub fn status(answers: &Answers) -> Status {
     let nodes: Vec<NodeLine> = answers
         .nodes
         .iter()
-        .map(|(id, said)| node_line(*id, answers.names.get(id).cloned(), said, &shards))
+        .map(|(id, said)| node_line(*id, answers, said, &shards))
         .collect();
     let devices: Vec<DeviceLine> = answers
         .nodes
@@ -131,13 +131,22 @@ pub fn status(answers: &Answers) -> Status {
     }
 }
 
-fn node_line(id: NodeId, name: Option<String>, said: &Result<NodeStatus, String>, shards: &[ShardLine]) -> NodeLine {
+fn node_line(id: NodeId, answers: &Answers, said: &Result<NodeStatus, String>, shards: &[ShardLine]) -> NodeLine {
     let leads = shards.iter().filter(|shard| shard.leader == Some(id.0)).count() as u64;
+    let name = answers.names.get(&id).cloned();
+    let heard = answers.details.values().flatten().flat_map(|details| &details.heard_s);
+    let silences = heard
+        .filter(|(node, _)| *node == id.0)
+        .map(|(_, seconds)| seconds.saturating_mul(1000));
     match said {
         Err(why) => NodeLine {
             node: id.0,
             name,
             up: false,
+            address: None,
+            version: None,
+            started_ms: None,
+            last_heard_ms: silences.min().map(|ms| answers.asked_ms.saturating_sub(ms)),
             leads,
             syncs: 0,
             problem: Some(why.clone()),
@@ -146,6 +155,13 @@ fn node_line(id: NodeId, name: Option<String>, said: &Result<NodeStatus, String>
             node: id.0,
             name,
             up: true,
+            address: Some(report.address.wire.clone()),
+            version: answers
+                .details
+                .get(&id)
+                .and_then(|details| details.as_ref()?.version.clone()),
+            started_ms: Some(report.started_ms),
+            last_heard_ms: None,
             leads,
             syncs: report.shards.syncs + device_syncs(report),
             problem: report

@@ -69,6 +69,7 @@ pub(crate) fn answers(nodes: Vec<(NodeId, Result<NodeStatus, String>)>, summary:
         devices: vec![DeviceDetails {
             device: u32::try_from(id).expect("small"),
             compared_ms: Some(6),
+            file_system: None,
         }],
         ..NodeDetails::default()
     };

@@ -275,6 +275,14 @@ impl Peers {
         self.heard.lock().get(&node).is_some_and(|at| at.elapsed() <= age)
     }
 
+    pub(crate) fn heard_s(&self) -> Vec<(u64, u64)> {
+        self.heard
+            .lock()
+            .iter()
+            .map(|(node, at)| (node.0, at.elapsed().as_secs()))
+            .collect()
+    }
+
     /// Forgets a node that was taken out of the cluster, so that its id may come back with a new store.
     ///
     /// # Errors

@@ -77,6 +77,14 @@ impl Shards {
         sync_time(&self.running().ok()?.node)
     }
 
+    /// Other nodes, and how many seconds ago each was last heard from.
+    #[must_use]
+    pub fn heard_s(&self) -> Vec<(u64, u64)> {
+        self.running()
+            .map(|running| running.node.peers.heard_s())
+            .unwrap_or_default()
+    }
+
     /// The followers that have refused this node's entries for a while.
     #[must_use]
     pub fn refused_appends(&self) -> Vec<RefusedAppends> {

@@ -30,6 +30,12 @@ pub struct NodeDetails {
     /// The shards that it leads.
     #[serde(default)]
     pub loads: Vec<ShardLoad>,
+    /// Its release.
+    #[serde(default)]
+    pub version: Option<String>,
+    /// Other nodes, and how many seconds ago it last heard from each.
+    #[serde(default)]
+    pub heard_s: Vec<(u64, u64)>,
 }
 
 /// How large and how busy a shard is.
@@ -84,6 +90,9 @@ pub struct DeviceDetails {
     /// since the device was opened.
     #[serde(default)]
     pub compared_ms: Option<u64>,
+    /// The same for all devices that share their free space, also those of other nodes on this computer.
+    #[serde(default)]
+    pub file_system: Option<String>,
 }
 
 impl NodeDetails {

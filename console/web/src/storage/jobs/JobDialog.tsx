@@ -19,7 +19,7 @@ import { Job } from "./job";
 
 const REDRAW_MS = 200;
 const LEFT = new Error("Stopped before the end, because you left the page.");
-const PAST = { Delete: "Deleted", Copy: "Copied", Restore: "Restored" };
+const PAST = { Delete: "Deleted", Copy: "Copied", Move: "Moved", Restore: "Restored" };
 
 interface JobDialogProps {
   title: string;

@@ -18,6 +18,8 @@ export interface Copy {
   from: string;
   to: string;
   replace: boolean;
+  /** Deletes each source after its copy. */
+  move?: boolean;
 }
 
 const SINGLE_BYTES_MAX = 5 * 2 ** 30;
@@ -78,13 +80,15 @@ async function copyInParts({ bucket, key }: Place, size: number, steps: Steps, j
   }
 }
 
-async function copyObject(from: Place, to: Place, options: { replace: boolean; encrypts: boolean }, job: Job): Promise<void> {
+/** Returns the ETag of what it copied. */
+async function copyObject(from: Place, to: Place, options: { replace: boolean; encrypts: boolean }, job: Job): Promise<string> {
   const head = await job.repeatAbortable((signal) => headObject(from.bucket, from.key, from.version, signal));
   if (!head) throw new Error("The file no longer exists.");
   const size = Number(head.get("content-length"));
+  const etag = head.get("etag")?.replace("W/", "") ?? "";
   const source = {
     "x-amz-copy-source": `${from.bucket.name}/${encodeURIComponent(from.key)}${from.version ? `?versionId=${encodeURIComponent(from.version)}` : ""}`,
-    "x-amz-copy-source-if-match": head.get("etag")?.replace("W/", "") ?? "",
+    "x-amz-copy-source-if-match": etag,
   };
   // S3 would store the copy of an encrypted object unencrypted, unless the bucket has a default.
   const encryption = options.encrypts ? {} : startingWith(head, "x-amz-server-side-encryption");
@@ -92,11 +96,13 @@ async function copyObject(from: Place, to: Place, options: { replace: boolean; e
   const condition: HeaderMap = options.replace ? {} : { "if-none-match": "*" };
   if (size > SINGLE_BYTES_MAX) {
     const create = { ...storage, ...(await attributesOf(from, head)) };
-    return copyInParts(to, size, { create, part: source, complete: condition }, job);
+    await copyInParts(to, size, { create, part: source, complete: condition }, job);
+    return etag;
   }
   const headers = { ...source, ...storage, ...condition };
   await sendOnce((signal) => s3Xml(to.bucket, { method: "PUT", key: to.key, headers, signal }), COPY_MS_MAX);
   job.bytes += size;
+  return etag;
 }
 
 /** Whether the remaining files would fail in the same way. */
@@ -104,12 +110,19 @@ function endsJob(error: unknown): boolean {
   return error instanceof ApiError && ([0, 401, 403].includes(error.status) || ["NoSuchBucket", "proxy"].includes(error.code));
 }
 
-export async function copyObjects({ source, targets, version, destination, from, to, replace }: Copy, job: Job): Promise<void> {
+export async function copyObjects(
+  { source, targets, version, destination, from, to, replace, move }: Copy,
+  job: Job,
+): Promise<void> {
   const renamed = (key: string): string => to + key.slice(from.length);
   const isSource = (key: string): boolean =>
     !version && source.name === destination.name && targets.some((target) => contains(target, key));
   if (targets.some(({ key }) => isSource(renamed(key)))) {
     throw new Error("A file or folder cannot be copied into itself. Choose another bucket or path.");
+  }
+  for (const bucket of move ? [source, destination] : []) {
+    if (textOf((await loadSetting(bucket, "versioning")).root, "Status") === "Suspended")
+      throw new Error(`Versioning is suspended in ${bucket.name}, so a move could delete an old version. Enable it first.`);
   }
   const encrypts = (await loadSetting(destination, "encryption")).root.children.length > 0;
   const copyOne = async (key: string): Promise<void> => {
@@ -119,10 +132,27 @@ export async function copyObjects({ source, targets, version, destination, from,
     // The top of a bucket needs no folder marker.
     if (newKey === "" && (await headObject(source, key))?.get("content-length") === "0") return;
     if (!replace && (await job.repeatAbortable((signal) => headObject(destination, newKey, undefined, signal)))) {
+      if (move)
+        throw new Error(
+          "Its new name exists, so it stays here. If an earlier move was interrupted, compare the two and delete this one.",
+        );
       job.skipped++;
       return;
     }
-    await copyObject({ bucket: source, key, version }, { bucket: destination, key: newKey }, { replace, encrypts }, job);
+    const etag = await copyObject(
+      { bucket: source, key, version },
+      { bucket: destination, key: newKey },
+      { replace, encrypts },
+      job,
+    );
+    if (move)
+      await sendOnce((signal) => s3(source, { method: "DELETE", key, headers: { "if-match": etag }, signal })).catch(
+        (error: unknown) => {
+          throw endsJob(error)
+            ? error
+            : new Error(`It was copied, but not deleted: it may have changed, or be a Swift large object. ${messageOf(error)}`);
+        },
+      );
     job.done++;
   };
   const keys = keysOf(source, targets, job);

@@ -48,7 +48,7 @@ function describe(targets: Target[]): string {
 }
 
 /** Refuses to go on if the form promised that old versions stay, and that is no longer true. */
-async function checkVersioning(bucket: Bucket, shown: string | undefined): Promise<void> {
+export async function checkVersioning(bucket: Bucket, shown: string | undefined): Promise<void> {
   if (shown === "Enabled" && textOf((await loadSetting(bucket, "versioning")).root, "Status") !== shown) {
     throw new Error("Versioning was suspended while this form was open. Nothing has changed: read the form again.");
   }
@@ -190,8 +190,9 @@ export function RestoreVersion({ bucket, entry }: { bucket: Bucket; entry: Entry
   );
 }
 
-export function CopyObjects(props: Props & { prefix: string; version?: string }): ReactNode {
-  const { bucket, targets, prefix, version, onDone } = props;
+export function CopyObjects(props: Props & { prefix: string; version?: string; move?: boolean }): ReactNode {
+  const { bucket, targets, prefix, version, move, onDone } = props;
+  const verb = move ? "Move" : "Copy";
   const names = useBuckets()
     .data?.map(({ name }) => name)
     .filter(isS3Name);
@@ -207,21 +208,28 @@ export function CopyObjects(props: Props & { prefix: string; version?: string })
     if (path.startsWith("/") && !from.startsWith("/")) throw new Error("Enter the path without a slash at its start.");
     const to = isFile ? (path === asFolder(path) ? path + from.slice(folderOf(from).length) : path) : asFolder(path);
     if (replace) await checkVersioning(destination, versioning);
-    await copyObjects({ source: bucket, targets, version, destination, from, to, replace }, job);
+    await copyObjects({ source: bucket, targets, version, destination, from, to, replace, move }, job);
   };
   const hint = isFile
-    ? "The full name of the copy, or a folder that ends with a slash."
+    ? "The new full name, or a folder that ends with a slash."
     : `The folder that receives ${target ? "this folder’s contents" : "the selected items"}. Leave it empty for the top of the bucket.`;
   return (
-    <JobDialog title={`Copy ${nameOf(props)}`} verb="Copy" skipped="that already existed" {...{ work, onDone }}>
+    <JobDialog title={`${verb} ${nameOf(props)}`} verb={verb} skipped="that already existed" {...{ work, onDone }}>
       <SelectField label="To bucket" options={names ?? [name]} value={name} onChange={(event) => setName(event.target.value)} />
       <TextField label="To path" name="path" defaultValue={from} hint={hint} />
-      <Checkbox
-        label="Replace existing files"
-        hint="Otherwise they are skipped."
-        checked={replace}
-        onChange={(event) => setReplace(event.target.checked)}
-      />
+      {move ? (
+        <p className="text-muted">
+          Each file is copied, and deleted only then. One whose new name exists stays where it is. Old versions, locks, ACLs and
+          share links stay with the old name.
+        </p>
+      ) : (
+        <Checkbox
+          label="Replace existing files"
+          hint="Otherwise they are skipped."
+          checked={replace}
+          onChange={(event) => setReplace(event.target.checked)}
+        />
+      )}
       {replace && versioning !== "Enabled" && (
         <Notice tone="warn">Without versioning in {name}, the replaced files will be lost.</Notice>
       )}

@@ -21,6 +21,7 @@ import {
   useDialog,
   type Values,
 } from "../../ui";
+import { useOrder } from "../../ui/order";
 import { BucketPage } from "../BucketPage";
 import { downloadObject, downloadZip, folderUrl, objectUrl, type ShownBucket, useBucket, useVersioning } from "../bucket";
 import { CopyObjects, DeleteObjects, RestoreDeleted } from "../jobs/dialogs";
@@ -30,9 +31,10 @@ import { asFolder, folderOf } from "../names";
 import { headObject, s3 } from "../s3";
 import { DropZone, UploadButton } from "../upload";
 import { usePager } from "./paging";
+import { useScan } from "./scan";
 
-/** What the URL says. `jump` is the start of the names to list, below the folder `prefix`. */
-type View = { prefix: string; jump: string; after: string; deleted: boolean };
+/** What the URL says. `jump` is the start of the names to list, below the folder `prefix`; `find` is any part. */
+type View = { prefix: string; jump: string; find: string; after: string; deleted: boolean };
 type Props = { bucket: ShownBucket; view: View };
 
 function useView(): View {
@@ -40,7 +42,7 @@ function useView(): View {
   const given = search.get("prefix") ?? "";
   const prefix = folderOf(given);
   const jump = given.slice(prefix.length) + (search.get("jump") ?? "");
-  return { prefix, jump, after: search.get("after") ?? "", deleted: search.has("deleted") };
+  return { prefix, jump, find: search.get("find") ?? "", after: search.get("after") ?? "", deleted: search.has("deleted") };
 }
 
 function CreateFolder({ bucket, prefix }: { bucket: ShownBucket; prefix: string }): ReactNode {
@@ -78,6 +80,14 @@ function Filters({ bucket, view }: Props): ReactNode {
           onChange={(event) => change({ ...shown, jump: event.target.value })}
         />
       </div>
+      <form
+        className="min-w-0 max-sm:flex-1"
+        action={(values) =>
+          navigate(withQuery(folderUrl(bucket, view.prefix), { find: String(values.get("find")) || undefined }))
+        }
+      >
+        <SearchField key={view.find} label="Search with subfolders" name="find" defaultValue={view.find} enterKeyHint="search" />
+      </form>
       {versioning && (
         <Checkbox
           label="Show deleted"
@@ -113,7 +123,8 @@ function columns({ bucket, view }: Props): Column<Entry>[] {
   ];
 }
 
-function emptyState({ prefix, jump, after }: View, canWrite: boolean): EmptyProps {
+function emptyState({ prefix, jump, find, after }: View, canWrite: boolean): EmptyProps {
+  if (find) return { icon: SearchX, tone: "neutral", title: "No such name was found" };
   if (after) return { icon: FolderOpen, tone: "neutral", title: "No more files" };
   if (jump)
     return { icon: SearchX, tone: "neutral", title: "No name starts with this prefix", text: "Upper and lower case differ." };
@@ -129,16 +140,20 @@ function useSelection(page: string): { keys: Set<string>; onChange: (keys: Set<s
 }
 
 function Contents({ bucket, view }: Props): ReactNode {
-  const { prefix, jump, after, deleted } = view;
+  const { prefix, jump, find, after, deleted } = view;
   const show = useDialog();
   const canWrite = useCan()("s3:write_object");
-  const listing = useData(
+  const order = useOrder();
+  const isScan = !deleted && !!(find || order.header);
+  const scan = useScan(bucket, isScan && { prefix: prefix + jump, find, order });
+  const page = useData(
     ["storage", bucket.name, "folder", view],
     (api) => listFolder({ ...bucket, api }, { prefix: prefix + jump, after, deleted }),
-    { gcTime: 10_000 },
+    { gcTime: 10_000, enabled: !isScan },
   );
-  const pager = usePager(listing.data?.next?.key);
-  const selection = useSelection(JSON.stringify([bucket.url, view]));
+  const listing = isScan ? scan : page;
+  const pager = usePager(page.data?.next?.key);
+  const selection = useSelection(JSON.stringify([bucket.url, view, order]));
   // An empty object named like its folder only marks that folder.
   const rows = listing.data?.entries.filter(({ folder, key, size }) => folder || size > 0 || !key.endsWith("/"));
   const selected = rows?.filter(({ key }) => selection.keys.has(key)) ?? [];
@@ -150,6 +165,10 @@ function Contents({ bucket, view }: Props): ReactNode {
     const items: MenuItems = [
       restorable.length > 0 && { label: "Restore", onSelect: () => show(<RestoreDeleted {...shared} targets={restorable} />) },
       targets.length > 0 && { label: "Copy", onSelect: () => show(<CopyObjects {...shared} prefix={folderOf(prefix + jump)} />) },
+      targets.length > 0 && {
+        label: targets.length > 1 ? "Move" : "Rename or move",
+        onSelect: () => show(<CopyObjects move {...shared} prefix={folderOf(prefix + jump)} />),
+      },
       targets.length > 0
         ? { label: "Delete", danger: true, onSelect: () => show(<DeleteObjects {...shared} targets={entries} />) }
         : {
@@ -176,20 +195,21 @@ function Contents({ bucket, view }: Props): ReactNode {
       columns={columns({ bucket, view })}
       rowKey={({ key }) => key}
       rowName={(entry) => shownName(entry, view)}
-      selection={canWrite ? selection : undefined}
+      sortable={!deleted}
+      selection={canWrite && !isScan ? selection : undefined}
       actions={(entry) => [...(entry.deleted ? [] : reads(entry)), ...changes([entry])]}
       empty={emptyState(view, canWrite)}
-      pager={pager}
+      pager={isScan ? undefined : pager}
     />
   );
   return (
     <div className="space-y-3">
-      <div className="flex h-9 items-center gap-4">
-        <div className={selected.length > 0 ? "hidden md:contents" : "contents"}>
+      <div className="flex min-h-9 flex-wrap items-center gap-x-4 gap-y-2">
+        <div className={selected.length > 0 ? "hidden md:contents [&>form]:hidden" : "contents"}>
           <Filters {...{ bucket, view }} />
         </div>
         {selected.length > 0 && (
-          <div className="ml-auto flex items-center gap-2">
+          <div className="ml-auto flex flex-wrap items-center gap-2">
             <span className="whitespace-nowrap text-muted">{selected.length} selected</span>
             {changes(selected).map(({ label, onSelect }) => (
               <Button key={label} onClick={onSelect}>
@@ -199,6 +219,7 @@ function Contents({ bucket, view }: Props): ReactNode {
           </div>
         )}
       </div>
+      {scan.status}
       {canWrite ? (
         <DropZone bucket={bucket.name} prefix={prefix}>
           {table}

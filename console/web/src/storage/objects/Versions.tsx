@@ -2,25 +2,46 @@ import { History } from "lucide-react";
 import type { ReactNode } from "react";
 import { Link, useSearchParams } from "react-router";
 import { useCan, useData } from "../../api";
-import { Badge, Bytes, Confirm, type MenuItems, None, Section, Table, Time, useDialog } from "../../ui";
+import { Badge, Bytes, Confirm, type MenuItems, None, Notice, Section, Table, Time, useDialog } from "../../ui";
 import { downloadObject, objectUrl, type ShownBucket } from "../bucket";
 import { deleteVersion } from "../jobs/delete";
 import { RestoreDeleted, RestoreVersion } from "../jobs/dialogs";
 import { ShareObject } from "../links";
 import { type Entry, listTarget } from "../listing";
+import { headObject } from "../s3";
 import { usePager } from "./paging";
 
 const PAGE_VERSIONS = 20;
 
 function DeleteVersion({ bucket, entry }: { bucket: ShownBucket; entry: Entry }): ReactNode {
   const remove = (): Promise<unknown> => deleteVersion(bucket, entry);
+  const head = useData(["storage", bucket.name, "lock", entry], () => headObject(bucket, entry.key, entry.version), {
+    enabled: !entry.deleted,
+    staleTime: "static",
+    gcTime: 0,
+  }).data;
+  const until = Date.parse(head?.get("x-amz-object-lock-retain-until-date") ?? "");
+  const isRetained = until > Date.parse(head?.get("date") ?? "");
+  const isHeld = head?.get("x-amz-object-lock-legal-hold") === "ON";
   return (
-    <Confirm title="Delete version" submit="Delete version" done="Deleted the version." onSubmit={remove}>
+    <Confirm
+      title="Delete version"
+      disabled={isRetained || isHeld}
+      submit="Delete version"
+      done="Deleted the version."
+      onSubmit={remove}
+    >
       <p>
         The {entry.deleted ? "delete marker" : "version"} from <Time value={entry.modified} /> will be lost. This cannot be
         undone.
         {entry.latest && " The version before it, if there is one, becomes current."}
       </p>
+      {isRetained && (
+        <Notice tone="warn">
+          It is locked, and cannot be deleted before <Time value={until} />.
+        </Notice>
+      )}
+      {isHeld && <Notice tone="warn">It is under a legal hold, and cannot be deleted until that is released.</Notice>}
     </Confirm>
   );
 }

@@ -38,11 +38,11 @@ export interface ListKind {
   withEntry?: typeof withEntry;
 }
 
-export function SettingList({ kind }: { kind: ListKind }): ReactNode {
+export function SettingList({ kind, object }: { kind: ListKind; object?: { key: string; versionId?: string } }): ReactNode {
   const { setting, title, noun, wrapper, blank, nameOf } = kind;
-  const bucket = useBucket();
+  const bucket = { ...useBucket(), ...object };
   const query = useSetting(bucket, setting);
-  const canWrite = useCan()("s3:write_bucket");
+  const canWrite = useCan()(object ? "s3:write_object" : "s3:write_bucket");
   const show = useDialog();
   const listOf = (root: Xml): Xml => (wrapper ? (child(root, wrapper) ?? element(wrapper, [])) : root);
   const rows = query.data && children(listOf(query.data.root), blank.name);

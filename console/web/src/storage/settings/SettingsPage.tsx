@@ -1,8 +1,8 @@
 import type { ReactElement, ReactNode } from "react";
 import { useCan, useData, useSession } from "../../api";
-import { Badge, Button, formatBytes, type Loadable, Loaded, Name, plural, Section, useDialog } from "../../ui";
+import { Badge, Button, Code, formatBytes, type Loadable, Loaded, Name, plural, Section, useDialog } from "../../ui";
 import { BucketPage } from "../BucketPage";
-import { useBucket } from "../bucket";
+import { type BucketSummary, useBucket, useBuckets } from "../bucket";
 import { child, textOf, type Xml } from "../xml";
 import { useSetting } from "./document";
 import {
@@ -18,17 +18,19 @@ import {
 } from "./forms";
 import { TAGS } from "./lists";
 import { type ListKind, SettingList } from "./SettingList";
+import { useWebsiteUrl, WebsiteForm } from "./website";
 
-export type State = [badge: "On" | "Off" | "Partial" | "Suspended", text: string];
+export type State = [badge: "On" | "Off" | "Full" | "Partial" | "Suspended", text: string];
 
 interface CardProps<T> {
   title: string;
   query: Loadable<T>;
   state: (data: T) => State;
   form: false | ((data: T) => ReactElement);
+  children?: ReactNode;
 }
 
-export function Card<T>({ title, query, state, form }: CardProps<T>): ReactNode {
+export function Card<T>({ title, query, state, form, children }: CardProps<T>): ReactNode {
   const show = useDialog();
   const canWrite = useCan()("s3:write_bucket");
   const { data } = query;
@@ -39,7 +41,9 @@ export function Card<T>({ title, query, state, form }: CardProps<T>): ReactNode 
   );
   const line = ([badge, text]: State): ReactNode => (
     <p className="grid grid-cols-[auto_minmax(0,1fr)] gap-2 text-muted">
-      <Badge tone={({ On: "good", Partial: "warn", Suspended: "warn", Off: "neutral" } as const)[badge]}>{badge}</Badge>
+      <Badge tone={({ On: "good", Full: "bad", Partial: "warn", Suspended: "warn", Off: "neutral" } as const)[badge]}>
+        {badge}
+      </Badge>
       <Name>{text}</Name>
     </p>
   );
@@ -48,6 +52,7 @@ export function Card<T>({ title, query, state, form }: CardProps<T>): ReactNode 
       <Loaded query={query} height="h-5">
         {(loaded) => line(state(loaded))}
       </Loaded>
+      {children}
     </Section>
   );
 }
@@ -71,9 +76,16 @@ function encryptionState({ root }: { root: Xml }): State {
   return ["On", `New objects use ${key ? `the key ${key}` : "the cluster’s key"}.`];
 }
 
-function quotaState({ Bytes, Count }: Quota): State {
+function websiteState({ root }: { root: Xml }): State {
+  return root.children.length > 0 ? ["On", "Visitors see its public files."] : ["Off", "It is not served as a website."];
+}
+
+function quotaState({ Bytes, Count }: Quota, used?: BucketSummary): State {
+  const isFull = used && ((Bytes && used.bytes + used.old_bytes >= Number(Bytes)) || (Count && used.objects >= Number(Count)));
   const limits = [Bytes && formatBytes(Number(Bytes)), Count && plural(Number(Count), "object")].filter(Boolean);
-  return limits.length > 0 ? ["On", `At most ${limits.join(" and ")}.`] : ["Off", "Only the project’s quota applies."];
+  return limits.length > 0
+    ? [isFull ? "Full" : "On", `At most ${limits.join(" and ")}.`]
+    : ["Off", "Only the project’s quota applies."];
 }
 
 export function SettingsPage(): ReactNode {
@@ -83,6 +95,9 @@ export function SettingsPage(): ReactNode {
   const encryption = useSetting(bucket, "encryption");
   const hasQuota = useSession().services.includes("swift");
   const quota = useData(["storage", bucket.name, "quota"], () => loadQuota(bucket), { enabled: hasQuota });
+  const used = useBuckets().data?.find(({ name }) => name === bucket.name);
+  const website = useSetting(bucket, "website");
+  const websiteUrl = useWebsiteUrl(bucket);
   const isLocked = !!child(lock.data?.root, "ObjectLockEnabled");
   return (
     <BucketPage>
@@ -101,8 +116,23 @@ export function SettingsPage(): ReactNode {
           form={({ root }) => <EncryptionForm {...{ bucket, root }} />}
         />
         {hasQuota && (
-          <Card title="Quota" query={quota} state={quotaState} form={(limits) => <QuotaForm bucket={bucket} quota={limits} />} />
+          <Card
+            title="Quota"
+            query={quota}
+            state={(limits) => quotaState(limits, used)}
+            form={(limits) => <QuotaForm bucket={bucket} quota={limits} />}
+          >
+            {used && (
+              <p className="text-muted">
+                It holds {formatBytes(used.bytes + used.old_bytes)}
+                {used.old_bytes > 0 && `, of which ${formatBytes(used.old_bytes)} in old versions`}.
+              </p>
+            )}
+          </Card>
         )}
+        <Card title="Website" query={website} state={websiteState} form={({ root }) => <WebsiteForm {...{ bucket, root }} />}>
+          {websiteUrl && !!website.data?.root.children.length && <Code label="URL">{websiteUrl}</Code>}
+        </Card>
       </div>
       <SettingList kind={TAGS} />
     </BucketPage>

@@ -13,18 +13,21 @@ const ROOTS = {
   cors: "CORSConfiguration",
   replication: "ReplicationConfiguration",
   notification: "NotificationConfiguration",
+  website: "WebsiteConfiguration",
   tagging: "Tagging",
   publicAccessBlock: "PublicAccessBlockConfiguration",
   ownershipControls: "OwnershipControls",
 };
 const MINIMUM_SIZE = "x-amz-transition-default-minimum-object-size";
 
+/** Objects have tags too. */
+export type Owner = Bucket & { key?: string; versionId?: string };
 export type SettingName = keyof typeof ROOTS;
 /** `root` has no children if the bucket lacks the setting. */
 export type Setting = { name: SettingName; root: Xml; headers: Record<string, string> };
 
-export async function loadSetting(bucket: Bucket, name: SettingName): Promise<Setting> {
-  const response = await s3(bucket, { query: { [name]: "" }, optional: true });
+export async function loadSetting(bucket: Owner, name: SettingName): Promise<Setting> {
+  const response = await s3(bucket, { key: bucket.key, query: { [name]: "", versionId: bucket.versionId }, optional: true });
   const missing = response.headers.get("X-Halo-Missing");
   if (missing === "NoSuchBucket") throw new Error(`The bucket ${bucket.name} does not exist.`);
   const size = response.headers.get(MINIMUM_SIZE);
@@ -32,18 +35,18 @@ export async function loadSetting(bucket: Bucket, name: SettingName): Promise<Se
   return { name, root, headers: size ? { [MINIMUM_SIZE]: size } : {} };
 }
 
-export function useSetting(bucket: Bucket, name: SettingName): UseQueryResult<Setting> {
-  return useData(["storage", bucket.name, name], () => loadSetting(bucket, name));
+export function useSetting(bucket: Owner, name: SettingName): UseQueryResult<Setting> {
+  return useData(["storage", bucket.name, name, bucket.key, bucket.versionId], () => loadSetting(bucket, name));
 }
 
 /** Applies `change` to the newest document, so that it keeps what others changed while the form was open. */
-export async function changeSetting(bucket: Bucket, name: SettingName, change: (root: Xml) => Xml): Promise<void> {
+export async function changeSetting(bucket: Owner, name: SettingName, change: (root: Xml) => Xml): Promise<void> {
   const { root, headers } = await loadSetting(bucket, name);
   const changed = change(root);
   // S3 has no DELETE for notifications.
   const isPut = changed.children.length > 0 || name === "notification";
   const request = isPut ? { method: "PUT", headers, body: toXml(changed) } : { method: "DELETE" };
-  await s3(bucket, { query: { [name]: "" }, ...request });
+  await s3(bucket, { key: bucket.key, query: { [name]: "", versionId: bucket.versionId }, ...request });
 }
 
 /** Adds, replaces or removes one entry of a list. */

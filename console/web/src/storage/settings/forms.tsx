@@ -100,10 +100,13 @@ const ALGORITHMS = [
 
 export function EncryptionForm({ bucket, root }: Props): ReactNode {
   const [algorithm, setAlgorithm] = useState(textOf(root, ...ALGORITHM));
-  const save = (values: Values): Promise<void> =>
-    changeSetting(bucket, "encryption", (newest) =>
-      algorithm ? withText(withText(newest, ALGORITHM, algorithm), KMS_KEY, values.text("key").trim()) : element(newest.name, []),
+  const save = async (values: Values): Promise<void> => {
+    const name = values.text("key").trim();
+    if (algorithm === "aws:kms") await bucket.api.get("encryption-key", { name: name || undefined });
+    await changeSetting(bucket, "encryption", (newest) =>
+      algorithm ? withText(withText(newest, ALGORITHM, algorithm), KMS_KEY, name) : element(newest.name, []),
     );
+  };
   return (
     <FormDialog title="Encryption" submit="Save" done="Saved encryption." onSubmit={save}>
       <SelectField
@@ -119,7 +122,7 @@ export function EncryptionForm({ bucket, root }: Props): ReactNode {
           name="key"
           placeholder="The cluster’s key"
           defaultValue={textOf(root, ...KMS_KEY)}
-          hint="Uploads fail unless an administrator has created this key."
+          hint="A key that an administrator has created."
         />
       )}
       {algorithm && (

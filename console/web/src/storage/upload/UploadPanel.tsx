@@ -1,23 +1,26 @@
 import { ChevronDown, ChevronUp, FileCheck, X } from "lucide-react";
 import { type ReactNode, useState, useSyncExternalStore } from "react";
 import { Link } from "react-router";
-import { useSession } from "../../api";
+import { useData, useSession } from "../../api";
 import {
   Badge,
   Bar,
   Button,
-  Confirm,
   Dialog,
   formatBytes,
   formatNumber,
   Name,
   Notice,
   plural,
+  run,
   Table,
   type Tone,
   useDialog,
   visible,
 } from "../../ui";
+import { checkVersioning } from "../jobs/dialogs";
+import { loadSetting } from "../settings/document";
+import { textOf } from "../xml";
 import { allBatches, type Batch, subscribe } from "./batches";
 import { interruptedAt, setInterruptedAt } from "./remembered";
 import type { Transfer } from "./transfer";
@@ -52,9 +55,13 @@ export function UploadPanel(): ReactNode {
   );
 }
 
+/** It has its own space at the end of the page, so nothing stays hidden behind it. */
 function Panel({ buttons, children }: { buttons: ReactNode; children: ReactNode }): ReactNode {
   return (
-    <section aria-label="Uploads" className="fixed inset-x-4 bottom-4 ml-auto max-w-104 rounded-lg border bg-raised shadow-popup">
+    <section
+      aria-label="Uploads"
+      className="sticky bottom-4 m-4 mt-auto w-104 max-w-[calc(100%-2rem)] self-end rounded-lg border bg-raised shadow-popup"
+    >
       <div className="flex h-11 items-center gap-2 pr-2 pl-4">
         <h2 className="flex-1 font-medium">Uploads</h2>
         {buttons}
@@ -66,17 +73,18 @@ function Panel({ buttons, children }: { buttons: ReactNode; children: ReactNode 
 
 /** A reload takes away the page's access to the files. */
 function Interrupted({ user }: { user: string }): ReactNode {
-  const [url, setUrl] = useState(() => interruptedAt(user));
-  if (!url) return null;
+  const [left, setLeft] = useState(() => interruptedAt(user));
+  if (!left) return null;
+  const { url, title, cause } = left;
   const dismiss = (): void => {
-    setInterruptedAt(user, "");
-    setUrl("");
+    setInterruptedAt(user, null);
+    setLeft(null);
   };
   return (
     <Panel buttons={<Button kind="quiet" icon={X} aria-label="Dismiss" onClick={dismiss} />}>
       <div className="px-4 pb-4">
-        <Notice tone="warn" title="An upload was interrupted">
-          Add the same files to{" "}
+        <Notice tone="warn" title={cause ? "An upload failed" : "An upload was interrupted"}>
+          {visible(cause)} Add {visible(title)} to{" "}
           <Link to={url} className="underline">
             that folder
           </Link>{" "}
@@ -179,7 +187,7 @@ function BatchItem({ batch }: { batch: Batch }): ReactNode {
 function Failures({ batch }: { batch: Batch }): ReactNode {
   const show = useDialog();
   const failed = batch.having("failed");
-  const cause = batch.error || failed[0]?.error;
+  const { cause } = batch;
   if (!cause) return null;
   const { length } = batch.having("failed", "queued");
   const details = (): void =>
@@ -207,22 +215,34 @@ function Failures({ batch }: { batch: Batch }): ReactNode {
 function Conflicts({ batch }: { batch: Batch }): ReactNode {
   const show = useDialog();
   const conflicts = batch.having("conflict");
+  const { bucket } = batch.to;
+  const versioning = useData(["storage", bucket.name, "replacing"], () => loadSetting(bucket, "versioning"), {
+    api: bucket.api,
+    enabled: conflicts.length > 0,
+    gcTime: 0,
+  });
   if (conflicts.length === 0) return null;
-  const confirm = (
-    <Confirm
-      title={`Replace ${plural(conflicts.length, "object")}`}
-      submit="Replace"
-      onSubmit={async () => void batch.resend("conflict")}
-    >
-      <p>The current content will be lost, unless the bucket {batch.to.bucket.name} has versioning.</p>
+  const status = versioning.data && textOf(versioning.data.root, "Status");
+  const replace = async (): Promise<void> => {
+    await checkVersioning(bucket, status);
+    void batch.resend("conflict");
+  };
+  const files = (
+    <Dialog title="Names in use">
       <Files transfers={conflicts} />
-    </Confirm>
+    </Dialog>
   );
   return (
     <Notice tone="warn" title={`${plural(conflicts.length, "name is", "names are")} already in use`}>
-      <div className="mt-2 flex gap-2">
+      {status === "Enabled"
+        ? "What you replace stays as an old version."
+        : !versioning.isPending && "What you replace will be lost."}
+      <div className="mt-2 flex flex-wrap gap-2">
         <Button onClick={() => batch.skip("conflict")}>Keep existing</Button>
-        <Button onClick={() => show(confirm)}>Replace</Button>
+        <Button disabled={versioning.isPending} onClick={() => run(replace)}>
+          Replace
+        </Button>
+        <Button onClick={() => show(files)}>Show names</Button>
       </div>
     </Notice>
   );

@@ -10,6 +10,7 @@ import { type Destination, Transfer } from "./transfer";
 const REDRAW_MS = 400;
 const REFRESH_MS = 5000;
 const DISCARD_MS_MAX = 60_000;
+const SUCCESS_SHOWN_MS = 15_000;
 const FINISHED_KEPT_MAX = 4;
 
 /** `url` is the folder's page. */
@@ -49,7 +50,7 @@ function affectsAll(error: unknown): boolean {
 
 function explain(error: unknown): string {
   return hasCode(error, "QuotaExceeded")
-    ? "The quota of this bucket or its project is full. Delete objects or raise the quota, then try again."
+    ? "The quota of this bucket or its project is full. Old versions count too. Delete objects with their versions, or raise the quota, then try again."
     : messageOf(error);
 }
 
@@ -75,6 +76,11 @@ export class Batch {
 
   having(...states: Transfer["state"][]): Transfer[] {
     return this.transfers.filter(({ state }) => states.includes(state));
+  }
+
+  /** Why it has failed; empty if it has not. */
+  get cause(): string {
+    return this.error || (this.having("failed")[0]?.error ?? "");
   }
 
   /** Whether nothing is left to do or decide. */
@@ -146,7 +152,10 @@ export class Batch {
   private setActivity(activity: Batch["activity"]): void {
     this.activity = activity;
     const { user } = this.to;
-    setInterruptedAt(user, batches.find((batch) => batch.to.user === user && !batch.isFinished)?.to.url ?? "");
+    const open = batches.find((batch) => batch.to.user === user && !batch.isFinished);
+    setInterruptedAt(user, open ? { url: open.to.url, title: open.title, cause: open.cause } : null);
+    const isSuccess = !activity && !this.error && this.having("uploaded", "unchanged").length === this.transfers.length;
+    if (isSuccess) setTimeout(() => this.dismiss(), SUCCESS_SHOWN_MS);
     publish();
   }
 

@@ -1,7 +1,7 @@
 // What outlives a reload.
 //
 //     localStorage    uploads.v1.USER        ID ID …   the unfinished multipart uploads that this browser started
-//     sessionStorage  interrupted.v1.USER    URL       the folder that this tab is uploading to
+//     sessionStorage  interrupted.v2.USER    JSON      this tab's unfinished upload
 
 import { browserStore, tabStore } from "../../ui";
 
@@ -17,10 +17,13 @@ export function setOwnUpload(user: string, id: string, isOwn: boolean): void {
   browserStore.setItem(`uploads.v1.${user}`, ids.slice(-IDS_MAX).join(" "));
 }
 
-export function interruptedAt(user: string): string {
-  return tabStore.getItem(`interrupted.v1.${user}`) ?? "";
+/** `url` is the folder's page. `cause` is empty unless the upload has failed. */
+type Unfinished = { url: string; title: string; cause: string };
+
+export function interruptedAt(user: string): Unfinished | null {
+  return JSON.parse(tabStore.getItem(`interrupted.v2.${user}`) ?? "null");
 }
 
-export function setInterruptedAt(user: string, url: string): void {
-  tabStore.setItem(`interrupted.v1.${user}`, url);
+export function setInterruptedAt(user: string, upload: Unfinished | null): void {
+  tabStore.setItem(`interrupted.v2.${user}`, JSON.stringify(upload));
 }

@@ -3,13 +3,17 @@ use std::time::Duration;
 use super::issuer::{Issuer, ok};
 use super::*;
 use crate::IssuerOptions;
-use crate::oidc::provider_name;
+use crate::federation::provider_name;
 
 const INVALID: Option<&str> = Some("InvalidIdentityToken");
 const UNREACHABLE: Option<&str> = Some("IDPCommunicationError");
 
 async fn error(sts: &Sts, token: &str) -> Option<&'static str> {
-    sts.issuers.verify(token, 0).await.err().map(|error| error.code)
+    sts.issuers
+        .verify(token, 0)
+        .await
+        .err()
+        .map(|error| crate::query::Error::from(error).code)
 }
 
 /// Time runs otherwise, because a paused clock would skip to the timeout while a socket is awaited.

@@ -17,9 +17,9 @@ use tokio::time::Instant;
 use url::Url;
 
 use super::fetch::{self, Failure};
-use super::jwt::{Jwt, WebClaims, invalid_token};
+use super::jwt::{Jwt, WebClaims};
 use super::keys::KeySet;
-use crate::query::Error;
+use crate::Error;
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 const FETCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -43,10 +43,11 @@ pub struct IssuerOptions {
     pub token_file: Option<PathBuf>,
 }
 
+/// The issuers whose tokens can assume IAM roles.
 #[derive(Default)]
-pub(crate) struct Issuers(Vec<Arc<Issuer>>);
+pub struct Issuers(Vec<Arc<Issuer>>);
 
-struct Issuer {
+pub(super) struct Issuer {
     url: String,
     source: Source,
     tls: Option<Trust>,
@@ -55,7 +56,7 @@ struct Issuer {
     waiting: Semaphore,
 }
 
-enum Source {
+pub(super) enum Source {
     Discovery(Url),
     Keys(Url),
 }
@@ -76,7 +77,8 @@ struct Discovery {
 }
 
 impl Issuers {
-    pub(crate) fn new(options: &[IssuerOptions]) -> Result<Self, String> {
+    /// Fails when a URL is not safe, or a CA file cannot be read.
+    pub fn new(options: &[IssuerOptions]) -> Result<Self, String> {
         let mut issuers = Self::default();
         for (number, options) in (1..).zip(options) {
             if issuers.find(&options.url).is_some() {
@@ -89,11 +91,11 @@ impl Issuers {
     }
 
     /// Checks a token's issuer, signature and lifetime. The caller checks its audience.
-    pub(crate) async fn verify(&self, token: &str, now_ms: u64) -> Result<WebClaims, Error> {
+    pub async fn verify(&self, token: &str, now_ms: u64) -> Result<WebClaims, Error> {
         let token = Jwt::parse(token)?;
-        let issuer = self.find(&token.claims.iss).ok_or_else(|| {
-            invalid_token("The token's issuer is not allowed. Ask the operator to add it to proxy.oidc_issuers.")
-        })?;
+        let issuer = self.find(&token.claims.iss).ok_or(Error::Invalid(
+            "The token's issuer is not allowed. Ask the operator to add it to proxy.oidc_issuers.",
+        ))?;
         token.claims.check_time(now_ms)?;
         issuer.verify(&token).await?;
         Ok(token.claims)
@@ -104,30 +106,44 @@ impl Issuers {
     }
 }
 
+pub(super) fn discovery_url(issuer: &str) -> Result<Url, Failure> {
+    if issuer.contains(['?', '#']) {
+        return Err("url must have no query or fragment".into());
+    }
+    fetch::secure_url(&format!(
+        "{}/.well-known/openid-configuration",
+        issuer.trim_end_matches('/')
+    ))
+}
+
 impl Issuer {
     fn new(options: &IssuerOptions) -> Result<Self, Failure> {
-        if options.url.contains(['?', '#']) {
-            return Err("url must have no query or fragment".into());
-        }
-        let base = options.url.trim_end_matches('/');
-        let discovery = fetch::secure_url(&format!("{base}/.well-known/openid-configuration"))?;
+        let discovery = discovery_url(&options.url)?;
         let source = match &options.jwks_url {
             Some(url) => Source::Keys(fetch::secure_url(url)?),
             None => Source::Discovery(discovery),
         };
         let (Source::Keys(url) | Source::Discovery(url)) = &source;
         let tls = (url.scheme() == "https").then(|| Trust::load(options.ca_file.as_deref()));
+        let tls = tls.transpose().map_err(|error| format!("ca_file: {error}"))?;
         Ok(Self {
-            url: options.url.clone(),
-            source,
-            tls: tls.transpose().map_err(|error| format!("ca_file: {error}"))?,
             token_file: options.token_file.clone(),
-            state: Mutex::default(),
-            waiting: Semaphore::new(WAITING_MAX),
+            ..Self::at(&options.url, source, tls)
         })
     }
 
-    async fn verify(self: &Arc<Self>, token: &Jwt<'_>) -> Result<(), Error> {
+    pub(super) fn at(url: &str, source: Source, tls: Option<Trust>) -> Self {
+        Self {
+            url: url.to_owned(),
+            source,
+            tls,
+            token_file: None,
+            state: Mutex::default(),
+            waiting: Semaphore::new(WAITING_MAX),
+        }
+    }
+
+    pub(super) async fn verify(self: &Arc<Self>, token: &Jwt<'_>) -> Result<(), Error> {
         let cached = self.state.lock().keys.clone();
         let age = cached.and_then(|(keys, fetched)| keys.verifies(token).then(|| fetched.elapsed()));
         if age.is_some_and(|age| age < KEYS_FRESH) {
@@ -139,13 +155,11 @@ impl Issuer {
         };
         match fetched {
             Some(keys) if keys.verifies(token) => Ok(()),
-            Some(_) => Err(invalid_token(
+            Some(_) => Err(Error::Invalid(
                 "None of the issuer's keys verifies the token's signature.",
             )),
             None if age.is_some_and(|age| age < KEYS_USABLE) => Ok(()),
-            None => Err(Error::new(
-                400,
-                "IDPCommunicationError",
+            None => Err(Error::Unreachable(
                 "The issuer's signing keys could not be fetched. Try again; the server's log has the cause.",
             )),
         }
@@ -178,7 +192,7 @@ impl Issuer {
         keys
     }
 
-    async fn fetch(&self) -> Result<KeySet, Failure> {
+    pub(super) async fn fetch(&self) -> Result<KeySet, Failure> {
         let url = match &self.source {
             Source::Keys(url) => url.clone(),
             Source::Discovery(url) => self.discover(url).await?,

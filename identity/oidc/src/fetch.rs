@@ -1,9 +1,10 @@
-//! Fetches a JSON document from an issuer. Redirects are not followed: they could lead to a host that the operator did not allow.
+//! Requests to an issuer. Redirects are not followed: they could lead to a host that the operator did not allow.
 
 use std::path::Path;
 
+use http::request::Builder;
 use http::{Request, StatusCode, header};
-use http_client::{Server, Trust, read_body};
+use http_client::{Server, Trust};
 use serde::de::DeserializeOwned;
 use url::{Position, Url};
 
@@ -28,21 +29,32 @@ pub(super) async fn json<T: DeserializeOwned>(
     trust: Option<&Trust>,
     token_file: Option<&Path>,
 ) -> Result<T, Failure> {
-    let mut request = Request::get(&url[Position::BeforePath..Position::AfterQuery])
-        .header(header::ACCEPT, "application/json, application/jwk-set+json")
-        .header(header::USER_AGENT, "Halo")
-        .body(String::new())?;
+    let mut request = Request::builder();
     if let Some(path) = token_file.map(Path::to_path_buf) {
         let token = tokio::task::spawn_blocking(move || std::fs::read_to_string(path)).await?;
         let token = token.map_err(|error| format!("cannot read token_file: {error}"))?;
-        let bearer = format!("Bearer {}", token.trim()).try_into()?;
-        request.headers_mut().insert(header::AUTHORIZATION, bearer);
+        request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.trim()));
     }
-    let server = Server::new(url.authority(), trust.cloned())?;
-    let response = server.connect().await?.send(request).await?;
-    if response.status() != StatusCode::OK {
-        return Err(format!("{url} responded with {}", response.status()).into());
+    match send(url, trust, request, String::new(), DOCUMENT_BYTES_MAX).await? {
+        (StatusCode::OK, body) => Ok(serde_json::from_slice(&body)?),
+        (status, _) => Err(format!("{url} responded with {status}").into()),
     }
-    let body = read_body(response.into_body(), DOCUMENT_BYTES_MAX).await?;
-    Ok(serde_json::from_slice(&body)?)
+}
+
+pub(super) async fn send(
+    url: &Url,
+    trust: Option<&Trust>,
+    request: Builder,
+    body: String,
+    bytes_max: usize,
+) -> Result<(StatusCode, Vec<u8>), Failure> {
+    let request = request
+        .uri(&url[Position::BeforePath..Position::AfterQuery])
+        .header(header::ACCEPT, "application/json, application/jwk-set+json")
+        .header(header::USER_AGENT, "Halo")
+        .body(body)?;
+    let response = Server::new(url.authority(), trust.cloned())?
+        .fetch(request, bytes_max)
+        .await?;
+    Ok((response.status(), response.into_body().into()))
 }
