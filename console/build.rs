@@ -1,4 +1,4 @@
-//! Compresses the built pages in `dist/`, and lists them for `src/assets.rs` to embed.
+//! Compresses the built pages in `dist/` and the manual, and lists them for `src/assets.rs` to embed.
 
 use std::error::Error;
 use std::path::PathBuf;
@@ -10,19 +10,26 @@ use flate2::write::GzEncoder;
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=dist");
     let out = PathBuf::from(env::var("OUT_DIR")?);
-    let (mut folders, mut rows) = (vec![PathBuf::from("dist")], Vec::new());
-    while let Some(folder) = folders.pop() {
-        fs::create_dir_all(out.join(&folder))?;
+    let mut folders = Vec::from(
+        [("dist", ""), ("../docs", "assets/manual")].map(|(from, to)| (PathBuf::from(from), PathBuf::from(to))),
+    );
+    let mut rows = Vec::new();
+    while let Some((folder, served)) = folders.pop() {
+        fs::create_dir_all(out.join(&served))?;
         for entry in fs::read_dir(folder)? {
-            let path = entry?.path();
+            let (path, name) = entry.map(|entry| (entry.path(), served.join(entry.file_name())))?;
             if path.is_dir() {
-                folders.push(path);
+                folders.push((path, name));
                 continue;
             }
-            let mut encoder = GzEncoder::new(fs::File::create(out.join(&path))?, Compression::best());
+            if !path.starts_with("dist") && path.extension().is_none_or(|extension| extension != "md") {
+                continue;
+            }
+            println!("cargo::rerun-if-changed={}", path.display());
+            let mut encoder = GzEncoder::new(fs::File::create(out.join(&name))?, Compression::best());
             io::copy(&mut fs::File::open(&path)?, &mut encoder)?;
             encoder.finish()?;
-            let (name, file) = (path.strip_prefix("dist")?, format!("/{}", path.display()));
+            let file = format!("/{}", name.display());
             rows.push(format!(
                 "({name:?}, include_bytes!(concat!(env!(\"OUT_DIR\"), {file:?})))"
             ));

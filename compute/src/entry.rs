@@ -75,6 +75,7 @@ impl Entry {
     /// A machine as it is from now on. What its host should do is written, and so told to it, only when that changed.
     pub(crate) fn change_server(&mut self, before: &Stored<Server>, after: &Server) {
         let after = &self.track_size(before, after);
+        self.track(before.row.holding(), after.holding());
         self.index_server(Some(&before.row), Some(after));
         let value = encode_server(after);
         self.put_bytes(names::server(after.id), before.unchanged(), value.clone());
@@ -176,6 +177,7 @@ impl Entry {
             self.remove(names::migration(server.id, number), RecordCondition::Any);
         }
         self.change_copies(server, &[]);
+        self.track(server.holding(), None);
         self.archive_server(server, now_ms);
         self.index_server(Some(server), None);
         self.track_group(Some(server), None);

@@ -45,6 +45,7 @@ pub use api::{ROUTES, network_router, router};
 pub use broker::{Broker, Settings as BrokerSettings};
 pub use compute_protocol::{HOST_NAME_BYTES_MAX, is_host_name};
 pub use hardware::DiskLayout;
+pub use history::HISTORY_DAYS;
 pub use hosts::{Confirmed, HostError, HostInfo, Invitation, Live};
 pub use image::{CatalogUnavailable, ImageCatalog, ImageFacts, ImageTicket, SnapshotImage};
 pub use network::ROUTES as NETWORK_ROUTES;

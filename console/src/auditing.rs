@@ -1,4 +1,4 @@
-//! Audit log entries for the changes that go through no API: share links, single sign-on and logouts.
+//! Audit log entries for the changes that go through no API: share links, single sign-on, sign-up and logouts.
 
 use audit::{AuditLog, Change, Importance};
 use axum::response::Response;
@@ -8,12 +8,14 @@ use identity::token::TokenContext;
 
 use crate::error::Result;
 
-pub(crate) fn begin(head: &Parts, user: &TokenContext, importance: Importance, action: &str) -> Change {
+pub(crate) fn begin(head: &Parts, user: Option<&TokenContext>, importance: Importance, action: &str) -> Change {
     let Some(log) = head.extensions.get::<AuditLog>().filter(|log| log.wants(importance)) else {
         return Change::default();
     };
     let trail = log.trail("console", None, client_address(&head.extensions));
-    trail.identify(|| user.actor());
+    if let Some(user) = user {
+        trail.identify(|| user.actor());
+    }
     trail.change(|| (action.to_owned(), head.uri.path().to_owned()))
 }
 

@@ -112,7 +112,7 @@ pub(crate) async fn check_key(call: &Call) -> Result<Response> {
 }
 
 /// Keystone deletes a project and leaves its buckets, which no page can open afterwards.
-pub(crate) async fn require_none(call: &Call, project: &str) -> Result<()> {
+pub(crate) async fn refuse_project_with_buckets(call: &Call, project: &str) -> Result<()> {
     let parts = &call.console.parts;
     let domain = parts.identity.domain_of(project).await?;
     let may_delete = domain.is_some_and(|domain| {

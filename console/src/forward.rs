@@ -49,7 +49,7 @@ pub(crate) async fn send(call: &Call, service: &str, path: &str, body: Body) -> 
     if let ("identity", "DELETE", Some(project)) =
         (service, call.head.method.as_str(), path.strip_prefix("v3/projects/"))
     {
-        buckets::require_none(call, &query::decode(project)?).await?;
+        buckets::refuse_project_with_buckets(call, &query::decode(project)?).await?;
     }
     let target = call.console.parts.targets.all().find(|(name, _)| *name == service);
     let (_, target) = target.ok_or_else(|| Error::not_found(format!("This console has no {service} service.")))?;
@@ -105,7 +105,10 @@ fn is_admin_route(method: &str, route: &[&str]) -> bool {
         ("POST", ["sso", "providers", _, "grant" | "revoke"]) => true,
         ("GET", ["deliveries" | "endpoints" | "imports"]) => true,
         ("POST", ["imports", "start" | "pause" | "verify" | "problems" | "finish"]) => true,
-        ("POST", ["replication", "resend"]) => true,
+        ("POST", ["replication", "resend"] | ["audit", "search"]) => true,
+        ("GET", ["usage", ..] | ["prices" | "invitations"]) | ("POST" | "DELETE", ["prices" | "invitations", _]) => {
+            true
+        }
         ("DELETE", ["compute", "copies", _, _]) => true,
         (
             "POST",

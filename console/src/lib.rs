@@ -32,6 +32,7 @@ mod query;
 mod routes;
 mod screen;
 mod session;
+mod sign_up;
 mod sso;
 mod storage;
 mod target;

@@ -69,7 +69,12 @@ fn document(call: &Call, project: &str, id: &str, link: &Link<Shared>) -> Value 
 
 pub(crate) async fn create(call: &Call, body: Body) -> Result<Response> {
     let new = read_json(body).await?;
-    let mut change = auditing::begin(&call.head, &call.user.context, Importance::Important, "CreateShareLink");
+    let mut change = auditing::begin(
+        &call.head,
+        Some(&call.user.context),
+        Importance::Important,
+        "CreateShareLink",
+    );
     let result = insert(call, new, &mut change).await;
     auditing::end(change, result)
 }
@@ -148,7 +153,12 @@ pub(crate) async fn revoke(call: &Call, id: &str) -> Result<Response> {
     if id.len() != 32 || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Err(Error::bad_request("A link's id has 32 hexadecimal digits."));
     }
-    let mut change = auditing::begin(&call.head, &call.user.context, Importance::Important, "RevokeShareLink");
+    let mut change = auditing::begin(
+        &call.head,
+        Some(&call.user.context),
+        Importance::Important,
+        "RevokeShareLink",
+    );
     change.detail("id", id);
     let result = remove(call, id, &mut change).await;
     auditing::end(change, result)

@@ -145,7 +145,7 @@ async fn refusal(response: Response, credentials: &Credentials) -> Error {
 
 pub(crate) async fn log_out(parts: &ConsoleParts, head: &Parts, user: &LoggedIn) -> Result<Response> {
     let context = parts.identity.session_user(&user.session).await?;
-    let change = auditing::begin(head, &context, Importance::Routine, "Logout");
+    let change = auditing::begin(head, Some(&context), Importance::Routine, "Logout");
     let result = async {
         parts.identity.end_session(&user.session).await?;
         let cookies = [user.cookie.header(None)?, user.cookie.for_status().header(None)?];

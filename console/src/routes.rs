@@ -13,8 +13,8 @@ use crate::error::{Error, Result};
 use crate::session::LoggedIn;
 use crate::storage::S3Error;
 use crate::{
-    Console, archive, assets, buckets, download, forward, headers, health, links, login, origin, profile, screen, sso,
-    storage,
+    Console, archive, assets, buckets, download, forward, headers, health, links, login, origin, profile, screen,
+    sign_up, sso, storage,
 };
 
 pub(crate) async fn serve(State(console): State<Console>, request: Request) -> Response {
@@ -26,6 +26,7 @@ pub(crate) async fn serve(State(console): State<Console>, request: Request) -> R
         ("GET" | "HEAD", ["share", rest @ ..]) => ("share", Ok(links::open(&console, &head, &rest.join("/")).await)),
         ("GET", ["vnc", "socket"]) => ("api", screen::socket(&console, &head).await),
         ("GET" | "HEAD", ["vnc", ""]) => ("page", screen::embedded_page(&head.headers)),
+        ("GET" | "HEAD", ["vnc", "serial"]) => ("page", screen::terminal_page(&head.headers)),
         ("GET" | "HEAD", _) => ("page", assets::serve(path, &head.headers)),
         _ => ("page", Err(Error::no_route())),
     };
@@ -48,6 +49,7 @@ async fn api(console: &Console, head: &Parts, path: &[&str], body: Body) -> Resu
     match route {
         ("POST", ["session"]) => return login::log_in(parts, head, body).await,
         ("GET", ["health"]) => return Box::pin(health::serve(parts, head)).await,
+        ("POST", ["sign-up"]) => return Box::pin(sign_up::accept(parts, head, body)).await,
         ("GET", ["sso"]) => return sso::providers(parts).await,
         ("POST", ["sso", name, "begin"]) => return sso::begin(parts, head, name, body).await,
         ("POST", ["sso", name, "finish"]) => return Box::pin(sso::finish(parts, head, name, body)).await,

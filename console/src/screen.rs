@@ -18,6 +18,8 @@ use crate::{Console, assets, headers};
 
 /// noVNC draws JPEG tiles and the cursor from data: URLs. Dashboards may frame the page, which is useless without a token.
 const POLICY: &str = "default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; object-src 'none'";
+/// xterm.js writes style elements.
+const TERMINAL_POLICY: &str = "default-src 'self'; style-src 'self' 'unsafe-inline'; base-uri 'none'; form-action 'none'; object-src 'none'; frame-ancestors 'self'";
 const HANDSHAKE_HEADERS: &[&str] = &["connection", "sec-websocket-", "upgrade"];
 
 /// The page and its files, for the Compute API's port.
@@ -41,6 +43,15 @@ pub(crate) fn embedded_page(request: &HeaderMap) -> Result<Response> {
     let mut response = page(request)?;
     let framing = HeaderValue::from_static("SAMEORIGIN");
     response.headers_mut().insert(X_FRAME_OPTIONS, framing);
+    Ok(response)
+}
+
+/// The same for a VM's serial port.
+pub(crate) fn terminal_page(request: &HeaderMap) -> Result<Response> {
+    let mut response = assets::file("serial.html", request)?;
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(TERMINAL_POLICY));
+    headers.insert(X_FRAME_OPTIONS, HeaderValue::from_static("SAMEORIGIN"));
     Ok(response)
 }
 

@@ -55,14 +55,25 @@ pub(crate) async fn begin(parts: &ConsoleParts, head: &Parts, name: &str, body: 
 
 pub(crate) async fn finish(parts: &ConsoleParts, head: &Parts, name: &str, body: Body) -> Result<Response> {
     let Finish { ticket, state, code } = read_json(body).await?;
-    let user = parts
-        .identity
-        .directory()
-        .sso()
-        .finish(name, &ticket, &state, &code)
-        .await?;
-    let issued = parts.identity.sso_token(user).await?;
-    let change = auditing::begin(head, &issued.context, Importance::Routine, "SingleSignOn");
+    let login = async {
+        let user = parts
+            .identity
+            .directory()
+            .sso()
+            .finish(name, &ticket, &state, &code)
+            .await?;
+        parts.identity.sso_token(user).await
+    };
+    let issued = match login.await {
+        Ok(issued) => issued,
+        Err(error) => {
+            return auditing::end(
+                auditing::begin(head, None, Importance::Routine, "SingleSignOn"),
+                Err(error.into()),
+            );
+        }
+    };
+    let change = auditing::begin(head, Some(&issued.context), Importance::Routine, "SingleSignOn");
     auditing::end(change, login::session_of(parts, head, &issued.token).await)
 }
 

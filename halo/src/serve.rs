@@ -21,6 +21,7 @@ mod ending;
 mod join_tests;
 mod joining;
 mod learned_addresses;
+mod metering;
 mod parts;
 mod services;
 
@@ -246,6 +247,7 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
     let volumes = foundation.volumes()?;
     let compute = foundation.compute(&volumes)?;
     let machines = foundation.serve_compute(&compute, &volumes, &mut handlers).await?;
+    let metering = foundation.meter(&handlers, &compute, &volumes);
     let readiness: Arc<dyn Readiness> = match &storage {
         Some(node) if !config.has(Role::Proxy) => Arc::new(StorageReadiness::new(node.shards().clone(), waiting)),
         _ => Arc::new(EdgeReadiness::new(planes.clone(), waiting)),
@@ -290,6 +292,7 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
         reload_certificates: Arc::new(move || reloaded.reload()),
         new_buckets: proxy.map(|proxy| proxy.s3.new_buckets),
         declarations,
+        console_url: console::url(&config),
         audit: audit.clone(),
         clock,
         rng,
@@ -307,6 +310,8 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
         parts_of_api.clone(),
         halo_admin::failed_tasks::publish,
     ));
+    let log = (parts_of_api.clone(), config.audit_file(&args.config));
+    beside.spawn(supervise_with("audit search", log, halo_admin::audit_search::respond));
     let watched = Edges::watched(&config, &parts_of_api).await?;
     let admin_ending = CancellationToken::new();
     let admin = api::serve(listener, parts_of_api, admin_ending.clone().cancelled_owned());
@@ -332,6 +337,7 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
     );
     beside.shutdown().await;
     Edges::end_all([console, edges, keystone, images, machines, watched]).await;
+    Edges::end_all([metering]).await;
     admin_ending.cancel();
     admin.await.context("the admin API")??;
     if let Some(node) = storage {

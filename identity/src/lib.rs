@@ -34,6 +34,7 @@ mod seal;
 mod secrets;
 mod service;
 pub mod session;
+pub mod sign_up;
 mod source;
 pub mod sso;
 mod sweep;

@@ -343,6 +343,8 @@ actions! {
     ClusterOpen = "cluster:open": Anyone;
     /// See the cluster's state.
     ClusterRead = "cluster:read": Admin, System(ROLE_READER);
+    /// See a project's usage and statements.
+    ClusterReadUsage = "cluster:read_usage": Admin, System(ROLE_READER), Project(ROLE_READER);
     /// Operate the cluster.
     ClusterWrite = "cluster:write": Admin;
 }

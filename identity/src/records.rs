@@ -385,7 +385,7 @@ impl Records {
     }
 
     /// A context for one question or change of identity's own.
-    fn context(&self) -> RequestContext {
+    pub(crate) fn context(&self) -> RequestContext {
         let id = RequestId::new(self.clock.now_ms(), self.rng.u128());
         RequestContext::new(id, OWNER.to_owned(), DEADLINE)
     }

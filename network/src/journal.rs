@@ -63,6 +63,7 @@ pub(crate) async fn head(ledger: &Ledger) -> Result<Option<Stored<Head>>, Ledger
 pub(crate) fn write(draft: &Draft, head: RecordCondition, changes: &mut Changes) -> State {
     let (mut sequence, parent) = (draft.sequence, draft.before.id);
     for (id, before, row) in draft.changes() {
+        changes.track(before.and_then(Row::holding), row.and_then(Row::holding));
         match row {
             // This condition marks new data, which a shard refuses when its disk is nearly full.
             Some(row) if before.is_none() => changes.put(row_name(id), RecordCondition::Absent, row),

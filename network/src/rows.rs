@@ -288,6 +288,16 @@ impl Key {
 }
 
 impl Row {
+    pub(crate) fn holding(&self) -> Option<ledger::Holding> {
+        let base = &FloatingIp::of(self)?.base;
+        Some(ledger::Holding::new(
+            base.id,
+            &base.project,
+            base.created_ms,
+            &[("floating_ip", 1)],
+        ))
+    }
+
     pub(crate) fn keys(&self) -> Vec<Key> {
         let mut keys = vec![Key::All, Key::Project(self.base().project.clone())];
         let address = |ip: &FixedIp| [Key::Uses(ip.subnet_id), Key::Address(ip.subnet_id, ip.ip_address)];

@@ -85,6 +85,11 @@ impl State {
         self.using(of)
     }
 
+    /// All floating IPs.
+    pub fn holdings(&self) -> Vec<ledger::Holding> {
+        self.rows().filter_map(Row::holding).collect()
+    }
+
     pub(crate) fn usage(&self, project: &str, kind: Kind) -> u64 {
         self.usage.get(&(project.to_owned(), kind)).copied().unwrap_or(0)
     }

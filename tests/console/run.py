@@ -5,6 +5,7 @@
   run.py --halo PATH --full                 every case, in full size
   run.py --halo PATH --only uploads         one of them
   run.py --halo PATH --screenshots DIR      every page, with sample data
+  run.py --halo PATH --pictures             the manual's pictures
 
 A case is console/web/e2e/cases/NAME.test.ts, or NAME.full.test.ts if only --full runs it. As root, each case has its own
 namespaces. Without root, tests with VMs are skipped.
@@ -30,6 +31,18 @@ WEB = Path(__file__).resolve().parents[2] / "console" / "web"
 VITEST = WEB / "node_modules" / "vitest" / "vitest.mjs"
 FILES = {file.name.split(".")[0]: file for file in sorted((WEB / "e2e" / "cases").glob("*.test.ts"))}
 SMALL = [name for name, file in FILES.items() if ".full." not in file.name]
+#: The view of the tour that each of the manual's pictures shows.
+PICTURES = {
+    "cluster": "cluster-overview-filled-light-1440",
+    "failed-disk": "cluster-overview-failed-disk-light-1440",
+    "objects": "storage-objects-filled-light-1440",
+    "uploads": "uploads-panel-filled-light-1440",
+    "policy": "permissions-bucket-filled-light-1440",
+    "quotas": "access-quotas-filled-light-1440",
+    "statement": "billing-statement-filled-light-1440",
+    "create-vm": "compute-create-vm-filled-light-1440",
+    "vm": "compute-vm-filled-light-1440",
+}
 
 
 def main() -> int:
@@ -44,10 +57,11 @@ def main() -> int:
     frame.flags.add_argument("--screenshots", type=runner.resolved, metavar="DIR", help="run only the tour, and save its screenshots here")
     frame.flags.add_argument("--area", action="append", default=[], help="only this file of e2e/tour, such as storage; may be repeated")
     frame.flags.add_argument("--variant", metavar="PATTERN", help="only the views of the tour whose names match, such as filled-light-1440")
+    frame.flags.add_argument("--pictures", action="store_true", help="make the pictures in docs/images again; needs root for the VMs")
     options = frame.options()
     if options.dist and not (options.dist / "assets").is_dir():
         frame.flags.error(f"{options.dist} has no folder assets: run `npx vite build --outDir {options.dist}` in console/web")
-    if options.screenshots:
+    if options.screenshots or options.pictures:
         options.only, options.slow, options.timeout = ["tour"], [], runner.FULL_CASE_SECONDS_MAX
     chromium = shutil.which(os.environ.get("HALO_TEST_CHROMIUM", "chromium"))
     if not chromium:
@@ -56,7 +70,12 @@ def main() -> int:
         return frame.left_out(options, "the packages of console/web are missing (./dev test installs them)")
     with frame.folder(options) as folder:
         image = provide_image(options, folder)
-        return frame.run(options, folder, lambda name, own: case(options, name, own, chromium, image))
+        if options.pictures and not options.screenshots:
+            options.screenshots, options.variant = folder / "pictures", "|".join(PICTURES.values())
+        code = frame.run(options, folder, lambda name, own: case(options, name, own, chromium, image))
+        for name, view in PICTURES.items() if options.pictures and code == 0 else ():
+            shutil.copyfile(options.screenshots / f"{view}.png", WEB.parents[1] / f"docs/images/console-{name}.png")
+        return code
 
 
 def uses_vms(name: str) -> bool:

@@ -26,6 +26,7 @@ from cases import (  # noqa: E402
     kills,
     machines,
     membership,
+    metering,
     moved_machines,
     rebalance,
     recoveries,
@@ -49,6 +50,8 @@ from kit import apart  # noqa: E402
 from kit.runner import Figures, OwnClusters, Runner, resolved  # noqa: E402
 
 CASES = {
+    "metering_full_disk": metering.full_disk,
+    "upgrade_metering": metering.upgrade,
     "kill_leader": kills.kill_leader,
     "kill_follower": kills.kill_follower,
     "kill_proxy": kills.kill_proxy,

@@ -28,8 +28,8 @@ def attempt(url: str, text: str) -> subprocess.CompletedProcess[str]:
 
 
 def type_into(guest: Guest, url: str) -> None:
-    """Types a line, which must reach the guest's first terminal."""
-    guest.run("(setsid cat > /tmp/typed 2> /dev/null <&3 &) 3< /dev/tty1")
+    """Types a line, which must reach the guest's second terminal. The first has a login."""
+    guest.run("chvt 2; (setsid cat > /tmp/typed 2> /dev/null <&3 &) 3< /dev/tty2")
     done = attempt(url, "halo 42")
     assert done.returncode == 0, done.stderr
     # A slow guest may repeat a key.

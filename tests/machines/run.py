@@ -33,7 +33,7 @@ CASES += ("server_actions", "opentofu_changes", "evacuation", "upgrade_actions",
 # The word after a dot is the argument of the case's module.
 CASES += ("action_kills.agent", "action_kills.libvirtd", "action_kills.compute", "action_kills.image")
 CASES += ("guest_disks", "vnc", "action_commands", "snapshots", "mirror_kills", "image_formats")
-CASES += ("everyday_changes", "list_speed", "scheduling", "host_figures", "many_hosts")
+CASES += ("everyday_changes", "list_speed", "scheduling", "host_figures", "many_hosts", "usage_month")
 CASES += ("flavors", "queue_setup", "queue_kills", "queue_losses")
 CASES += ("ansible_twice", "packer", "read_only", "doctor_vm")
 CASES += ("volumes", "volume_two_hosts", "volume_evacuation", "volume_actions", "volume_images", "volume_postgres", "opentofu_volumes")

@@ -161,6 +161,19 @@ tests:
           - { labels: '{alertname="HaloVolumesWait"}', value: 1 }
           - { labels: '{alertname="HaloVolumeMaintenanceFails"}', value: 1 }
 
+  # Usage: an hour is written after its end, so the time is always behind.
+  - interval: 1m
+    input_series:
+      - { series: 'halo_usage_metered_until_seconds{job="halo", instance="a"}', values: "0x240" }
+    promql_expr_test:
+      - eval_time: 2h
+        expr: ALERTS{alertname="HaloUsageIsNotMetered"}
+        exp_samples: []
+      - eval_time: 4h
+        expr: count(ALERTS{alertstate="firing", alertname="HaloUsageIsNotMetered"})
+        exp_samples:
+          - { labels: "{}", value: 1 }
+
   # Declarations: a Secret that comes a moment late does not fire.
   - interval: 1m
     input_series:

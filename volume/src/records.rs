@@ -291,6 +291,10 @@ impl Row for Volume {
         counters
     }
 
+    fn state_and_gib(&self) -> (State, u64) {
+        (self.state, self.size_gib)
+    }
+
     fn usage(&self) -> [(&'static str, u64); 2] {
         match self.state {
             State::Extending { size_gib } => [(VOLUMES, 1), (GIGABYTES, size_gib)],
@@ -368,6 +372,10 @@ impl Row for Snapshot {
         let mut counters = vec![names::snapshot_count(self.volume)];
         counters.extend((self.state == State::Creating).then(|| names::copies(self.volume)));
         counters
+    }
+
+    fn state_and_gib(&self) -> (State, u64) {
+        (self.state, self.size_gib)
     }
 
     fn usage(&self) -> [(&'static str, u64); 2] {

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::ops::ControlFlow;
 
-use ledger::{Changes, LedgerError, Stored, retry, stored_rows};
+use ledger::{Changes, Holding, Ledger, LedgerError, Stored, retry, stored_rows};
 use openstack::Refusal;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use store::RecordCondition;
 use uuid::Uuid;
 
+use crate::records::{Snapshot, State, Volume};
 use crate::{Volumes, names};
 
 /// Rows read at once.
@@ -32,6 +33,16 @@ pub(crate) trait Row: Clone + PartialEq + Serialize + DeserializeOwned + Send + 
     fn counters(&self) -> Vec<Vec<u8>>;
     /// What it takes of its project's quota.
     fn usage(&self) -> [(&'static str, u64); 2];
+    fn state_and_gib(&self) -> (State, u64);
+
+    /// It counts while it can be used.
+    fn holding(&self) -> Holding {
+        let gib = match self.state_and_gib() {
+            (State::Creating | State::Deleting | State::Error, _) => 0,
+            (_, gib) => gib,
+        };
+        Holding::new(self.id(), self.project(), self.created_ms(), &[(Self::KIND, gib)])
+    }
 
     fn project_entry(&self) -> Vec<u8> {
         names::in_project(self.project(), Self::KIND, self.created_ms(), self.id())
@@ -66,6 +77,7 @@ pub(crate) fn add_replacement<T: Row>(changes: &mut Changes, before: Option<&Sto
         Some(row) => changes.put(names::row(T::KIND, id), expect, row),
         None => changes.remove(names::row(T::KIND, id), expect),
     }
+    changes.track(before.map(Row::holding), after.map(Row::holding));
     let [old, new] = [before, after].map(|row| row.map(all_indexes).unwrap_or_default());
     changes.reindex(&old, &new, &ledger::encode(&id));
     for (row, sign) in before.map(|row| (row, -1)).into_iter().chain(after.map(|row| (row, 1))) {
@@ -79,6 +91,23 @@ pub(crate) fn add_replacement<T: Row>(changes: &mut Changes, before: Option<&Sto
 }
 
 impl Volumes {
+    /// The service's records.
+    pub fn ledger(&self) -> &Ledger {
+        &self.ledger
+    }
+
+    /// All volumes and snapshots.
+    pub async fn holdings(&self) -> Result<Vec<Holding>, LedgerError> {
+        let mut all = Vec::new();
+        let mut add = |holding| {
+            all.push(holding);
+            ControlFlow::Continue(())
+        };
+        self.scan(None, None, |row: Volume| add(row.holding())).await?;
+        self.scan(None, None, |row: Snapshot| add(row.holding())).await?;
+        Ok(all)
+    }
+
     pub(crate) async fn find<T: Row>(&self, id: Uuid) -> Result<Option<Stored<T>>, Refusal> {
         Ok(self.ledger.get(&names::row(T::KIND, id)).await?)
     }

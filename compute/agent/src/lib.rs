@@ -43,7 +43,9 @@ pub mod relay;
 pub mod relays;
 #[cfg(test)]
 mod released;
+mod serial;
 mod statistics;
+mod vm_history;
 mod vnc;
 #[cfg(test)]
 #[path = "../tests/compute_service/wishes.rs"]

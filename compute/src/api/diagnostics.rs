@@ -38,6 +38,24 @@ pub(super) async fn show(call: Arc<Call>) -> Result<Answer, Refusal> {
     }
 }
 
+/// Not in Nova. It names nothing of the host, so a project's readers get it too.
+pub(super) async fn history(call: Arc<Call>) -> Result<Answer, Refusal> {
+    let server = visible(&call).await?.row;
+    let Some(placement) = &server.placement else {
+        return Ok(Answer::ok(json!({ "samples": [] })));
+    };
+    call.service.require_agent(&server).await?;
+    match call
+        .service
+        .call(&placement.host, server.id, QuestionKind::History)
+        .await?
+    {
+        Reply::History { samples } => Ok(Answer::ok(json!({ "samples": samples }))),
+        Reply::Refused { why } => Err(Refusal::Conflict(format!("Metrics are not available: {why}."))),
+        _ => Err(Refusal::Conflict("The host sent no metrics; try again.".into())),
+    }
+}
+
 fn standard(server: &Server, counters: &Diagnostics, now_ms: u64) -> Value {
     let disks = counters.disks.iter().map(|disk| {
         json!({

@@ -199,6 +199,7 @@ openstack::routes! {
     DELETE "/v2.1/servers/{server_id}/os-server-password" ComputeWriteServer => edit::password::clear,
     GET "/v2.1/servers/{server_id}/topology" ComputeReadServer => server_parts::topology,
     GET "/v2.1/servers/{server_id}/diagnostics" ComputeAdministerServer => diagnostics::show,
+    GET "/v2.1/servers/{server_id}/metrics" ComputeReadServer => diagnostics::history,
 
     GET "/v2.1/images" ComputeReadServer => proxies::images::list,
     GET "/v2.1/images/detail" ComputeReadServer => proxies::images::list_in_detail,

@@ -1,7 +1,8 @@
-//! Console URLs: `remote-consoles` from microversion 2.6, and the action `os-getVNCConsole` before it.
+//! Console URLs: `remote-consoles` from microversion 2.6, and the actions `os-getVNCConsole` and `os-getSerialConsole` before it.
 
 use std::sync::Arc;
 
+use compute_protocol::vnc::Device;
 use openstack::{Answer, Refusal};
 use serde_json::{Value, json};
 
@@ -18,26 +19,37 @@ pub(super) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
         let message = "remote-consoles needs microversion 2.6; before that, use the action os-getVNCConsole.";
         return Err(Refusal::NotFound(message.into()));
     }
-    let supported = json!({ "protocol": "vnc", "type": "novnc" });
-    let console = with_url(&call, &server, &call.body["remote_console"], supported).await?;
+    let requested = &call.body["remote_console"];
+    let (device, supported) = match requested["protocol"].as_str() {
+        Some("serial") => (Device::Serial, json!({ "protocol": "serial", "type": "serial" })),
+        _ => (Device::Screen, json!({ "protocol": "vnc", "type": "novnc" })),
+    };
+    let console = with_url(&call, &server, device, requested, supported).await?;
     Ok(Answer::ok(json!({ "remote_console": console })))
 }
 
-pub(super) async fn legacy(call: &Call, server: &Server, value: &Value) -> Result<Answer, Refusal> {
+pub(super) async fn legacy(call: &Call, server: &Server, device: Device, value: &Value) -> Result<Answer, Refusal> {
     if version_of(call) >= REMOTE_CONSOLES {
-        let message = "os-getVNCConsole ends with microversion 2.5; use remote-consoles.";
+        let message = "This action ends with microversion 2.5; use remote-consoles.";
         return Err(Refusal::NotFound(message.into()));
     }
-    let console = with_url(call, server, value, json!({ "type": "novnc" })).await?;
+    let kind = if device == Device::Serial { "serial" } else { "novnc" };
+    let console = with_url(call, server, device, value, json!({ "type": kind })).await?;
     Ok(Answer::ok(json!({ "console": console })))
 }
 
-async fn with_url(call: &Call, server: &Server, requested: &Value, mut supported: Value) -> Result<Value, Refusal> {
+async fn with_url(
+    call: &Call,
+    server: &Server,
+    device: Device,
+    requested: &Value,
+    mut supported: Value,
+) -> Result<Value, Refusal> {
     if *requested != supported {
         return Err(Refusal::BadRequest(format!(
-            "Unavailable console type. The only one is {supported}."
+            "Unavailable console type. There are VNC and serial consoles, such as {supported}."
         )));
     }
-    supported["url"] = format!("{}{}", call.base, call.service.console_path(server).await?).into();
+    supported["url"] = call.service.console_url(&call.base, server, device).await?.into();
     Ok(supported)
 }

@@ -40,8 +40,8 @@ pub(crate) const LIFETIMES_MS: [u64; 6] = [
 ];
 /// The scope of indexes over all projects.
 pub(crate) const ALL_PROJECTS: &str = "*";
-/// Enough for a report on the past year.
-const DEFAULT_DAYS: u32 = 400;
+/// The default of `history_days`: enough for a report on the past year.
+pub const HISTORY_DAYS: u32 = 400;
 const EXPIRY: &str = "expiry/";
 /// Sorts after every time in `EXPIRY`.
 const EXPIRY_UNUSED: &str = "expiry/unused/";
@@ -101,7 +101,7 @@ impl Entry {
 impl Compute {
     /// The earliest time for which the history is complete.
     pub(crate) fn history_start_ms(&self) -> u64 {
-        let days = self.options.history_days.map_or(DEFAULT_DAYS, u32::from);
+        let days = self.options.history_days.map_or(HISTORY_DAYS, u32::from);
         self.ledger.now_ms().saturating_sub(u64::from(days) * 24 * HOUR_MS)
     }
 

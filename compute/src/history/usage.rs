@@ -1,14 +1,16 @@
 //! A server's usage: it counts from its first start to its deletion, in every state, with the size that it had then.
+//!
+//! Nova's reports need each server's past sizes for the whole history. Metering needs a [`Holding`] only until it is added up.
 
 use std::ops::Range;
 
-use ledger::LedgerError;
+use ledger::{Holding, Ledger, LedgerError};
 use serde::{Deserialize, Serialize};
 use store::RecordCondition;
 
 use super::{EXPIRY, HOUR_MS};
 use crate::entry::Entry;
-use crate::rows::{Server, Stored, stored};
+use crate::rows::{Server, Stored, names, stored};
 use crate::service::Compute;
 
 /// Past sizes that are read at once.
@@ -80,7 +82,40 @@ impl Entry {
     }
 }
 
+impl Server {
+    pub(crate) fn holding(&self) -> Option<Holding> {
+        let size = Size::of(self);
+        let amounts = [
+            ("vm", 1),
+            ("vm.vcpu", size.vcpus.into()),
+            ("vm.memory", size.memory_mib),
+            ("vm.disk", size.disk_gib),
+        ];
+        Some(Holding::new(self.id, &self.project, self.launched_ms?, &amounts))
+    }
+}
+
 impl Compute {
+    /// The records of servers and networks.
+    pub fn ledger(&self) -> &Ledger {
+        &self.ledger
+    }
+
+    /// All servers that have started, and all floating IPs.
+    ///
+    /// # Errors
+    /// When the records cannot be read.
+    pub async fn holdings(&self) -> Result<Vec<Holding>, LedgerError> {
+        let mut all = self.network.current().await?.holdings();
+        self.ledger
+            .scan(names::SERVERS, None, |_, record| {
+                all.extend(stored::<Server>(record)?.row.holding());
+                Ok(())
+            })
+            .await?;
+        Ok(all)
+    }
+
     /// A server's hours within a period, and its size at the period's end.
     pub(crate) async fn usage(&self, server: &Server, period_ms: Range<u64>) -> Result<(Hours, Size), LedgerError> {
         let end = period_ms.end.min(server.deleted_ms.unwrap_or(u64::MAX));

@@ -119,6 +119,7 @@ pub(crate) async fn audit(world: &World) -> Vec<Server> {
         let text = String::from_utf8_lossy(name);
         let stays = [
             "net/",
+            "held/",
             "host/",
             "inventory",
             "aggregate",

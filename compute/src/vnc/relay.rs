@@ -35,15 +35,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Browser<S> {
         Self(WebSocketStream::from_raw_socket(socket, Role::Server, Some(config)).await)
     }
 
-    /// Returns why the session ended.
-    pub(super) async fn relay(&mut self, tunnel: impl AsyncRead + AsyncWrite) -> &'static str {
+    /// Returns why the session ended. Nova's serial clients get empty messages instead of pings, which they do not handle.
+    pub(super) async fn relay(&mut self, tunnel: impl AsyncRead + AsyncWrite, takes_pings: bool) -> &'static str {
         let (mut to_browser, mut from_browser) = (&mut self.0).split();
         let (mut from_host, mut to_host) = tokio::io::split(tunnel);
+        let silence_max = if takes_pings { SILENCE_MAX } else { SESSION_MAX };
         let input = async {
             loop {
-                match timeout(SILENCE_MAX, from_browser.next()).await.ok()??.ok()? {
-                    Message::Binary(bytes) => {
-                        to_host.write_all(&bytes).await.ok()?;
+                match timeout(silence_max, from_browser.next()).await.ok()??.ok()? {
+                    message @ (Message::Binary(_) | Message::Text(_)) => {
+                        to_host.write_all(&message.into_data()).await.ok()?;
                         to_host.flush().await.ok()?;
                     }
                     Message::Ping(_) | Message::Pong(_) => {}
@@ -60,7 +61,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Browser<S> {
                         0 => return Some(()),
                         length => Message::Binary(Bytes::copy_from_slice(&buffer[..length])),
                     },
-                    _ = pings.tick() => Message::Ping(Bytes::new()),
+                    _ = pings.tick() => if takes_pings { Message::Ping(Bytes::new()) } else { Message::Binary(Bytes::new()) },
                 };
                 to_browser.send(message).await.ok()?;
             }
@@ -93,10 +94,21 @@ mod tests {
         client.send(vec![0; first_message_bytes].into()).await.unwrap();
         let (mut browser, began) = (Browser::new(near).await, Instant::now());
         tokio::select! {
-            _ = browser.relay(tunnel) => {}
+            _ = browser.relay(tunnel, true) => {}
             _ = client.by_ref().count(), if responds => {}
         }
         began.elapsed()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_serial_client_may_be_silent_and_send_text() {
+        let ((near, far), (tunnel, mut host)) = (duplex(1 << 20), duplex(1 << 20));
+        let mut client = WebSocketStream::from_raw_socket(far, Role::Client, None).await;
+        tokio::spawn(async { Browser::new(near).await.relay(tunnel, false).await });
+        sleep(2 * SILENCE_MAX).await;
+        client.send("a".into()).await.unwrap();
+        assert_eq!(host.read_u8().await.unwrap(), b'a');
+        assert_eq!(client.next().await.unwrap().unwrap(), Message::Binary(Bytes::new()));
     }
 
     #[tokio::test(start_paused = true)]

@@ -84,7 +84,7 @@ async fn sec_1_a_token_connects_one_browser_to_the_servers_own_host() {
         .unwrap();
     let address = listener.local_addr();
     tokio::spawn(listener.run(TowerToHyperService::new(world.router.clone()), std::future::pending()));
-    let token = world.compute.issue_token(id).await.unwrap();
+    let token = world.compute.issue_token(id, super::Device::Screen).await.unwrap();
     let host = async {
         let QuestionKind::Vnc { session: Some(session) } = next_question(&mut agent).await.ask else {
             panic!("expected a session");
@@ -113,7 +113,7 @@ async fn sec_1_a_token_connects_one_browser_to_the_servers_own_host() {
 #[tokio::test(start_paused = true)]
 async fn sec_1_a_token_works_once_within_ten_minutes() {
     let (world, mut agent, id) = running().await;
-    let issue = async || world.compute.issue_token(id).await.unwrap();
+    let issue = async || world.compute.issue_token(id, super::Device::Screen).await.unwrap();
     let works = async |token: &str| world.compute.redeem_token(token).await.is_ok();
     let oldest = issue().await;
     let tokens = join_all((0..tokens::TOKENS_MAX).map(|_| issue())).await;

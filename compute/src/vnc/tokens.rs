@@ -1,10 +1,11 @@
 //! One-time tokens of console URLs. They are stored, so any compute process can redeem one, and only one process can.
 //!
 //! ```text
-//! token         SERVER_ID.SECRET    the secret is 32 random bytes in hex
+//! token         SERVER_ID.SECRET    the secret is 32 random bytes in hex; ".serial" follows for the serial port
 //! vnc/SERVER    a row: { tokens: [{ sha256, expires_ms }] }; deleted with its last token or with the server
 //! ```
 
+use compute_protocol::vnc::Device;
 use ledger::retry;
 use openstack::Refusal;
 use serde::{Deserialize, Serialize};
@@ -18,6 +19,7 @@ use crate::rows::names;
 use crate::servers::no_such;
 use crate::service::Compute;
 
+const SERIAL: &str = ".serial";
 const VALID_MS: u64 = 600_000;
 /// Unused tokens of one server. One more revokes the oldest.
 pub(super) const TOKENS_MAX: usize = 16;
@@ -37,15 +39,24 @@ pub(crate) fn record_name(server: Uuid) -> Vec<u8> {
     format!("vnc/{server}").into_bytes()
 }
 
+pub(super) fn device(token: &str) -> Device {
+    if token.ends_with(SERIAL) {
+        Device::Serial
+    } else {
+        Device::Screen
+    }
+}
+
 fn invalid() -> Refusal {
     Refusal::Unusable("This console URL has expired or was already used. Request a new one.")
 }
 
 impl Compute {
-    pub(super) async fn issue_token(&self, server: Uuid) -> Result<String, Refusal> {
+    pub(super) async fn issue_token(&self, server: Uuid, device: Device) -> Result<String, Refusal> {
         let mut secret = [0; 32];
         self.ledger.rng.fill(&mut secret);
-        let token = format!("{server}.{}", hex::encode(secret));
+        let suffix = if device == Device::Serial { SERIAL } else { "" };
+        let token = format!("{server}.{}{suffix}", hex::encode(secret));
         retry(|| async {
             let stored = self.server(server).await?.ok_or_else(|| no_such(server))?;
             let (expect, mut row) = self.valid_tokens(server).await?;

@@ -28,7 +28,7 @@ use uuid::Uuid;
 
 use super::relay::Browser;
 use super::sessions::Session;
-use super::{running_on, unavailable};
+use super::{Device, running_on, tokens, unavailable};
 use crate::servers::no_such;
 use crate::service::Compute;
 
@@ -46,7 +46,10 @@ async fn handle(State(compute): State<Arc<Compute>>, request: Request) -> Respon
         return (StatusCode::BAD_REQUEST, message).into_response();
     };
     let (server, opened) = match compute.redeem_token(token).await {
-        Ok(server) => (Some(server.to_string()), open(&compute, server).await),
+        Ok(server) => (
+            Some(server.to_string()),
+            open(&compute, server, tokens::device(token)).await,
+        ),
         Err(refusal) => (None, Err(refusal)),
     };
     let client = client_address(&head.extensions).map(tracing::field::display);
@@ -56,12 +59,13 @@ async fn handle(State(compute): State<Arc<Compute>>, request: Request) -> Respon
     metrics::counter!("halo_compute_vnc_connections_total", "result" => result).increment(1);
 
     let (response, is_novas): (Response, _) = (upgrade.response(), head.uri.query().is_some());
+    let takes_pings = !is_novas || tokens::device(token) == Device::Screen;
     tokio::spawn(async move {
         let Some(socket) = upgrade.socket().await else { return };
         let mut browser = Browser::new(socket).await;
         match opened {
             Ok((_session, tunnel)) => {
-                let reason = browser.relay(tunnel).await;
+                let reason = browser.relay(tunnel, takes_pings).await;
                 browser.close(CloseCode::Normal, reason).await;
             }
             // Nova's clients take any byte for the screen's.
@@ -91,7 +95,7 @@ fn read_handshake(head: &Parts) -> Option<(Upgrade, String, &str)> {
     (head.headers.get(SEC_WEBSOCKET_VERSION)? == "13").then_some((upgrade, accept, token))
 }
 
-async fn open(compute: &Compute, server: Uuid) -> Result<(Session, Upgraded), Refusal> {
+async fn open(compute: &Compute, server: Uuid, device: Device) -> Result<(Session, Upgraded), Refusal> {
     let server = compute.server(server).await?.ok_or_else(|| no_such(server))?.row;
     let (host, id) = (running_on(&server)?, compute.ledger.new_id());
     let mut session = compute.vnc.open(id, &server, host)?;
@@ -106,7 +110,7 @@ async fn open(compute: &Compute, server: Uuid) -> Result<(Session, Upgraded), Re
     // The tunnel is enough: the agent's response may be late or lost.
     let tunnel = tokio::select! {
         tunnel = arrival => tunnel.ok_or_else(|| unavailable("the host did not connect"))?,
-        Err(refusal) = compute.request_vnc(host, server.id, Some(id)) => return Err(refusal),
+        Err(refusal) = compute.request_vnc(host, server.id, device, Some(id)) => return Err(refusal),
     };
     Ok((session, tunnel))
 }

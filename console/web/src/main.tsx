@@ -1,11 +1,12 @@
 import { Outage, useHealth } from "./cluster/Trouble";
+import { SignUp } from "./login/SignUp";
 import { finishSingleSignOn } from "./login/sso";
 import "./styles.css";
 import { CSPProvider } from "@base-ui/react/csp-provider";
 import { focusManager, QueryClientProvider, useQuery } from "@tanstack/react-query";
 import type { ReactNode } from "react";
 import { createRoot } from "react-dom/client";
-import { BrowserRouter } from "react-router";
+import { BrowserRouter, useLocation } from "react-router";
 import { queries, type Session, sessionApi } from "./api";
 import { Frame } from "./frame/Frame";
 import { Login } from "./login/Login";
@@ -16,6 +17,8 @@ let firstUser: string | undefined;
 function App(): ReactNode {
   const session = useQuery({ queryKey: ["session"], queryFn: () => sessionApi.get<Session | null>("session") });
   const isDown = useHealth(true)?.available === false;
+  const { pathname } = useLocation();
+  if (pathname === "/sign-up") return <SignUp />;
   if (session.data === null) return <Login />;
   if (!session.data) {
     return (

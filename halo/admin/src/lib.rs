@@ -11,6 +11,7 @@
 
 pub mod address_note;
 pub mod api;
+pub mod audit_search;
 pub mod commands;
 pub mod declarations;
 pub mod failed_tasks;

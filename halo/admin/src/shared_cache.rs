@@ -5,6 +5,7 @@
 //! traffic/1/PROCESS/STARTED    a process's last hour
 //! hosts/1/PROCESS              the VM hosts in contact with a compute process
 //! tasks/1/PROCESS              a process's failing background tasks
+//! audit-search/1/, audit-result/1/    see `audit_search`
 //! ```
 //! All documents are JSON, and the number in the key is the format version. Writers republish them, so failed writes are not
 //! retried. Nodes of release 0.2 do not store them.

@@ -278,6 +278,8 @@ pub struct ProxySection {
     /// The OpenID Connect issuers whose tokens STS accepts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub oidc_issuers: Vec<IssuerSection>,
+    /// For how long the projects' usage is kept. Unset: as `compute.history_days`.
+    pub history_days: Option<std::num::NonZeroU32>,
     /// The Swift edge; not served without it.
     pub swift: Option<SwiftSection>,
 }

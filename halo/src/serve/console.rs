@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use halo_admin::api::{self, AdminParts};
-use halo_config::{ConsoleSection, Role};
+use halo_config::{Config, ConsoleSection, Role};
 use halo_console::{Console, ConsoleParts, Target, Targets};
 use proxy::s3::S3Edge;
 use proxy::swift::SwiftEdge;
@@ -74,6 +74,32 @@ impl Foundation<'_> {
         }
         edges.keep_on("share link expiry", console, |console| console.sweep());
         Ok(edges)
+    }
+}
+
+/// The console's URL for links. Without `public_url`, it has the host at which clients reach the identity service.
+pub(super) fn url(config: &Config) -> Option<String> {
+    let section = config.served_console()?;
+    if let Some(url) = &section.public_url {
+        return Some(url.trim_end_matches('/').to_owned());
+    }
+    let scheme = if config.proxy.as_ref()?.tls.is_some() {
+        "https"
+    } else {
+        "http"
+    };
+    let address = section.listen.first()?;
+    let identity = config
+        .identity
+        .as_ref()
+        .and_then(|identity| identity.public_url.as_ref()?.parse::<axum::http::Uri>().ok());
+    match identity
+        .as_ref()
+        .and_then(|url| url.host())
+        .filter(|_| !address.ip().is_loopback())
+    {
+        Some(host) => Some(format!("{scheme}://{host}:{}", address.port())),
+        None => (!address.ip().is_unspecified()).then(|| format!("{scheme}://{address}")),
     }
 }
 

@@ -21,7 +21,7 @@ use ids::{ClusterId, NodeId, PolicyId};
 use kms::Kms;
 use node::NodeConfig;
 use node::shard::VOTERS_MIN;
-use proxy::rules::quota::project_quotas;
+use proxy::rules::quota::{AccountQuotas, project_quotas};
 use proxy::s3::{S3Edge, S3Options};
 use proxy::swift::{SwiftEdge, SwiftOptions, V1Auth};
 use ring::Ring;
@@ -276,5 +276,7 @@ pub(super) fn identity(
         ..section.map_or_else(IdentityOptions::default, |section| section.options.clone())
     };
     let (clock, rng) = (clock_and_rng.clock.clone(), clock_and_rng.rng.clone());
-    Ok(Identity::new(store, clock, rng, at_rest, options))
+    let identity = Identity::new(store.clone(), clock, rng, at_rest, options);
+    identity.directory().set_storage_quotas(AccountQuotas(store));
+    Ok(identity)
 }

@@ -9,6 +9,7 @@ use super::{Registered, Service, own_within, registered_within};
 use crate::error::IdentityError;
 use crate::model::Document;
 use crate::names;
+use crate::records::Records;
 use crate::row::{LIMITS, PROJECTS, REGISTERED_LIMITS, SERVICES};
 use crate::service::Identity;
 
@@ -39,6 +40,7 @@ struct ProjectLimit {
     region_id: Option<String>,
     project_id: Option<String>,
     resource_name: String,
+    resource_limit: i64,
 }
 
 impl Identity {
@@ -71,11 +73,11 @@ impl Identity {
                 .map(|(_, row)| (row.service_id.as_str(), row.region_id.as_deref()))
                 .collect();
             if scopes.is_empty() {
-                self.put_limit((first, None), None, new.resource, new.default).await?;
+                put_limit(&self.records, (first, None), None, new.resource, new.default).await?;
                 scopes.push((first, None));
             }
             for scope in scopes {
-                self.put_limit(scope, project, new.resource, new.limit).await?;
+                put_limit(&self.records, scope, project, new.resource, new.limit).await?;
             }
         }
         self.records.settle().await;
@@ -128,35 +130,53 @@ impl Identity {
             .select(LIMITS, |row: &ProjectLimit| services.contains(&row.service_id))
             .await
     }
+}
 
-    async fn put_limit(
-        &self,
-        (service, region): (&str, Option<&str>),
-        project: Option<&str>,
-        resource: &str,
-        limit: i64,
-    ) -> Result<(), IdentityError> {
-        let mut row = json!({ "service_id": service, "region_id": region, "resource_name": resource });
-        let region = region.unwrap_or_default();
-        let (table, within) = if let Some(project) = project {
-            row["project_id"] = json!(project);
-            row["domain_id"] = Value::Null;
-            row["resource_limit"] = json!(limit);
-            (LIMITS, own_within(service, region, project, ""))
-        } else {
-            row["default_limit"] = json!(limit);
-            (REGISTERED_LIMITS, registered_within(service, region))
-        };
-        // With a derived id, concurrent and repeated requests write the same record.
-        let derived = || blake3::hash(format!("{within}|{resource}").as_bytes()).to_hex()[..32].to_owned();
-        let id = names::find(&self.records, table, &within, resource)
-            .await?
-            .unwrap_or_else(derived);
-        names::take(&self.records, table, &within, resource, &id).await?;
-        let before = self.records.get::<Document>(table, &id).await?;
-        row["description"] = before
-            .and_then(|(_, mut row)| row.remove("description"))
-            .unwrap_or_default();
-        self.records.put(table, &id, &row).await
+/// Gives a project the limits that another has of its own.
+pub(crate) async fn copy(records: &Records, from: &str, to: &str) -> Result<(), IdentityError> {
+    for (_, row) in records
+        .select(LIMITS, |row: &ProjectLimit| row.project_id.as_deref() == Some(from))
+        .await?
+    {
+        put_limit(
+            records,
+            (&row.service_id, row.region_id.as_deref()),
+            Some(to),
+            &row.resource_name,
+            row.resource_limit,
+        )
+        .await?;
     }
+    Ok(())
+}
+
+async fn put_limit(
+    records: &Records,
+    (service, region): (&str, Option<&str>),
+    project: Option<&str>,
+    resource: &str,
+    limit: i64,
+) -> Result<(), IdentityError> {
+    let mut row = json!({ "service_id": service, "region_id": region, "resource_name": resource });
+    let region = region.unwrap_or_default();
+    let (table, within) = if let Some(project) = project {
+        row["project_id"] = json!(project);
+        row["domain_id"] = Value::Null;
+        row["resource_limit"] = json!(limit);
+        (LIMITS, own_within(service, region, project, ""))
+    } else {
+        row["default_limit"] = json!(limit);
+        (REGISTERED_LIMITS, registered_within(service, region))
+    };
+    // With a derived id, concurrent and repeated requests write the same record.
+    let derived = || blake3::hash(format!("{within}|{resource}").as_bytes()).to_hex()[..32].to_owned();
+    let id = names::find(records, table, &within, resource)
+        .await?
+        .unwrap_or_else(derived);
+    names::take(records, table, &within, resource, &id).await?;
+    let before = records.get::<Document>(table, &id).await?;
+    row["description"] = before
+        .and_then(|(_, mut row)| row.remove("description"))
+        .unwrap_or_default();
+    records.put(table, &id, &row).await
 }

@@ -6,6 +6,7 @@
 mod change;
 
 pub use change::NewLimit;
+pub(crate) use change::copy;
 
 use std::collections::BTreeMap;
 

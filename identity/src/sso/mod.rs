@@ -7,6 +7,7 @@
 //! only a login needs the provider, and tokens, keys and roles work as for any user.
 
 mod login;
+mod own_project;
 mod providers;
 mod rules;
 mod users;
@@ -24,6 +25,7 @@ pub(crate) use users::{FIELD, LastLogin};
 
 use crate::records::Records;
 use crate::seal::Sealer;
+use crate::sign_up::SignUp;
 use crate::token::TokenError;
 use crate::{IdentityError, LoginError};
 
@@ -83,6 +85,7 @@ impl SsoError {
 pub struct Sso {
     records: Arc<Records>,
     sealer: Arc<Sealer>,
+    pub(crate) sign_up: SignUp,
     /// By name, with the row that each was made from.
     clients: Cache<String, (Arc<Provider>, Arc<Client>)>,
 }
@@ -90,6 +93,7 @@ pub struct Sso {
 impl Sso {
     pub(crate) fn new(records: Arc<Records>, sealer: Arc<Sealer>) -> Self {
         Self {
+            sign_up: SignUp::new(records.clone()),
             records,
             sealer,
             clients: Cache::new(4 * PROVIDERS_MAX),

@@ -54,12 +54,14 @@ fn check(name: &str, settings: &ProviderSettings, others: &[Provider]) -> Result
     let has_issuer = |other: &Provider| other.settings.client.issuer == settings.client.issuer;
     Err(if !is_plain || !(1..=NAME_BYTES_MAX).contains(&name.len()) {
         "a provider's name has 1 to 40 lower-case letters, digits and '-'"
+    } else if name == crate::DEFAULT_DOMAIN {
+        "that is the id of the local users' domain: choose another name"
     } else if settings.client.client_id.is_empty() || !(1..=60).contains(&settings.label.chars().count()) {
         "a provider needs a client id, and a label of at most 60 characters"
     } else if !(60..=ACCESS_S_MAX).contains(&settings.access_s) {
         "access must last between a minute and 366 days"
     } else if others.iter().any(|other| other.name != name && has_issuer(other)) {
-        "another provider has this issuer"
+        "another provider has this issuer: see `halo admin sso list`, and change it with --replace"
     } else if others.iter().any(|other| {
         other.name == name && (!has_issuer(other) || other.settings.client.client_id != settings.client.client_id)
     }) {
@@ -116,7 +118,11 @@ impl Sso {
             return Err(refused("the name exists: pass --replace to change it"));
         }
         let discovered = settings.client.discover().await;
-        let endpoints = discovered.map_err(|error| refused(&format!("cannot use the provider: {error}")))?;
+        let endpoints = discovered.map_err(|error| {
+            refused(&format!(
+                "cannot use the provider: {error}. Its URL must be the `iss` of its tokens, without /.well-known"
+            ))
+        })?;
         if lacks_domain {
             match names::take(records, DOMAINS, "", name, &domain).await {
                 Err(IdentityError::Taken) => {

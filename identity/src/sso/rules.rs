@@ -9,6 +9,7 @@ use super::{FIELD, Provider, Sso, SsoError};
 use crate::model::{Document, Mark};
 use crate::rights::{self, Actor, Assignment, Place};
 use crate::row::{ASSIGNMENTS, DOMAINS, GROUPS, PROJECTS, ROLES};
+use crate::sign_up::OwnProject;
 use crate::{IdentityError, names};
 
 const RULES_MAX: usize = 500;
@@ -23,6 +24,8 @@ pub struct Rule {
     pub value: String,
     /// The group's id.
     pub group: String,
+    /// What each user gets at the first login.
+    pub own_project: Option<OwnProject>,
 }
 
 /// A role assignment, by names.
@@ -62,9 +65,39 @@ impl Sso {
         place: Place,
         role: &str,
     ) -> Result<(), SsoError> {
-        let (records, (version, mut provider)) = (&self.records, self.provider_to_change(name).await?);
+        let records = &self.records;
         let found = names::find(records, ROLES, "", role).await?;
         let role = found.ok_or_else(|| IdentityError::NotFound("role", role.to_owned()))?;
+        let group = self.add_rule(name, (claim, value)).await?;
+        let assignment = Assignment {
+            actor: Actor::Group(group),
+            place,
+            role,
+            inherited: false,
+        };
+        records.put(ASSIGNMENTS, &assignment.key(), &Mark {}).await?;
+        records.settle().await;
+        Ok(())
+    }
+
+    /// Gives each user whose claim has a value a project, at the next login.
+    ///
+    /// # Errors
+    /// As [`Self::grant`].
+    pub async fn grant_own_project(&self, name: &str, rule: (&str, &str), own: OwnProject) -> Result<(), SsoError> {
+        self.sign_up.check(&own).await?;
+        let group = self.add_rule(name, rule).await?;
+        let (version, mut provider) = self.provider_to_change(name).await?;
+        let rule = provider.rules.iter_mut().find(|rule| rule.group == group);
+        rule.ok_or(IdentityError::NotFound("rule", group))?.own_project = Some(own);
+        self.records.replace(TABLE, name, version, &provider).await?;
+        self.records.settle().await;
+        Ok(())
+    }
+
+    /// Returns the group of the rule, which may exist already.
+    async fn add_rule(&self, name: &str, (claim, value): (&str, &str)) -> Result<String, SsoError> {
+        let (records, (version, mut provider)) = (&self.records, self.provider_to_change(name).await?);
         let group = match provider.rule(claim, value) {
             Some(rule) => rule.group.clone(),
             None if claim.is_empty()
@@ -87,6 +120,7 @@ impl Sso {
                     claim: claim.to_owned(),
                     value: value.to_owned(),
                     group: group.clone(),
+                    own_project: None,
                 });
                 records.replace(TABLE, name, version, &provider).await?;
                 group
@@ -99,15 +133,7 @@ impl Sso {
             let row = json!({ "name": title, "domain_id": provider.domain, "description": description, FIELD: {} });
             records.insert(GROUPS, &group, &row).await?;
         }
-        let assignment = Assignment {
-            actor: Actor::Group(group),
-            place,
-            role,
-            inherited: false,
-        };
-        records.put(ASSIGNMENTS, &assignment.key(), &Mark {}).await?;
-        records.settle().await;
-        Ok(())
+        Ok(group)
     }
 
     /// Removes a rule with its group and all its roles, at once. Its members' next logins remove their memberships.
@@ -135,8 +161,17 @@ impl Sso {
     /// # Errors
     /// When the cluster does not respond.
     pub async fn grants(&self, rule: &Rule) -> Result<Vec<Grant>, IdentityError> {
-        self.describe(rights::held_by(&self.records, &Actor::Group(rule.group.clone())).await?)
-            .await
+        let mut grants = self
+            .describe(rights::held_by(&self.records, &Actor::Group(rule.group.clone())).await?)
+            .await?;
+        if let Some(own) = &rule.own_project {
+            let template = self.name_of(PROJECTS, &own.quotas_of).await?;
+            grants.push(Grant {
+                role: own.role.clone(),
+                on: format!("one new project with the quotas of {template}"),
+            });
+        }
+        Ok(grants)
     }
 
     pub(super) async fn describe(&self, assignments: Vec<Assignment>) -> Result<Vec<Grant>, IdentityError> {

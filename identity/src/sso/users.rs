@@ -154,14 +154,20 @@ impl Sso {
         // A client that disconnects must not leave only some groups changed.
         let admitted = tokio::spawn(async move {
             let attempt = || update(&records, &provider, &claims, login.clone());
-            ledger::retry_or(|| IdentityError::Busy, attempt)
-                .await?
-                .check(records.now_ms())?;
+            let newest = ledger::retry_or(|| IdentityError::Busy, attempt).await?;
+            newest.check(records.now_ms())?;
             // The user's own token must be good too, even if a newer one decides the groups.
             login.check(records.now_ms())?;
-            Ok(user_id(&provider, &claims))
+            Ok::<_, SsoError>((
+                user_id(&provider, &claims),
+                provider.own_project(|group| newest.groups.contains(group)),
+            ))
         });
-        admitted.await.map_err(|_| IdentityError::Busy)?
+        let (user, own) = admitted.await.map_err(|_| IdentityError::Busy)??;
+        if let Some(own) = own {
+            Box::pin(self.create_own_project(&user, &own)).await?;
+        }
+        Ok(user)
     }
 
     /// Says what a login with this token would do, and changes nothing.

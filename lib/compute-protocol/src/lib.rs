@@ -57,7 +57,7 @@ pub use poll::{Observed, Poll, Power, Reboots, Room, VirtType};
 pub use question::{Answer, Question, QuestionKind, Reply};
 pub use report::{Event, Report, Step, StepKind, StopCause, Verdict};
 pub use state::{DiskFormat, Image, Key, Machine, Network, Port, State, Wanted};
-pub use statistics::{Diagnostics, DiskCounters, HostStatistics, NicCounters, Traffic};
+pub use statistics::{Diagnostics, DiskCounters, HostStatistics, NicCounters, SAMPLES_MAX, Sample, Traffic};
 pub use tuning::{DiskLimit, Tuning, WatchdogAction};
 pub use volume::{VOLUMES_FEATURE, Volume, VolumeState};
 

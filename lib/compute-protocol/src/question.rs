@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::bounds::{self, CONSOLE_BYTES_MAX, REASON_BYTES_MAX};
+use crate::{SAMPLES_MAX, Sample};
 
 /// A question about one machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +35,14 @@ pub enum QuestionKind {
         #[serde(default)]
         session: Option<Uuid>,
     },
+    /// As [`Self::Vnc`], for the VM's serial port.
+    Serial {
+        /// Without it, the agent only checks that there is one.
+        #[serde(default)]
+        session: Option<Uuid>,
+    },
+    /// The VM's counters over the last hour.
+    History,
     /// Something newer: the agent refuses it.
     #[serde(other)]
     Other,
@@ -43,7 +52,7 @@ impl QuestionKind {
     /// Whether it may be repeated and holds no secret. Only such questions pass through a broker.
     #[must_use]
     pub fn is_read_only(self) -> bool {
-        matches!(self, Self::Console { .. } | Self::Diagnostics)
+        matches!(self, Self::Console { .. } | Self::Diagnostics | Self::History)
     }
 }
 
@@ -68,7 +77,13 @@ pub enum Reply {
     },
     /// The VM's counters.
     Diagnostics(crate::Diagnostics),
-    /// The VM has a screen.
+    /// The VM's counters over the last hour.
+    History {
+        /// The oldest first.
+        #[serde(deserialize_with = "bounds::list::<SAMPLES_MAX, _, _>")]
+        samples: Vec<Sample>,
+    },
+    /// The VM has the screen or serial port.
     Vnc,
     /// There is no answer.
     Refused {

@@ -8,6 +8,20 @@ use crate::bounds::{self, FEATURE_BYTES_MAX};
 
 /// Disks, and NICs, in the diagnostics of one VM.
 const DEVICES_MAX: usize = 64;
+/// Samples of one VM in an hour.
+pub const SAMPLES_MAX: usize = 180;
+
+/// The sums of a VM's [`Diagnostics`] at one time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sample {
+    pub age_ms: u64,
+    pub cpu_ns: u64,
+    pub memory_bytes: u64,
+    pub read_bytes: u64,
+    pub written_bytes: u64,
+    pub received_bytes: u64,
+    pub sent_bytes: u64,
+}
 
 /// The whole computer, including what does not belong to VMs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

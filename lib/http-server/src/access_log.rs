@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use crate::admission::Permit;
 use crate::forwarded::Forwarded;
+use crate::metering::Tally;
 use crate::server::ConnectionInfo;
 
 /// Requests by operation and status.
@@ -126,6 +127,7 @@ pub struct Logged<B> {
     line: LogLine,
     bytes: u64,
     whole: bool,
+    tally: Option<Arc<Tally>>,
     _permit: Option<Arc<Permit>>,
 }
 
@@ -138,8 +140,16 @@ impl<B> Logged<B> {
             line,
             bytes: 0,
             whole: false,
+            tally: None,
             _permit: permit,
         }
+    }
+
+    /// Also counts its bytes for the project that pays for them.
+    #[must_use]
+    pub fn metered(mut self, tally: Option<Arc<Tally>>) -> Self {
+        self.tally = tally;
+        self
     }
 }
 
@@ -151,7 +161,11 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Logged<B> {
         let poll = Pin::new(&mut self.inner).poll_frame(cx);
         match &poll {
             Poll::Ready(Some(Ok(frame))) => {
-                self.bytes += frame.data_ref().map_or(0, Buf::remaining) as u64;
+                let bytes = frame.data_ref().map_or(0, Buf::remaining) as u64;
+                self.bytes += bytes;
+                if let Some(tally) = &self.tally {
+                    tally.sent(bytes);
+                }
                 self.whole = self.inner.is_end_stream();
             }
             Poll::Ready(None) => self.whole = true,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use store::{RecordChange, RecordCondition};
 
-use crate::encode;
+use crate::{Holding, encode};
 
 /// Changes that are made together or not at all.
 #[derive(Debug, Default)]
@@ -15,6 +15,7 @@ pub struct Changes {
     /// What is added to each counter, and its limit.
     counts: BTreeMap<Vec<u8>, (i64, Option<u64>)>,
     touched: BTreeSet<Vec<u8>>,
+    pub(crate) ended: Vec<Holding>,
 }
 
 impl Changes {

@@ -8,6 +8,7 @@
 
 mod changes;
 mod format;
+mod holdings;
 mod lease;
 mod retry;
 mod row;
@@ -24,6 +25,7 @@ use uuid::Uuid;
 
 pub use changes::Changes;
 pub use format::{Format, UnreadableRow};
+pub use holdings::Holding;
 pub use lease::LeaseWatch;
 pub use retry::{ATTEMPTS_MAX, Contended, retry, retry_from, retry_or};
 pub use row::{Stored, decode, encode, hide_from_0_2, stored, stored_rows};
@@ -32,6 +34,7 @@ pub use row::{Stored, decode, encode, hide_from_0_2, stored, stored_rows};
 const DEADLINE: Duration = Duration::from_secs(10);
 /// Names and values that one entry holds, in bytes. The shard's own limit is a little higher.
 const ENTRY_BYTES_MAX: usize = 1_000_000;
+const SCAN_PAGE: usize = 500;
 
 /// A page of records, and whether there are more.
 pub type Page = (Vec<(Vec<u8>, Record)>, bool);
@@ -119,13 +122,18 @@ impl Ledger {
 
     /// Whether a bucket that is [`Self::created_by_commit`] does not exist yet.
     pub async fn is_unused(&self) -> Result<bool, LedgerError> {
-        if self.reads_create_bucket || self.bucket.initialized() {
-            return Ok(false);
+        Ok(!self.reads_create_bucket && !self.exists().await?)
+    }
+
+    /// Whether the bucket exists. This does not create it.
+    pub async fn exists(&self) -> Result<bool, LedgerError> {
+        if self.bucket.initialized() {
+            return Ok(true);
         }
         match self.store.bucket(&self.context(), self.name).await {
             // A name that the project does not have may be a user's global one.
-            Ok(bucket) => Ok(bucket.info.project != self.project),
-            Err(StoreError::NoSuchBucket) => Ok(true),
+            Ok(bucket) => Ok(bucket.info.project == self.project),
+            Err(StoreError::NoSuchBucket) => Ok(false),
             Err(error) => Err(error.into()),
         }
     }
@@ -240,13 +248,47 @@ impl Ledger {
         }
     }
 
+    /// Visits the records whose names begin with `prefix`, behind `after`, with one page in memory.
+    pub async fn scan(
+        &self,
+        prefix: &[u8],
+        mut after: Option<Vec<u8>>,
+        mut visit: impl FnMut(&[u8], &Record) -> Result<(), UnreadableRow>,
+    ) -> Result<(), LedgerError> {
+        loop {
+            let (mut page, more) = self.page(prefix, after.as_deref(), SCAN_PAGE).await?;
+            page.iter().try_for_each(|(name, record)| visit(name, record))?;
+            after = page.pop().map(|(name, _)| name);
+            if !more || after.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Removes the records whose names begin with `prefix`, and then sort before `end`.
+    pub async fn remove_before(&self, prefix: &str, end: &str) -> Result<(), LedgerError> {
+        loop {
+            let (mut page, _) = self.page(prefix.as_bytes(), None, SCAN_PAGE).await?;
+            page.retain(|(name, _)| name[prefix.len()..] < *end.as_bytes());
+            if page.is_empty() {
+                return Ok(());
+            }
+            let mut changes = Changes::default();
+            for (name, _) in page {
+                changes.remove(name, store::RecordCondition::Any);
+            }
+            won(self.commit(changes).await)?;
+        }
+    }
+
     /// Makes all changes or none.
     pub async fn commit(&self, changes: Changes) -> Result<(), Uncommitted> {
         self.commit_for_version(changes).await.map(drop)
     }
 
     /// As [`Self::commit`], and returns the new version of the records that it wrote.
-    pub async fn commit_for_version(&self, changes: Changes) -> Result<u64, Uncommitted> {
+    pub async fn commit_for_version(&self, mut changes: Changes) -> Result<u64, Uncommitted> {
+        self.date_holdings(&mut changes).await;
         let (changes, touched) = changes.into_parts();
         if changes.len() > RECORD_CHANGES_MAX
             || changes.iter().map(RecordChange::bytes).sum::<usize>() > ENTRY_BYTES_MAX

@@ -7,6 +7,8 @@
 
 use std::sync::Arc;
 
+use identity::IdentityError;
+use identity::sign_up::StorageQuotas;
 use ledger::retry_or;
 use store::{Bucket, ProjectQuotas, Quota, QuotaScope, RequestContext, Store, StoreError};
 
@@ -116,6 +118,30 @@ pub(crate) fn add_account_changes(changes: &mut Changes, quotas: Changes) {
         changes.push((ACCOUNT_BYTES_OLD.to_owned(), None));
     }
     changes.extend(quotas);
+}
+
+/// Copies an account's quotas for sign-up, also those of single policies.
+pub struct AccountQuotas(pub Store);
+
+#[async_trait::async_trait]
+impl StorageQuotas for AccountQuotas {
+    async fn copy(&self, cx: &RequestContext, from: &str, to: &str) -> Result<(), IdentityError> {
+        let copied = async {
+            let settings = Settings::of_account(&self.0, &cx.acting_for(from.to_owned())).await?;
+            let quotas = settings.iter().filter(|(name, _)| {
+                name.starts_with(ACCOUNT_BYTES) || name.starts_with(ACCOUNT_COUNT) || *name == ACCOUNT_BYTES_OLD
+            });
+            let changes = quotas
+                .map(|(name, limit)| (name.to_owned(), Some(limit.to_owned())))
+                .collect();
+            Settings::change_account(&self.0, &cx.acting_for(to.to_owned()), &changes).await
+        };
+        copied.await.map_err(|error| match error {
+            SettingsError::Store(cause) => cause.into(),
+            SettingsError::Contended => StoreError::SlowDown.into(),
+            other => StoreError::Internal(other.to_string()).into(),
+        })
+    }
 }
 
 /// What to do with one limit.

@@ -12,7 +12,7 @@ use http::request::Parts;
 use http::{HeaderMap, Method, Request, Response};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyDataStream, BodyExt};
-use http_server::{Admission, AdmissionOptions, Known, LogLine, Logged, Permit, Stalling};
+use http_server::{Admission, AdmissionOptions, Known, LogLine, Logged, Permit, Stalling, TrafficMeter};
 use iam::Iam;
 use iam::query::QueryApi;
 use s3s::service::S3ServiceBuilder;
@@ -66,6 +66,7 @@ struct Inner {
     rng: Arc<dyn Rng>,
     sigv2: bool,
     body_idle: Duration,
+    meter: TrafficMeter,
 }
 
 impl S3Edge {
@@ -131,6 +132,7 @@ impl S3Edge {
             rng,
             sigv2: options.sigv2,
             body_idle: options.body_idle,
+            meter: TrafficMeter::default(),
         }))
     }
 
@@ -139,6 +141,12 @@ impl S3Edge {
     pub fn with_query_api(self, api: Arc<dyn QueryApi>) -> Self {
         let _ = self.0.query.api.set(api);
         self
+    }
+
+    /// Its counts of requests and bytes.
+    #[must_use]
+    pub fn meter(&self) -> TrafficMeter {
+        self.0.meter.clone()
     }
 
     /// Answers one request.
@@ -178,8 +186,8 @@ impl Inner {
             ticket.audit = super::auditing::Audit::begin(&request, named_by_host, ticket.id);
         }
         let ticket = Arc::new(ticket);
-        let mut response = if let Some(bucket) = website {
-            Box::pin(self.websites.serve(request.map(drop), &bucket, &ticket)).await
+        let mut response = if let Some(bucket) = &website {
+            Box::pin(self.websites.serve(request.map(drop), bucket, &ticket)).await
         } else if is_query {
             self.query.serve(request, &ticket).await
         } else {
@@ -190,7 +198,13 @@ impl Inner {
             response.extensions_mut().insert(Known);
         }
         let line = line.answered(response.status(), super::request::summary(&ticket));
-        response.map(|body| Logged::new(body, line, permit))
+        let payer = ticket.owner.get().or(ticket.project.get()).filter(|_| !is_query);
+        // An error document is a stored object, whatever its status.
+        let is_charged = TrafficMeter::charges(response.status()) || website.is_some() && response.status() == 403;
+        let tally = payer
+            .filter(|_| is_charged)
+            .and_then(|project| self.meter.count(project));
+        response.map(|body| Logged::new(body, line, permit).metered(tally))
     }
 
     async fn serve_s3(&self, request: Request<Incoming>, ticket: &Arc<Ticket>) -> Response<Body> {

@@ -30,6 +30,8 @@ pub(crate) struct Ticket {
     pub(crate) operation: OnceLock<&'static str>,
     /// The project, once verified.
     pub(crate) project: OnceLock<String>,
+    /// Another project that owns the bucket and has allowed the request, and so pays for it.
+    pub(crate) owner: OnceLock<String>,
     /// The access key of a request that is from another cluster, once verified.
     pub(crate) replica_key: OnceLock<String>,
     /// The error code that was answered.
@@ -50,6 +52,7 @@ impl Ticket {
             body_fault: OnceLock::new(),
             operation: OnceLock::new(),
             project: OnceLock::new(),
+            owner: OnceLock::new(),
             replica_key: OnceLock::new(),
             error: OnceLock::new(),
             bytes_in: AtomicU64::new(0),

@@ -40,10 +40,12 @@ pub(crate) async fn authorize(request: &SwiftRequest) -> Result<AccountAccess, R
     // Who holds a signed URL, or comes from another cluster's container sync, has proven the right already.
     if request.by_signature.is_some() {
         bucket_policy::check_signed(request).await?;
+        charge(request);
         return Ok(request.access);
     }
     if request.elsewhere.is_some() {
         bucket_policy::check(request, Grant::Key).await?;
+        charge(request);
         return Ok(request.access);
     }
     match request.work {
@@ -60,6 +62,7 @@ pub(crate) async fn authorize(request: &SwiftRequest) -> Result<AccountAccess, R
         Some(route) => {
             let (access, grant) = permit(request, route.action).await?;
             bucket_policy::check(request, grant).await?;
+            charge(request);
             // An owner sees the keys of temporary URLs, which write.
             let is_read_only = request.principal.as_ref().is_some_and(|who| who.is_read_only());
             Ok(if is_read_only {
@@ -71,6 +74,13 @@ pub(crate) async fn authorize(request: &SwiftRequest) -> Result<AccountAccess, R
         // Whoever has a token is told that there is no such request.
         None if request.principal.is_some() => Ok(request.access),
         None => Err(denied(request)),
+    }
+}
+
+/// A subrequest in another account says nothing about this one.
+fn charge(request: &SwiftRequest) {
+    if request.path.project() == request.ticket.project.get().map(String::as_str) {
+        let _ = request.ticket.authorized.set(());
     }
 }
 

@@ -11,7 +11,7 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body::{Body, Frame, SizeHint};
-use http_server::{Admission, Known, LogLine, Logged, Permit, Stalling, Summary};
+use http_server::{Admission, Known, LogLine, Logged, Permit, Stalling, Summary, TrafficMeter};
 use iam::Iam;
 use identity::token::{TokenError, TokenSource};
 use store::{BodyStream, RequestId, Store};
@@ -44,6 +44,7 @@ pub type SwiftBody = Logged<ResponseBody>;
 pub struct SwiftEdge {
     swift: Swift,
     domains: Domains,
+    meter: TrafficMeter,
 }
 
 impl SwiftEdge {
@@ -73,7 +74,11 @@ impl SwiftEdge {
             pace: Arc::default(),
             options,
         };
-        Self { swift, domains }
+        Self {
+            swift,
+            domains,
+            meter: TrafficMeter::default(),
+        }
     }
 
     /// After an upgrade, gives shards the quotas that were set before. Boxed, as [`Self::sync`] and each answer are, so that it
@@ -115,6 +120,12 @@ impl SwiftEdge {
         sync::round(&self.swift, &holder).await
     }
 
+    /// Its counts of requests and bytes.
+    #[must_use]
+    pub fn meter(&self) -> TrafficMeter {
+        self.meter.clone()
+    }
+
     /// Answers one request.
     pub async fn serve<B>(self, request: Request<B>) -> Response<SwiftBody>
     where
@@ -144,7 +155,12 @@ impl SwiftEdge {
             response.extensions_mut().insert(*known);
         }
         let line = line.answered(response.status(), summary(&ticket, response.status()));
-        response.map(|body| Logged::new(body, line, permit.map(Arc::new)))
+        let payer = ticket.authorized.get().and(ticket.project.get());
+        let is_charged = TrafficMeter::charges(response.status()) || ticket.error_page.get().is_some();
+        let tally = payer
+            .filter(|_| is_charged)
+            .and_then(|project| self.meter.count(project));
+        response.map(|body| Logged::new(body, line, permit.map(Arc::new)).metered(tally))
     }
 
     fn answer<'a>(

@@ -218,6 +218,7 @@ async fn check(request: &SwiftRequest, terms: &Terms) -> Result<Limits, Refused>
     );
     signer(request, &signature, &[text]).await?.ok_or_else(wrong)?;
     let _ = request.ticket.known.set(Known);
+    let _ = request.ticket.authorized.set(());
     request.trail.identify(|| Actor::signed("form_post"));
     Ok(Limits { size, count })
 }

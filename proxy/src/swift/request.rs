@@ -110,6 +110,10 @@ pub(crate) struct Ticket {
     pub(crate) project: OnceLock<String>,
     /// Set once whoever asks has shown who they are, or that somebody signed for them.
     pub(crate) known: OnceLock<Known>,
+    /// Set if the account has allowed the request or a part of it, and so pays for it.
+    pub(crate) authorized: OnceLock<()>,
+    /// Set if a stored object is sent with the status of an error.
+    pub(crate) error_page: OnceLock<()>,
     pub(crate) bytes_in: AtomicU64,
 }
 
@@ -123,6 +127,8 @@ impl Ticket {
             operation,
             project,
             known: OnceLock::new(),
+            authorized: OnceLock::new(),
+            error_page: OnceLock::new(),
             bytes_in,
         }
     }

@@ -249,6 +249,7 @@ async fn error_page(request: &Arc<SwiftRequest>, container: &Container, refused:
                 page.headers.insert("www-authenticate", realm.clone());
             }
             page.body = reply.body;
+            let _ = request.ticket.error_page.set(());
             page
         }
         _ => refused,

@@ -300,3 +300,28 @@ async fn sec_1_a_disabled_owners_bucket_is_closed_to_others() {
         }
     }
 }
+
+#[tokio::test]
+async fn the_owner_pays_for_what_it_allows_and_for_its_error_document() {
+    let edge = site(&format!("{INDEX}<ErrorDocument><Key>error.html</Key></ErrorDocument>")).await;
+    let secret = || Call::get("/bkt/private/index.html");
+    for (call, paid) in [
+        (get("/index.html"), Some([1, 10])),
+        (get("/private/"), Some([1, 10])),
+        (alt(Call::get("/bkt/index.html")), Some([1, 10])),
+        (secret(), Some([1, 6])),
+        (alt(secret()), None),
+        (alt(secret().query("versionId", "junk")), None),
+        (secret().query("versionId", "junk").signed(Signature::Anonymous), None),
+    ] {
+        edge.edge.meter().take();
+        call.clone().send(&edge).await;
+        let found = edge
+            .edge
+            .meter()
+            .take()
+            .into_iter()
+            .find(|(project, _)| project == "main");
+        assert_eq!(found.map(|(_, counts)| counts), paid, "{call:?}");
+    }
+}

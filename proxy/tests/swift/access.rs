@@ -277,3 +277,37 @@ async fn other_origins_are_let_in_by_the_container() {
     assert_eq!(got.header("access-control-allow-origin"), "http://a.org");
     call("OPTIONS", "/c").anonymous().send(&edge).await.is(200);
 }
+
+#[tokio::test]
+async fn an_account_pays_for_what_it_allows_and_for_its_error_pages() {
+    let edge = Edge::with_container().await;
+    put("/c/401x").body("page").send(&edge).await.is(201);
+    let site = post("/c")
+        .header("x-container-read", ".r:*")
+        .header("x-container-meta-web-error", "x");
+    site.send(&edge).await.is(204);
+    for (wanted, is_paid) in [
+        (post("?bulk-delete").body("c/none").by("other"), false),
+        (
+            put("/c?extract-archive=tar")
+                .body(crate::kit::tar("a", "b"))
+                .by("other"),
+            false,
+        ),
+        (call("PATCH", "/c").by("other"), false),
+        (call("OPTIONS", "").anonymous(), false),
+        (post("?bulk-delete").body("c/none"), true),
+        (get("/c/401x").by("other"), true),
+        (get("/c/").anonymous(), true),
+    ] {
+        edge.edge.meter().take();
+        let reply = wanted.send(&edge).await;
+        let counted = edge.edge.meter().take().pop().map(|(_, counts)| counts);
+        assert_eq!(
+            counted,
+            is_paid.then_some([1, reply.body.len() as u64]),
+            "{}",
+            reply.text()
+        );
+    }
+}

@@ -44,6 +44,7 @@ def added(nodes):
             s3 = cluster.boto()
             wait_for(lambda: cluster.run("admin", "upgrade", "finish", *cluster.place).returncode == 0, SECONDS_MAX, "the newest version")
             fill(s3, "old", 16)
+            wait_for(lambda: not cluster.admin("usage")["problem"], SECONDS_MAX, "the bucket of usage, which takes a shard too")
             earlier = backup(cluster, world.folder / "earlier")
             assert "at most 256" in cluster.admin_refused("shard", "add", "--to", 257)
             assert "cannot be removed" in cluster.admin_refused("shard", "add", "--to", 7)

@@ -5,7 +5,7 @@ from kit.waiting import wait_for
 
 #: The founders, nodes 1 to 3, begin as the voters of every shard, so zone 1 has every majority.
 ZONES = {1: (1, 2), 2: (3, 4), 3: (5, 6)}
-BUCKETS = [f"bucket-{number}" for number in range(8)]
+BUCKETS = [f"bucket-{number}" for number in range(16)]
 SECONDS_MAX = 400
 
 

@@ -149,6 +149,7 @@ impl World {
     }
 
     async fn assert_no_records(&self) {
+        self.service.ledger.forget_holdings(u64::MAX).await.unwrap();
         let records = self.service.ledger.all(b"", 100).await.unwrap();
         let names = records.iter().filter(|(name, _)| name != names::TYPES);
         let names: Vec<_> = names.map(|(name, _)| String::from_utf8_lossy(name)).collect();

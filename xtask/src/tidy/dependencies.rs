@@ -106,6 +106,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "proxy",
         ],
     ),
+    ("usage", &["ledger", "http-server", "clock", "store", "identity"]),
     ("inspector", &[]),
     ("sha512", &[]),
     (
@@ -187,6 +188,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "halo-admin",
         &[
             "transfer",
+            "usage",
             "http-client",
             "compute-protocol",
             "openstack",
@@ -222,6 +224,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
         PROGRAM,
         &[
             "transfer",
+            "ledger",
+            "usage",
             "ids",
             "clock",
             "tasks",

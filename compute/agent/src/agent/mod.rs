@@ -59,6 +59,7 @@ pub struct Host {
     /// User and group of QEMU, where known.
     pub qemu_user: Option<(u32, u32)>,
     pub(crate) statistics: tokio::sync::watch::Sender<HostStatistics>,
+    pub(crate) vm_history: crate::vm_history::VmHistory,
     turns: Arc<Semaphore>,
     /// Somebody needs a state with new tickets.
     pub(crate) poll_anew: Notify,
@@ -122,6 +123,7 @@ impl Host {
             features: parts.features,
             qemu_user: parts.qemu_user,
             statistics: tokio::sync::watch::Sender::default(),
+            vm_history: crate::vm_history::VmHistory::default(),
             turns: Arc::new(Semaphore::new(TURNS)),
             poll_anew: Notify::new(),
         })
@@ -181,6 +183,7 @@ impl Agent {
         }
         tasks.spawn(processes::follow(Arc::clone(&self)));
         tasks.spawn(upkeep::watch_domains(Arc::clone(&self)));
+        tasks.spawn(crate::vm_history::keep_sampling(Arc::clone(&self.host)));
         tasks.spawn(crate::statistics::keep_sampling(Arc::clone(&self.host)));
         tasks.spawn(upkeep::tidy(Arc::clone(&self)));
         // A restart is better than an agent that no longer applies rules.

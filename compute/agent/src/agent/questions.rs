@@ -1,6 +1,7 @@
 //! Replies to the compute service's calls, regardless of the transport that delivered them.
 
 use compute_protocol::bounds::{REASON_BYTES_MAX, beginning};
+use compute_protocol::vnc::Device;
 use compute_protocol::{Question, QuestionKind, Reply};
 
 use super::Agent;
@@ -25,7 +26,13 @@ pub(super) async fn reply(agent: &Agent, question: Question) -> Reply {
             let host = agent.host.clone();
             blocking(move || crate::statistics::diagnostics(&host, question.machine)).await
         }
-        QuestionKind::Vnc { session } => crate::vnc::reply(&agent.host, question.machine, session).await,
+        QuestionKind::Vnc { session } => {
+            crate::vnc::reply(&agent.host, question.machine, Device::Screen, session).await
+        }
+        QuestionKind::Serial { session } => {
+            crate::vnc::reply(&agent.host, question.machine, Device::Serial, session).await
+        }
+        QuestionKind::History => agent.host.vm_history.reply(question.machine),
         QuestionKind::Other => refused("the host's agent is too old for this request"),
     }
 }

@@ -5,6 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
+use compute_protocol::vnc::Device;
 use compute_protocol::{Diagnostics, MachineType, NicModel, Power, VirtType};
 use uuid::Uuid;
 use virt::connect::Connect;
@@ -136,11 +137,16 @@ impl Driver for Libvirt {
         self.with(id, |domain| domain.managed_save_remove(0))
     }
 
-    fn vnc_socket(&self, id: Uuid) -> Result<Option<PathBuf>, DriverError> {
+    fn console_path(&self, id: Uuid, device: Device) -> Result<Option<PathBuf>, DriverError> {
         let xml = self.call(|connection| match lookup(connection, id)? {
             Some(domain) if domain.is_active()? => domain.xml_desc(0),
             _ => Ok(String::new()),
         })?;
+        if device == Device::Serial {
+            let number =
+                between(&xml, "<console type='pty' tty='/dev/pts/", "'").and_then(|number| number.parse::<u32>().ok());
+            return Ok(number.map(|number| format!("/dev/pts/{number}").into()));
+        }
         let socket = between(&xml, "<listen type='socket' socket='", "'");
         Ok(socket.map(|socket| self.libvirtd.outside(socket.as_ref())))
     }

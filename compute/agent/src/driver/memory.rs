@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use compute_protocol::vnc::Device;
 use compute_protocol::{Diagnostics, NicModel, Power};
 use uuid::Uuid;
 
@@ -229,7 +230,7 @@ impl Driver for Memory {
         self.with(id, |machine| machine.saved = false)
     }
 
-    fn vnc_socket(&self, id: Uuid) -> Result<Option<PathBuf>, DriverError> {
+    fn console_path(&self, id: Uuid, _: Device) -> Result<Option<PathBuf>, DriverError> {
         self.find(id).map(|_| None)
     }
 

@@ -16,6 +16,7 @@ mod volume_xml;
 
 use std::path::{Path, PathBuf};
 
+use compute_protocol::vnc::Device;
 use compute_protocol::{Bus, Diagnostics, Hardware, Mac, NicModel, Power, Tuning};
 use uuid::Uuid;
 
@@ -50,8 +51,8 @@ pub trait Driver: Send + Sync + 'static {
     fn is_saved(&self, id: Uuid) -> Result<bool, DriverError>;
     /// Removes its saved memory, so that the next start boots it.
     fn discard_saved(&self, id: Uuid) -> Result<(), DriverError>;
-    /// The Unix socket of its screen; none if it is off, or was started without VNC.
-    fn vnc_socket(&self, id: Uuid) -> Result<Option<PathBuf>, DriverError>;
+    /// The Unix socket of its screen, or the pseudo-terminal of its serial port; none if it is off, or was started without it.
+    fn console_path(&self, id: Uuid, device: Device) -> Result<Option<PathBuf>, DriverError>;
     /// Presses its power button. A guest that does not listen yet never notices.
     fn shut_down(&self, id: Uuid) -> Result<(), DriverError>;
     /// Takes its power away. Does nothing to one that is off.

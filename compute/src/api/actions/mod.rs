@@ -9,6 +9,7 @@ pub(super) mod resize;
 
 use std::sync::Arc;
 
+use compute_protocol::vnc::Device;
 use http::StatusCode;
 use identity::policy;
 use openstack::{Answer, Refusal, Target};
@@ -53,7 +54,8 @@ pub(super) async fn dispatch(call: Arc<Call>) -> Result<Answer, Refusal> {
         "addFloatingIp" => floating_ips::add(call, server, value).await,
         "removeFloatingIp" => floating_ips::remove(call, server, value).await,
         "os-getConsoleOutput" => console::output(call, server, value).await,
-        "os-getVNCConsole" => super::remote_consoles::legacy(call, server, value).await,
+        "os-getVNCConsole" => super::remote_consoles::legacy(call, server, Device::Screen, value).await,
+        "os-getSerialConsole" => super::remote_consoles::legacy(call, server, Device::Serial, value).await,
         "migrate" => migrate::migrate(call, server, value).await,
         "os-migrateLive" | "shelve" | "shelveOffload" | "unshelve" | "createBackup" | "changePassword" => {
             Err(Refusal::BadRequest(format!("The action {name} is not supported.")))

@@ -116,6 +116,14 @@ test.each(["manager", "admin"])("as %s, every button of projects, users and grou
   await click(page, "Assign role");
   await submit(page, { "User or group": name });
   await navigate(page, "Projects");
+  if (role === "manager") {
+    // A manager cannot list the project's buckets, so the server refuses.
+    allowErrors(page, /status of 409/);
+    await choose(page, name, "Delete");
+    await submitFails(page, { [CONFIRM]: name }, /bucket/);
+    await click(page, "Cancel");
+  }
+  await expect.poll(() => s3Status(key, "DELETE", role)).toBe(204);
   await toggle(page, name, key);
   await expect.poll(() => menuOf(page, "default")).toEqual(role === "admin" ? ["Edit"] : []);
   for (const list of ["Projects", "Users"]) {

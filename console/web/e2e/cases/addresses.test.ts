@@ -5,6 +5,7 @@ import type { Page } from "playwright-core";
 import { expect, test } from "vitest";
 import { type Cluster, full, logIn, newPage, openConsole, startCluster, visit } from "../harness";
 import { hasNginx, startNginx } from "../harness/nginx";
+import { navigate } from "../harness/steps";
 
 async function openAt(url: string, cluster: Cluster): Promise<Page> {
   const page = await newPage(url);
@@ -38,7 +39,7 @@ test("the printed URL works with --tls, and names a service whose process is dow
     .poll(() => page.context().cookies())
     .toMatchObject(Array(2).fill({ secure: true, httpOnly: true, sameSite: "Strict" }));
   await page.getByRole("link", { name: "debian" }).waitFor();
-  await page.getByRole("link", { name: "Networks", exact: true }).click();
+  await navigate(page, "Networks");
   await page.getByRole("link", { name: "backend" }).waitFor();
 
   await cluster.kill("image");

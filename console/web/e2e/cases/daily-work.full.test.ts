@@ -1,9 +1,9 @@
 import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
-import { checkPage, drop, newFolder, openConsole, randomFile, run, startCluster, uploadEnds, visit } from "../harness";
+import { checkPage, drop, newFolder, openConsole, randomFile, run, settled, startCluster, uploadEnds, visit } from "../harness";
 import { everyone, putPolicy } from "../harness/permissions";
 import { button, choose, click, follow, shows, submit, submitFails } from "../harness/steps";
-import { listKeys, openBucket, putKeys, shownNames } from "../harness/storage";
+import { listKeys, openBucket, putKeys, putPdf, shownNames } from "../harness/storage";
 
 let [cluster] = [];
 
@@ -124,4 +124,31 @@ test("the URLs of a website and of a public file work", async () => {
   await follow(page, "Objects");
   await follow(page, "a b#?");
   expect(await run("curl", ["--silent", await page.locator("dd", { hasText: "http:" }).textContent()])).toBe("a b#?");
+});
+
+test("a PDF is drawn page by page, and HTML under its name is not shown", async () => {
+  await cluster.createBucket("papers");
+  await putPdf(cluster, "papers/report.pdf", "red", "blue");
+  await cluster.s3("PUT", "papers/page.pdf", { body: "<script>throw 1</script>" });
+  const page = await openBucket(cluster, "papers");
+  const color = () => page.locator("canvas").evaluate((canvas) => [...canvas.getContext("2d").getImageData(700, 900, 1, 1).data]);
+  await follow(page, "report.pdf");
+  await expect.poll(color).toEqual([255, 0, 0, 255]);
+  await checkPage(page);
+  await click(page, "Next page");
+  await expect.poll(color).toEqual([0, 0, 255, 255]);
+  await visit(page, page.url().replace("report", "page"));
+  await shows(page, /damaged or protected/);
+});
+
+test("Help opens the manual's page for the open one, and its links work", async () => {
+  const page = await openConsole(cluster, { path: `/projects/${cluster.project}/usage/statement` });
+  const [manual] = await Promise.all([page.context().waitForEvent("page"), page.getByRole("link", { name: "Help" }).click()]);
+  await manual.getByRole("heading", { name: "Usage and bills" }).waitFor();
+  await settled(manual);
+  await checkPage(manual);
+  await follow(manual, "admin API");
+  await manual.getByRole("heading", { name: "The admin API" }).waitFor();
+  await visit(manual, "/manual/..%2F..%2Fapi%2Fsession%3F");
+  await shows(manual, /no such page/);
 });

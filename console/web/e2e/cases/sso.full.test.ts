@@ -1,9 +1,10 @@
-import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
-import { checkPage, newFolder, newPage, openConsole, settled, shell, startCluster } from "../harness";
+import { Cluster, checkPage, newFolder, newPage, openConsole, run, settled, shell, startCluster } from "../harness";
 import { send } from "../harness/http";
 import { startProvider } from "../harness/provider";
+import { settings } from "../harness/settings";
 import { choose, click, navigate, shows, submit } from "../harness/steps";
 
 const MANUAL = readFileSync(join(import.meta.dirname, "../../../../docs/single-sign-on.md"), "utf8");
@@ -15,6 +16,7 @@ beforeAll(async () => {
   provider = await startProvider(cluster);
   project = await cluster.createProject("backup");
   await expect(cluster.admin(...provider.add.slice(0, -2))).rejects.toThrow(/certificate/i);
+  await expect(cluster.admin(...provider.add.with(2, "default"))).rejects.toThrow("choose another name");
   await cluster.admin(...provider.add);
   await cluster.admin("sso", "grant", "corp", "groups=backup", "--project", "backup", "--role", "member");
   await cluster.admin("sso", "grant", "corp", "groups=staff", "--project", "default", "--role", "reader");
@@ -205,7 +207,7 @@ test("a session does not return with its disabled or deleted user", async () => 
 });
 
 test("an administrator adds and deletes a rule on the page", async () => {
-  const page = await openConsole(cluster, { path: "/access/sso" });
+  const page = await openConsole(cluster, { path: "/access/login" });
   await click(page, "Add rule");
   await submit(page, { Claim: "realm.roles", Value: "<b>", Project: "backup" });
   await checkPage(page);
@@ -239,4 +241,20 @@ test("the provider survives a restore, and its removal ends its users' keys", as
   await expect(cluster.admin(...provider.add)).rejects.toThrow("delete that domain");
   await shell("openstack domain delete corp", { env: cluster.env });
   await cluster.admin(...provider.add);
+});
+
+test.runIf(process.getuid() === 0)("users can log in to a full cluster, to delete something", async ({ onTestFinished }) => {
+  const disk = newFolder("full");
+  await run("mount", ["-t", "tmpfs", "-o", "size=2g", "tmpfs", disk]);
+  onTestFinished(() => run("umount", ["--lazy", disk]));
+  const up = ["up", "--detach", "--json", "--nodes", "1", "--port-base", "0", "--data", join(disk, "data")];
+  cluster = new Cluster(join(disk, "data"), JSON.parse(await run(settings.halo, up)));
+  provider = await startProvider(cluster);
+  await cluster.admin(...provider.add);
+  await cluster.admin("sso", "grant", "corp", "groups=staff", "--project", "default", "--role", "member");
+  await cluster.createBucket("old");
+  const { bavail, bsize } = statfsSync(disk);
+  await run("fallocate", ["--length", String(bavail * bsize - (40 << 20)), join(disk, "filler")]);
+  await expect.poll(() => cluster.s3("PUT", "old/probe").catch(() => "refused"), { timeout: 120_000 }).toBe("refused");
+  expect((await sessionOf(await signOn("8", { groups: ["staff"] }))).projects).toHaveLength(1);
 });

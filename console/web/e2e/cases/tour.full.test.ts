@@ -1,6 +1,6 @@
 import { readdirSync } from "node:fs";
 import { basename, join } from "node:path";
-import type { Page } from "playwright-core";
+import type { Cookie, Page } from "playwright-core";
 import { beforeAll, describe, expect, test } from "vitest";
 import {
   type Cluster,
@@ -37,10 +37,13 @@ const areas =
         .filter((file) => file.endsWith(".ts"))
         .map((file) => basename(file, ".ts"));
 const tours: Tour[] = await Promise.all(areas.map(async (area) => (await import(join(folder, `${area}.ts`))).tour));
-const stops = tours.flatMap((tour, index) => tour.stops.map((stop) => ({ ...stop, name: `${areas[index]}-${stop.name}` })));
+const stops = tours.flatMap((tour, index) =>
+  tour.stops.map((stop) => ({ ...stop, ownCluster: tour.ownCluster, name: `${areas[index]}-${stop.name}` })),
+);
 
 let cluster: Cluster;
 let loggedIn: Page;
+const own = new Map<unknown, { site: Cluster; cookies: Cookie[] }>();
 const visited = new Set<string>();
 const linked = new Set<string>();
 
@@ -58,8 +61,20 @@ function viewsOf(stop: Stop, state: string): View[] {
     .filter(({ name }) => new RegExp(settings.variant ?? "").test(name));
 }
 
+async function enter({ ownCluster, loggedOut }: Stop & Pick<Tour, "ownCluster">): Promise<[Cluster, Page]> {
+  if (ownCluster && !own.has(ownCluster)) {
+    const site = await ownCluster();
+    const context = (await openConsole(site)).context();
+    await expect.poll(() => context.cookies()).toHaveLength(2);
+    own.set(ownCluster, { site, cookies: await context.cookies() });
+  }
+  const { site = cluster, cookies = [] } = own.get(ownCluster) ?? {};
+  if (!ownCluster && !loggedOut) return [site, loggedIn];
+  return [site, await newPage(site, { storageState: { cookies: loggedOut ? [] : cookies, origins: [] } })];
+}
+
 async function arrive(stop: Stop): Promise<Page> {
-  const page = stop.loggedOut ? await newPage(cluster) : loggedIn;
+  const [cluster, page] = await enter(stop);
   const path = typeof stop.path === "string" ? stop.path : await stop.path(cluster);
   const width = stop.width ?? 1440;
   await page.setViewportSize({ width, height: HEIGHTS[width] });

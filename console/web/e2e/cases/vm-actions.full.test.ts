@@ -2,14 +2,14 @@ import type { Page } from "playwright-core";
 import { beforeAll, describe, expect, test } from "vitest";
 import { allowErrors, type Cluster, canRunVms, checkPage, newPage, run, startCluster, type User } from "../harness";
 import { accessibilityFlaws } from "../harness/check";
-import { addImage, openAs, setQuota } from "../harness/compute";
+import { addImage, logInAtTerminal, openAs, setQuota } from "../harness/compute";
 import { hasNginx, startNginx } from "../harness/nginx";
 import { choose, click, fill, follow, menuOf, navigate, shows, submit, submitFails } from "../harness/steps";
 
 const BOOT = { timeout: 240_000, interval: 1000 };
 const CONFIRM = "Type the name to confirm";
 /** Copies what is typed on the screen to the serial log. */
-const ECHO = "#!/bin/sh\n(echo LISTENING; cat) < /dev/tty1 > /dev/ttyS0 2>&1 &\n";
+const ECHO = "#!/bin/sh\nchvt 2\n(echo LISTENING; cat) < /dev/tty2 > /dev/ttyS0 2>&1 &\n";
 
 describe.runIf(canRunVms)("a member changes a VM", () => {
   let cluster: Cluster;
@@ -95,6 +95,32 @@ describe.runIf(canRunVms)("a member changes a VM", () => {
     await click(page, "Resume");
     await screen.getByText("Connected.").waitFor(BOOT);
     await checkPage(page);
+  });
+
+  test("the terminal takes input in one tab at a time, and a reader sees only the charts", async () => {
+    const page = await openAs(cluster, user, `vms/${id}/terminal`);
+    const terminal = await logInAtTerminal(page);
+    await page.keyboard.type("echo '<b>'$((6 * 7)) gettys=$(ps | grep -c 'gett[y].*tty1')\n");
+    await terminal.getByText("<b>42 gettys=1").waitFor();
+    await expect.poll(log).toContain("<b>42");
+    const second = await openAs(cluster, user, `vms/${id}/terminal`);
+    await second.frameLocator("iframe").getByText("another terminal").waitFor();
+    await click(page, "Reconnect");
+    await terminal.getByText("Connected.").waitFor();
+    await page.keyboard.type("echo again $((6 * 8))\n");
+    await terminal.getByText("again 48").waitFor();
+    await checkPage(page);
+    expect(await run("openstack", ["console", "url", "show", "--serial", id], { env: cluster.env })).toMatch(/ws:\S+token=/);
+
+    const reader = await cluster.createUser("viewer", "reader", user.project);
+    const charts = await openAs(cluster, reader, `vms/${id}/metrics`);
+    await charts
+      .getByRole("figure", { name: "Memory" })
+      .getByText(/\d MiB/)
+      .waitFor(BOOT);
+    await checkPage(charts);
+    const request = { "os-getSerialConsole": { type: "serial" } };
+    await expect(cluster.api("compute", "POST", `/v2.1/servers/${id}/action`, request, { as: reader })).rejects.toThrow("403");
   });
 
   test("the URL from the openstack command works once, without a login, and is in no log", async () => {

@@ -32,7 +32,7 @@ export async function newPage(site: Cluster | string, options: BrowserContextOpt
   context.on("page", watch);
   const { dist } = settings;
   if (dist) {
-    await context.route(/^\w+:\/\/[^/]+\/assets\//, (route) =>
+    await context.route(/^\w+:\/\/[^/]+\/assets\/(?!manual\/)/, (route) =>
       route.fulfill({ path: join(dist, new URL(route.request().url()).pathname) }),
     );
   }

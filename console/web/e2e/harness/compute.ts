@@ -1,6 +1,6 @@
 // Steps and sample data for the cases of images, VMs and networks.
 import { readFileSync } from "node:fs";
-import type { Page } from "playwright-core";
+import type { FrameLocator, Page } from "playwright-core";
 import { expect } from "vitest";
 import { allowErrors, openConsole } from "./browser";
 import type { Cluster, User } from "./cluster";
@@ -66,4 +66,15 @@ export async function addResource(cluster: Cluster, kind: string, fields: object
 /** A list of the Network API, such as "ports?device_id=ID". */
 export async function resources(cluster: Cluster, query: string): Promise<Item[]> {
   return Object.values(await cluster.api<Record<string, Item[]>>("network", "GET", `/v2.0/${query}`))[0] ?? [];
+}
+
+/** On a VM's Terminal tab, with the tiny image. */
+export async function logInAtTerminal(page: Page): Promise<FrameLocator> {
+  const terminal = page.frameLocator("iframe");
+  await terminal.getByText("Connected.").waitFor();
+  await page.keyboard.press("Enter");
+  await terminal.getByText("login:").first().waitFor();
+  await page.keyboard.type("root\n");
+  await terminal.getByText("/root #").first().waitFor();
+  return terminal;
 }

@@ -1,5 +1,5 @@
 import type { Page } from "playwright-core";
-import { openConsole } from "./browser";
+import { newPage, openConsole } from "./browser";
 import type { Cluster, Login } from "./cluster";
 import { inParallel } from "./programs";
 
@@ -21,4 +21,13 @@ export async function listKeys(cluster: Cluster, bucket: string, marker = ""): P
 
 export function shownNames(page: Page): Promise<string[]> {
   return page.locator("tbody a").allTextContents();
+}
+
+/** A PDF that Chromium prints. Its pages are filled with these colours. */
+export async function putPdf(cluster: Cluster, resource: string, ...colors: string[]): Promise<void> {
+  const page = await newPage(cluster);
+  const sheet = (color: string): string =>
+    `<h1 style="background: ${color}; height: 8in; padding: 1in; break-inside: avoid">Quarterly report</h1>`;
+  await page.setContent(colors.map(sheet).join(""));
+  await cluster.s3("PUT", resource, { body: await page.pdf({ printBackground: true }) });
 }

@@ -7,6 +7,8 @@ export interface Tour {
   vms?: boolean;
   /** Creates the sample data. */
   fill?: (cluster: Cluster) => Promise<void>;
+  /** Its stops are visited there, instead of in the cluster that the others share. */
+  ownCluster?: () => Promise<Cluster>;
   stops: Stop[];
 }
 

@@ -40,6 +40,7 @@ export const tour: Tour = {
       failedDisk: true,
     },
     { name: "nodes", path: "/cluster/nodes" },
+    { name: "audit", path: "/cluster/audit" },
     { name: "disk", path: "/cluster", open: (page) => choose(page, "disk 3", "Details") },
     { name: "drain", path: "/cluster", open: (page) => choose(page, "disk 3", "Drain") },
   ],

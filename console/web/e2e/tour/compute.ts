@@ -1,7 +1,7 @@
 import type { Page } from "playwright-core";
 import { expect } from "vitest";
 import { type Cluster, canRunVms, full, type Stop, type Tour } from "../harness";
-import { addImage, addResource, addVm, addVolume, resources } from "../harness/compute";
+import { addImage, addResource, addVm, addVolume, logInAtTerminal, resources } from "../harness/compute";
 import { settings } from "../harness/settings";
 import { choose, click } from "../harness/steps";
 
@@ -68,6 +68,8 @@ function stop(name: string, path = name, open?: string | ((page: Page) => Promis
 
 const further = [
   stop("vm-screen", "vms/{internal}/screen", (page) => page.frameLocator("iframe").getByText("Connected.").waitFor()),
+  stop("vm-terminal", "vms/{internal}/terminal", (page) => logInAtTerminal(page).then(() => {})),
+  stop("vm-metrics", "vms/{internal}/metrics", (page) => page.locator("figure canvas").first().waitFor()),
   stop("vm-hours", "usage/hours"),
   stop("all-vm-hours", "/cluster/hosts/hours"),
   stop("aggregates", "/cluster/hosts/aggregates"),

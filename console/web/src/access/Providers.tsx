@@ -1,8 +1,9 @@
 import { LogIn, Plus } from "lucide-react";
-import type { ReactNode } from "react";
+import { type ReactNode, useState } from "react";
 import { path, useApi, useCan, useData } from "../api";
 import {
   Button,
+  Checkbox,
   Code,
   Confirm,
   Empty,
@@ -24,8 +25,14 @@ import {
 type Rule = { claim: string; value: string; grants: { role: string; on: string }[] };
 type Provider = { name: string; label: string; issuer: string; client_id: string; access_s: number; rules: Rule[] };
 
+export const LOGIN_TABS = [
+  { label: "Single sign-on", to: "/access/login" },
+  { label: "Invitations", to: "/access/login/invitations" },
+];
+
 function AddRule({ provider }: { provider: string }): ReactNode {
   const api = useApi();
+  const [isOwn, setOwn] = useState(false);
   return (
     <FormDialog
       title="Add rule"
@@ -38,8 +45,14 @@ function AddRule({ provider }: { provider: string }): ReactNode {
         <TextField label="Claim" name="claim" defaultValue="groups" required />
         <TextField label="Value" name="value" required />
       </FieldRow>
+      <Checkbox label="Create a project for each user" checked={isOwn} onChange={({ target }) => setOwn(target.checked)} />
       <FieldRow>
-        <TextField label="Project" name="project" hint="Its name or id." required />
+        <TextField
+          label={isOwn ? "With the quotas of the project" : "Project"}
+          name={isOwn ? "quotas_of" : "project"}
+          hint="Its name or id."
+          required
+        />
         <SelectField label="Role" name="role" options={["reader", "member", "manager"]} defaultValue="member" />
       </FieldRow>
     </FormDialog>
@@ -104,7 +117,7 @@ export function Providers(): ReactNode {
     </>
   );
   return (
-    <Page title="Single sign-on">
+    <Page title="Single sign-on" tabs={LOGIN_TABS}>
       <Loaded query={query}>
         {({ providers }) => (providers.length > 0 ? providers.map((one) => <ProviderSection key={one.name} {...one} />) : none)}
       </Loaded>

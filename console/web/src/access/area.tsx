@@ -5,6 +5,7 @@ import { Credentials } from "./Credentials";
 import { EntryList, TITLES } from "./EntryList";
 import { ICONS } from "./EntryName";
 import { EntryPage, TABS } from "./EntryPage";
+import { Invitations } from "./Invitations";
 import { Providers } from "./Providers";
 import { S3Keys } from "./S3Keys";
 
@@ -41,11 +42,12 @@ export const area: Area = [
     action,
   })),
   {
-    path: "/access/sso",
+    path: "/access/login",
     element: <Providers />,
     service: "admin",
     action: "cluster:read",
-    nav: { group: "Access", label: "Single sign-on", icon: LogIn },
+    nav: { group: "Access", label: "Login and sign-up", icon: LogIn },
   },
+  { path: "/access/login/invitations", element: <Invitations />, service: "admin", action: "cluster:read" },
   { path: "/account", element: <Account /> },
 ];

@@ -165,6 +165,18 @@ export type HostView = {
   live: LiveFigures | null;
 };
 
+export type HourLine = {
+  hour: string;
+  meter: string;
+  count: string;
+  unit: string;
+};
+
+export type Hours = {
+  project: string;
+  hours: Array<HourLine>;
+};
+
 export type Import = {
   bucket: string;
   project: string;
@@ -310,6 +322,22 @@ export type PolicyRing = {
   ring: RingStatus;
 };
 
+export type PriceList = {
+  from: string;
+  currency: string;
+  prices: { [key in string]: string };
+};
+
+export type PricedMeter = {
+  meter: string;
+  unit: string;
+};
+
+export type Prices = {
+  lists: Array<PriceList>;
+  meters: Array<PricedMeter>;
+};
+
 export type ProblemLine = {
   kind: string;
   sentence: string;
@@ -417,6 +445,32 @@ export type ShardLine = {
   problem: string | null;
   quorum_age_ms: number | null;
   deleted_streams: number | null;
+};
+
+export type Statement = {
+  project: string;
+  name: string;
+  lines: Array<StatementLine>;
+  total: string;
+};
+
+export type StatementLine = {
+  meter: string;
+  from: string;
+  count: string;
+  quantity: string;
+  unit: string;
+  price: string | null;
+  cost: string;
+};
+
+export type Statements = {
+  month: string;
+  closed: boolean;
+  until: string | null;
+  problem: string | null;
+  currency: string | null;
+  statements: Array<Statement>;
 };
 
 export type Tolerance = {

@@ -1,7 +1,7 @@
 import { CircleAlert, CircleCheck, CircleHelp, ScanSearch, TriangleAlert } from "lucide-react";
 import type { ReactNode } from "react";
 import { sentence } from "../api";
-import type { FullStatus, Overview, ProblemLine } from "../api/admin.generated";
+import type { FreeSpace, FullStatus, Overview, ProblemLine } from "../api/admin.generated";
 import { Skeleton, TONES, visible } from "../ui";
 import { causeOf, downSince, failedDisks, START_NODE, UNKNOWN, verdictOf } from "./verdict";
 
@@ -24,9 +24,15 @@ export function Advice({ children }: { children: string }): ReactNode {
 function adviceFor({ kind, sentence }: ProblemLine, status: FullStatus): string {
   const node = status.nodes.find(({ node }) => kind === "node_away" && sentence.startsWith(`node ${node} `));
   if (!node || !status.placement.some((disk) => disk.node === node.node && disk.weight > 0)) return sentence;
-  const down = status.nodes.filter(({ up }) => !up).length;
-  const isServed =
-    verdictOf(status).tone !== "bad" && status.free_space.every(({ pieces, pieces_needed }) => pieces - down > pieces_needed);
+  const down = status.nodes.filter(({ up }) => !up).map(({ node }) => node);
+  const isWritable = ({ policy, pieces, pieces_needed }: FreeSpace): boolean => {
+    // With more pieces than nodes, a node holds several.
+    const disks = status.placement.filter((disk) => disk.policy === policy);
+    const all = disks.reduce((sum, disk) => sum + disk.partitions, 0);
+    const held = (node: number): number => disks.reduce((sum, disk) => sum + (disk.node === node ? disk.partitions : 0), 0);
+    return down.reduce((left, node) => left - Math.ceil((pieces * held(node)) / all), pieces) > pieces_needed;
+  };
+  const isServed = verdictOf(status).tone !== "bad" && status.free_space.every(isWritable);
   return `${downSince(node)} ${isServed ? "Clients are still served." : "Some requests may fail."} ${START_NODE} If it runs, check the network.`;
 }
 

@@ -1,11 +1,13 @@
-import type { ReactNode } from "react";
+import { type ReactNode, useMemo } from "react";
+import type { Traffic, TrafficPoint } from "../api/admin.generated";
 import { formatBytes, formatDuration, formatNumber, Loaded, Notice, plural, Section } from "../ui";
-import { Chart, type ChartSpec } from "./Chart";
+import { Chart, type ChartSpec, type Series } from "../ui/Chart";
 import { useTraffic } from "./requests";
+import { stepsOf } from "./series";
 
 const rounded = (value: number): string => formatNumber(Number(value.toFixed(value < 1 ? 2 : value < 100 ? 1 : 0)));
 
-const CHARTS: ChartSpec[] = [
+const CHARTS: ChartSpec<TrafficPoint>[] = [
   {
     title: "Throughput",
     format: (rate) => `${formatBytes(rate)}/s`,
@@ -39,9 +41,16 @@ const CHARTS: ChartSpec[] = [
   },
 ];
 
+function seriesOf(traffic: Traffic): Series<TrafficPoint> {
+  const { total, points, step_s } = traffic;
+  const empty = total.requests === 0 && "No requests recorded in the last hour";
+  return { steps: stepsOf(traffic), step_s, total: [total, step_s * points.length], empty };
+}
+
 export function TrafficCharts(): ReactNode {
   const query = useTraffic();
   const { total, points = [], step_s = 0, not_counted = [] } = query.data ?? {};
+  const data = useMemo(() => query.data && seriesOf(query.data), [query.data]);
   const summary = total && points.length > 0 && (
     <p className="text-muted text-xs tabular-nums">
       {plural(total.requests, "request")} and {plural(total.server_errors, "server error")} in{" "}
@@ -50,11 +59,11 @@ export function TrafficCharts(): ReactNode {
   );
   return (
     <Section title="S3 and Swift traffic" buttons={summary}>
-      <Loaded query={query} height="h-48">
-        {(traffic) => (
+      <Loaded query={{ ...query, data }} height="h-48">
+        {(series) => (
           <div className="grid gap-4 xl:grid-cols-3">
             {CHARTS.map((spec) => (
-              <Chart key={spec.title} spec={spec} traffic={traffic} />
+              <Chart key={spec.title} spec={spec} series={series} />
             ))}
           </div>
         )}

@@ -11,7 +11,7 @@ import { downSince, START_NODE, verdictOf } from "./verdict";
 const POLL_MS = 10_000;
 
 /** Only those who may read the cluster's status get it, or during an outage the nodes. */
-type Health = { available: boolean; status?: FullStatus | null; nodes?: NodeLine[] | null };
+type Health = { available?: boolean; status?: FullStatus | null; nodes?: NodeLine[] | null; isSilent?: true };
 
 async function load({ signal }: { signal: AbortSignal }): Promise<Health> {
   const health = await sessionApi.json<Health>("GET", "health", { signal });
@@ -24,11 +24,15 @@ async function load({ signal }: { signal: AbortSignal }): Promise<Health> {
 export function useHealth(polls = false): Health | undefined {
   const options = { enabled: polls, refetchInterval: POLL_MS, staleTime: "static", retry: false } as const;
   const { data, error } = useQuery({ queryKey: ["health"], queryFn: load, ...options });
-  return error ? undefined : data;
+  return error ? data && { isSilent: true } : data;
 }
 
 export function Outage(): ReactNode {
   const health = useHealth();
+  if (health?.isSilent)
+    return (
+      <Notice tone="warn">This console’s node does not respond. Check your network, or open the console on another node.</Notice>
+    );
   if (health?.available !== false) return null;
   const down = health.nodes?.filter(({ up }) => !up) ?? [];
   const remedy = `${down.length > 0 ? START_NODE : ""} \`halo admin status\` on a running node has the details.`;

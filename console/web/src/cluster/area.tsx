@@ -1,5 +1,6 @@
-import { Activity, Server } from "lucide-react";
+import { Activity, ScrollText, Server } from "lucide-react";
 import type { Area } from "../frame/area";
+import { AuditLog } from "./AuditLog";
 import { ClusterPage } from "./ClusterPage";
 import { Nodes } from "./Nodes";
 
@@ -17,5 +18,12 @@ export const area: Area = [
     service: "admin",
     action: "cluster:read",
     nav: { group: "Cluster", label: "Nodes", icon: Server },
+  },
+  {
+    path: "/cluster/audit",
+    element: <AuditLog />,
+    service: "admin",
+    action: "cluster:write",
+    nav: { group: "Cluster", label: "Audit log", icon: ScrollText },
   },
 ];

@@ -1,8 +1,9 @@
 import { expect, test } from "vitest";
 import type { DeviceLine, Overview, Placement, TrafficPoint } from "../api/admin.generated";
+import { axisTop } from "../ui/format";
 import { secondsLeft } from "./backlog";
 import { actionsOf, disksOf } from "./disks";
-import { axisTop, stepsOf } from "./series";
+import { stepsOf } from "./series";
 import { UNKNOWN, verdictOf } from "./verdict";
 
 function overviewOf(report: Partial<DeviceLine>, rings: Partial<Placement>[], up = true): Overview {

@@ -7,9 +7,3 @@ export function stepsOf({ points, step_s }: Pick<Traffic, "points" | "step_s">):
   const times = Array.from({ length: (last - first) / step_s + 1 }, (_, index) => first + index * step_s);
   return times.map((time) => ({ time, point: byTime.get(time) }));
 }
-
-/** The top of an axis: a round number whose half is round too. */
-export function axisTop(highest: number, base: 2 | 10): number {
-  const unit = base ** Math.floor(Math.log(highest) / Math.log(base));
-  return unit * ([1, 2, 3, 4, 6, 8].find((factor) => unit * factor >= highest) ?? 10);
-}

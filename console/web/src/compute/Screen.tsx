@@ -5,15 +5,22 @@ import { Button, Empty, Loaded } from "../ui";
 import { send, vmPath } from "./requests";
 import { hasScreen, type Vm } from "./vm";
 
-export function Screen({ vm }: { vm: Vm }): ReactNode {
-  if (hasScreen(vm)) return <Connection vm={vm} />;
-  return <Empty icon={MonitorOff} title="No screen" text="The screen appears here while the VM is running." />;
+const KINDS = {
+  screen: { page: "/vnc/", remote_console: { protocol: "vnc", type: "novnc" } },
+  terminal: { page: "/vnc/serial", remote_console: { protocol: "serial", type: "serial" } },
+};
+
+type Props = { vm: Vm; kind?: keyof typeof KINDS };
+
+export function Screen({ vm, kind = "screen" }: Props): ReactNode {
+  if (hasScreen(vm)) return <Connection vm={vm} kind={kind} />;
+  return <Empty icon={MonitorOff} title={`No ${kind}`} text={`The ${kind} appears here while the VM is running.`} />;
 }
 
-function Connection({ vm }: { vm: Vm }): ReactNode {
+function Connection({ vm, kind }: Required<Props>): ReactNode {
   // A URL works once, so it is neither cached nor refreshed.
   const [attempt, setAttempt] = useState(Math.random);
-  const request = { remote_console: { protocol: "vnc", type: "novnc" } };
+  const { page, ...request } = KINDS[kind];
   const query = useData(
     ["vm screen", attempt],
     (api) => send<{ remote_console: { url: string } }>(api, "POST", `${vmPath(vm.id)}/remote-consoles`, request),
@@ -25,7 +32,12 @@ function Connection({ vm }: { vm: Vm }): ReactNode {
         {({ remote_console: { url } }) => (
           <>
             {/* The browser may not reach the Compute API's port, so it uses the same page at the console's address. */}
-            <iframe key={url} title="VM screen" src={`/vnc/${new URL(url).hash}`} className="h-[65vh] w-full rounded-lg border" />
+            <iframe
+              key={url}
+              title={`VM ${kind}`}
+              src={`${page}#token=${url.split("=").at(-1)}`}
+              className="h-[65vh] w-full rounded-lg border"
+            />
             <Button className="self-end" onClick={() => setAttempt(Math.random)}>
               Reconnect
             </Button>

@@ -59,7 +59,9 @@ export function VmPage({ tab: Tab }: { tab: (props: { vm: Vm }) => ReactNode }):
       }
       tabs={[
         { label: "Overview", to: url },
+        { label: "Metrics", to: `${url}/metrics` },
         can("compute:write_server") && { label: "Screen", to: `${url}/screen` },
+        can("compute:write_server") && { label: "Terminal", to: `${url}/terminal` },
         can("compute:write_server") && { label: "Log", to: `${url}/log` },
         { label: "History", to: `${url}/history` },
       ]}

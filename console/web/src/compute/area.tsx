@@ -12,6 +12,8 @@ export const area: Area = [
   { ...write, path: "vms/new", element: <Lazy script={script} page="create" /> },
   { ...read, path: "vms/:vm", element: <Lazy script={script} page="vm" /> },
   { ...write, path: "vms/:vm/screen", element: <Lazy script={script} page="screen" /> },
+  { ...write, path: "vms/:vm/terminal", element: <Lazy script={script} page="terminal" /> },
+  { ...read, path: "vms/:vm/metrics", element: <Lazy script={script} page="metrics" /> },
   { ...write, path: "vms/:vm/log", element: <Lazy script={script} page="log" /> },
   { ...read, path: "vms/:vm/history", element: <Lazy script={script} page="history" /> },
   {

@@ -7,6 +7,7 @@ import { History } from "./History";
 import { Aggregates } from "./hosts/Aggregates";
 import { Hosts } from "./hosts/Hosts";
 import { KeyPairs } from "./KeyPairs";
+import { Metrics } from "./Metrics";
 import { Screen } from "./Screen";
 import { ServerGroups } from "./ServerGroups";
 import { Log, Overview, VmPage } from "./VmPage";
@@ -17,6 +18,8 @@ export const PAGES = {
   create: <CreateVm />,
   vm: <VmPage tab={Overview} />,
   screen: <VmPage tab={Screen} />,
+  terminal: <VmPage tab={({ vm }) => <Screen vm={vm} kind="terminal" />} />,
+  metrics: <VmPage tab={Metrics} />,
   log: <VmPage tab={Log} />,
   history: <VmPage tab={History} />,
   groups: <ServerGroups />,

@@ -1,9 +1,10 @@
 import { useQuery } from "@tanstack/react-query";
-import { CircleAlert, Compass, Lock } from "lucide-react";
+import { CircleAlert, CircleHelp, Compass, Lock } from "lucide-react";
 import { Component, type ReactNode, useEffect, useMemo, useState } from "react";
 import { Navigate, Route, Routes, useLocation, useMatch } from "react-router";
 import { CurrentContext, messageOf, type Project, projectUrl, type Scope, type Session, scopedApi } from "../api";
 import { Trouble } from "../cluster/Trouble";
+import { helpUrl } from "../manual/topics";
 import { UploadPanel } from "../storage/upload";
 import { Button, browserStore, type Crumb, DialogHost, Empty, Loaded, Page, PlaceContext } from "../ui";
 import type { PageRoute } from "./area";
@@ -84,7 +85,21 @@ export function Frame({ session }: { session: Session }): ReactNode {
           crumbs,
           icon: entry?.icon,
           navigation: <Drawer>{sidebar}</Drawer>,
-          jump: <JumpBox {...{ project, entries }} />,
+          jump: (
+            <>
+              <JumpBox {...{ project, entries }} />
+              <a
+                href={helpUrl(pathname)}
+                target="_blank"
+                rel="noopener"
+                title="Help"
+                aria-label="Help"
+                className="rounded-md p-2.5 text-muted hover:bg-hover hover:text-ink"
+              >
+                <CircleHelp />
+              </a>
+            </>
+          ),
           notice: <Trouble />,
         }}
       >

@@ -17,13 +17,13 @@ interface SidebarProps {
 /** Members may not list hosts, but a zone is available only if one of them works. */
 function useHasHosts({ project, entries }: SidebarProps): boolean {
   type Zones = { availabilityZoneInfo: { zoneState: { available: boolean } }[] };
-  const { data } = useData(["zones"], (api) => api.get<Zones>("compute/v2.1/os-availability-zone"), {
+  const { data, isError } = useData(["zones"], (api) => api.get<Zones>("compute/v2.1/os-availability-zone"), {
     api: scopedApi(project?.scope ?? ""),
     enabled: entries.some(({ page }) => page.path === "vms"),
     staleTime: "static",
     placeholderData: (previous) => previous,
   });
-  return data?.availabilityZoneInfo.some(({ zoneState }) => zoneState.available) ?? false;
+  return data?.availabilityZoneInfo.some(({ zoneState }) => zoneState.available) ?? isError;
 }
 
 export function Sidebar({ project, entries, current }: SidebarProps): ReactNode {

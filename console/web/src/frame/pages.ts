@@ -2,6 +2,7 @@ import { area as access } from "../access/area";
 import { area as cluster } from "../cluster/area";
 import { area as compute } from "../compute/area";
 import { area as images } from "../images/area";
+import { area as manual } from "../manual/area";
 import { area as network } from "../network/area";
 import { area as permissions } from "../permissions/area";
 import { area as storage } from "../storage/area";
@@ -22,4 +23,5 @@ export const PAGES: PageRoute[] = [
   ...usage,
   ...access,
   ...permissions,
+  ...manual,
 ];

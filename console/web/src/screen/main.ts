@@ -1,12 +1,11 @@
 // The script of public/vnc.html. It imports nothing of the web console, so that neither page loads the other's code.
 import RFB from "@novnc/novnc";
+import { openSocket, token } from "./socket";
 
 const SHIFT = 0xffe1;
 const ENTER = 0xff0d;
 /** The emulated keyboard buffers only a few keys. */
 const KEY_INTERVAL_MS = 40;
-const LOST = "The connection was lost.";
-const UNREACHABLE = "The compute service cannot be reached. A reverse proxy in front of it must pass on WebSockets.";
 
 const element = <T extends HTMLElement>(id: string): T => document.getElementById(id) as T;
 const text = element<HTMLInputElement>("text");
@@ -55,10 +54,8 @@ function addControls(rfb: RFB): void {
   Object.assign(document.querySelector("#screen canvas") ?? {}, { tabIndex: 0, role: "application", ariaLabel: "Screen" });
 }
 
-function connect(token: string): void {
-  const socket = new WebSocket(new URL("socket", location.href).href.replace(/^http/, "ws"), ["binary", `token.${token}`]);
-  socket.addEventListener("close", ({ reason }) => show(reason || (socket.protocol ? LOST : UNREACHABLE)));
-  const rfb = new RFB(element("screen"), socket);
+function connect(): void {
+  const rfb = new RFB(element("screen"), openSocket(show));
   rfb.background = "none";
   rfb.scaleViewport = true;
   rfb.addEventListener("connect", () => {
@@ -68,8 +65,7 @@ function connect(token: string): void {
   });
 }
 
-const token = new URLSearchParams(location.hash.slice(1)).get("token") ?? "";
 // A new console URL differs only in its fragment, so pasting it loads nothing by itself.
 addEventListener("hashchange", () => location.reload());
-if (/^[\w.-]+$/.test(token)) connect(token);
+if (/^[\w.-]+$/.test(token)) connect();
 else show("This console URL is incomplete. Request one with: openstack console url show SERVER");

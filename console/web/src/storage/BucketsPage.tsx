@@ -117,6 +117,7 @@ export function BucketsPage(): ReactNode {
           icon: Database,
           title: "No buckets yet",
           text: "A bucket holds files and backups, for this console and any S3 client.",
+          action: canWrite && <Button onClick={() => show(<CreateBucket />)}>Create the first bucket</Button>,
         }}
       />
       {buckets.data && exposures.error && <p className="text-muted">The console could not check which buckets are public.</p>}

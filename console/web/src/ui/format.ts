@@ -47,3 +47,9 @@ export function visible(text: string): string {
 export function shellWord(word: string): string {
   return /^[\w@%+:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
+
+/** The top of an axis: a round number whose half is round too. */
+export function axisTop(highest: number, base: 2 | 10): number {
+  const unit = base ** Math.floor(Math.log(highest) / Math.log(base));
+  return unit * ([1, 2, 3, 4, 6, 8].find((factor) => unit * factor >= highest) ?? 10);
+}

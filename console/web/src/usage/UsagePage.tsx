@@ -98,14 +98,11 @@ export function UsageTabs({ title, children }: { title: string; children: ReactN
   const url = `${useProject().url}/usage`;
   const tabs = [
     { label: "Quotas", to: url },
-    { label: "VM hours", to: `${url}/hours` },
+    { label: "Statement", to: `${url}/statement` },
+    useSession().services.includes("compute") && { label: "VM hours", to: `${url}/hours` },
   ];
   return (
-    <Page
-      title={title}
-      description="What this project uses. An administrator can change its quotas."
-      tabs={useSession().services.includes("compute") ? tabs : undefined}
-    >
+    <Page title={title} description="What this project uses. An administrator can change its quotas." tabs={tabs}>
       {children}
     </Page>
   );

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use audit::{AuditLog, Change, Importance, Trail};
 use axum::body::{Body, HttpBody, to_bytes};
-use axum::extract::{ConnectInfo, MatchedPath, Request};
+use axum::extract::{ConnectInfo, MatchedPath, Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
@@ -12,7 +12,10 @@ use identity::policy::Action;
 use serde_json::Value;
 
 use super::BODY_BYTES_MAX;
-use super::refusal::ApiError;
+use super::handlers::{Answer, Parts};
+use super::refusal::{ApiError, Document};
+use crate::audit_search::filter::Filter;
+use crate::audit_search::{self, Matches};
 
 /// The endpoints that honour `dry_run`. Elsewhere the field must not disguise a change.
 const PLANNING: [&str; 5] = [
@@ -23,13 +26,26 @@ const PLANNING: [&str; 5] = [
     "/v1/ring/apply",
 ];
 
+pub(super) async fn search(State(parts): Parts, Document(filter): Document<Filter>) -> Answer<Matches> {
+    let filter = filter
+        .checked()
+        .map_err(|why| ApiError::new(StatusCode::BAD_REQUEST, why))?;
+    Ok(axum::Json(
+        audit_search::search(&parts, super::cluster(&parts)?, &filter).await,
+    ))
+}
+
 /// Begins with the head of a request.
 pub(super) fn begin(log: &AuditLog, action: Action, request: &Request) -> (Trail, Change) {
     let (method, path) = (request.method(), request.uri().path());
     // Their commands change nothing, and most send a request for each page.
     let importance = if matches!(
         path,
-        "/v1/verify" | "/v1/lifecycle/dry-run" | "/v1/access/public-objects" | "/v1/access/explain"
+        "/v1/verify"
+            | "/v1/lifecycle/dry-run"
+            | "/v1/access/public-objects"
+            | "/v1/access/explain"
+            | "/v1/audit/search"
     ) {
         Importance::Routine
     } else {
@@ -68,6 +84,9 @@ pub(super) async fn run(change: &mut Change, request: Request, next: Next) -> Re
     }
     if route.starts_with("/v1/sso/") && document["value"].is_string() {
         change.detail("value", document["value"].clone());
+    }
+    if route == "/v1/prices/{from}" && document["prices"].is_object() {
+        change.detail("prices", document["prices"].clone());
     }
     if document["dry_run"] == true && PLANNING.contains(&route) {
         change.detail("dry_run", true);

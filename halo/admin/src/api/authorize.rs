@@ -7,7 +7,8 @@
 
 use std::sync::Arc;
 
-use axum::extract::{Request, State};
+use axum::RequestExt;
+use axum::extract::{RawPathParams, Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::header::AUTHORIZATION;
@@ -31,13 +32,20 @@ pub(super) struct Guard {
 }
 
 /// Lets a request pass that the policy table grants, and records it in the audit log either way.
-pub(super) async fn authorize(State(guard): State<Guard>, request: Request, next: Next) -> Response {
+pub(super) async fn authorize(State(guard): State<Guard>, mut request: Request, next: Next) -> Response {
     let (trail, mut change) = auditing::begin(&guard.parts.audit, guard.action, &request);
     let caller = caller(&guard.parts, request.headers()).await;
     if let Ok(Some(caller)) = &caller {
         trail.identify(|| caller.actor());
     }
-    let response = match caller.and_then(|caller| permit(guard.action, caller.as_deref(), &request)) {
+    let path = request
+        .extract_parts::<RawPathParams>()
+        .await
+        .ok()
+        .filter(|_| guard.action == Action::ClusterReadUsage);
+    let project = path.iter().flatten().find(|(name, _)| *name == "project");
+    let target = project.map_or_else(Target::default, |(_, id)| Target::project(id));
+    let response = match caller.and_then(|caller| permit(guard.action, caller.as_deref(), &target, &request)) {
         Ok(()) => auditing::run(&mut change, request, next).await,
         Err(refused) => refused.into_response(),
     };
@@ -45,9 +53,14 @@ pub(super) async fn authorize(State(guard): State<Guard>, request: Request, next
     response
 }
 
-fn permit(action: Action, caller: Option<&TokenContext>, request: &Request) -> Result<(), ApiError> {
+fn permit(
+    action: Action,
+    caller: Option<&TokenContext>,
+    target: &Target<'_>,
+    request: &Request,
+) -> Result<(), ApiError> {
     let by_rules = caller.is_none_or(|caller| caller.allows(SERVICE, request.method().as_str(), request.uri().path()));
-    if by_rules && policy::allowed(action, caller, &Target::default()) {
+    if by_rules && policy::allowed(action, caller, target) {
         Ok(())
     } else if caller.is_none() {
         Err(ApiError::new(StatusCode::UNAUTHORIZED, "the token is missing or wrong"))

@@ -162,7 +162,13 @@ pub(super) async fn buckets(State(parts): Parts, Query(filter): Query<BucketFilt
     let mut after: Option<BucketId> = None;
     loop {
         let (mut infos, next) = bucket_page(&parts, after).await?;
-        infos.retain(|info| filter.project.as_ref().is_none_or(|id| *id == info.project));
+        // Scripts for clusters without images or VMs expect only their own buckets.
+        infos.retain(|info| {
+            filter
+                .project
+                .as_ref()
+                .map_or(info.project != usage::PROJECT, |id| *id == info.project)
+        });
         after = next;
         lines.extend(futures::future::join_all(infos.into_iter().map(|info| bucket_line(&parts, info))).await);
         if after.is_none() {

@@ -122,6 +122,7 @@ pub(super) async fn accept_clock(State(parts): Parts, Document(wanted): Document
     }
     let time = terminal::date(parts.clock.now_ms());
     parts.store.accept_clock(&context(&parts, "")).await?;
+    parts.usage().accept_clock().await?;
     Ok(Json(DoneLine {
         done: format!("accepted {time} as the current time: retention and lifecycle rules follow the clocks"),
     }))

@@ -14,6 +14,7 @@ pub mod access;
 mod apply;
 mod auditing;
 mod authorize;
+pub(crate) mod billing;
 mod cache;
 mod certificates;
 pub mod classes;
@@ -31,6 +32,7 @@ pub mod hosts;
 mod identity_admin;
 pub(crate) mod import_users;
 pub(crate) mod imports;
+pub(crate) mod invitations;
 pub(crate) mod leftovers;
 pub mod lifecycle;
 pub mod metadata_copies;
@@ -180,6 +182,8 @@ pub struct AdminParts {
     pub new_buckets: Option<proxy::rules::access::NewBuckets>,
     /// What became of this process's declarations.
     pub declarations: crate::declarations::Outcome,
+    /// Where browsers reach this process's console.
+    pub console_url: Option<String>,
     /// Where changes are recorded.
     pub audit: AuditLog,
     /// The time.
@@ -189,6 +193,15 @@ pub struct AdminParts {
 }
 
 impl AdminParts {
+    fn usage(&self) -> usage::Usage {
+        usage::Usage::new(
+            self.store.clone(),
+            self.directory.clone(),
+            self.clock.clone(),
+            self.rng.clone(),
+        )
+    }
+
     fn transfer(&self) -> transfer::Transfer {
         transfer::Transfer::new(
             self.store.clone(),

@@ -12,10 +12,10 @@ use identity::policy::Action;
 use super::authorize::{Guard, authorize};
 use super::refusal::ApiError;
 use super::{
-    AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, access, apply, certificates, classes, copies, deliveries, disks,
-    doctor_vm, encryption, endpoints, handlers, health, hosts, identity_admin, import_users, imports, leftovers,
-    lifecycle, metadata_copies, nodes, overview, policies, public_network, quota, recovery, repairs, rings,
-    shard_count, sso, stopping, upgrade, uploads, volumes,
+    AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, access, apply, auditing, billing, certificates, classes, copies,
+    deliveries, disks, doctor_vm, encryption, endpoints, handlers, health, hosts, identity_admin, import_users,
+    imports, invitations, leftovers, lifecycle, metadata_copies, nodes, overview, policies, public_network, quota,
+    recovery, repairs, rings, shard_count, sso, stopping, upgrade, uploads, volumes,
 };
 
 /// One endpoint, for the test that walks them.
@@ -73,6 +73,16 @@ routes! {
     post "/v1/sso/providers/{name}/grant" IdentityWriteCredential => sso::grant;
     post "/v1/sso/providers/{name}/revoke" ClusterWrite => sso::revoke;
     post "/v1/sso/explain" ClusterWrite => sso::explain;
+    get "/v1/invitations" ClusterRead => invitations::list;
+    post "/v1/invitations/{name}" IdentityWriteCredential => invitations::create;
+    delete "/v1/invitations/{name}" ClusterWrite => invitations::revoke;
+    get "/v1/usage/{month}" ClusterRead => billing::statements;
+    get "/v1/usage/{month}/{project}" ClusterReadUsage => billing::statement;
+    get "/v1/usage/{month}/{project}/hours" ClusterReadUsage => billing::hours;
+    get "/v1/prices" ClusterRead => billing::prices;
+    post "/v1/prices/{from}" ClusterWrite => billing::set_prices;
+    delete "/v1/prices/{from}" ClusterWrite => billing::remove_prices;
+    post "/v1/audit/search" ClusterWrite => auditing::search; // it names objects, so it is not for readers
     post "/v1/identity/rotate-keys" ClusterWrite => identity_admin::rotate_keys;
     post "/v1/certificates/reload" ClusterWrite => certificates::reload; // this process takes what its files hold
     get "/v1/buckets" ClusterRead => handlers::buckets;

@@ -4,6 +4,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use http::StatusCode;
 use identity::registry::rights::Place;
+use identity::sign_up::OwnProject;
 use identity::sso::{Explanation, Grant, ProviderSettings, Rule, SsoError};
 use serde::{Deserialize, Serialize};
 use store::ShardId;
@@ -52,6 +53,7 @@ pub(super) struct NewGrant {
     project: Option<String>,
     #[serde(default)]
     system: bool,
+    quotas_of: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -105,8 +107,9 @@ pub(super) async fn add(
         .sso()
         .set_provider(&name, wanted.settings, wanted.secret.as_deref(), wanted.replace)
         .await?;
+    let console = parts.console_url.as_deref().unwrap_or("CONSOLE_URL");
     done(format!(
-        "saved {name}; its redirect URI is the console's URL with the path /sso/{name}, and `halo admin sso grant` lets users in"
+        "saved {name}; its redirect URI is {console}/sso/{name}, and `halo admin sso grant` lets users in"
     ))
 }
 
@@ -121,13 +124,25 @@ pub(super) async fn grant(
     Document(wanted): Document<NewGrant>,
 ) -> Answer<DoneLine> {
     let NewGrant { claim, value, role, .. } = &wanted;
-    let place = match (&wanted.project, wanted.system) {
-        (Some(project), false) => Place::Project(parts.directory.project_meant(project).await?),
-        (None, true) => Place::System,
+    let place = match (&wanted.project, wanted.system, &wanted.quotas_of) {
+        (Some(project), false, None) => Place::Project(parts.directory.project_meant(project).await?),
+        (None, true, None) => Place::System,
+        (None, false, Some(template)) => {
+            let own = OwnProject {
+                quotas_of: parts.directory.project_meant(template).await?,
+                role: role.clone(),
+            };
+            parts
+                .directory
+                .sso()
+                .grant_own_project(&name, (claim, value), own)
+                .await?;
+            return done(format!("users who log in with {claim}={value} each get a project"));
+        }
         _ => {
             return Err(ApiError::new(
                 StatusCode::BAD_REQUEST,
-                "give either `project` or `system`",
+                "give one of `project`, `system` and `quotas_of`",
             ));
         }
     };

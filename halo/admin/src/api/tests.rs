@@ -198,6 +198,7 @@ pub(super) fn parts() -> AdminParts {
         reload_certificates: Arc::new(|| Err("the certificate stays what it was".to_owned())),
         new_buckets: Some(proxy::rules::access::NewBuckets::default()),
         declarations: crate::declarations::Outcome::default(),
+        console_url: None,
         audit: AuditLog::default(),
         clock,
         rng,
@@ -343,7 +344,7 @@ async fn sec_1_every_endpoint_asks_the_policy() {
         };
         let is = |value: &str, verdict: &str| format!("{method} {path} {value}: {verdict}");
         let open = route.action == Action::ClusterOpen;
-        let reads = route.action == Action::ClusterRead;
+        let reads = matches!(route.action, Action::ClusterRead | Action::ClusterReadUsage);
         let otherwise = |verdict| if open { "yes" } else { verdict };
         assert!(
             reads || open || method != "GET",
@@ -372,6 +373,28 @@ async fn sec_1_every_endpoint_asks_the_policy() {
         );
         let operator = format!("Bearer {TOKEN}");
         assert_eq!(ask("authorization", &operator).await, is(&operator, "yes"));
+    }
+}
+
+#[tokio::test]
+async fn sec_1_a_member_reads_the_usage_of_its_project_only() {
+    let address = start().await;
+    for (path, status) in [
+        ("/p", 503),
+        ("/p/hours", 503),
+        ("", 403),
+        ("/q", 403),
+        ("/q?project=p", 403),
+        ("/p%2F..%2Fq", 403),
+    ] {
+        let response = send(
+            address,
+            "GET",
+            &format!("/v1/usage/2027-01{path}"),
+            Some(("x-auth-token", "reader")),
+        )
+        .await;
+        assert_eq!(response.0, status, "{path}");
     }
 }
 

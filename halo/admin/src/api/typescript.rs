@@ -62,6 +62,9 @@ fn the_generated_types_are_current() {
     all.visit::<endpoints::EndpointLines>();
     all.visit::<imports::Imports>();
     all.visit::<imports::ImportProblems>();
+    all.visit::<usage::Statements>();
+    all.visit::<usage::Hours>();
+    all.visit::<usage::Prices>();
     let types: String = all.0.values().map(|declaration| tidy(declaration)).collect();
     let text = format!("// Generated from the Rust types of the same names by: {COMMAND}\n{types}");
     let path =

@@ -7,81 +7,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use audit::Level;
-use clap::Args;
 use halo_cli::terminal;
 use halo_config::load::load;
 use halo_deploy::reach::Reach;
 use serde_json::{Value, json};
 
 use super::Shown;
-
-/// The fields that say who asked, the most readable first.
-const WHO: [&str; 6] = [
-    "user_name",
-    "user",
-    "access_key",
-    "application_credential",
-    "trustee",
-    "signature",
-];
-
-#[derive(Args, Debug)]
-pub(super) struct AuditArgs {
-    /// Match resources that contain this text, such as BUCKET/KEY, s3://BUCKET/KEY, an id, or the name of a VM, image
-    /// or user.
-    #[arg(long, value_name = "TEXT")]
-    resource: Option<String>,
-    /// Match this user name, user id or access key.
-    #[arg(long)]
-    user: Option<String>,
-    /// Match actions that contain this text, ignoring case: `delete` finds deletions in all APIs.
-    #[arg(long, value_name = "TEXT")]
-    action: Option<String>,
-    /// Match entries from this time on, in UTC: 2027-01-05, "2027-01-05 09:30" or 2027-01-05T09:30:00.
-    #[arg(long, value_name = "TIME", value_parser = time_prefix)]
-    since: Option<String>,
-    /// Show only the newest N matches.
-    #[arg(long, value_name = "N", default_value_t = 100)]
-    last: usize,
-}
-
-/// Lines have times of one width, which compare with their beginnings as text.
-fn time_prefix(text: &str) -> Result<String, &'static str> {
-    let text = text.strip_suffix('Z').unwrap_or(text).replace(' ', "T");
-    let shape = text.replace(|c: char| c.is_ascii_digit(), "0");
-    if [10, 16, 19, 23].contains(&shape.len()) && "0000-00-00T00:00:00.000".starts_with(&shape) {
-        Ok(text)
-    } else {
-        Err("write it as 2027-01-05 or 2027-01-05T09:30, in UTC")
-    }
-}
-
-/// Lines name an object `bucket/key`; users also write it as their clients do.
-fn has_resource(line: &Value, wanted: &str) -> bool {
-    let (resource, details) = (text(line, "resource"), &line["details"]);
-    let of_swift = || Some(wanted.strip_prefix("/v1/AUTH_")?.split_once('/')?.1);
-    let from_bucket = wanted
-        .strip_prefix("s3://")
-        .or_else(of_swift)
-        .or(wanted.strip_prefix('/'));
-    from_bucket.is_some_and(|start| format!("{resource}/").starts_with(start))
-        || [resource, text(details, "name"), text(details, "id")]
-            .iter()
-            .any(|name| name.contains(wanted))
-}
-
-impl AuditArgs {
-    fn matches(&self, line: &Value) -> bool {
-        let has_action = |wanted: &String| text(line, "action").to_lowercase().contains(&wanted.to_lowercase());
-        self.resource.as_ref().is_none_or(|wanted| has_resource(line, wanted))
-            && self
-                .user
-                .as_ref()
-                .is_none_or(|wanted| WHO.iter().any(|name| line[name] == *wanted))
-            && self.action.as_ref().is_none_or(has_action)
-            && self.since.as_deref().is_none_or(|since| text(line, "time") >= since)
-    }
-}
+use crate::audit_search::filter::{Filter, WHO, text};
 
 /// The newest matching lines, by time and then in the order read.
 #[derive(Default)]
@@ -93,7 +25,7 @@ struct Found {
 }
 
 impl Found {
-    fn search(&mut self, path: &Path, args: &AuditArgs) -> std::io::Result<()> {
+    fn search(&mut self, path: &Path, args: &Filter) -> std::io::Result<()> {
         let file = match File::open(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
             opened => opened?,
@@ -121,7 +53,7 @@ impl Found {
     }
 }
 
-pub(super) fn run(reach: &Reach, args: &AuditArgs, shown: &Shown) -> anyhow::Result<()> {
+pub(super) fn run(reach: &Reach, args: &Filter, shown: &Shown) -> anyhow::Result<()> {
     let mut logs = BTreeMap::new();
     for path in reach.configurations()? {
         let config = load(&path, std::env::vars())?.config;
@@ -154,14 +86,14 @@ pub(super) fn run(reach: &Reach, args: &AuditArgs, shown: &Shown) -> anyhow::Res
             for gap in &gaps {
                 terminal::line(gap);
             }
-            terminal::line("This is only this computer's log. Requests that other computers served are in theirs.");
+            terminal::line("This is only this computer's log. Requests that other computers served are in theirs; the console searches all.");
         },
     )?;
     Ok(())
 }
 
 /// Searches logs, each given with whether it is turned off. Also returns a sentence for each log that cannot be complete.
-fn search_all(logs: &BTreeMap<PathBuf, bool>, args: &AuditArgs) -> anyhow::Result<(Found, Vec<String>)> {
+fn search_all(logs: &BTreeMap<PathBuf, bool>, args: &Filter) -> anyhow::Result<(Found, Vec<String>)> {
     let (mut found, mut gaps) = (Found::default(), Vec::new());
     for (log, is_off) in logs {
         let before = found.files.len();
@@ -198,10 +130,6 @@ fn summary(line: &Value) -> String {
         Some(version) => format!("removed version {version}"),
         None => String::new(),
     }
-}
-
-fn text<'a>(line: &'a Value, name: &str) -> &'a str {
-    line[name].as_str().unwrap_or_default()
 }
 
 /// Clients choose names, and a terminal would obey their control characters.

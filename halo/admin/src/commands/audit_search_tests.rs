@@ -1,4 +1,5 @@
 use super::*;
+use crate::audit_search::filter::{has_resource, time_prefix};
 
 #[test]
 fn a_resource_is_found_as_clients_write_it_and_by_name() {
@@ -54,13 +55,7 @@ fn a_search_fails_without_a_log_and_names_what_it_read_and_lacks() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let at = |name: &str| folder.path().join(name);
     let logs = BTreeMap::from([(at("a"), false), (at("b"), false), (at("c"), true)]);
-    let args = AuditArgs {
-        resource: None,
-        user: None,
-        action: None,
-        since: None,
-        last: 1,
-    };
+    let args = serde_json::from_value(json!({ "last": 1 })).expect("a filter");
     let error = search_all(&logs, &args).err().expect("no log").to_string();
     assert!(error.contains("no audit log") && error.contains("\"off\""), "{error}");
     std::fs::write(at("a.1"), "{\"time\":\"1\"}\n{\"time\":\"2\"}\n").expect("written");

@@ -6,6 +6,7 @@ mod access;
 mod access_keys;
 mod apply;
 mod audit_search;
+mod billing;
 mod check;
 mod class;
 mod disks;
@@ -15,6 +16,7 @@ mod host_list;
 mod hosts;
 mod import;
 mod import_users;
+mod invitations;
 mod keys;
 mod leftovers;
 mod lifecycle;
@@ -160,6 +162,14 @@ enum Action {
     /// Set up single sign-on with OpenID Connect.
     #[command(subcommand)]
     Sso(sso::SsoAction),
+    /// Invite people to sign up in the console.
+    #[command(subcommand)]
+    Invite(invitations::InviteAction),
+    /// Show what projects have used in a month, and what it costs.
+    Usage(billing::UsageArgs),
+    /// Show and set the prices of usage.
+    #[command(subcommand)]
+    Prices(billing::PricesAction),
     /// Add, list and remove VM hosts. Use the openstack client to manage VMs.
     #[command(subcommand)]
     Compute(hosts::ComputeAction),
@@ -167,7 +177,7 @@ enum Action {
     #[command(subcommand)]
     Volume(volumes::VolumeAction),
     /// Search the audit log for changes and deletions. Reads only the log files on this computer.
-    Audit(audit_search::AuditArgs),
+    Audit(crate::audit_search::filter::Filter),
 }
 
 #[derive(Subcommand, Debug)]
@@ -225,7 +235,7 @@ enum ObjectAction {
 
 #[derive(Subcommand, Debug)]
 enum ClockAction {
-    /// Let retention and lifecycle rules follow the clocks again after a jump or outage of more than a day. Check the
+    /// Let retention, lifecycle rules and metering follow the clocks again after a jump or outage of more than a day. Check the
     /// clocks first: a time in the future ends locks and expires objects early.
     #[command(after_help = "Example:\n  halo admin clock accept")]
     Accept {
@@ -329,6 +339,9 @@ pub async fn run(args: AdminArgs) -> anyhow::Result<bool> {
         }
         Action::Apply(wanted) => apply::run(&client, &wanted, &shown).await?,
         Action::Sso(action) => return sso::run(&client, action, &shown).await,
+        Action::Invite(action) => invitations::run(&client, action, &shown).await?,
+        Action::Usage(args) => billing::usage(&client, &args, &shown).await?,
+        Action::Prices(action) => billing::prices(&client, action, &shown).await?,
         Action::Remote(action) => endpoints::remote(&client, action, &shown).await?,
         Action::Import(action) => return import::run(&client, action, &shown).await,
         Action::Replication(action) => return replication::run(&client, action, &shown).await,

@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::{Args, Subcommand};
 use halo_cli::admin_client::AdminClient;
 use halo_cli::secret::Secret;
@@ -34,11 +36,14 @@ pub(super) enum SsoAction {
         #[arg(long)]
         role: String,
         /// The project: an id, or a name if it is unique.
-        #[arg(long, required_unless_present = "system")]
+        #[arg(long, required_unless_present_any = ["system", "quotas_of"])]
         project: Option<String>,
         /// Give the role on the whole cluster.
         #[arg(long, conflicts_with = "project")]
         system: bool,
+        /// Sign-up: give the role on a new project for each user, which gets the quotas of this project.
+        #[arg(long, value_name = "PROJECT", conflicts_with_all = ["project", "system"])]
+        quotas_of: Option<String>,
     },
     /// Remove a rule. Its users lose all its roles at once.
     Revoke(RuleArgs),
@@ -118,9 +123,9 @@ pub(super) async fn run(client: &AdminClient, action: SsoAction, shown: &Shown) 
     let done: DoneLine = match action {
         SsoAction::List => return shown.show(&all, || list(&all)).map(|()| true),
         SsoAction::Explain { file } => {
-            let found: Explanation = client
-                .post("/v1/sso/explain", &json!({ "token": read(&file)? }))
-                .await?;
+            let token = read(&file)?;
+            let found = client.post("/v1/sso/explain", &json!({ "token": token })).await;
+            let found: Explanation = found.inspect_err(|_| show_unverified(&token, &all))?;
             return shown.show(&found, || explain(&found)).map(|()| found.refusal.is_none());
         }
         SsoAction::Add(args) => client.post(&path(&args.name, ""), &new_provider(args)?).await?,
@@ -129,9 +134,10 @@ pub(super) async fn run(client: &AdminClient, action: SsoAction, shown: &Shown) 
             role,
             project,
             system,
+            quotas_of,
         } => {
             let (claim, value) = rule.parts()?;
-            let wanted = json!({ "claim": claim, "value": value, "role": role, "project": project, "system": system });
+            let wanted = json!({ "claim": claim, "value": value, "role": role, "project": project, "system": system, "quotas_of": quotas_of });
             client.post(&path(&rule.provider, "/grant"), &wanted).await?
         }
         SsoAction::Revoke(rule) => {
@@ -195,6 +201,25 @@ fn list(all: &Providers) {
     }
 }
 
+/// What an operator compares when a token is not accepted.
+fn show_unverified(token: &str, all: &Providers) {
+    let payload = token
+        .split('.')
+        .nth(1)
+        .and_then(|payload| URL_SAFE_NO_PAD.decode(payload).ok());
+    if let Some(claims) = payload.and_then(|json| serde_json::from_slice::<serde_json::Value>(&json).ok()) {
+        terminal::note(format!("The token's unverified claims are {claims:#}"));
+    }
+    for provider in &all.providers {
+        let client = &provider.settings.client;
+        let audiences = Vec::from_iter([&client.client_id].into_iter().chain(&client.audiences));
+        terminal::note(format!(
+            "{} needs the iss {:?} and an aud among {audiences:?}",
+            provider.name, client.issuer
+        ));
+    }
+}
+
 fn explain(found: &Explanation) {
     terminal::line(format!(
         "user {} of {}, with the claims {:#}",
@@ -207,6 +232,7 @@ fn explain(found: &Explanation) {
         terminal::line(format!("gets {}", describe(grant)));
     }
     terminal::line(match &found.refusal {
+        Some(_) if found.rules.is_empty() => "refused: no rule matches; add one with `halo admin sso grant`".to_owned(),
         Some(why) => format!("refused: {why}"),
         None => format!("sessions and keys would work until {}", terminal::date(found.until_ms)),
     });

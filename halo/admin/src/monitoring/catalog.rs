@@ -55,10 +55,12 @@ catalog! {
     Counter "halo_oidc_key_fetches_total" (result) "Fetches of an OpenID Connect issuer's signing keys: ok or failed";
     Counter "halo_service_requests_total" (service method status) "Requests to the identity, image, compute, network and volume services";
     Histogram "halo_service_request_duration_seconds" (service method) "Identity, image, compute, network and volume latency, to the last byte of the response; can be aggregated across processes";
-    Gauge "halo_compute_vnc_sessions" () "Open VNC consoles of this process";
-    Counter "halo_compute_vnc_connections_total" (result) "Attempts to open a VNC console: opened or refused";
+    Gauge "halo_compute_vnc_sessions" () "Open VNC and serial consoles of this process";
+    Counter "halo_compute_vnc_connections_total" (result) "Attempts to open a VNC or serial console: opened or refused";
     Counter "halo_console_requests_total" (route status) "Requests to the web console: route is page, api or share";
     Counter "halo_sso_logins_total" (result) "Logins with single sign-on: success, denied, invalid or unavailable";
+    Counter "halo_sign_ups_total" (method) "Users who got a project, by `invitation` or `sso`";
+    Gauge "halo_usage_metered_until_seconds" () "The end of the last hour whose usage is stored, as Unix time";
     Counter "halo_console_logins_total" (result) "Logins at the web console: success, or the error's code";
     Counter "halo_console_zip_failures_total" () "Zip downloads that the console aborted because it could not read an object";
     Counter "halo_audit_lines_total" () "Lines written to the audit log";
@@ -236,7 +238,8 @@ mod tests {
     /// Names, kinds and labels of a release, which its users' dashboards read.
     const RELEASED: &str = "src/monitoring/released-{}.txt";
     /// Where metrics are counted, seen from this crate.
-    const COUNTING: [&str; 27] = [
+    const COUNTING: [&str; 28] = [
+        "../../usage",
         "../../transfer",
         "../../identity/iam-api",
         ".",

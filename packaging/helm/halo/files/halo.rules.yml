@@ -316,3 +316,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot free the space of volumes"
           description: Read the process's log. See docs/volume-operations.md#metrics-and-alerts
+
+      - alert: HaloUsageIsNotMetered
+        expr: time() - max by (job) (halo_usage_metered_until_seconds) > 3 * 3600
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The usage of projects has not been metered for three hours
+          description: Run halo admin usage and halo admin status. See docs/usage.md#outages-and-limits

@@ -145,7 +145,18 @@ impl Caller {
             object_acl: acl.as_ref(),
             ..guarded.access.controls(owner)
         };
-        self.evaluate(&info.name, &controls, check, then)
+        let is_requested = |target: &Target| {
+            target.guarded.bucket.info.id == info.id && target.operation.check().action == check.action
+        };
+        self.evaluate(&info.name, &controls, check, |decision| {
+            if self.project() != Some(&info.project)
+                && decision.is_allowed()
+                && self.target.as_ref().is_some_and(is_requested)
+            {
+                self.ticket.owner.get_or_init(|| info.project.clone());
+            }
+            then(decision)
+        })
     }
 
     fn evaluate<T>(

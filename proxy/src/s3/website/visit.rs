@@ -133,7 +133,10 @@ impl Visit<'_> {
             query: parts.uri.query(),
         };
         match website.redirect(&url, None) {
-            Some((status, location)) => redirect(status, location.as_bytes()),
+            Some((status, location)) => {
+                ticket.owner.get_or_init(|| bucket.info.project.clone());
+                redirect(status, location.as_bytes())
+            }
             None => self.page(website, &url).await,
         }
     }

@@ -4,6 +4,7 @@ import { useData } from "../../api";
 import { Code, Empty, formatBytes, Loaded } from "../../ui";
 import { downloadUrl } from "../bucket";
 import { type Bucket, s3, storedHeader } from "../s3";
+import { PdfPreview } from "./PdfPreview";
 import { asText } from "./text";
 
 type Props = { bucket: Bucket; objectKey: string; version?: string; head: Headers };
@@ -45,7 +46,7 @@ function TextPreview({ bucket, objectKey: key, version, head }: Props): ReactNod
   );
 }
 
-/** Stored data is shown only as text or in a media element, where no script runs. */
+/** Stored data is shown only as text, on a canvas or in a media element, where no script runs. */
 export function Preview(props: Props): ReactNode {
   const { bucket, objectKey, version, head } = props;
   const [hasFailed, setFailed] = useState(false);
@@ -56,6 +57,10 @@ export function Preview(props: Props): ReactNode {
   const src = downloadUrl(bucket, objectKey, { version, inline: 1, etag: head.get("etag") ?? undefined });
   const media = { src, onError: () => setFailed(true), className: "max-h-full max-w-full" };
   if (size === 0) return <NoPreview text="This file is empty." />;
+  if (/^application\/pdf/.test(storedHeader(head, "content-type") ?? "") || /\.pdf$/i.test(objectKey)) {
+    const fallback = <NoPreview text="This PDF is too large, damaged or protected by a password. Download it to open it." />;
+    return size > IMAGE_BYTES_MAX ? fallback : <PdfPreview key={src} src={src} fallback={fallback} />;
+  }
   if (!kind || hasFailed) return <TextPreview {...props} />;
   if (kind === "image") {
     return size > IMAGE_BYTES_MAX ? (
