@@ -118,7 +118,7 @@ test.each(["manager", "admin"])("as %s, every button of projects, users and grou
   await navigate(page, "Projects");
   if (role === "manager") {
     // A manager cannot list the project's buckets, so the server refuses.
-    allowErrors(page, /status of 409/);
+    allowErrors(page, /status of 400/);
     await choose(page, name, "Delete");
     await submitFails(page, { [CONFIRM]: name }, /bucket/);
     await click(page, "Cancel");

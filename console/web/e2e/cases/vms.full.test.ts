@@ -56,7 +56,7 @@ describe.runIf(canRunVms)("VMs", () => {
     await checkPage(page);
 
     const reader = await openAs(cluster, await cluster.createUser("auditor", "reader", user.project), "vms");
-    await expect.poll(() => reader.locator("main a").allInnerTexts()).toEqual(["vm-1"]);
+    await expect.poll(() => reader.locator("main a:not(th a)").allInnerTexts()).toEqual(["vm-1"]);
     await follow(reader, "vm-1");
     await expect.poll(() => buttonsOf(reader)).toEqual(["Copy SSH command"]);
     await expect.poll(() => reader.getByLabel("Sections").getByRole("link").allInnerTexts()).toEqual(["Overview", "History"]);

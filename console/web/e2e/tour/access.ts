@@ -44,7 +44,15 @@ export const tour: Tour = {
   fill,
   stops: [
     { name: "projects", path: "/access/projects" },
-    { name: "delete-project", path: "/access/projects", open: (page) => choose(page, "backups", "Delete") },
+    {
+      name: "delete-project",
+      path: "/access/projects",
+      open: async (page) => {
+        // Names include their domain if another tour has added one.
+        const label = await page.getByRole("button", { name: /^Actions for backups/ }).getAttribute("aria-label");
+        await choose(page, String(label).replace("Actions for ", ""), "Delete");
+      },
+    },
     { name: "project", path: "/access/projects/:project" },
     { name: "quotas", path: "/access/projects/:project/quotas" },
     { name: "edit-quota", path: "/access/projects/:project/quotas", open: (page) => choose(page, "Object storage", "Edit") },
