@@ -59,7 +59,9 @@ describe.runIf(canRunVms)("VMs", () => {
     await expect.poll(() => reader.locator("main a:not(th a)").allInnerTexts()).toEqual(["vm-1"]);
     await follow(reader, "vm-1");
     await expect.poll(() => buttonsOf(reader)).toEqual(["Copy SSH command"]);
-    await expect.poll(() => reader.getByLabel("Sections").getByRole("link").allInnerTexts()).toEqual(["Overview", "History"]);
+    await expect
+      .poll(() => reader.getByLabel("Sections").getByRole("link").allInnerTexts())
+      .toEqual(["Overview", "Metrics", "History"]);
     for (const link of [
       "History",
       "VMs",

@@ -238,7 +238,7 @@ mod tests {
     /// Names, kinds and labels of a release, which its users' dashboards read.
     const RELEASED: &str = "src/monitoring/released-{}.txt";
     /// Where metrics are counted, seen from this crate.
-    const COUNTING: [&str; 28] = [
+    const COUNTING: [&str; 29] = [
         "../../usage",
         "../../transfer",
         "../../identity/iam-api",
@@ -257,6 +257,7 @@ mod tests {
         "../../kms",
         "../../identity",
         "../../identity/keystone",
+        "../../identity/oidc",
         "../../glance",
         "../../compute",
         "../../network",
