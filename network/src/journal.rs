@@ -10,7 +10,7 @@
 
 use ledger::{Changes, Ledger, LedgerError, Stored};
 use serde::{Deserialize, Serialize};
-use store::{PAGE_MAX, RecordCondition, StoreError};
+use store::{RecordCondition, StoreError};
 use uuid::Uuid;
 
 use crate::draft::Draft;
@@ -111,16 +111,13 @@ pub(crate) async fn follow(
     }
     let mut state = State::default();
     (state.id, state.sequence) = (first.row.id, first.row.sequence);
-    let (mut after, mut more) = (None, true);
-    while more {
-        let page;
-        (page, more) = ledger.page(ROWS.as_bytes(), after.as_deref(), PAGE_MAX).await?;
-        for (name, record) in page {
+    ledger
+        .scan(ROWS.as_bytes(), None, |_, record| {
             let row: Row = ledger::decode(&record.value)?;
             state.set(row.base().id, Some(row));
-            after = Some(name);
-        }
-    }
+            Ok(())
+        })
+        .await?;
     let last = head(ledger).await?.ok_or(StoreError::SlowDown)?;
     let state = replay(ledger, state, last.row).await?.ok_or(StoreError::SlowDown)?;
     Ok((state, last))

@@ -24,6 +24,7 @@ const ACCEPTED_HOURS_MAX: u64 = 366 * 24;
 const HOLDINGS_KEPT_HOURS: u64 = 35 * 24;
 /// About an hour of them.
 const FAILURES_FOR_WARNING: u64 = 180;
+const HOURS_AT_ONCE: u64 = 24;
 const BUCKETS_AT_ONCE: usize = 1000;
 const PROJECTS_AT_ONCE: usize = 50;
 /// Counters of one project that go into one hour. With more, the rest goes into the next.
@@ -86,12 +87,17 @@ impl Metering {
         if progress.row.next >= end || progress.row.awaits_operator(now_ms) {
             return Ok(());
         }
-        let (stored, mut traffic, mut holdings) = (usage.stored_bytes().await?, usage.traffic().await?, Vec::new());
+        let (stored, mut traffic, mut holdings) = (usage.stored_bytes().await?, Traffic::new(), Vec::new());
+        let mut traffic_end = progress.row.next;
         for service in &self.services {
             holdings.extend(held::since(service.as_ref(), from_ms).await?);
         }
         while progress.row.next < end {
             let (hour, mut projects) = (progress.row.next, stored.clone());
+            if hour == traffic_end {
+                traffic_end = Hour(hour.0 + HOURS_AT_ONCE);
+                traffic = usage.traffic(traffic_end).await?;
+            }
             held::add(&mut projects, &holdings, hour.span_ms());
             let kept = Hour(hour.0.saturating_sub(u64::from(self.history_days) * 24)).month();
             let row = Progress {
@@ -164,11 +170,11 @@ impl Usage {
         }
     }
 
-    async fn traffic(&self) -> Result<Traffic, Error> {
+    async fn traffic(&self, end: Hour) -> Result<Traffic, Error> {
         let mut all = Traffic::new();
         self.ledger
             .scan(rows::TRAFFIC.as_bytes(), None, |name, record| {
-                if let Some((hour, meter, project)) = rows::parse_counter(name) {
+                if let Some((hour, meter, project)) = rows::parse_counter(name).filter(|(hour, ..)| *hour < end) {
                     all.entry(project.to_owned())
                         .or_default()
                         .push((hour, meter.to_owned(), record.count()));

@@ -106,6 +106,7 @@ pub(crate) async fn remove(call: Arc<Call>) -> Result<Answer, Refusal> {
 /// Removes a user and everything that is theirs.
 pub(crate) async fn remove_with_all(call: &Call, id: &str, row: &Document) -> Result<(), Refusal> {
     let domain = text(row, "domain_id").unwrap_or_default();
+    call.service.remove_invitation_of(id).await?;
     unmake(call, &USER, domain, id, row).await?;
     crate::assignments::forget(call, |one| one.actor == Actor::User(id.to_owned())).await?;
     call.service.remove_links_of(id).await?;

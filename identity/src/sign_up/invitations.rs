@@ -143,6 +143,14 @@ impl Identity {
         self.records.remove(TABLE, name).await
     }
 
+    /// Call it before a user is deleted: an interrupted sign-up leaves an invitation that only the user's existence disables.
+    ///
+    /// # Errors
+    /// When the cluster does not respond.
+    pub async fn remove_invitation_of(&self, user: &str) -> Result<(), IdentityError> {
+        self.records.sweep(TABLE, |row: Row| row.user == user).await
+    }
+
     /// A wrong secret costs no request to the metadata.
     async fn open_invitation(&self, name: &str, secret: &str) -> Result<Row, LoginError> {
         let (records, given) = (&self.records, digest(secret));
