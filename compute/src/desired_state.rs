@@ -70,7 +70,9 @@ impl Action {
 pub(crate) fn conflict(server: &Server, action: &str, attribute: &str, value: &str) -> Refusal {
     let advice = match (value, server.task) {
         ("resized", None) => ". Confirm or revert the resize first.",
+        ("suspended", None) if action == "migrate" => ". Resume it first.",
         ("rescued", None) => ". Unrescue it first.",
+        ("shelved" | "shelved_offloaded", None) => ". Unshelve it first.",
         _ => "",
     };
     let id = server.id;
@@ -84,6 +86,9 @@ pub(crate) fn require_host(server: &Server) -> Result<&str, Refusal> {
     let id = server.id;
     let host = server.placement.as_ref().map(|placement| placement.host.as_str());
     host.ok_or_else(|| {
+        if server.is_offloaded() {
+            return Refusal::Conflict(format!("Instance {id} is shelved. Unshelve it first."));
+        }
         Refusal::Conflict(format!(
             "Instance {id} is not ready: it has no host. It can only be deleted."
         ))
@@ -92,6 +97,9 @@ pub(crate) fn require_host(server: &Server) -> Result<&str, Refusal> {
 
 /// 409 unless the server has a host and is in one of `states`.
 pub(crate) fn require_state(server: &Server, verb: Verb, states: &[VmState]) -> Result<(), Refusal> {
+    if server.is_offloaded() {
+        return Err(conflict(server, verb.name(), "vm_state", "shelved_offloaded"));
+    }
     require_host(server)?;
     match states.contains(&server.state) {
         true => Ok(()),

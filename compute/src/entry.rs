@@ -24,6 +24,8 @@ pub(crate) struct Entry {
     pub(crate) network: Option<Transaction>,
     /// Servers whose ports follow them to another host, or are released.
     pub(crate) moves: Vec<(Uuid, Option<String>)>,
+    /// Servers whose ports a second host prepares, or no longer does.
+    pub(crate) destinations: Vec<(Uuid, Option<String>)>,
     /// The actions that end with it, for the metrics.
     pub(crate) ended: Vec<Action>,
     /// It leaves work for the sweep of volume attachments.
@@ -74,7 +76,11 @@ impl Entry {
 
     /// A machine as it is from now on. What its host should do is written, and so told to it, only when that changed.
     pub(crate) fn change_server(&mut self, before: &Stored<Server>, after: &Server) {
-        let after = &self.track_size(before, after);
+        let mut after = self.track_size(before, after);
+        if after.protection_terms() != before.row.protection_terms() {
+            after.confirmed_lease = None;
+        }
+        let after = &after;
         self.track(before.row.holding(), after.holding());
         self.index_server(Some(&before.row), Some(after));
         let value = encode_server(after);
@@ -84,7 +90,10 @@ impl Entry {
             self.count_quota(server, sign, None);
             self.count_room(server, sign, None);
         }
-        if Assignment::of(&before.row) != Assignment::of(after) || guest_view(&before.row) != guest_view(after) {
+        if Assignment::of(&before.row) != Assignment::of(after)
+            || guest_view(&before.row) != guest_view(after)
+            || host_work(&before.row) != host_work(after)
+        {
             self.assign(after);
         }
         if let Some(migration) = after
@@ -95,11 +104,20 @@ impl Entry {
             self.put_migration(migration);
         }
         self.change_copies(&before.row, &after.copies);
+        self.track_transfer(&before.row, Some(after));
+        self.track_shelf(&before.row, Some(after));
+        if (before.row.shelf.is_some() || after.shelf.is_some()) && before.row.host_of_ports() != after.host_of_ports()
+        {
+            self.moves.push((after.id, Some(after.host_of_ports().to_owned())));
+        }
+        if let (Some(placement), None) = (&before.row.placement, &after.placement) {
+            self.remove(names::assignment(&placement.host, after.id), RecordCondition::Any);
+        }
         self.track_group(Some(&before.row), Some(after));
         self.track_volumes(Some(&before.row), Some(after));
     }
 
-    /// Moves a server that is evacuated or migrated, or that never started on its host. `most` is the new host's capacity.
+    /// Moves a server that is evacuated, or migrated without its files, or that never started on its host. `most` is the new host's capacity.
     pub(crate) fn move_server(&mut self, before: &Stored<Server>, after: &Server, most: Amount) {
         self.count_room(after, 0, Some(most));
         self.change_server(before, after);
@@ -177,6 +195,8 @@ impl Entry {
             self.remove(names::migration(server.id, number), RecordCondition::Any);
         }
         self.change_copies(server, &[]);
+        self.track_transfer(server, None);
+        self.track_shelf(server, None);
         self.track(server.holding(), None);
         self.archive_server(server, now_ms);
         self.index_server(Some(server), None);
@@ -185,9 +205,50 @@ impl Entry {
         self.moves.push((server.id, None));
     }
 
+    /// Keeps the ports and the other host of a migration in step with the row.
+    fn track_transfer(&mut self, before: &Server, after: Option<&Server>) {
+        let destination = after.and_then(Server::destination);
+        if destination != before.destination() {
+            self.destinations.push((before.id, destination.map(str::to_owned)));
+        }
+        let (Some(transfer), Some(assignment)) = (before.transfer(), Assignment::of(before)) else {
+            return;
+        };
+        let (peer, evacuated) = (
+            &transfer.peer,
+            after.is_some_and(|after| after.copies.contains(&transfer.peer)),
+        );
+        match after {
+            Some(after) if after.is_on(peer) => self.moves.push((after.id, Some(peer.clone()))),
+            Some(after) if after.transfer().is_some() => {}
+            _ if transfer.has_moved || evacuated => self.leave(
+                peer,
+                before.id,
+                Assignment {
+                    evacuated,
+                    ..assignment
+                },
+            ),
+            _ => self.discard(peer, before.id, transfer.obsolete_generation),
+        }
+    }
+
+    /// Has a host delete what it has of a server, unless that has been its own in a later generation.
+    pub(crate) fn discard(&mut self, host: &str, server: Uuid, generation: u64) {
+        self.leave(host, server, Assignment::removal(generation));
+    }
+
+    /// Makes the entry fail if it fills a host beyond `most`.
+    pub(crate) fn limit_host(&mut self, host: &str, most: Amount) {
+        for part in Part::ALL {
+            self.count(names::room(host, part), 0, Some(most.part(part)));
+        }
+    }
+
     /// Has hosts delete the evacuated copies that are no longer among `copies`.
     fn change_copies(&mut self, before: &Server, copies: &[String]) {
-        let Some(assignment) = Assignment::of(before).filter(|_| before.copies != copies) else {
+        let shelved = before.shelf.as_ref().map(|shelf| Assignment::removal(shelf.generation));
+        let Some(assignment) = Assignment::of(before).or(shelved).filter(|_| before.copies != copies) else {
             return;
         };
         for host in before.copies.iter().filter(|host| !copies.contains(host)) {
@@ -224,10 +285,17 @@ impl Entry {
     }
 
     fn assign(&mut self, server: &Server) {
-        if let (Some(placement), Some(assignment)) = (&server.placement, Assignment::of(server)) {
-            let name = names::assignment(&placement.host, server.id);
-            self.put(name, RecordCondition::Any, &assignment);
-            self.touch(names::news(&placement.host));
+        let Some(assignment) = Assignment::of(server) else {
+            return;
+        };
+        for host in server
+            .placement
+            .iter()
+            .map(|at| at.host.as_str())
+            .chain(server.destination())
+        {
+            self.put(names::assignment(host, server.id), RecordCondition::Any, &assignment);
+            self.touch(names::news(host));
         }
     }
 
@@ -244,13 +312,15 @@ impl Entry {
     }
 
     fn count_room(&mut self, server: &Server, sign: i64, most: Option<Amount>) {
-        let Some(placement) = &server.placement else {
-            return;
-        };
         let need = server.claim();
-        for part in Part::ALL {
-            let name = names::room(&placement.host, part);
-            self.count(name, signed(need.part(part), sign), most.map(|most| most.part(part)));
+        for host in server.hosts() {
+            for part in Part::ALL {
+                self.count(
+                    names::room(host, part),
+                    signed(need.part(part), sign),
+                    most.map(|most| most.part(part)),
+                );
+            }
         }
     }
 }
@@ -272,6 +342,14 @@ fn guest_view(server: &Server) -> impl PartialEq {
         &server.volumes,
         &server.nic_tags,
         &server.guest_password,
+    )
+}
+
+/// What changes for its hosts during one operation.
+fn host_work(server: &Server) -> impl PartialEq {
+    (
+        server.hosts().next().and_then(|host| server.migration_for(host)),
+        server.shelve_stage(),
     )
 }
 

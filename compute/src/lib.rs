@@ -13,7 +13,8 @@
 //! The service sends no commands. It stores the desired state that a user requests, the host receives that state, and the host
 //! reports the actual state. Read [`mod@rows`] for the stored records, then [`mod@desired_state`] and [`mod@report`] for a VM's
 //! lifecycle. [`mod@operations`] has the rules of snapshot, rebuild, resize, rescue and evacuation.
-//! [`mod@volumes`] keeps attachments in sync with the volume service.
+//! [`mod@volumes`] keeps attachments in sync with the volume service. [`mod@migration`] moves VMs between hosts, and
+//! [`mod@maintenance`] decides such moves.
 
 mod api;
 mod authorized_keys;
@@ -25,6 +26,8 @@ mod history;
 mod hostname;
 mod hosts;
 mod image;
+pub mod maintenance;
+mod migration;
 mod operations;
 mod queue;
 mod quota;

@@ -9,7 +9,7 @@ use crate::flavor::Flavor;
 use crate::report::{fail, mark_running};
 use crate::rows::{
     DesiredState, Image, MappingState, Migration, MigrationStatus, Move, Operation, OperationKind, Placement, Resize,
-    Server, Verb,
+    Server, Shelf, ShelveStage, Transfer, Verb,
 };
 use crate::servers::Origin;
 use crate::state::{PowerState, TaskState, VmState};
@@ -25,6 +25,8 @@ pub(crate) enum Request {
     Unrescue,
     Evacuate { host: String, stays_off: bool },
     Migrate { to: Move, likely_host: String },
+    MigrateLive(Box<Transfer>),
+    Shelve { snapshot: Option<Uuid> },
 }
 
 impl Request {
@@ -39,6 +41,8 @@ impl Request {
             Self::Unrescue => Verb::Unrescue,
             Self::Evacuate { .. } => Verb::Evacuate,
             Self::Migrate { to, .. } => to.verb(),
+            Self::MigrateLive(_) => Verb::LiveMigration,
+            Self::Shelve { .. } => Verb::Shelve,
         }
     }
 }
@@ -47,7 +51,13 @@ impl Request {
 pub(crate) fn check(server: &Server, verb: Verb) -> Result<(), Refusal> {
     use VmState::{Active, Error, Paused, Rescued, Resized, Stopped, Suspended};
     match verb {
-        Verb::CreateImage => require_settled(server, verb, &[Active, Stopped, Paused, Suspended]),
+        Verb::LiveMigration => require_settled(server, verb, &[Active, Paused]),
+        Verb::Shelve if server.task.is_none() && server.has_volume_change() => {
+            Err(conflict(server, verb.name(), "task_state", "block_device_mapping"))
+        }
+        // Its first snapshot is still the only copy of its disk.
+        Verb::Shelve if server.task.is_none() && server.shelf.is_some() => require_state(server, verb, &[]),
+        Verb::CreateImage | Verb::Shelve => require_settled(server, verb, &[Active, Stopped, Paused, Suspended]),
         Verb::Rebuild | Verb::Rescue => require_settled(server, verb, &[Active, Stopped, Error]),
         Verb::Resize | Verb::Migrate => require_settled(server, verb, &[Active, Stopped]),
         // A failure or a state reset must not block the way out.
@@ -74,13 +84,20 @@ pub(crate) fn check(server: &Server, verb: Verb) -> Result<(), Refusal> {
 
 /// The row with a new operation.
 pub(crate) fn begin(server: &Server, request: &Request, id: Uuid, origin: &Origin) -> Result<Server, Refusal> {
-    check(server, request.verb())?;
+    // An automatic evacuation is possible in every state.
+    if request.verb() != Verb::Evacuate {
+        check(server, request.verb())?;
+    }
     let source = require_host(server)?;
     let migration = |destination: &str, flavor: &Flavor| Migration {
         id,
         server: server.id,
         number: server.migration.as_ref().map_or(0, |last| last.number + 1),
         status: MigrationStatus::Migrating,
+        is_live: matches!(request, Request::MigrateLive(_)),
+        cause: None,
+        attempt: 0,
+        reason: None,
         is_cold_migration: matches!(request, Request::Migrate { .. }),
         source: source.to_owned(),
         destination: destination.to_owned(),
@@ -144,6 +161,28 @@ pub(crate) fn begin(server: &Server, request: &Request, id: Uuid, origin: &Origi
             after.migration = Some(Box::new(migration(likely_host, &server.flavor)));
             (OperationKind::Leave(to.clone()), TaskState::ResizeMigrating, same_power)
         }
+        Request::MigrateLive(transfer) => {
+            after.migration = Some(Box::new(Migration {
+                status: MigrationStatus::Preparing,
+                ..migration(&transfer.peer, &server.flavor)
+            }));
+            (
+                OperationKind::Transfer(transfer.clone()),
+                TaskState::Migrating,
+                server.wish,
+            )
+        }
+        Request::Shelve { snapshot } => {
+            after.shelf = Some(Box::new(Shelf {
+                snapshot: *snapshot,
+                ..Shelf::default()
+            }));
+            (
+                OperationKind::Shelve(ShelveStage::Stop),
+                TaskState::Shelving,
+                DesiredState::Stop,
+            )
+        }
         Request::Rescue(image) => {
             after.rescue = Some(Box::new(image.clone()));
             (OperationKind::Rescue, TaskState::Rescuing, DesiredState::Run)
@@ -153,6 +192,8 @@ pub(crate) fn begin(server: &Server, request: &Request, id: Uuid, origin: &Origi
             move_to(&mut after, host);
             // The local disks stay behind, and with them any resize or rescue.
             after.copies.push(source.to_owned());
+            after.copies.extend(server.peer_with_disks().cloned());
+            after.shelf.take_if(|shelf| shelf.image.is_none());
             (after.resize, after.rescue) = (None, None);
             after.migration = Some(Box::new(migration(host, &server.flavor)));
             let wish = if *stays_off { DesiredState::Stop } else { same_power };
@@ -166,7 +207,11 @@ pub(crate) fn begin(server: &Server, request: &Request, id: Uuid, origin: &Origi
     if has_failures
         || !matches!(
             kind,
-            OperationKind::Snapshot { .. } | OperationKind::ConfirmResize | OperationKind::Leave(_)
+            OperationKind::Snapshot { .. }
+                | OperationKind::ConfirmResize
+                | OperationKind::Leave(_)
+                | OperationKind::Transfer(_)
+                | OperationKind::Shelve(_)
         )
     {
         next_generation(&mut after);
@@ -218,7 +263,7 @@ pub(crate) fn move_to(server: &mut Server, host: &str) {
     (server.power, server.waiting) = (PowerState::Unknown, None);
 }
 
-fn set_migration(server: &mut Server, status: MigrationStatus) {
+pub(crate) fn set_migration(server: &mut Server, status: MigrationStatus) {
     if let Some(migration) = &mut server.migration {
         (migration.status, migration.updated_ms) = (status, server.updated_ms);
     }
@@ -226,6 +271,9 @@ fn set_migration(server: &mut Server, status: MigrationStatus) {
 
 /// Applies the host's result of the row's operation, at the row's `updated_ms`.
 pub(crate) fn finish(server: &mut Server, result: Result<(), &str>, power: Power) {
+    if result.is_ok() && server.shelve_stage() == Some(ShelveStage::Upload) {
+        return server.set_shelve_stage(ShelveStage::Verify);
+    }
     let Some(Operation { id, kind, .. }) = server.operation.take() else {
         return;
     };
@@ -234,18 +282,25 @@ pub(crate) fn finish(server: &mut Server, result: Result<(), &str>, power: Power
     match kind {
         OperationKind::Snapshot { .. } => return,
         _ if is_running => mark_running(server),
+        OperationKind::Transfer(_) if power == Power::Paused => server.power = PowerState::Paused,
         _ => server.power = PowerState::Shutdown,
     }
     // Clients that wait for these would take ACTIVE for success, or wait for ever.
     let is_fatal = matches!(
         kind,
-        OperationKind::Rebuild { .. } | OperationKind::Evacuate | OperationKind::Arrive { .. } | OperationKind::Rescue
-    );
+        OperationKind::Rebuild { .. }
+            | OperationKind::Evacuate
+            | OperationKind::Arrive { .. }
+            | OperationKind::Rescue
+            | OperationKind::Unshelve
+            | OperationKind::Shelve(_)
+    ) || matches!(&kind, OperationKind::Transfer(transfer) if transfer.has_moved);
     let confirms =
         kind == OperationKind::Resize && result.is_ok() && server.resize.as_ref().is_some_and(|resize| resize.is_final);
-    match result {
-        Ok(()) => complete(server, &kind),
-        Err(_) => roll_back(server, kind),
+    match (kind, result) {
+        (OperationKind::Transfer(transfer), _) => crate::migration::finished(server, &transfer, result),
+        (kind, Ok(())) => complete(server, &kind),
+        (kind, Err(_)) => roll_back(server, kind),
     }
     match result {
         Err(reason) if is_fatal => {
@@ -286,6 +341,7 @@ fn complete(server: &mut Server, kind: &OperationKind) {
         }
         (OperationKind::ConfirmResize, _) => set_migration(server, MigrationStatus::Confirmed),
         (OperationKind::Evacuate, _) => set_migration(server, MigrationStatus::Done),
+        (OperationKind::Rebuild { .. }, _) => server.shelf = None,
         (OperationKind::Unrescue, _) => server.rescue = None,
         _ => {}
     }
@@ -305,6 +361,10 @@ fn roll_back(server: &mut Server, kind: OperationKind) {
             set_migration(server, MigrationStatus::Finished);
         }
         OperationKind::Rescue => server.rescue = None,
-        OperationKind::Snapshot { .. } | OperationKind::Unrescue => {}
+        OperationKind::Shelve(_) => server.shelf = None,
+        OperationKind::Transfer(_)
+        | OperationKind::Unshelve
+        | OperationKind::Snapshot { .. }
+        | OperationKind::Unrescue => {}
     }
 }

@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use crate::hosts::is_delayed_start;
 use crate::operations::finish;
-use crate::rows::{DesiredState, Fault, Placement, Server};
+use crate::rows::{DesiredState, Fault, Placement, Server, ShelveStage};
 use crate::state::{PowerState, TaskState, VmState};
 use crate::volumes;
 
@@ -36,7 +36,13 @@ pub(crate) fn reported(server: &Server, host: &str, report: &Report, now_ms: u64
     after.updated_ms = now_ms;
     // The result of an operation is matched by its id, whatever the generation.
     if let Some((id, result, power)) = operation_result(&report.event) {
-        if server.wish == DesiredState::Delete || server.operation.as_ref().is_none_or(|operation| operation.id != id) {
+        // These stages are not the host's, so the report is repeated.
+        let is_repeated = server.pending_transfer().is_some()
+            || server.shelve_stage().is_some_and(|stage| stage != ShelveStage::Upload);
+        if is_repeated
+            || server.wish == DesiredState::Delete
+            || server.operation.as_ref().is_none_or(|operation| operation.id != id)
+        {
             return Outcome::Known;
         }
         finish(&mut after, result, power);
@@ -67,6 +73,8 @@ pub(crate) fn reported(server: &Server, host: &str, report: &Report, now_ms: u64
         | Event::OperationDone { .. }
         | Event::OperationFailed { .. }
         | Event::VolumesRenamed
+        | Event::Migration { .. }
+        | Event::Leased { .. }
         | Event::Password { .. } => {}
         Event::VolumeAttached { .. }
         | Event::VolumeDetached { .. }
@@ -88,10 +96,11 @@ pub(crate) fn reported(server: &Server, host: &str, report: &Report, now_ms: u64
             fail(&mut after, reason.clone(), now_ms);
         }
         Event::Deleted if server.wish == DesiredState::Delete => return Outcome::Gone,
+        Event::Deleted if server.shelve_stage() == Some(ShelveStage::Remove) => after.offload(),
         Event::Deleted => return Outcome::Refused("the VM is not marked for deletion"),
         Event::Other => return Outcome::Refused("this release does not support the reported event"),
     }
-    if server.operation.is_some() {
+    if after.operation.is_some() {
         after.task = server.task;
     }
     after.updated_ms = server.updated_ms;
@@ -154,7 +163,7 @@ pub(crate) fn fail(server: &mut Server, message: String, now_ms: u64) {
 
 /// Only what is accepted here is ever started. From then on the machine may run, so it stays on this host.
 fn starting(server: &Server, mut placement: Placement, mut after: Box<Server>) -> Outcome {
-    if server.wish != DesiredState::Run || server.awaits_power_off() {
+    if server.wish != DesiredState::Run || server.awaits_power_off() || server.pending_transfer().is_some() {
         return Outcome::Refused("the VM's desired state is not running");
     }
     // After a state reset or a failed rebuild, the VM itself is sound.
@@ -180,7 +189,7 @@ pub(crate) fn mark_running(server: &mut Server) {
         volumes::host::mark_attached(server);
     }
     if server.wish == DesiredState::Run {
-        server.power = PowerState::Running;
+        (server.power, server.shelf) = (PowerState::Running, None);
     }
 }
 

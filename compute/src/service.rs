@@ -58,6 +58,8 @@ pub struct Compute {
     pub(crate) queue: Arc<Queue>,
     pub(crate) inventory: parking_lot::Mutex<Option<Arc<Inventory>>>,
     pub(crate) vnc: crate::vnc::Sessions,
+    pub(crate) tunnels: crate::migration::Tunnels,
+    pub(crate) audit: audit::AuditLog,
     /// Machines of which nothing is left.
     pub(crate) gone: broadcast::Sender<Uuid>,
 }
@@ -87,6 +89,8 @@ impl Compute {
             contacts: Contacts::new(),
             inventory: parking_lot::Mutex::default(),
             vnc: crate::vnc::Sessions::default(),
+            tunnels: crate::migration::Tunnels::new(),
+            audit: audit::AuditLog::default(),
             gone: broadcast::channel(GONE_MAX).0,
         }
     }
@@ -119,9 +123,14 @@ impl Compute {
     async fn write_records(&self, entry: Entry) -> Result<(), ledger::Uncommitted> {
         let mut transaction = match entry.network {
             Some(transaction) => transaction,
-            None if entry.moves.is_empty() => return self.ledger.commit(entry.changes).await,
+            None if entry.moves.is_empty() && entry.destinations.is_empty() => {
+                return self.ledger.commit(entry.changes).await;
+            }
             None => self.network.begin().await?,
         };
+        for (server, host) in &entry.destinations {
+            transaction.draft.set_destination(*server, host.as_deref());
+        }
         for (server, host) in &entry.moves {
             transaction.draft.move_server(*server, host.as_deref());
         }

@@ -15,6 +15,10 @@ pub(crate) enum VmState {
     Rescued,
     /// Its user has yet to confirm or revert a resize.
     Resized,
+    /// It is off, and stays on its host because of its ephemeral disk or kernel.
+    Shelved,
+    /// It has no host.
+    ShelvedOffloaded,
     /// It needs its user: to reboot it hard, or to delete it.
     Error,
 }
@@ -42,6 +46,9 @@ pub(crate) enum TaskState {
     Rescuing,
     Unrescuing,
     Deleting,
+    Migrating,
+    Shelving,
+    Unshelving,
 }
 
 /// What its host saw of it last.
@@ -88,15 +95,18 @@ pub(crate) fn status(state: VmState, task: Option<TaskState>) -> &'static str {
         (VmState::Active, Some(TaskState::Rebooting)) => "REBOOT",
         (VmState::Active, Some(TaskState::RebootingHard)) => "HARD_REBOOT",
         (_, Some(TaskState::Rebuilding)) => "REBUILD",
-        (_, Some(TaskState::ResizeMigrating)) => "RESIZE",
+        (_, Some(TaskState::Migrating)) => "MIGRATING",
+        (_, Some(TaskState::ResizeMigrating)) | (VmState::Resized, Some(TaskState::PoweringOn)) => "RESIZE",
         (_, Some(TaskState::ResizeReverting)) => "REVERT_RESIZE",
         // Unlike in Nova: OpenTofu fails on any other status while it waits for a deletion.
-        (VmState::Paused | VmState::Suspended, Some(TaskState::Deleting)) => "SHUTOFF",
+        (VmState::Paused | VmState::Suspended | VmState::Shelved, Some(TaskState::Deleting)) => "SHUTOFF",
         (VmState::Rescued | VmState::Resized, Some(TaskState::Deleting)) | (VmState::Active, _) => "ACTIVE",
         (VmState::Paused, _) => "PAUSED",
         (VmState::Suspended, _) => "SUSPENDED",
         (VmState::Rescued, _) => "RESCUE",
         (VmState::Resized, _) => "VERIFY_RESIZE",
+        (VmState::Shelved, _) => "SHELVED",
+        (VmState::ShelvedOffloaded, _) => "SHELVED_OFFLOADED",
         (VmState::Building, _) => "BUILD",
         (VmState::Stopped, _) => "SHUTOFF",
         (VmState::Error, _) => "ERROR",
@@ -114,6 +124,8 @@ impl VmState {
             Self::Suspended => "suspended",
             Self::Rescued => "rescued",
             Self::Resized => "resized",
+            Self::Shelved => "shelved",
+            Self::ShelvedOffloaded => "shelved_offloaded",
             Self::Error => "error",
         }
     }
@@ -140,6 +152,9 @@ impl TaskState {
             Self::Rescuing => "rescuing",
             Self::Unrescuing => "unrescuing",
             Self::Deleting => "deleting",
+            Self::Migrating => "migrating",
+            Self::Shelving => "shelving",
+            Self::Unshelving => "unshelving",
         }
     }
 }

@@ -110,6 +110,7 @@ fn is_admin_route(method: &str, route: &[&str]) -> bool {
             true
         }
         ("DELETE", ["compute", "copies", _, _]) => true,
+        ("GET" | "POST" | "DELETE", ["compute", "ha" | "balance"] | ["compute", "hosts", _, "drain"]) => true,
         (
             "POST",
             ["quota"]

@@ -99,7 +99,10 @@ impl Draft {
             (applied != known.applied).then_some(Progress { applied, ..known })
         };
         let mut rows: Vec<Row> = Vec::new();
-        for port in self.find::<Port>(Key::Host(host.to_owned())) {
+        for port in self
+            .find::<Port>(Key::Host(host.to_owned()))
+            .filter(|port| port.is_on(host))
+        {
             rows.extend(changed(port.base.id, port.progress).map(|progress| {
                 Port {
                     progress,
@@ -127,8 +130,12 @@ impl Draft {
     fn needs(&self) -> BTreeMap<String, BTreeSet<String>> {
         let mut needs: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         let mut need = |port: &Port, features: Vec<String>| {
-            if let Some(binding) = port.binding() {
-                needs.entry(binding.host.clone()).or_default().extend(features);
+            let hosts = port
+                .binding()
+                .into_iter()
+                .flat_map(|at| at.destination.iter().chain([&at.host]));
+            for host in hosts.filter(|host| !host.is_empty()) {
+                needs.entry(host.clone()).or_default().extend(features.clone());
             }
         };
         let mut affected = BTreeSet::new();

@@ -146,6 +146,7 @@ fn add_ports(draft: &mut Draft, server: &OldServer) {
             port_security: true,
             groups: [draft.default_group(&server.project)].into(),
             device: Device::Server(Binding {
+                destination: None,
                 server: server.id,
                 hostname: server.hostname.clone(),
                 host: placement.host.clone(),

@@ -33,8 +33,15 @@ impl State {
             networks.extend(router.interfaces.iter().map(|interface| interface.network));
             networks.extend(router.gateway.as_ref().map(|gateway| gateway.network));
         }
+        let arriving = local.iter().filter(|port| !port.is_on(host)).map(|port| port.base.id);
+        let with_routers = |port| {
+            self.floating_ips(port)
+                .filter_map(|ip| Some(ip.association?.router))
+                .chain([port])
+        };
         let plan = Plan {
-            ports: local.iter().filter_map(|port| self.planned_port(port)).collect(),
+            arriving: arriving.flat_map(with_routers).collect(),
+            ports: local.iter().filter_map(|port| self.planned_port(port, host)).collect(),
             networks: networks
                 .iter()
                 .filter_map(|id| Some(self.planned_network(self.get(*id)?, host)))
@@ -63,7 +70,7 @@ impl State {
         self.get::<Network>(network).is_some_and(|network| network.up)
     }
 
-    fn planned_port(&self, port: &Port) -> Option<plan::Port> {
+    fn planned_port(&self, port: &Port, host: &str) -> Option<plan::Port> {
         let binding = port.binding()?;
         Some(plan::Port {
             id: port.base.id,
@@ -73,7 +80,7 @@ impl State {
             network: port.network,
             mac: port.mac,
             addresses: port.fixed_ips.iter().map(|ip| ip.ip_address).collect(),
-            up: port.up && self.is_up(port.network),
+            up: port.up && port.is_on(host) && self.is_up(port.network),
             filter: port.port_security.then(|| plan::Filter {
                 groups: port.groups.iter().copied().collect(),
                 pairs: port.pairs.iter().map(|pair| pair.allowed).collect(),

@@ -109,7 +109,11 @@ pub enum Device {
 pub struct Binding {
     pub server: Uuid,
     pub hostname: String,
+    /// Empty while the server is shelved.
     pub host: String,
+    /// The host to which the server is migrating.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destination: Option<String>,
     /// Orders the VM's NICs.
     pub position: u64,
     /// The user created the port, so it outlives the VM.
@@ -316,6 +320,7 @@ impl Row {
                         .into_iter()
                         .flat_map(|at| [Key::Uses(at.server), Key::Host(at.host.clone())]),
                 );
+                keys.extend(port.binding().and_then(|at| at.destination.clone()).map(Key::Host));
             }
             Self::Router(router) => keys.extend(router.gateway.map(|gateway| Key::Uses(gateway.network))),
             Self::FloatingIp(ip) => {
@@ -363,6 +368,10 @@ impl Network {
 }
 
 impl Port {
+    pub(crate) fn is_on(&self, host: &str) -> bool {
+        self.binding().is_some_and(|binding| binding.host == host)
+    }
+
     pub fn binding(&self) -> Option<&Binding> {
         if let Device::Server(binding) = &self.device {
             Some(binding)

@@ -190,6 +190,7 @@ impl Draft {
                 Nic::Auto => self.server_port(attachment, network, None, None)?,
             };
             port.device = Device::Server(Binding {
+                destination: None,
                 server,
                 hostname: first_label(hostname).to_owned(),
                 host: host.to_owned(),
@@ -277,10 +278,20 @@ impl Draft {
     pub fn move_server(&mut self, server: Uuid, host: Option<&str>) {
         for mut port in self.using::<Port>(server).cloned().collect::<Vec<_>>() {
             if let (Device::Server(binding), Some(host)) = (&mut port.device, host) {
-                binding.host = host.to_owned();
+                (binding.host, binding.destination) = (host.to_owned(), None);
                 self.put_port(port);
             } else {
                 self.detach(port.base.id);
+            }
+        }
+    }
+
+    /// Lets a second host prepare a server's networks. The ports' status does not change.
+    pub fn set_destination(&mut self, server: Uuid, host: Option<&str>) {
+        for mut port in self.using::<Port>(server).cloned().collect::<Vec<_>>() {
+            if let Device::Server(binding) = &mut port.device {
+                binding.destination = host.map(str::to_owned);
+                self.put(port);
             }
         }
     }

@@ -40,8 +40,8 @@ class ComputingCluster(Cluster):
 
     OPTIONS: tuple[str, ...] = ("--compute",)
 
-    def __init__(self, halo: Path, data: Path):
-        super().__init__(halo, data, extra=self.OPTIONS)
+    def __init__(self, halo: Path, data: Path, nodes: int = 3):
+        super().__init__(halo, data, nodes, extra=self.OPTIONS)
         if "--compute" in self.OPTIONS:
             for folder in (data, data / "agent"):
                 folder.mkdir(mode=0o700)

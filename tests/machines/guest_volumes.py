@@ -136,9 +136,10 @@ def relay_of(volume: str) -> int:
 class Writer:
     """Writes numbered blocks to a file or device in a guest, each synced before the next."""
 
-    def __init__(self, guest: Guest, target: str) -> None:
+    def __init__(self, guest: Guest, target: str, pause: float = 0) -> None:
         write = f"echo $n | dd of={target} bs={BLOCK_BYTES} seek=$(({FIRST_BLOCK} + n)) conv=sync,notrunc,fsync status=none"
-        script = f"n=0; while {write} && echo; do n=$((n + 1)); done"
+        rest = f"sleep {pause};" if pause else ""
+        script = f"n=0; while {write} && echo; do {rest} n=$((n + 1)); done"
         self.process = subprocess.Popen([*guest.words(), script], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
         #: When each write was answered.
         self.answered: list[float] = []

@@ -9,6 +9,7 @@ import http.server
 import os
 import subprocess
 import threading
+import uuid
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -92,7 +93,9 @@ class Host:
         assert done.returncode == 0, done.stderr
         again = join(self.folder / "again" / "agent.toml")
         assert again.returncode != 0 and "token" in again.stderr, f"the token worked twice: {again.stderr}"
-        self.config.write_text(f"vcpus = {vcpus}\nmemory_mib = 4096\ndisk_gib = 50\n{self.config.read_text()}{settings}")
+        folders = f'data = "/var/lib/halo/{self.name}"\nruntime = "/run/halo/{self.name}"\n'
+        capacity = f"vcpus = {vcpus}\nmemory_mib = {max(vcpus, 4) * 1024}\ndisk_gib = 50\n"
+        self.config.write_text(f"{folders}{capacity}{self.config.read_text()}{settings}")
         self.control("run", "--detach")
 
         def listed() -> dict:
@@ -103,6 +106,21 @@ class Host:
     def control(self, *words: str) -> None:
         with (self.folder / "halo-agent.log").open("a") as log:
             subprocess.run([*self.enter, self.agent, *words, "--config", self.config], stdout=log, stderr=log, check=True, timeout=STOP_SECONDS_MAX)
+
+    def start_libvirtd(self) -> None:
+        """As the package starts it, with a user for QEMU."""
+        self.run(f"""echo > /etc/libvirt/qemu.conf; echo 'host_uuid = "{uuid.uuid4()}"' > /etc/libvirt/libvirtd.conf; virtlogd -d; libvirtd -d""")
+
+    def libvirt(self) -> str:
+        """The URI of the agent's own libvirtd."""
+        return f"qemu+unix:///system?socket=/proc/{self.first}/root/run/halo/{self.name}/libvirt/libvirt-sock"
+
+    def virsh(self, words: str) -> str:
+        return command("virsh", "--connect", self.libvirt(), *words.split())
+
+    def agent_process(self) -> int:
+        (pid,) = [pid for pid, words in host.commands().items() if words[1:2] == ["run"] and self.runs(pid)]
+        return pid
 
     def runs(self, pid: int) -> bool:
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):

@@ -39,6 +39,8 @@ CASES += ("ansible_twice", "packer", "read_only", "doctor_vm")
 CASES += ("volumes", "volume_two_hosts", "volume_evacuation", "volume_actions", "volume_images", "volume_postgres", "opentofu_volumes")
 CASES += ("deleted_project", "device_names", "volume_hot_plug", "upgrade_volumes", "restore_postgres", "restore_moved")
 CASES += ("ec2", "ec2_requests", "ec2_commands", "ec2_kills", "ec2_opentofu", "ec2_speed")
+CASES += ("live_migration.volumes", "live_migration.local", "live_migration.system", "drain", "host_loss", "upgrade_migration")
+CASES += ("migration_kills.preparing", "migration_kills.copying", "migration_kills.switching", "migration_speed")
 # It must leave nothing of what the cases had made.
 LAST = "halo down"
 DEBIAN_IMAGE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "halo/debian-12-networkd.qcow2")
@@ -59,11 +61,12 @@ class World(runner.World):
         self.public_key = ssh.new_key(self.key)
         self.network_state = host.network_state()
 
-    def previous(self) -> Path:
-        """The `halo` of release 0.2."""
-        if self.options.previous is None:
-            raise runner.Skipped("release 0.2 is not given (`cargo xtask machines --full` builds it, --previous names it)")
-        return self.options.previous
+    def previous(self, release: str = "0.2") -> Path:
+        """The `halo` of an earlier release."""
+        for program in self.options.previous:
+            if f" {release}." in apart.command(program, "--version"):
+                return program
+        raise runner.Skipped(f"release {release} is not given (`cargo xtask machines --full` builds it, --previous names it)")
 
     @property
     def cluster(self) -> ComputingCluster:
@@ -95,7 +98,7 @@ def main() -> int:
     frame = runner.Runner("machines", __doc__, CASES, SMALL)
     frame.flags.add_argument("--image", type=Path, help="a tiny image that is there already; without it one is made")
     frame.flags.add_argument("--grub-image", type=Path, help="the same for the image of the case grub")
-    frame.flags.add_argument("--previous", type=runner.resolved, help="the halo of release 0.2, with its halo-agent in the same folder")
+    frame.flags.add_argument("--previous", type=runner.resolved, action="append", default=[], help="the halo of 0.2 or 0.3, beside its agent")
     frame.flags.add_argument("--baseline", type=runner.resolved, help="the halo that boot_speed compares with (default: --previous)")
     frame.flags.add_argument("--folder", type=Path, help=argparse.SUPPRESS)
     options = frame.options()
@@ -110,7 +113,7 @@ def main() -> int:
             return frame.left_out(options, "the test image is made from the packages of Debian for x86-64")
         if options.grub_image:
             shutil.copyfile(options.grub_image, folder / "grub.qcow2")
-        elif "grub" in options.only:
+        elif {"grub", "live_migration.local"} & set(options.only):
             # If it cannot be made, only its case fails.
             subprocess.run([tiny_image.BUILD, "--grub", folder / "grub.qcow2"], timeout=runner.CASE_SECONDS_MAX)
         if "debian" in options.only and not DEBIAN_IMAGE.exists() and shutil.which("mmdebstrap"):

@@ -17,10 +17,10 @@ EC2_PAGE = Path(__file__).resolve().parents[2] / "docs/ec2.md"
 SECONDS_MAX = 600
 
 
-def workspace(world, configuration: Path) -> Callable[..., str]:
+def workspace(world, configuration: Path, cluster=None) -> Callable[..., str]:
     """Returns a function that runs a `tofu` command on this configuration. The command must succeed."""
     folder = prepare(world, configuration, PREFIX, "terraform-provider-openstack/openstack")
-    program = ["sh", "-c", '. "$0"; exec "$@"', world.cluster.data / "openrc", PREFIX / "bin/tofu"]
+    program = ["sh", "-c", '. "$0"; exec "$@"', (cluster or world.cluster).data / "openrc", PREFIX / "bin/tofu"]
     return commands(world, folder, program, own_environment())
 
 

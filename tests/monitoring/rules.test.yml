@@ -131,6 +131,7 @@ tests:
     input_series:
       - { series: 'halo_network_host_errors{job="halo", instance="a"}', values: "1x60" }
       - { series: 'halo_network_host_errors{job="halo", instance="b"}', values: "1x60" }
+      - { series: 'halo_compute_hosts_lost{job="halo", instance="a"}', values: "1x60" }
       - { series: 'halo_host_up{job="halo", instance="a", host="dead"}', values: "0x60" }
       - { series: 'halo_host_disabled{job="halo", instance="a", host="dead"}', values: "0x60" }
       - { series: 'halo_host_forced_down{job="halo", instance="a", host="dead"}', values: "0x60" }
@@ -142,6 +143,7 @@ tests:
         expr: count by (alertname) (ALERTS{alertstate="firing"})
         exp_samples:
           - { labels: '{alertname="HaloHostNetworkFails"}', value: 1 }
+          - { labels: '{alertname="HaloHostLost"}', value: 1 }
           - { labels: '{alertname="HaloHostDown"}', value: 1 }
 
   # Volumes: lasting trouble fires, and a single failover does not.

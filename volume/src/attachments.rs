@@ -9,7 +9,7 @@ use openstack::Refusal;
 use uuid::Uuid;
 use volume_disk::DiskError;
 
-use crate::records::GuestDevice;
+use crate::records::{Destination, GuestDevice};
 use crate::service::disk_unavailable;
 use crate::table::not_found;
 use crate::{AttachStatus, Attachment, State, Volume, Volumes, names};
@@ -27,6 +27,15 @@ impl Attachment {
             .as_deref()
     }
 
+    /// The live migration whose destination waits for the volume.
+    #[must_use]
+    pub fn migration(&self) -> Option<Uuid> {
+        self.destination
+            .as_ref()
+            .filter(|to| self.host.as_ref() != Some(&to.host))
+            .map(|to| to.migration)
+    }
+
     pub(crate) fn reserved(id: Uuid, server: Option<Uuid>, now_ms: u64) -> Self {
         Self {
             id,
@@ -34,6 +43,7 @@ impl Attachment {
             device: None,
             in_guest: None,
             host: None,
+            destination: None,
             status: AttachStatus::Reserved,
             by_compute: false,
             generation: 0,
@@ -104,6 +114,7 @@ impl Volumes {
                 .replace(host.to_owned())
                 .is_some_and(|former| former != host)
             {
+                current.destination.take_if(|to| to.host != host || to.epoch.is_some());
                 volume.pending_fence = Some(self.ledger.new_id());
             }
             Ok(())
@@ -111,6 +122,29 @@ impl Volumes {
         let volume = self.edit(volume, connect).await?;
         self.finish_fence(&volume).await?;
         Ok(volume)
+    }
+
+    /// Lets the destination of a live migration have a standby connection, or ends that.
+    pub async fn set_destination(
+        &self,
+        volume: Uuid,
+        attachment: Uuid,
+        to: Option<(Uuid, &str)>,
+    ) -> Result<(), Refusal> {
+        let set = |volume: &mut Volume| {
+            if let Some(current) = volume.attachment_mut(attachment)
+                && current.migration() != to.map(|(id, _)| id)
+                && to.is_none_or(|(_, host)| current.host.as_deref() != Some(host))
+            {
+                current.destination = to.map(|(migration, host)| Destination {
+                    host: host.to_owned(),
+                    migration,
+                    epoch: None,
+                });
+            }
+            Ok(())
+        };
+        self.edit_if_present(volume, set).await.map(drop)
     }
 
     /// Records how far an attachment is and what the guest calls the disk, unless the attachment has ended.
@@ -154,8 +188,24 @@ impl Volumes {
             Ok(()) | Err(DiskError::NotFound) => {}
             Err(error) => return Err(disk_unavailable(error)),
         }
+        let epoch = match volume
+            .attachment
+            .as_ref()
+            .and_then(|current| current.destination.as_ref())
+        {
+            Some(_) => Some(self.disks.info(volume.disk).await.map_err(disk_unavailable)?.epoch),
+            None => None,
+        };
         let clear = |volume: &mut Volume| {
-            volume.pending_fence.take_if(|pending| *pending == fence);
+            if volume.pending_fence.take_if(|pending| *pending == fence).is_some()
+                && let Some(current) = volume
+                    .attachment
+                    .as_mut()
+                    .filter(|current| current.migration().is_none())
+                && let Some(to) = &mut current.destination
+            {
+                to.epoch = to.epoch.or(epoch);
+            }
             Ok(())
         };
         self.edit_if_present(volume.id, clear).await.map(drop)

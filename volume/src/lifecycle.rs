@@ -286,6 +286,13 @@ impl Volumes {
             if self.ledger.count(&names::copies(id)).await? > 0 {
                 return Err(volume.invalid("cannot be extended while a snapshot or clone of it is being created"));
             }
+            if volume
+                .attachment
+                .as_ref()
+                .is_some_and(|current| current.migration().is_some())
+            {
+                return Err(volume.invalid("cannot be extended while its server migrates"));
+            }
             let after = self.with_state(volume, State::Extending { size_gib });
             let mut changes = self.within_quota(Some(&before), &after).await?;
             changes.check(names::copies(id), RecordCondition::Absent);

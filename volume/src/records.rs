@@ -102,6 +102,9 @@ pub struct Attachment {
     pub(crate) in_guest: Option<GuestDevice>,
     /// The host that may open the volume.
     pub host: Option<String>,
+    /// Where the VM is migrating, or has last migrated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) destination: Option<Destination>,
     /// How far it is.
     pub status: AttachStatus,
     /// Made by the compute service, which alone may change it.
@@ -112,6 +115,15 @@ pub struct Attachment {
     pub(crate) resized: bool,
     /// When it was created.
     pub created_ms: u64,
+}
+
+/// The host that may have a standby connection.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Destination {
+    pub(crate) host: String,
+    pub(crate) migration: Uuid,
+    /// The disk's epoch right after the source was fenced.
+    pub(crate) epoch: Option<u64>,
 }
 
 /// What the guest calls a volume.

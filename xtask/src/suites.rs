@@ -157,7 +157,7 @@ pub fn releases_of(suite: &str) -> impl Iterator<Item = released::Release> {
     released::RELEASES.into_iter().filter(move |release| {
         matches!(
             (suite, release.name),
-            ("faults", _) | ("machines", "0.2") | ("systems" | "chart" | "transfer", "0.3")
+            ("faults", _) | ("machines", "0.2" | "0.3") | ("systems" | "chart" | "transfer", "0.3")
         )
     })
 }

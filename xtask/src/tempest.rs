@@ -17,6 +17,9 @@ const API_TESTS: &str = r"^api\.(compute|network|volume)\.|^serial_tests\.api\."
 const SCENARIO_TESTS: &str =
     r"^scenario\.test_(minimum_basic|server_|snapshot_pattern|stamp_pattern|volume_boot_pattern)";
 
+const MOVE_TESTS: &str =
+    r"^api\.compute\..*(migrat|shelve)|^scenario\.test_(shelve_instance|network_advanced_server_ops.*migrat)";
+
 /// Where the suite is, and how it runs.
 #[derive(Args)]
 pub struct TempestArgs {
@@ -28,6 +31,9 @@ pub struct TempestArgs {
     /// The second run: the scenarios of compute and volumes, which log in to their VMs.
     #[arg(long)]
     scenarios: bool,
+    /// The third run: migration and shelving, on two hosts.
+    #[arg(long, conflicts_with = "scenarios")]
+    moves: bool,
     /// Only tests whose name matches this regular expression, such as `^api\.volume\.`.
     #[arg(long, value_name = "REGEX")]
     only: Option<String>,
@@ -57,6 +63,7 @@ pub fn run(args: &TempestArgs) -> anyhow::Result<()> {
     let here = root().join("tests/conformance/tempest");
     let (tests, list) = match args.scenarios {
         true => (SCENARIO_TESTS, "scenarios-expected.txt"),
+        false if args.moves => (MOVE_TESTS, "moves-expected.txt"),
         false => (API_TESTS, "api-expected.txt"),
     };
     let expected = Expected::read(&here.join(list))?;
@@ -71,7 +78,11 @@ pub fn run(args: &TempestArgs) -> anyhow::Result<()> {
     cloud.arg("--out").arg(&out);
     cloud.args(["--tests", args.only.as_deref().unwrap_or(tests)]);
     cloud.args([format!("--jobs={}", args.jobs), format!("--nodes={}", args.nodes)]);
-    step("tempest", cloud.args(args.scenarios.then_some("--log-in")))?;
+    cloud.args(args.moves.then_some("--moves"));
+    step(
+        "tempest",
+        cloud.args((args.scenarios || args.moves).then_some("--log-in")),
+    )?;
     let outcomes = Outcome::read_all(&std::fs::read_to_string(out.join("outcomes.tsv"))?);
     judge(&expected, &outcomes, args.only.is_some(), service_of)
 }

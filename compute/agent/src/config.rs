@@ -51,6 +51,8 @@ pub struct Config {
     /// How machines run.
     #[serde(default)]
     pub virt_type: VirtChoice,
+    /// A CPU model that all hosts can run, for live migration between different ones. Default: the host's own under KVM.
+    pub cpu_model: Option<String>,
     /// Which libvirtd starts them.
     #[serde(default)]
     pub libvirt: LibvirtChoice,
@@ -235,7 +237,7 @@ impl Config {
     #[must_use]
     pub fn datapath(&self) -> Settings {
         Settings {
-            folder: self.data().join("networks"),
+            folder: self.data().join(crate::data_folder::NETWORKS),
             cluster: self.cluster.clone(),
             tunnel_address: self.tunnel_address,
             physical_networks: self.physical_networks.clone(),

@@ -40,7 +40,7 @@ pub fn trim(log: &Path, before: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn end_of(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
+pub(crate) fn end_of(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
     let Some(mut file) = there(File::open(path))? else {
         return Ok(Vec::new());
     };

@@ -30,6 +30,7 @@ use uuid::Uuid;
 
 use crate::reconcile::Record;
 
+pub(crate) const NETWORKS: &str = "networks";
 /// The version of the JSON files.
 const VERSION: u32 = 1;
 /// The version of a record that release 0.2 must not rewrite. The fields are the same.
@@ -138,6 +139,10 @@ impl MachineFolder {
     #[must_use]
     pub fn disk(&self) -> PathBuf {
         self.0.join("disk.qcow2")
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
     }
 
     pub(crate) fn ephemeral_disk(&self) -> PathBuf {

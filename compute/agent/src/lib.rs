@@ -16,6 +16,8 @@
 //! - A disk is removed only if the VM's row says `deleted`, or by an operation, which runs once (`reconcile`).
 //! - If the agent or libvirtd is killed at any point, the agent compares actual with desired state and continues (`reconcile`,
 //!   `data_folder`).
+//!
+//! A migration receives a paused domain with its links up, and replaces obsolete disks, by the rules of `reconcile::migration`.
 
 pub mod agent;
 pub mod capacity;
@@ -31,6 +33,7 @@ pub mod folder_mark;
 mod free_space;
 pub mod images;
 pub mod join;
+pub mod lease;
 pub mod libvirtd;
 mod machine;
 mod metadata;

@@ -107,6 +107,9 @@ enum Do {
     /// What `run` starts for each attached volume
     #[command(hide = true)]
     Relay { folder: PathBuf },
+    /// What `run` starts while the host has protected VMs
+    #[command(hide = true)]
+    Lease { runtime: PathBuf },
 }
 
 fn main() -> ExitCode {
@@ -130,6 +133,10 @@ fn main() -> ExitCode {
         }
         Do::Stop { config, patience } => stop(&config, Duration::from_secs(patience)),
         Do::OwnLibvirtd { data, runtime } => supervise(&data, &runtime).map_err(Into::into),
+        Do::Lease { runtime } => {
+            start_logging(EnvFilter::new("info"));
+            halo_agent::lease::run(&runtime).context("cannot renew the lease")
+        }
         Do::Relay { folder } => {
             start_logging(EnvFilter::new("info"));
             halo_agent::relay::run(&folder).with_context(|| format!("the relay in {}", folder.display()))
@@ -288,6 +295,12 @@ async fn agent(config: &Config, libvirtd: &Libvirtd) -> anyhow::Result<Arc<Agent
         vlans: datapath::supports_vlans(),
     };
     let mut features = capabilities.features();
+    features.push(compute_protocol::migration::FEATURE.into());
+    features.push(
+        driver
+            .choose_cpu(config.cpu_model.clone())
+            .map_err(|problem| anyhow!(problem))?,
+    );
     features.extend(config.rabbitmq.as_ref().map(|_| broker::FEATURE.to_owned()));
     let host = Host::new(Parts {
         networks: Networks::new(Arc::new(Datapath::open(config.datapath())?), support),
@@ -330,6 +343,7 @@ fn stop(path: &Path, patience: Duration) -> anyhow::Result<()> {
     let ended = ending::end_all(&folder, &driver, &networks, patience)?;
     drop(driver);
     Relays::new(config.runtime(), std::env::current_exe()?, None).remove_all()?;
+    halo_agent::lease::end(&config.runtime())?;
     libvirtd.end()?;
     if ended != ending::Ended::default() {
         writeln!(io::stderr(), "{ended}")?;

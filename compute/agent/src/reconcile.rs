@@ -5,13 +5,16 @@
 //! - Only [`Next::Start`] starts a domain, and it first requests permission. A domain that already exists is never started.
 //! - A disk is removed only if the VM's row says `deleted`, or by an operation in the [`Journal`].
 //! - A VM that powered off by itself is not restarted until a user requests it.
+//! - A migration comes before all this; see `migration`.
 
 mod journal;
+mod migration;
 
 use compute_protocol::{Event, Machine, Power, Reboots, StopCause, Wanted};
 use serde::{Deserialize, Serialize};
 
 pub use journal::{Entry, Journal, OperationStep, Stage};
+pub use migration::{Attempt, MigrationStep};
 
 use crate::disks::Layout;
 
@@ -81,6 +84,9 @@ pub struct Record {
     pub layout: Layout,
     /// Its operations.
     pub journal: Journal,
+    /// Its migration, until the VM is this host's own or removed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub migration: Option<Attempt>,
     /// The [`DEVICES_VERSION`](crate::driver::DEVICES_VERSION) of its last start; 0 under release 0.2.
     pub devices: u32,
     /// A digest of what its config drive says; empty under release 0.2.
@@ -151,6 +157,8 @@ pub enum Next {
     Wait,
     /// Continue an operation.
     Operation(OperationStep),
+    /// Continue a migration.
+    Migration(MigrationStep),
     /// Stop its vCPUs.
     Pause,
     /// Let them run again.
@@ -214,6 +222,9 @@ pub(crate) fn has_local_data(machine: &Machine) -> bool {
 /// The next step for a machine.
 #[must_use]
 pub fn next(wish: &Machine, found: &Found) -> Next {
+    if let Some(next) = migration::next(wish, found) {
+        return next;
+    }
     match wish.wanted {
         Wanted::Deleted if found.folder && is_stale_removal(wish, found.record.generation) => Next::Wait,
         Wanted::Deleted if found.folder || found.power.is_some() => Next::Remove,

@@ -27,9 +27,9 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The relays of this host, including those that an earlier agent started.
 pub struct Relays {
-    runtime: PathBuf,
-    program: PathBuf,
-    ca_pem: Option<String>,
+    pub(crate) runtime: PathBuf,
+    pub(crate) program: PathBuf,
+    pub(crate) ca_pem: Option<String>,
     /// By attachment.
     children: Mutex<BTreeMap<Uuid, Child>>,
 }
@@ -131,7 +131,7 @@ impl Relays {
         Ok(())
     }
 
-    fn vm_folder(&self, vm: Uuid) -> PathBuf {
+    pub(crate) fn vm_folder(&self, vm: Uuid) -> PathBuf {
         self.runtime.join(format!("{PREFIX}{vm}"))
     }
 

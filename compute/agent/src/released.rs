@@ -44,6 +44,7 @@ fn understood(text: &str) -> Value {
         runtime: _,
         virt_type,
         libvirt,
+        cpu_model,
         vcpus,
         memory_mib,
         disk_gib,
@@ -57,7 +58,7 @@ fn understood(text: &str) -> Value {
     } = config;
     json!({
         "cluster": cluster, "host": host, "compute": compute, "key_file": key_file, "ca_file": ca_file,
-        "data": data, "runtime": runtime,
+        "data": data, "runtime": runtime, "cpu_model": cpu_model,
         "virt_type": format!("{virt_type:?}").to_lowercase(), "libvirt": format!("{libvirt:?}").to_lowercase(),
         "vcpus": vcpus, "memory_mib": memory_mib, "disk_gib": disk_gib, "image_cache_gib": image_cache_gib, "log": log,
         "tunnel_address": tunnel_address, "physical_networks": physical_networks,

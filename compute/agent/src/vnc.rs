@@ -63,7 +63,7 @@ async fn open(host: &Host, machine: Uuid, device: Device, session: Option<Uuid>)
 }
 
 /// Goes through a file descriptor: the path may be too long for a socket address, and QEMU could put a symlink there.
-async fn connect(path: PathBuf) -> std::io::Result<UnixStream> {
+pub(crate) async fn connect(path: PathBuf) -> std::io::Result<UnixStream> {
     let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let file = blocking(move || rustix::fs::open(path, flags, Mode::empty())).await?;
     UnixStream::connect(format!("/proc/self/fd/{}", file.as_raw_fd())).await

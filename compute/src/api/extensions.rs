@@ -44,7 +44,11 @@ const EXTENSIONS: &[(&str, &str, &str)] = &[
     ("os-instance-actions", "InstanceActions", "A server's action log"),
     ("os-keypairs", "Keypairs", "SSH keys"),
     ("os-lock-server", "LockServer", "Locking servers"),
-    ("os-migrations", "Migrations", "Lists of resizes and evacuations"),
+    (
+        "os-migrations",
+        "Migrations",
+        "Lists of migrations, resizes and evacuations",
+    ),
     ("os-multiple-create", "MultipleCreate", "Several servers in one request"),
     ("os-networks", "Networks", "Networks"),
     ("os-pause-server", "PauseServer", "Pausing servers"),

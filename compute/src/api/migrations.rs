@@ -1,4 +1,4 @@
-//! The list of resizes, cold migrations and evacuations.
+//! The list of resizes, migrations and evacuations.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -19,7 +19,8 @@ const PAGE_MAX: usize = 1000;
 /// Migrations that one request reads.
 const READ_MAX: usize = 100_000;
 /// Each parameter with its first microversion.
-const PARAMETERS: [(&str, u16); 12] = [
+const PARAMETERS: [(&str, u16); 13] = [
+    ("reasons", 1),
     ("hidden", 1),
     ("host", 1),
     ("instance_uuid", 1),
@@ -67,7 +68,15 @@ pub(super) async fn list(call: Arc<Call>) -> Result<Answer, Refusal> {
             answer["migrations_links"] = next_page(&call, &last.id.to_string());
         }
     }
-    answer["migrations"] = list.iter().map(|migration| show(migration, version)).collect();
+    // Only on request, because clients check responses against Nova's schema.
+    let with_reason = |migration: &Migration| {
+        let mut shown = show(migration, version);
+        if call.filter("reasons").is_some() {
+            shown["reason"] = json!(migration.reason);
+        }
+        shown
+    };
+    answer["migrations"] = list.iter().map(with_reason).collect();
     Ok(Answer::ok(answer))
 }
 
@@ -93,7 +102,9 @@ fn filter(list: &mut Vec<Migration>, name: &str, wanted: &str) -> Result<(), Ref
 }
 
 fn kind(migration: &Migration) -> &'static str {
-    if migration.is_cold_migration {
+    if migration.is_live {
+        "live-migration"
+    } else if migration.is_cold_migration {
         "migration"
     } else if migration.source == migration.destination {
         "resize"
@@ -102,10 +113,14 @@ fn kind(migration: &Migration) -> &'static str {
     }
 }
 
-fn show(migration: &Migration, version: Version) -> Value {
+pub(super) fn number(migration: &Migration) -> u32 {
+    migration.id.as_fields().0 >> 1
+}
+
+pub(super) fn show(migration: &Migration, version: Version) -> Value {
     // Clients expect the integers of Nova's database.
     let mut shown = json!({
-        "id": migration.id.as_fields().0 >> 1,
+        "id": number(migration),
         "old_instance_type_id": migration.old_flavor.parse::<u32>().ok(),
         "new_instance_type_id": migration.new_flavor.parse::<u32>().ok(),
         "instance_uuid": migration.server,

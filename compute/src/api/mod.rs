@@ -27,6 +27,7 @@ mod proxies;
 mod quotas;
 mod remote_consoles;
 mod server_groups;
+mod server_migrations;
 mod server_parts;
 mod servers;
 mod show;
@@ -194,7 +195,10 @@ openstack::routes! {
     GET "/v2.1/servers/{server_id}/os-volume_attachments/{volume_id}" ComputeReadServer => volume_attachments::show,
     PUT "/v2.1/servers/{server_id}/os-volume_attachments/{volume_id}" ComputeWriteServer => volume_attachments::update,
     DELETE "/v2.1/servers/{server_id}/os-volume_attachments/{volume_id}" ComputeWriteServer => volume_attachments::delete,
-    GET "/v2.1/servers/{server_id}/migrations" ComputeReadServer => server_parts::migrations,
+    GET "/v2.1/servers/{server_id}/migrations" ComputeReadServer => server_migrations::list,
+    GET "/v2.1/servers/{server_id}/migrations/{migration_id}" ComputeAdministerServer => server_migrations::show,
+    DELETE "/v2.1/servers/{server_id}/migrations/{migration_id}" ComputeAdministerServer => server_migrations::abort,
+    POST "/v2.1/servers/{server_id}/migrations/{migration_id}/action" ComputeAdministerServer => server_migrations::force_complete,
     GET "/v2.1/servers/{server_id}/os-server-password" ComputeReadServer => edit::password::show,
     DELETE "/v2.1/servers/{server_id}/os-server-password" ComputeWriteServer => edit::password::clear,
     GET "/v2.1/servers/{server_id}/topology" ComputeReadServer => server_parts::topology,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use openstack::{Answer, Refusal};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::Call;
 use super::servers::visible;
@@ -33,16 +33,8 @@ pub(super) async fn tag(call: Arc<Call>) -> Result<Answer, Refusal> {
     }
 }
 
-/// Responds with a document that is the same for every VM.
-async fn always(call: &Call, document: Value) -> Result<Answer, Refusal> {
-    visible(call).await.map(|_| Answer::ok(document))
-}
-
-pub(super) async fn migrations(call: Arc<Call>) -> Result<Answer, Refusal> {
-    always(&call, json!({ "migrations": [] })).await
-}
-
 /// No VM has NUMA nodes.
 pub(super) async fn topology(call: Arc<Call>) -> Result<Answer, Refusal> {
-    always(&call, json!({ "nodes": [], "pagesize_kb": null })).await
+    visible(&call).await?;
+    Ok(Answer::ok(json!({ "nodes": [], "pagesize_kb": null })))
 }

@@ -12,7 +12,7 @@ use crate::rows::{Action, Event, Keypair, Mapping, Server};
 use crate::state::VmState;
 
 /// Statuses with which a progress is shown. Nobody measures one here.
-const WITH_PROGRESS: [&str; 5] = ["ACTIVE", "BUILD", "REBUILD", "RESIZE", "VERIFY_RESIZE"];
+const WITH_PROGRESS: [&str; 6] = ["ACTIVE", "BUILD", "MIGRATING", "REBUILD", "RESIZE", "VERIFY_RESIZE"];
 
 /// What an operator sees of a machine, and nobody else.
 pub(crate) struct Behind {

@@ -91,7 +91,12 @@ impl Server {
             ("vm.memory", size.memory_mib),
             ("vm.disk", size.disk_gib),
         ];
-        Some(Holding::new(self.id, &self.project, self.launched_ms?, &amounts))
+        Some(Holding::new(
+            self.id,
+            &self.project,
+            self.launched_ms?,
+            if self.is_offloaded() { &[] } else { &amounts },
+        ))
     }
 }
 

@@ -80,6 +80,10 @@ pub struct HostInfo {
     pub disabled_reason: Option<String>,
     /// An operator has declared it off.
     pub forced_down: bool,
+    /// Its servers are being moved away.
+    pub draining: bool,
+    /// Its protected servers restart elsewhere.
+    pub lost: bool,
     /// What its agent last told this process.
     pub live: Option<Live>,
 }
@@ -212,6 +216,8 @@ impl Compute {
                 disabled: host.row.disabled,
                 disabled_reason: host.row.disabled_reason.clone(),
                 forced_down: host.row.forced_down,
+                draining: host.row.drain.is_some_and(|drain| drain.is_running),
+                lost: host.row.loss_stage() == Some(crate::rows::LossStage::Fenced),
                 room: host.row.room,
                 features: host.row.features.clone(),
                 name: host.name,

@@ -10,11 +10,12 @@ use compute_protocol::{
 use ledger::LedgerError;
 use uuid::Uuid;
 
-use crate::rows::{Assignment, DesiredState, OperationKind, Server, Stored, encode, names, stored};
+use crate::maintenance::Policy;
+use crate::rows::{Assignment, DesiredState, OperationKind, Server, ShelveStage, Stored, encode, names, stored};
 use crate::service::Compute;
 
 /// VMs of one host.
-const HERE_MAX: usize = 100_000;
+pub(crate) const HERE_MAX: usize = 100_000;
 
 impl Compute {
     /// What changed after `after`; `revision` is known to be complete.
@@ -31,7 +32,7 @@ impl Compute {
             ..State::default()
         };
         let (mut bytes, mut networks) = (0, BTreeMap::new());
-        let network = self.network.current().await?;
+        let (network, policy) = tokio::try_join!(self.network.current(), self.restart_policy())?;
         // What one entry wrote has one revision, and the next poll asks for what is behind it: so it is told whole.
         for entry in changed.chunk_by(|(_, one), (_, other)| one.version == other.version) {
             if bytes > STATE_BYTES_MAX / 2 || state.machines.len() + entry.len() > MACHINES_MAX {
@@ -40,9 +41,12 @@ impl Compute {
                 break;
             }
             for (id, assignment) in entry {
-                if let Some(mut machine) = self.machine(host, *id, assignment, &network).await? {
+                if let Some(mut machine) = self.machine(host, *id, assignment, &network, policy.row).await? {
                     let mut ports = network.ports_of(*id);
-                    ports.retain(|port| port.binding().is_some_and(|binding| binding.host == host));
+                    ports.retain(|port| {
+                        port.binding()
+                            .is_some_and(|binding| binding.host == host || binding.destination.as_deref() == Some(host))
+                    });
                     machine.ports = ports.iter().copied().filter_map(nic).collect();
                     bytes += encode(&machine).len();
                     networks.extend(
@@ -65,6 +69,7 @@ impl Compute {
         id: Uuid,
         assignment: &Stored<Assignment>,
         network: &network::State,
+        policy: Policy,
     ) -> Result<Option<Machine>, LedgerError> {
         if assignment.row.left {
             let wanted = match assignment.row.evacuated {
@@ -75,7 +80,11 @@ impl Compute {
             };
             return Ok(Some(leaving(id, assignment, wanted)));
         }
-        let Some(Stored { row: server, .. }) = self.server(id).await?.filter(|server| server.row.is_on(host)) else {
+        let Some(Stored { row: server, .. }) = self
+            .server(id)
+            .await?
+            .filter(|server| server.row.is_on(host) || server.row.destination() == Some(host))
+        else {
             return Ok(None);
         };
         // The row has changed since, and its own revision follows. One revision must never carry two desired states.
@@ -84,6 +93,9 @@ impl Compute {
         }
         if server.awaits_power_off() {
             return Ok(Some(leaving(id, assignment, Wanted::Evacuated)));
+        }
+        if server.shelve_stage() == Some(ShelveStage::Remove) {
+            return Ok(Some(leaving(id, assignment, Wanted::Deleted)));
         }
         let Some(volumes) = self.volumes_for_host(&server, host) else {
             return Ok(None);
@@ -99,13 +111,15 @@ impl Compute {
         let user_data = user_data.map(|data| String::from_utf8_lossy(&data.value).split_whitespace().collect());
         let image = match server.image.is_volume() {
             true => no_image(),
-            false => self.image_for_host(&server.image, host),
+            false => self.image_for_host(server.root_image(), host),
         };
         let is_unrescuing = server.operation_kind() == Some(&OperationKind::Unrescue);
         let rescue = server.rescue.as_ref().filter(|_| !is_unrescuing);
         Ok(Some(Machine {
             rescue: rescue.map(|image| self.image_for_host(image, host)),
             operation: self.operation(&server, host),
+            migration: server.migration_for(host),
+            lease: policy.lease(&server),
             volumes,
             tagged: tagged(&server, network),
             ..machine(server, assignment.version, image, user_data)
@@ -126,8 +140,11 @@ impl Compute {
                     upload: self.snapshot_upload(image, host),
                 },
                 OperationKind::Rebuild { .. } => Kind::Rebuild,
-                OperationKind::Leave(_) => return None,
-                OperationKind::Evacuate | OperationKind::Arrive { .. } => Kind::Evacuate,
+                OperationKind::Shelve(ShelveStage::Upload) => Kind::Snapshot {
+                    upload: self.snapshot_upload(server.shelf.as_ref()?.snapshot?, host),
+                },
+                OperationKind::Transfer(_) | OperationKind::Shelve(_) | OperationKind::Leave(_) => return None,
+                OperationKind::Unshelve | OperationKind::Evacuate | OperationKind::Arrive { .. } => Kind::Evacuate,
                 OperationKind::Resize => Kind::Resize,
                 OperationKind::ConfirmResize => Kind::ConfirmResize,
                 OperationKind::RevertResize => Kind::RevertResize,
@@ -177,7 +194,11 @@ fn machine(server: Server, revision: u64, image: Image, user_data: Option<String
         _ => &server.flavor,
     };
     let (placement, zone) = (server.placement.as_ref(), server.host_zone().to_owned());
-    let wish = server.pending_move().map_or(server.wish, |_| DesiredState::Stop);
+    let cold = server.pending_transfer().and_then(|transfer| transfer.cold.as_ref());
+    let wish = server
+        .pending_move()
+        .or(cold)
+        .map_or(server.wish, |_| DesiredState::Stop);
     let keys = server
         .key
         .map(|key| compute_protocol::keys::pack(&key.name, &key.public));
@@ -213,6 +234,8 @@ fn machine(server: Server, revision: u64, image: Image, user_data: Option<String
         guest_password: server.guest_password,
         rescue: None,
         operation: None,
+        migration: None,
+        lease: None,
         image,
         keys: keys.unwrap_or_default(),
         user_data,
@@ -251,6 +274,8 @@ fn leaving(id: Uuid, assignment: &Stored<Assignment>, wanted: Wanted) -> Machine
         guest_password: None,
         rescue: None,
         operation: None,
+        migration: None,
+        lease: None,
         image: no_image(),
         keys: Vec::new(),
         user_data: None,

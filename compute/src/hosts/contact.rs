@@ -43,6 +43,9 @@ struct Contact {
     live: Option<Live>,
     /// Where its last poll came from.
     address: Option<std::net::IpAddr>,
+    /// When its last request arrived, and its last one for a lease. A held poll says nothing about a host without power.
+    requested: Option<Instant>,
+    leased: Option<Instant>,
     /// That of its last poll.
     timeline: u64,
 }
@@ -98,6 +101,28 @@ impl Contacts {
             contact.features.clone_from(&poll.features);
             contact.live = Live::of(poll);
         }
+    }
+
+    pub(crate) fn note_request(&self, host: &str, is_for_lease: bool) {
+        let mut hosts = self.hosts.lock();
+        let contact = hosts.entry(host.to_owned()).or_default();
+        contact.requested = Some(Instant::now());
+        contact.leased = contact.requested.filter(|_| is_for_lease).or(contact.leased);
+    }
+
+    /// The time since a host's last request, and whether it was renewing a lease until then.
+    pub(crate) fn quiet(&self, host: &str) -> (Duration, bool) {
+        let (requested, leased) = self
+            .hosts
+            .lock()
+            .get(host)
+            .map(|contact| (contact.requested, contact.leased))
+            .unwrap_or_default();
+        let requested = requested.unwrap_or(self.began);
+        (
+            requested.elapsed(),
+            leased.is_some_and(|leased| requested - leased < SILENT_AFTER / 3),
+        )
     }
 
     pub(crate) fn keep_address(&self, host: &str, address: Option<std::net::IpAddr>) {

@@ -9,7 +9,9 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
 use compute_protocol::bounds::{ANSWER_BYTES_MAX, POLL_BYTES_MAX, REPORT_BYTES_MAX};
-use compute_protocol::{ANSWER_PATH, Answer, POLL_PATH, Poll, REPORT_PATH, Report, is_host_name, plan, vnc};
+use compute_protocol::{
+    ANSWER_PATH, Answer, POLL_PATH, Poll, REPORT_PATH, Report, is_host_name, lease, migration, plan, vnc,
+};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, StatusCode};
 use ledger::LedgerError;
@@ -75,6 +77,11 @@ pub(crate) fn router(compute: Arc<Compute>) -> Router {
         .route(REPORT_PATH, post(report))
         .route(ANSWER_PATH, post(answer))
         .route(plan::PATH, post(network))
+        .route(lease::PATH, post(renew_lease))
+        .route(
+            &format!("{}/{{server}}/{{migration}}", migration::PATH),
+            get(migration_tunnel),
+        )
         .route(&format!("{}/{{session}}", vnc::PATH), get(vnc_tunnel))
         .with_state(api)
         .merge(joining)
@@ -124,6 +131,33 @@ async fn vnc_tunnel(
         true => accepted,
         false => StatusCode::NOT_FOUND.into_response(),
     })
+}
+
+async fn renew_lease(State(api): State<HostsApi>, request: Request) -> Result<Response, Refused> {
+    let _place = api.places.try_acquire().map_err(|_| Refused::Busy)?;
+    let (host, request) = read(&api.compute, request, REPORT_BYTES_MAX).await?;
+    Ok(json(&api.compute.renew_lease(&host, request).await?))
+}
+
+async fn migration_tunnel(
+    State(api): State<HostsApi>,
+    Path((server, id)): Path<(uuid::Uuid, uuid::Uuid)>,
+    head: http::request::Parts,
+) -> Result<Response, Refused> {
+    let _place = api.places.try_acquire().map_err(|_| Refused::Busy)?;
+    let host = authenticate(&api.compute, &head.headers).await?.row.name;
+    let Some(role) = api.compute.tunnel_role(&host, server, id).await? else {
+        return Ok((Extension(Known), StatusCode::NOT_FOUND).into_response());
+    };
+    let upgrade = http_server::Upgrade::requested(&head, migration::PROTOCOL)
+        .ok_or_else(|| Refused::Unreadable("it has no Upgrade header".to_owned()))?;
+    let accepted = upgrade.response();
+    Ok(
+        match api.compute.clone().join_tunnel(host, (server, id), role, upgrade).await {
+            true => accepted,
+            false => (Extension(Known), StatusCode::NO_CONTENT).into_response(),
+        },
+    )
 }
 
 /// Who asks, and what. The body of a stranger is not read.

@@ -118,7 +118,7 @@ impl Compute {
             name: name.clone(),
             row: row.clone(),
             aggregates: aggregates.clone(),
-            alive: !row.forced_down && self.contacts.lives(name),
+            alive: !row.is_fenced() && self.contacts.lives(name),
             failed_projects: self.contacts.failed_projects(name),
             connections: network.host_features(name),
             most: row.room.map_or_else(Amount::default, Amount::within),

@@ -16,6 +16,7 @@ mod survey;
 mod sweep;
 
 pub use admin::{HostError, HostInfo, Invitation};
+pub(crate) use assignments::HERE_MAX;
 pub(crate) use contact::Contacts;
 pub use delayed_starts::Confirmed;
 pub(crate) use delayed_starts::is_delayed_start;

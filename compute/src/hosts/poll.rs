@@ -32,6 +32,7 @@ impl Compute {
         }
         self.contacts.keep(name, poll);
         self.note(host, poll).await?;
+        Box::pin(self.heard(host, false)).await?;
         let timeline = self.ledger.timeline().await?;
         if timeline != host.row.surveyed_in {
             self.survey(&host.row, &poll.machines, timeline).await?;

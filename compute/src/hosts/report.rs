@@ -14,6 +14,20 @@ use crate::volumes::host::failed_request;
 impl Compute {
     /// What the rows say to a report. The agent repeats a report that was not answered.
     pub(crate) async fn report(&self, host: &str, report: &Report) -> Result<Verdict, LedgerError> {
+        let is_accepted = match &report.event {
+            Event::Migration { id, stage } => {
+                Some(Box::pin(self.report_migration(host, report.machine, *id, stage)).await?)
+            }
+            Event::Leased { policy, revision } => {
+                Some(Box::pin(self.confirm_lease(host, report.machine, *policy, *revision)).await?)
+            }
+            _ => None,
+        };
+        match is_accepted {
+            Some(true) => return self.accepted(host, report.machine).await,
+            Some(false) => return Ok(refused("the VM's desired state has changed")),
+            None => {}
+        }
         if report.event == Event::Starting && !self.contacts.is_current(host, report.agent) {
             return Ok(refused("another agent of this host polled more recently; poll first"));
         }
@@ -32,7 +46,7 @@ impl Compute {
     /// None if the VM's row changed meanwhile.
     async fn try_report(&self, host: &str, report: &Report) -> Result<Option<Verdict>, LedgerError> {
         let Some(server) = self.server(report.machine).await? else {
-            return Ok(Some(self.left(host, report).await?));
+            return Ok(Some(self.left(host, report, false).await?));
         };
         match report.event {
             Event::Running => self.contacts.keep_start(host, &server.row.project, true),
@@ -57,12 +71,7 @@ impl Compute {
         };
         let (destination, after) = match outcome {
             Outcome::Refused(_) if !server.row.is_on(host) => {
-                // The old VM is off, and its host has none of its data.
-                if report.event == Event::Evacuated && server.row.has_only_volumes() {
-                    self.drop_copy(host, report.machine).await?;
-                    return Ok(Some(self.accepted(host, report.machine).await?));
-                }
-                return Ok(Some(self.left(host, report).await?));
+                return Ok(Some(self.left(host, report, server.row.has_only_volumes()).await?));
             }
             Outcome::Refused(why) => return Ok(Some(refused(why))),
             Outcome::Known => {
@@ -184,12 +193,22 @@ impl Compute {
     }
 
     /// A report about a machine that is not, or no longer, on this host: that nothing is left of it ends the matter.
-    async fn left(&self, host: &str, report: &Report) -> Result<Verdict, LedgerError> {
+    async fn left(&self, host: &str, report: &Report, has_only_volumes: bool) -> Result<Verdict, LedgerError> {
+        let name = names::assignment(host, report.machine);
+        // Since a late report, the VM may have run on this host again. Then the host must not get its lease back.
+        let current = self.ledger.get::<Assignment>(&name).await?;
+        if current.is_some_and(|current| current.row.generation > report.generation) {
+            return Ok(refused("the VM's desired state has changed"));
+        }
+        // The old VM is off, and its host has none of its data.
+        if report.event == Event::Evacuated && has_only_volumes {
+            self.drop_copy(host, report.machine).await?;
+            return self.accepted(host, report.machine).await;
+        }
         if report.event == Event::Deleted {
             // An operator may have removed an evacuated copy on the host itself.
             self.drop_copy(host, report.machine).await?;
         }
-        let name = names::assignment(host, report.machine);
         let left: Option<Stored<Assignment>> = self.ledger.get(&name).await?;
         let is_copy = left.as_ref().is_some_and(|left| left.row.evacuated);
         match report.event {

@@ -20,10 +20,10 @@ use ledger::{LedgerError, retry};
 use crate::entry::Entry;
 use crate::operations::{finish, move_to};
 use crate::report::mark_running;
-use crate::rows::{Assignment, DesiredState, Host, Server, Stored, Surveyed, names};
+use crate::rows::{Assignment, DesiredState, Host, Placement, Server, Stored, Surveyed, names};
 use crate::schedule::Amount;
 use crate::service::Compute;
-use crate::state::PowerState;
+use crate::state::{PowerState, VmState};
 
 /// The timeline in which all hosts have reported.
 const SURVEYED: &[u8] = b"surveyed";
@@ -66,12 +66,38 @@ fn surveyed(vm: &Observed, timeline: u64) -> Surveyed {
 fn caught_up(server: &Server, vm: &Observed, timeline: u64) -> Server {
     let mut after = server.clone();
     after.surveyed = Some(surveyed(vm, timeline));
+    if server.shelve_stage().is_some()
+        && server
+            .placement
+            .as_ref()
+            .is_some_and(|at| at.generation < vm.generation)
+    {
+        after = unshelved(&after, vm);
+    }
     after.reboots.soft = after.reboots.soft.max(vm.reboots.soft);
     after.reboots.hard = after.reboots.hard.max(vm.reboots.hard);
     if let Some(placement) = after.placement.as_mut().filter(|at| at.generation < vm.generation) {
         placement.generation = vm.generation + 1;
     }
     after
+}
+
+/// The row of a server that was unshelved in the lost changes.
+fn unshelved(server: &Server, vm: &Observed) -> Server {
+    let (wish, state, power) = match is_on(vm) {
+        true => (DesiredState::Run, VmState::Active, PowerState::Running),
+        false => (DesiredState::Stop, VmState::Stopped, PowerState::Shutdown),
+    };
+    Server {
+        wish,
+        state,
+        power,
+        shelf: None,
+        operation: None,
+        task: None,
+        has_stale_caches: !server.volumes.is_empty(),
+        ..server.clone()
+    }
 }
 
 /// The row of a server that moved to `host` in the lost changes.
@@ -82,6 +108,7 @@ fn moved(server: &Server, host: &str, vm: &Observed, timeline: u64) -> Server {
         ..server.clone()
     };
     finish(&mut after, Err(MOVED), vm.power);
+    after.copies.retain(|copy| copy != host);
     after.copies.extend(server.placement.as_ref().map(|at| at.host.clone()));
     move_to(&mut after, host);
     if let Some(placement) = &mut after.placement {
@@ -176,6 +203,29 @@ impl Compute {
         let name = host.name.as_str();
         retry(|| async {
             let server = self.server(vm.id).await?;
+            let shelved = server.as_ref().filter(|server| {
+                server.row.is_offloaded()
+                    && server
+                        .row
+                        .shelf
+                        .as_ref()
+                        .is_some_and(|shelf| shelf.generation < vm.generation)
+            });
+            if let Some(server) = shelved.filter(|_| host.added_in != timeline) {
+                let (mut after, mut entry) = (unshelved(&server.row, vm), Entry::default());
+                after.placement = Some(Placement {
+                    host: name.to_owned(),
+                    generation: vm.generation + 1,
+                    started: true,
+                    has_run: true,
+                    failures: 0,
+                });
+                if let Some(view) = self.hosts().await?.iter().find(|view| view.name == name) {
+                    after.scheduling.set_host_zone(view.zone());
+                }
+                entry.change_server(server, &after);
+                return self.committed(entry).await.map(|_| None);
+            }
             let Some(mut server) = server.filter(|server| server.row.placement.is_some()) else {
                 return Ok(Some(true));
             };

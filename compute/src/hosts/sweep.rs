@@ -39,6 +39,7 @@ impl Compute {
                 self.watch_snapshots(),
                 self.watch_volumes(),
                 self.watch_restores(),
+                Box::pin(self.maintain_hosts()),
                 self.maintain_history(),
                 self.network.follow(),
                 self.network.sweep_deleted_projects()

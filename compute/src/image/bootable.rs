@@ -108,7 +108,11 @@ impl Compute {
     }
 }
 
-pub(super) fn reader_of(project: &str) -> TokenContext {
+pub(crate) fn reader_of(project: &str) -> TokenContext {
+    acting_in(project, &["reader"])
+}
+
+pub(super) fn acting_in(project: &str, roles: &[&str]) -> TokenContext {
     let project = ProjectRef {
         id: project.to_owned(),
         name: String::new(),
@@ -117,7 +121,7 @@ pub(super) fn reader_of(project: &str) -> TokenContext {
             name: String::new(),
         },
     };
-    TokenContext::vouched("compute", Scope::Project(project), &["reader"])
+    TokenContext::vouched("compute", Scope::Project(project), roles)
 }
 
 fn command_line(image: &ImageFacts) -> Result<Option<String>, Refusal> {

@@ -13,6 +13,7 @@ use openstack::{LocalRequest, Refusal};
 use serde_json::Value;
 use uuid::Uuid;
 
+pub(crate) use self::bootable::reader_of;
 pub use self::snapshot::SnapshotImage;
 pub(crate) use self::volume_backed::{MAPPINGS_PROPERTY, bootable_volume, source_image};
 

@@ -11,15 +11,16 @@ use std::time::Duration;
 
 use compute_protocol::{Bus, CDROM_BUS, Choice, Hardware, Upload};
 use ledger::LedgerError;
-use openstack::Refusal;
+use openstack::{LocalRequest, Refusal};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use store::RecordCondition;
 use uuid::Uuid;
 
-use super::bootable::reader_of;
+use super::bootable::{acting_in, reader_of};
 use crate::entry::Entry;
 use crate::hardware::{self, DiskLayout};
+use crate::operations::Request;
 use crate::rows::{OperationKind, Server, Stored, Verb, stored_rows};
 use crate::servers::Origin;
 use crate::service::Compute;
@@ -57,11 +58,34 @@ struct Pending {
     requested_ms: u64,
     /// The request has ended, so the server has the operation or will never have it.
     submitted: bool,
+    /// The project, if the image is for shelving. Then it is deleted, even with its data, once the server no longer needs it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    shelved_by: Option<String>,
 }
 
 impl Pending {
     fn name(&self) -> Vec<u8> {
         format!("{PREFIX}{}", self.image).into_bytes()
+    }
+}
+
+fn shelved_image(server: &Server) -> Option<Uuid> {
+    server.shelf.as_ref()?.snapshot
+}
+
+impl Entry {
+    /// Has the image of a server deleted that is no longer shelved.
+    pub(crate) fn track_shelf(&mut self, before: &Server, after: Option<&Server>) {
+        if let Some(image) = shelved_image(before).filter(|image| after.and_then(shelved_image) != Some(*image)) {
+            let pending = Pending {
+                image,
+                server: before.id,
+                requested_ms: 0,
+                submitted: true,
+                shelved_by: Some(before.project.clone()),
+            };
+            self.put(pending.name(), RecordCondition::Any, &pending);
+        }
     }
 }
 
@@ -75,12 +99,35 @@ impl Compute {
         origin: &Origin,
     ) -> Result<Uuid, Refusal> {
         self.check_snapshot(server).await?;
+        self.take_snapshot(server, name, metadata, false, origin).await
+    }
+
+    pub(crate) async fn snapshot_to_shelve(&self, server: &Server, origin: &Origin) -> Result<(), Refusal> {
+        self.take_snapshot(
+            server,
+            &format!("{:.240}-shelved", server.name),
+            BTreeMap::new(),
+            true,
+            origin,
+        )
+        .await
+        .map(drop)
+    }
+
+    async fn take_snapshot(
+        &self,
+        server: &Server,
+        name: &str,
+        metadata: BTreeMap<String, String>,
+        is_for_shelf: bool,
+        origin: &Origin,
+    ) -> Result<Uuid, Refusal> {
         let base = self.visible_image(&reader_of(&server.project), server.image.id).await?;
         let mut properties = inherited(server, base.map(|base| base.properties).unwrap_or_default());
         properties.insert("user_id".into(), origin.user.clone());
         properties.extend(metadata);
         let id = self.ledger.new_id();
-        let image = SnapshotImage {
+        let mut image = SnapshotImage {
             project: server.project.clone(),
             fields: json!({
                 "id": id, "name": name, "visibility": "private", "disk_format": "qcow2", "container_format": "bare",
@@ -88,7 +135,11 @@ impl Compute {
             }),
             properties,
         };
+        if is_for_shelf {
+            image.fields["protected"] = true.into();
+        }
         let mut pending = Pending {
+            shelved_by: is_for_shelf.then(|| server.project.clone()),
             image: id,
             server: server.id,
             requested_ms: self.ledger.now_ms(),
@@ -108,6 +159,10 @@ impl Compute {
             return Ok(id);
         }
         let begun = match self.images.create_snapshot(&image).await {
+            Ok(()) if is_for_shelf => self
+                .operate(server, Request::Shelve { snapshot: Some(id) }, origin, |_, _| ())
+                .await
+                .map(|_| id),
             Ok(()) => self.begin_snapshot(server.id, id, origin).await.map(|_| id),
             // Nova's status for an exceeded quota.
             Err(Refusal::TooLarge(why)) => Err(Refusal::Forbidden(why)),
@@ -155,10 +210,44 @@ impl Compute {
         if self.server(pending.server).await?.is_some_and(in_progress) {
             return Ok(());
         }
-        self.images.settle_snapshot(pending.image).await?;
         let mut entry = Entry::default();
+        match (&pending.shelved_by, self.server(pending.server).await?) {
+            (None, _) => self.images.settle_snapshot(pending.image).await?,
+            // The entry that ends the shelving writes the record again.
+            (_, Some(server)) if shelved_image(&server.row) == Some(pending.image) => {
+                entry.check(crate::rows::names::server(pending.server), server.unchanged())
+            }
+            (Some(project), _) => self.delete_protected(project, pending.image).await?,
+        }
         entry.changes.remove(pending.name(), expect);
         self.committed(entry).await?;
+        Ok(())
+    }
+
+    async fn delete_protected(&self, project: &str, image: Uuid) -> Result<(), Refusal> {
+        let (caller, parameters) = (
+            std::sync::Arc::new(acting_in(project, &["member", "reader"])),
+            &[image.to_string()],
+        );
+        let unprotect = json!([{ "op": "replace", "path": "/protected", "value": false }]);
+        for (route, body) in [
+            ("PATCH /v2/images/{image_id}", unprotect),
+            ("DELETE /v2/images/{image_id}", Value::Null),
+        ] {
+            let (id, request) = (
+                format!("req-{}", self.ledger.new_id()),
+                LocalRequest {
+                    route,
+                    parameters,
+                    query: Vec::new(),
+                    body,
+                },
+            );
+            match self.images.send(caller.clone(), &id, request).await {
+                Err(refusal) if refusal.status().is_server_error() => return Err(refusal),
+                _ => {}
+            }
+        }
         Ok(())
     }
 

@@ -70,6 +70,11 @@ pub(crate) enum Verb {
     Migrate,
     AttachVolume,
     DetachVolume,
+    LiveMigration,
+    LiveMigrationAbort,
+    LiveMigrationForceComplete,
+    Shelve,
+    Unshelve,
 }
 
 /// A part of an action, and how long it took.
@@ -109,6 +114,11 @@ impl Verb {
             Self::Unrescue => "unrescue",
             Self::Evacuate => "evacuate",
             Self::Migrate => "migrate",
+            Self::LiveMigration => "live-migration",
+            Self::LiveMigrationAbort => "live_migration_cancel",
+            Self::LiveMigrationForceComplete => "live_migration_force_complete",
+            Self::Shelve => "shelve",
+            Self::Unshelve => "unshelve",
             Self::AttachVolume => "attach_volume",
             Self::DetachVolume => "detach_volume",
         }

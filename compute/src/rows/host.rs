@@ -38,6 +38,44 @@ pub(crate) struct Host {
     /// The same once it ran no VM that belongs elsewhere.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(crate) surveyed_in: u64,
+    /// Its last drain, until it is enabled again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) drain: Option<Drain>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) loss: Option<Loss>,
+    /// It was forced down, and may still run VMs that were evacuated.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) was_down: bool,
+    /// The id of the policy with which it was last sent all its VMs.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) restart_policy: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Drain {
+    pub(crate) id: uuid::Uuid,
+    /// The host's servers at the start.
+    pub(crate) total: u32,
+    pub(crate) allows_restart: bool,
+    pub(crate) is_running: bool,
+}
+
+/// The mark of a silent host, which gets no lease while it has one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Loss {
+    pub(crate) id: uuid::Uuid,
+    pub(crate) stage: LossStage,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum LossStage {
+    /// Its lease may still run.
+    Marked,
+    /// Too many hosts are silent, so an operator must decide.
+    Undecided,
+    /// Its protected servers may start elsewhere.
+    Fenced,
 }
 
 /// What a host should do with a machine. It is written when it changes, and only then the host hears of the machine:
@@ -61,6 +99,18 @@ pub(crate) struct Assignment {
 }
 
 impl Assignment {
+    pub(crate) fn removal(generation: u64) -> Self {
+        Self {
+            generation,
+            wish: DesiredState::Delete,
+            reboots: Reboots::default(),
+            has_run: false,
+            left: true,
+            evacuated: false,
+            operation: None,
+        }
+    }
+
     /// Of a machine that is on a host.
     pub(crate) fn of(server: &Server) -> Option<Self> {
         server.placement.as_ref().map(|placement| Self {

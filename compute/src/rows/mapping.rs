@@ -56,7 +56,16 @@ impl Server {
     /// host is not told about it.
     pub(crate) fn awaited_volume(&self) -> Option<&Mapping> {
         let awaited = self.volumes.iter().find(|mapping| !self.is_connected(mapping));
-        awaited.filter(|_| self.wish != DesiredState::Delete)
+        awaited.filter(|_| self.wish != DesiredState::Delete && !self.is_offloaded())
+    }
+
+    /// Whether a volume is unavailable, or is being attached or detached.
+    pub(crate) fn has_volume_change(&self) -> bool {
+        self.volume_wait().is_some()
+            || self
+                .volumes
+                .iter()
+                .any(|mapping| mapping.state != MappingState::Attached)
     }
 
     /// Whether its host must power it off, whatever its user wants.

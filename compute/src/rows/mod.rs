@@ -9,7 +9,7 @@
 //! all/NEWEST/ID                  -           every project's VMs, newest first
 //! actions/ID                     Actions     the actions performed on the VM, and their durations
 //! data/ID                        text        the VM's user data, in Base64
-//! migration/ID/SLOT              Migration   its latest resizes, cold migrations and evacuations
+//! migration/ID/SLOT              Migration   its latest resizes, migrations and evacuations
 //! snapshot/IMAGE                 Pending     a snapshot whose image may still lack its data
 //! copies/ID                      -           it has copies on hosts that it was evacuated from
 //! used/PROJECT/instances         counter     the quota that a project's VMs use
@@ -29,7 +29,7 @@
 //! ```
 //! NEWEST consists of the creation time and the VM's position in the request, inverted so that the newest sorts first.
 //! `history` and `servers::list` describe the records of deleted servers, usage and sort indexes.
-//! `volumes` describes those of unfinished changes to attachments.
+//! `volumes` describes those of unfinished changes to attachments, and `maintenance` those of restarts and balancing.
 //! The crate `ledger` encodes the values. The crate `network` has further records in this bucket.
 
 mod actions;
@@ -48,11 +48,14 @@ pub(crate) use ledger::{Stored, encode, stored, stored_rows};
 
 pub(crate) use actions::{Action, Actions, Event, Verb};
 pub use ec2::{ClientToken, Ec2Settings};
-pub(crate) use host::{Assignment, Host};
+pub(crate) use host::{Assignment, Drain, Host, Loss, LossStage};
 pub(crate) use image::{BootFile, Image};
 pub(crate) use keypair::{KeyKind, Keypair};
 pub(crate) use mapping::{Mapping, MappingState};
-pub(crate) use operation::{MIGRATIONS_MAX, Migration, MigrationStatus, Move, Operation, OperationKind, Resize};
+pub(crate) use operation::{
+    Cause, MIGRATIONS_MAX, Migration, MigrationStatus, Move, Operation, OperationKind, Resize, Shelf, ShelveStage,
+    Transfer,
+};
 pub(crate) use scheduling::{Aggregate, DEFAULT_ZONE, GroupPolicy, Scheduling, ServerGroup};
 pub(crate) use server::{DesiredState, Fault, Key, Lock, Placement, Server, Surveyed};
 

@@ -28,9 +28,9 @@ pub(crate) enum OperationKind {
         old_image: Box<Image>,
     },
     Evacuate,
-    /// The first half of a migration: the old host stops the VM.
+    /// The first half of a cold migration: the old host stops the VM.
     Leave(Move),
-    /// The second half: the new host takes it over.
+    /// The second half with release 0.3: the new host takes it over.
     Arrive {
         revert: bool,
     },
@@ -39,15 +39,72 @@ pub(crate) enum OperationKind {
     RevertResize,
     Rescue,
     Unrescue,
+    /// One host sends the VM to another.
+    Transfer(Box<Transfer>),
+    Shelve(ShelveStage),
+    Unshelve,
+}
+
+/// See the module `migration`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Transfer {
+    /// The host that the server is not on.
+    pub(crate) peer: String,
+    /// That of the destination.
+    pub(crate) zone: String,
+    /// None for a live migration.
+    pub(crate) cold: Option<Move>,
+    /// In any other, the reports below may be out of date.
+    pub(crate) timeline: u64,
+    /// That of files which the destination had yet to delete, or 0.
+    pub(crate) obsolete_generation: u64,
+    pub(crate) is_cancelled: bool,
+    pub(crate) is_forced: bool,
+    pub(crate) is_sent: bool,
+    pub(crate) is_received: bool,
+    /// The destination has given up.
+    pub(crate) is_rejected: bool,
+    pub(crate) has_moved: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ShelveStage {
+    Stop,
+    Upload,
+    Verify,
+    Remove,
+}
+
+/// Lasts from the request to shelve until the server runs again.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Shelf {
+    /// The image for a local root disk.
+    pub(crate) snapshot: Option<Uuid>,
+    /// The same once it is complete.
+    pub(crate) image: Option<Image>,
+    /// That of its last placement.
+    pub(crate) generation: u64,
+}
+
+/// Why the service itself began a migration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Cause {
+    Drain(Uuid),
+    Balance,
 }
 
 /// Where a migration should go.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Move {
     /// None lets the scheduler choose.
     pub(crate) host: Option<String>,
     /// It undoes the previous migration.
     pub(crate) revert: bool,
+    /// It needs no confirmation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_final: bool,
 }
 
 /// Both flavors stay reserved from the request until the host has confirmed or reverted it.
@@ -60,7 +117,7 @@ pub(crate) struct Resize {
     pub(crate) is_final: bool,
 }
 
-/// A resize, a cold migration or an evacuation, for the migrations list.
+/// A resize, a migration or an evacuation, for the migrations list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Migration {
     pub(crate) id: Uuid,
@@ -70,6 +127,16 @@ pub(crate) struct Migration {
     pub(crate) status: MigrationStatus,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_cold_migration: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_live: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cause: Option<Cause>,
+    /// Counts those with the same cause in a row.
+    #[serde(default, skip_serializing_if = "super::is_zero")]
+    pub(crate) attempt: u64,
+    /// Why it failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) reason: Option<String>,
     pub(crate) source: String,
     /// The same as `source` for a resize.
     pub(crate) destination: String,
@@ -95,4 +162,9 @@ pub(crate) enum MigrationStatus {
     /// An evacuation succeeded.
     Done,
     Error,
+    /// This and the following are for live migrations.
+    Preparing,
+    Running,
+    Completed,
+    Cancelled,
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::names::Part;
-use super::{Ec2Settings, Image, Mapping, Migration, Operation, OperationKind, Resize, Scheduling};
+use super::{Ec2Settings, Image, Mapping, Migration, Operation, OperationKind, Resize, Scheduling, Shelf};
 use crate::flavor::Flavor;
 use crate::schedule::Amount;
 use crate::state::{PowerState, TaskState, VmState};
@@ -78,7 +78,7 @@ pub(crate) struct Server {
     #[serde(default)]
     pub(crate) cards: Vec<Card>,
 
-    /// Where it is; none when no host had room for it.
+    /// Where it is; none when no host had room for it, or it is shelved.
     #[serde(default)]
     pub(crate) placement: Option<Placement>,
     pub(crate) wish: DesiredState,
@@ -91,12 +91,17 @@ pub(crate) struct Server {
     /// The image that it boots while it is rescued.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) rescue: Option<Box<Image>>,
-    /// Its latest resize or evacuation.
+    /// Its latest resize, migration or evacuation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) migration: Option<Box<Migration>>,
-    /// The hosts that it was evacuated from, and that still have its old disks.
+    /// The hosts that have disks of it from an evacuation or an interrupted migration.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) copies: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) shelf: Option<Box<Shelf>>,
+    /// The id of the policy under which its host has confirmed that it needs the lease.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) confirmed_lease: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) lock: Option<Lock>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -171,6 +176,7 @@ impl Server {
             _ if self.resize.is_some() => VmState::Resized,
             _ if self.rescue.is_some() => VmState::Rescued,
             DesiredState::Run => VmState::Active,
+            DesiredState::Stop if self.shelf.is_some() => VmState::Shelved,
             DesiredState::Stop => VmState::Stopped,
             DesiredState::Pause => VmState::Paused,
             DesiredState::Suspend => VmState::Suspended,
@@ -215,6 +221,14 @@ impl Server {
         self.lock
             .as_ref()
             .map(|lock| if lock.by_admin { "admin" } else { "owner" })
+    }
+
+    /// Its host, and the other one of its migration.
+    pub(crate) fn hosts(&self) -> impl Iterator<Item = &String> {
+        self.placement
+            .iter()
+            .map(|at| &at.host)
+            .chain(self.transfer().map(|transfer| &transfer.peer))
     }
 
     /// Whether this host has it.

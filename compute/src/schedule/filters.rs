@@ -76,6 +76,10 @@ const FILTERS: [Filter; 13] = [
                 .iter()
                 .map(|host| host.missing(&request.required))
                 .min_by_key(Vec::len);
+            if matches!(fewest.as_deref(), Some([only]) if only.starts_with(compute_protocol::migration::CPU_FEATURE)) {
+                return "No suitable host has the same CPU. Migrate the server cold, or give the hosts one cpu_model."
+                    .into();
+            }
             format!(
                 "No compute host supports {}. An operator can upgrade a host's agent, install its UEFI firmware, or \
                  connect its networks.",

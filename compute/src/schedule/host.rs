@@ -15,7 +15,7 @@ pub(crate) struct HostView {
     pub(crate) name: String,
     pub(crate) row: Arc<Host>,
     pub(crate) aggregates: Vec<Arc<Aggregate>>,
-    /// Its agent polls, and it is not forced down.
+    /// Its agent polls, and it is neither forced down nor lost.
     pub(crate) alive: bool,
     /// The projects whose VMs recently failed to start there.
     pub(crate) failed_projects: Vec<String>,

@@ -34,6 +34,8 @@ pub(crate) struct Requirements {
     pub(crate) volumes: bool,
     /// It has device tags, or more volumes than an agent of release 0.3 takes.
     pub(crate) devices: bool,
+    /// What a migration or a lease needs.
+    pub(crate) moving: Vec<String>,
 }
 
 impl Requirements {
@@ -44,6 +46,7 @@ impl Requirements {
             new_agent: has_password || flavor.needs_new_agent() || image.needs_new_agent(),
             volumes: false,
             devices: false,
+            moving: Vec::new(),
         }
     }
 
@@ -51,6 +54,7 @@ impl Requirements {
         let needs = self
             .network
             .iter()
+            .chain(&self.moving)
             .map(String::as_str)
             .chain(self.new_agent.then_some(ACTIONS_FEATURE))
             .chain(self.volumes.then_some(VOLUMES_FEATURE))
@@ -108,7 +112,7 @@ impl GroupRule {
         }
     }
 
-    fn penalty(&self, host: &HostView) -> u32 {
+    pub(crate) fn penalty(&self, host: &HostView) -> u32 {
         match self.policy {
             GroupPolicy::Affinity | GroupPolicy::SoftAffinity => u32::MAX - self.members_on(host),
             GroupPolicy::AntiAffinity | GroupPolicy::SoftAntiAffinity => self.members_on(host),
@@ -147,6 +151,14 @@ impl<'a> Request<'a> {
     }
 }
 
+/// The most suitable hosts; at least one.
+pub(crate) fn candidates<'a>(request: &Request<'_>, hosts: &'a [HostView]) -> Result<Vec<&'a HostView>, NoHost> {
+    let mut candidates = filters::apply(request, hosts)?;
+    let lowest = candidates.iter().map(|host| request.penalty(host)).min();
+    candidates.retain(|host| Some(request.penalty(host)) == lowest);
+    Ok(candidates)
+}
+
 /// Chooses a host, and counts the server there, so that the next call places the next server of the same request.
 pub(crate) fn place(
     request: &mut Request<'_>,
@@ -154,10 +166,7 @@ pub(crate) fn place(
     strategy: &dyn Strategy,
     rng: &dyn Rng,
 ) -> Result<HostView, NoHost> {
-    let mut candidates = filters::apply(request, hosts)?;
-    let lowest = candidates.iter().map(|host| request.penalty(host)).min();
-    candidates.retain(|host| Some(request.penalty(host)) == lowest);
-    let chosen = strategy.choose(&candidates, rng).clone();
+    let chosen = strategy.choose(&candidates(request, hosts)?, rng).clone();
     if let Some(host) = hosts.iter_mut().find(|host| host.name == chosen.name) {
         host.used.add(request.need);
         host.placed += 1;

@@ -362,6 +362,8 @@ impl Batch<'_> {
             rescue: None,
             migration: None,
             copies: Vec::new(),
+            shelf: None,
+            confirmed_lease: None,
             volumes: Vec::new(),
             nic_tags: BTreeMap::new(),
             waiting: None,

@@ -1,4 +1,4 @@
-//! Rebuilds a server of a forced-down host on another host, and keeps track of the copy that stays behind.
+//! Rebuilds a server of a forced-down or lost host on another host, and keeps track of the copy that stays behind.
 
 use futures::future::BoxFuture;
 use ledger::{LedgerError, retry};
@@ -11,6 +11,7 @@ use crate::entry::Entry;
 use crate::hosts::HostError;
 use crate::operations::{Request, begin, check};
 use crate::rows::{Host, Migration, MigrationStatus, OperationKind, Server, Stored, Verb, names};
+use crate::schedule::NoHost;
 use crate::service::Compute;
 use crate::volumes::retried_later;
 
@@ -74,17 +75,34 @@ impl Compute {
                  openstack compute service set --down {source} nova-compute"
             )));
         }
+        let none = self.evacuate_in(&mut entry, server, evacuation, origin).await?;
+        none.map_or(Ok(entry), |none| Err(none.into()))
+    }
+
+    /// For a server whose host is fenced. Returns why no host takes it.
+    pub(crate) async fn evacuate_in(
+        &self,
+        entry: &mut Entry,
+        server: &Stored<Server>,
+        evacuation: &Evacuation,
+        origin: &Origin,
+    ) -> Result<Option<NoHost>, Refusal> {
+        let before = &server.row;
         // What it has reserved for a pending change stays behind.
         let moving = Server {
-            operation: None,
+            operation: before.operation.clone().filter(|_| before.transfer().is_some()),
             resize: None,
             rescue: None,
+            copies: before.copies.iter().chain(before.peer_with_disks()).cloned().collect(),
             ..before.clone()
         };
         let destination = self
             .relocate(&moving, Relocation::Evacuate(evacuation.host.as_deref()))
             .await?;
-        let destination = destination.map_err(|none| Refusal::BadRequest(format!("{none} {}", none.details())))?;
+        let destination = match destination {
+            Ok(destination) => destination,
+            Err(none) => return Ok(Some(none)),
+        };
         let request = Request::Evacuate {
             host: destination.host.clone(),
             stays_off: evacuation.stays_off,
@@ -92,9 +110,11 @@ impl Compute {
         let mut after = begin(before, &request, self.ledger.new_id(), origin)?;
         after.admin_password = evacuation.admin_password.clone().or(after.admin_password);
         after.guest_password.take_if(|_| !after.image.is_volume());
-        destination.apply(&mut entry, &mut after);
+        destination.apply(entry, &mut after);
         entry.move_server(server, &after, destination.most);
-        let was_migrating = before.resize.is_some() || before.operation_kind() == Some(&OperationKind::Evacuate);
+        let was_migrating = before.transfer().is_some()
+            || before.resize.is_some()
+            || before.operation_kind() == Some(&OperationKind::Evacuate);
         if let Some(interrupted) = before.migration.clone().filter(|_| was_migrating) {
             entry.put_migration(&Migration {
                 status: MigrationStatus::Error,
@@ -102,12 +122,12 @@ impl Compute {
                 ..*interrupted
             });
         }
-        self.edit_actions(&mut entry, after.id, |actions| {
+        self.edit_actions(entry, after.id, |actions| {
             actions.fail(after.updated_ms, "the server was evacuated");
             actions.begin(origin.action(Verb::Evacuate));
         })
         .await?;
-        Ok(entry)
+        Ok(None)
     }
 
     pub(crate) async fn check_destination(&self, server: &Server, host: &str) -> Result<(), Refusal> {

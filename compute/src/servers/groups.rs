@@ -3,7 +3,7 @@
 //! ```text
 //! group/ID                     ServerGroup   rewritten by every entry that places a member
 //! groups/PROJECT/ID            -             a project's groups
-//! member/GROUP/SERVER          text          the member's host, or empty; it lasts as long as the server
+//! member/GROUP/SERVER          text          the member's host, or empty, or `SOURCE DESTINATION`; it lasts as long as the server
 //! used/PROJECT/server_groups   counter
 //! ```
 //! A placement reads the group before its members, and commits only if the group's version is unchanged. So of two
@@ -36,8 +36,12 @@ fn listed_name(group: &ServerGroup) -> Vec<u8> {
 /// The name and value of a server's record as a member.
 pub(crate) fn membership(server: &Server) -> Option<(Vec<u8>, Bytes)> {
     let name = format!("member/{}/{}", server.scheduling.group?, server.id);
-    let host = server.placement.as_ref().map(|placement| placement.host.clone());
-    Some((name.into_bytes(), host.unwrap_or_default().into()))
+    let hosts = server
+        .placement
+        .iter()
+        .map(|at| at.host.as_str())
+        .chain(server.destination());
+    Some((name.into_bytes(), Vec::from_iter(hosts).join(" ").into()))
 }
 
 impl Entry {

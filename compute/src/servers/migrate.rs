@@ -1,10 +1,12 @@
-//! Cold migration of a server whose disks are volumes. Its revert is a migration back.
+//! Cold migration. Its revert is a migration back.
 //!
 //! ```text
 //! request -> the old host stops the VM -> one entry moves it -> its volumes follow -> the new host starts it
 //! ```
+//! Between current agents, the module `migration` makes the move, with the VM's files. Otherwise all disks must be volumes.
 
 use compute_protocol::Power;
+use compute_protocol::migration::FEATURE;
 use ledger::LedgerError;
 use openstack::Refusal;
 
@@ -31,6 +33,16 @@ impl Server {
 }
 
 impl Move {
+    fn relocation(&self, server: &Server) -> Relocation<'_> {
+        match server.has_only_volumes() && !self.is_final {
+            true => Relocation::Migrate(self),
+            false => Relocation::Send {
+                to: self,
+                is_live: false,
+            },
+        }
+    }
+
     pub(crate) fn verb(&self) -> Verb {
         if self.revert { Verb::RevertResize } else { Verb::Migrate }
     }
@@ -39,11 +51,8 @@ impl Move {
 impl Compute {
     pub(crate) async fn migrate(&self, server: &Server, to: Move, origin: &Origin) -> Result<(), Refusal> {
         if !server.has_only_volumes() {
-            return Err(Refusal::BadRequest(
-                "Migration is not supported for a server with a root or ephemeral disk on its host. Create a new server \
-                 from a snapshot instead."
-                    .into(),
-            ));
+            self.require_0_4().await?;
+            self.require_feature(server, FEATURE).await?;
         }
         self.check_operation(server, to.verb(), origin).await?;
         let source = require_host(server)?;
@@ -52,7 +61,7 @@ impl Compute {
                 "The server's host is down. An administrator can evacuate the server.".into(),
             ));
         }
-        let destination = self.relocate(server, Relocation::Migrate(&to)).await?.map_err(|none| {
+        let destination = self.relocate(server, to.relocation(server)).await?.map_err(|none| {
             Refusal::BadRequest(match to.revert {
                 true => "No valid host was found. The previous host cannot take the server back now.".into(),
                 false => format!("{none} {}", none.details()),
@@ -73,7 +82,24 @@ impl Compute {
         };
         after.updated_ms = now_ms;
         next_generation(&mut after);
-        match self.relocate(&server.row, Relocation::Migrate(to)).await? {
+        let source = server.row.placement.as_ref().map_or("", |at| &at.host);
+        let can_send = self.supports(source, FEATURE).await? && self.ledger.has_left_0_3().await?;
+        match self.relocate(&server.row, to.relocation(&server.row)).await? {
+            Ok(destination)
+                if !after.has_only_volumes()
+                    || to.is_final
+                    || (can_send && self.supports(&destination.host, FEATURE).await?) =>
+            {
+                if let Some(operation) = &mut after.operation {
+                    operation.kind =
+                        OperationKind::Transfer(self.transfer(&server.row, &destination, Some(to.clone())).await?);
+                }
+                if let Some(migration) = after.migration.as_mut().filter(|_| !to.revert) {
+                    migration.destination.clone_from(&destination.host);
+                }
+                destination.reserve(&mut entry);
+                entry.change_server(server, &after);
+            }
             Ok(destination) => {
                 move_to(&mut after, &destination.host);
                 if let Some(operation) = &mut after.operation {

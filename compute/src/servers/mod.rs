@@ -11,6 +11,7 @@ mod list;
 mod migrate;
 mod operate;
 mod placement;
+mod shelve;
 mod update;
 mod upgrade;
 
@@ -23,7 +24,8 @@ pub(crate) use interfaces::for_nova;
 #[cfg(test)]
 pub(crate) use list::sort_records;
 pub(crate) use list::{Choice, Period, Sort, Within};
-pub(crate) use placement::{Destination, Relocation};
+pub(crate) use placement::{Destination, Relocation, group_rule};
+pub(crate) use shelve::Unshelving;
 pub(crate) use upgrade::old_agent;
 
 use openstack::Refusal;

@@ -1,4 +1,4 @@
-//! Keeps new features disabled while a compute process or an agent of release 0.2 could lose or ignore them.
+//! Keeps new features disabled while a compute process or an agent of an older release could lose or ignore them.
 
 use compute_protocol::ACTIONS_FEATURE;
 use ledger::LedgerError;
@@ -14,6 +14,14 @@ pub(crate) fn old_agent(server: uuid::Uuid) -> Refusal {
     ))
 }
 
+fn require(is_upgraded: bool) -> Result<(), Refusal> {
+    let sentence = "This feature becomes available a day after the last node's upgrade, or once an operator has run \
+                    `halo admin upgrade finish`.";
+    is_upgraded
+        .then_some(())
+        .ok_or_else(|| Refusal::Conflict(sentence.into()))
+}
+
 impl Compute {
     /// Whether the network records are migrated, after which release 0.2 can read no host. A forgotten process could
     /// still rewrite a server, so those that use new features are hidden from it too.
@@ -26,14 +34,12 @@ impl Compute {
     }
 
     pub(crate) async fn require_upgraded(&self) -> Result<(), Refusal> {
-        match self.is_upgraded().await? {
-            true => Ok(()),
-            false => Err(Refusal::Conflict(
-                "This feature becomes available a day after the last node's upgrade, or once an operator has run \
-                 `halo admin upgrade finish`."
-                    .into(),
-            )),
-        }
+        require(self.is_upgraded().await?)
+    }
+
+    /// For what release 0.3 would not read, or would drop from a row.
+    pub(crate) async fn require_0_4(&self) -> Result<(), Refusal> {
+        require(self.is_upgraded().await? && self.ledger.has_left_0_3().await?)
     }
 
     /// 409 unless both the cluster and the agent of the server's host are upgraded.

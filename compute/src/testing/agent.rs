@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
+use compute_protocol::migration::{Migration, Role, Stage};
 use compute_protocol::{
     ANSWER_PATH, Answer, Event, Machine, POLL_PATH, Poll, Power, REPORT_PATH, Reply, Report, Room, State, Step,
     StepKind, StopCause, Verdict, VirtType, VolumeState, Wanted,
@@ -150,6 +151,30 @@ impl Agent {
 
     /// Makes one machine as it should be. Answers whether it was told no.
     pub(crate) async fn make(&mut self, machine: &Machine) -> bool {
+        if let Some(policy) = machine.lease {
+            self.report(
+                machine,
+                Event::Leased {
+                    policy,
+                    revision: machine.revision,
+                },
+            )
+            .await;
+        }
+        if let Some(Migration { id, role, is_live, .. }) = machine.migration {
+            let event = match role {
+                Role::Source => Event::Migration { id, stage: Stage::Sent },
+                Role::Destination => Event::Migration {
+                    id,
+                    stage: Stage::Received,
+                },
+                _ => Event::OperationDone {
+                    id,
+                    power: if is_live { Power::Running } else { Power::Stopped },
+                },
+            };
+            return self.report(machine, event).await.accepted;
+        }
         if let Some(operation) = &machine.operation {
             self.running.remove(&machine.id);
             let power = match machine.wanted {

@@ -103,7 +103,11 @@ pub(crate) async fn audit(world: &World) -> Vec<Server> {
             continue;
         };
         if let Some(binding) = port.binding() {
-            let has_it = |server: &Server| server.id == binding.server && server.is_on(&binding.host);
+            let has_it = |server: &Server| {
+                server.id == binding.server
+                    && (server.is_on(&binding.host) || (server.is_offloaded() && binding.host.is_empty()))
+                    && binding.destination.as_deref() == server.destination()
+            };
             assert!(servers.iter().any(has_it), "a port is on its server's host");
         }
         for ip in port.fixed_ips {
@@ -120,6 +124,7 @@ pub(crate) async fn audit(world: &World) -> Vec<Server> {
         let stays = [
             "net/",
             "held/",
+            "maintenance/",
             "host/",
             "inventory",
             "aggregate",

@@ -70,6 +70,8 @@ pub(crate) fn server(name: &str) -> Server {
         rescue: None,
         migration: None,
         copies: Vec::new(),
+        shelf: None,
+        confirmed_lease: None,
         volumes: Vec::new(),
         waiting: None,
         has_stale_caches: false,

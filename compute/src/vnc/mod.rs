@@ -59,7 +59,10 @@ impl Compute {
 
 /// The host of a server whose state allows a console.
 fn running_on(server: &Server) -> Result<&str, Refusal> {
-    let is_off = matches!(server.state, VmState::Building | VmState::Stopped | VmState::Suspended);
+    let is_off = matches!(
+        server.state,
+        VmState::Building | VmState::Stopped | VmState::Suspended | VmState::Shelved
+    );
     match &server.placement {
         Some(placement) if !is_off && server.task != Some(TaskState::Deleting) => Ok(&placement.host),
         _ => Err(unavailable("the VM is not running")),

@@ -17,7 +17,7 @@ use crate::entry::Entry;
 use crate::rows::{Actions, Mapping, MappingState, Placement, Server, Stored, Verb, names};
 use crate::servers::{Order, Origin, old_agent};
 use crate::service::Compute;
-use crate::state::VmState::{Active, Error, Paused, Resized, Stopped};
+use crate::state::VmState::{Active, Error, Paused, Resized, Shelved, Stopped};
 
 /// How a request to attach waits for the host's report.
 const REPORT_WAIT: Duration = Duration::from_secs(3);
@@ -63,7 +63,9 @@ pub(crate) struct AttachOptions {
 
 /// The label that one more volume would get.
 fn check_attach(server: &Server, volume: Uuid, options: &AttachOptions) -> Result<String, Refusal> {
-    require_idle(server, Verb::AttachVolume, &[Active, Paused, Stopped, Resized])?;
+    if !server.is_offloaded() {
+        require_idle(server, Verb::AttachVolume, &[Active, Paused, Stopped, Resized, Shelved])?;
+    }
     if server.mapping(volume).is_some() {
         return Err(Refusal::BadRequest(format!(
             "Invalid volume: volume {volume} is already attached to this server."
@@ -224,8 +226,10 @@ impl Compute {
         origin: &Origin,
     ) -> Result<Server, Refusal> {
         let (id, volume) = (server.id, &volume);
-        self.require_feature(&server, VOLUMES_FEATURE).await?;
-        let has_feature = self.supports(require_host(&server)?, DEVICES_FEATURE).await?;
+        if !server.is_offloaded() {
+            self.require_feature(&server, VOLUMES_FEATURE).await?;
+        }
+        let has_feature = server.is_offloaded() || self.supports(require_host(&server)?, DEVICES_FEATURE).await?;
         // Concurrent requests for one server choose the same device name, and all but one start again.
         let attempt = |server: Server| async move {
             let name = check_attach(&server, volume.id, options)?;
@@ -249,6 +253,9 @@ impl Compute {
                 check_attach(now, volume.id, &chosen)?;
                 let mut after = now.clone();
                 reserved.add_to(&mut after, entry);
+                if after.is_offloaded() {
+                    super::host::mark_attached(&mut after);
+                }
                 if !has_feature && need_devices_feature(after.volumes.iter().map(|mapping| &mapping.tag)) {
                     return Err(old_agent(id));
                 }
@@ -294,7 +301,11 @@ impl Compute {
 
     /// The volume stays attached until the host has removed it from the VM, unless the host is forced down.
     pub(crate) async fn detach_volume(&self, server: &Server, volume: Uuid, origin: &Origin) -> Result<(), Refusal> {
-        let host = require_host(server)?;
+        let host = if server.is_offloaded() {
+            ""
+        } else {
+            require_host(server)?
+        };
         let is_down = self.stays_forced_down(&mut Entry::default(), host).await?;
         let change = |server: &Server| {
             let mut after = server.clone();
@@ -302,9 +313,15 @@ impl Compute {
             if mapping.boot {
                 return Err(Refusal::BadRequest("Cannot detach a root device volume".into()));
             }
-            require_idle(server, Verb::DetachVolume, &[Active, Paused, Stopped, Resized, Error])?;
+            if !server.is_offloaded() {
+                require_idle(
+                    server,
+                    Verb::DetachVolume,
+                    &[Active, Paused, Stopped, Resized, Shelved, Error],
+                )?;
+            }
             (mapping.state, mapping.request) = (MappingState::Detaching, origin.request.clone());
-            if (is_down && server.is_on(host)) || server.awaited_volume().is_some() {
+            if (is_down && server.is_on(host)) || server.awaited_volume().is_some() || server.is_offloaded() {
                 after.volumes.retain(|mapping| mapping.volume != volume);
             }
             Ok(after)

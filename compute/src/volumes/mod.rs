@@ -4,7 +4,7 @@
 //! server also records the remaining work, and any compute process can finish it:
 //!
 //! ```text
-//! volumes/sync/SERVER          -          its volumes, their states or its host have changed
+//! volumes/sync/SERVER          -          its volumes, their states or its host have changed, or its move needs a step
 //! volumes/release/ATTACHMENT   Release    an attachment that no server has
 //!
 //! attach   release record, due later -> volume reserved -> one entry adds the mapping and removes the record
@@ -62,7 +62,7 @@ impl Compute {
 
     pub(crate) async fn sweep_volumes(&self) -> Result<(), Refusal> {
         if !self.volumes()?.is_used().await? {
-            return Ok(());
+            return self.sweep_changed().await;
         }
         let (released, changed, extended) =
             tokio::join!(self.sweep_releases(), self.sweep_changed(), self.sweep_extended());

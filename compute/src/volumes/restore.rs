@@ -18,14 +18,13 @@ use tokio::time::sleep;
 use super::release;
 use crate::entry::Entry;
 use crate::rows::{Action, DesiredState, MappingState, Placement, Server, Stored, Verb, names, stored_rows};
-use crate::servers::Origin;
+
 use crate::service::Compute;
 use crate::state::{PowerState, TaskState};
 
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 const SERVERS_PER_PAGE: usize = 256;
-/// Stands for the user in the action log.
-const ACTOR: &str = "halo";
+
 const REASON: &str = "a volume was restored to an earlier state, so the server was powered off";
 
 /// Applies the host's report that the VM is off and has no saved memory.
@@ -84,19 +83,18 @@ impl Compute {
             return Ok(None);
         }
         let (mut after, mut entry, now_ms) = (server.row.clone(), Entry::default(), self.ledger.now_ms());
+        // The destination may have the guest's memory too.
+        if after.pending_transfer().is_some() {
+            crate::migration::fail(&mut after, REASON);
+            return Ok(Some(self.migration_entry(server, &after).await?));
+        }
         (after.has_stale_caches, after.updated_ms) = (true, now_ms);
         if let Some(placement) = &mut after.placement {
             // Generations went back too. This one is above all that a report or an attachment can still have.
             placement.generation = now_ms.max(placement.generation + 1);
         }
         entry.change_server(server, &after);
-        let origin = Origin {
-            user: ACTOR.into(),
-            project: after.project.clone(),
-            request: format!("req-{}", self.ledger.new_id()),
-            began_ms: now_ms,
-            overrides_lock: true,
-        };
+        let origin = self.own_origin(&after.project);
         let action = Action {
             ended: true,
             reason: Some(REASON.into()),

@@ -1,4 +1,5 @@
-//! Updates the volume service to match a server's row, and the row to match the volumes' sizes.
+//! Updates the volume service to match a server's row, and the row to match the volumes' sizes. The same sweep advances
+//! migrations and shelving, whose steps alternate with those.
 
 use bytes::Bytes;
 use compute_protocol::Power;
@@ -56,8 +57,13 @@ impl Entry {
         if let Some(before) = before {
             self.release_removed(before, after);
         }
-        if let Some(after) = after.filter(|after| after.volumes != had || is_waiting(after) || after.is_ready_to_move())
-        {
+        if let Some(after) = after.filter(|after| {
+            after.volumes != had
+                || is_waiting(after)
+                || after.is_ready_to_move()
+                || after.is_ready_to_shelve()
+                || after.destination() != before.and_then(Server::destination)
+        }) {
             self.put_bytes(record_name(after.id), RecordCondition::Any, Bytes::new());
             self.has_volume_work = true;
         }
@@ -94,7 +100,7 @@ impl Compute {
                     self.committed(step).await?;
                     return Ok(None);
                 }
-                if is_waiting(&server.row) {
+                if is_waiting(&server.row) || server.row.destination().is_some() {
                     return Ok(Some(()));
                 }
                 entry.check(names::server(id), server.unchanged());
@@ -114,7 +120,29 @@ impl Compute {
         if server.row.is_ready_to_move() {
             return Ok(Some(self.move_stopped(server).await?));
         }
+        if server.row.is_ready_to_shelve() {
+            return Box::pin(self.continue_shelving(server)).await.map(Some);
+        }
+        if let Some(entry) = Box::pin(self.check_migration(server)).await? {
+            return Ok(Some(entry));
+        }
+        let destination = server
+            .row
+            .operation
+            .as_ref()
+            .map(|operation| operation.id)
+            .zip(server.row.destination());
         let Some(placement) = &server.row.placement else {
+            for mapping in server.row.volumes.iter().filter(|_| server.row.is_offloaded()) {
+                self.volumes()?
+                    .describe_attachment(
+                        mapping.volume,
+                        mapping.attachment,
+                        AttachStatus::Attached,
+                        mapping.shown_device(),
+                    )
+                    .await?;
+            }
             return Ok(None);
         };
         if self.has_restored_volume(&server.row, placement).await? {
@@ -122,7 +150,7 @@ impl Compute {
         }
         let (mut after, mut entry, mut failure) = (server.row.clone(), Entry::default(), None);
         for mapping in &mut after.volumes {
-            let problem = self.sync_mapping(mapping, placement).await?;
+            let problem = self.sync_mapping(mapping, placement, destination).await?;
             // Otherwise the host finds out, and reports it.
             if is_waiting(&server.row) && !server.row.is_connected(mapping) {
                 failure = failure.or(problem.map(|why| format!("Volume {} cannot be attached: {why}", mapping.volume)));
@@ -150,7 +178,12 @@ impl Compute {
     }
 
     /// Returns why the volume will never be usable.
-    async fn sync_mapping(&self, mapping: &mut Mapping, placement: &Placement) -> Result<Option<String>, Refusal> {
+    async fn sync_mapping(
+        &self,
+        mapping: &mut Mapping,
+        placement: &Placement,
+        destination: Option<(Uuid, &str)>,
+    ) -> Result<Option<String>, Refusal> {
         let volumes = self.volumes()?;
         let Some(volume) = volumes.volume(mapping.volume).await? else {
             return Ok(Some("it was deleted".into()));
@@ -173,6 +206,9 @@ impl Compute {
             volumes
                 .connect(volume.id, attachment.id, &placement.host, placement.generation)
                 .await?;
+        }
+        if attachment.host == host && attachment.migration() != destination.map(|(id, _)| id) {
+            volumes.set_destination(volume.id, attachment.id, destination).await?;
         }
         // No guest has the volume, or it would have to be powered off first.
         if mapping.host.is_none() {

@@ -98,6 +98,10 @@ pub struct HostView {
     pub disabled_reason: Option<String>,
     /// Whether an operator has declared it off.
     pub forced_down: bool,
+    /// Whether its servers are being moved away.
+    pub draining: bool,
+    /// Whether its protected servers restart elsewhere.
+    pub lost: bool,
     /// Null while it is down, and with an agent of release 0.2.
     pub live: Option<LiveFigures>,
 }

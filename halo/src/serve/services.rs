@@ -126,7 +126,9 @@ impl Foundation<'_> {
             self.clock_and_rng.rng.clone(),
             section.map(|section| section.options.clone()).unwrap_or_default(),
         );
-        Ok(Arc::new(compute.with_volumes(volumes.clone())))
+        Ok(Arc::new(
+            compute.with_volumes(volumes.clone()).with_audit(self.audit.clone()),
+        ))
     }
 
     /// The listeners of the Compute, Network, Block Storage and EC2 APIs; none without the compute role.

@@ -11,6 +11,8 @@
 //! POST /agent/v1/answer   Answer  -> 204
 //! POST /agent/v1/network  plan::Request -> plan::Response   see [`plan`]
 //! POST /agent/v1/join     join::Request -> join::Response   see [`join`]
+//! POST /agent/v1/lease    lease::Request -> lease::Response   see [`lease`]
+//! GET  /agent/v1/migration/...    -> 101       see [`migration`]
 //! GET  /agent/v1/vnc/SESSION      -> 101       see [`vnc`]
 //! GET  Image::url                 -> the image's bytes, for the ticket in the header TICKET_HEADER
 //! ```
@@ -23,6 +25,7 @@
 //!   destroys one, and its row remains until the agent has reported [`Event::Deleted`].
 //! - Reboots are counted: the agent reboots a VM until its own count reaches the desired count.
 //! - Only an [`Operation`] replaces a disk that a VM has run on, and the agent executes each operation once.
+//! - A [`migration`] has rules of its own for moving a VM that was started.
 //!
 //! Compatibility: unknown fields are ignored, a new field has a default, and an unknown enum variant is read as `Other`, on which
 //! the receiver takes no action. A change that cannot be expressed this way needs `/agent/v2/`. The receiver rejects strings and
@@ -34,6 +37,8 @@ mod devices;
 mod hardware;
 pub mod join;
 pub mod keys;
+pub mod lease;
+pub mod migration;
 mod operation;
 pub mod plan;
 mod poll;

@@ -76,6 +76,9 @@ pub struct Plan {
     pub routers: Vec<Router>,
     /// The groups of `ports`, and the remote groups of their rules.
     pub groups: Vec<Group>,
+    /// The ports of VMs that are migrating here, which are down until then, and the routers of their floating IPs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub arriving: Vec<Uuid>,
 }
 
 /// A port of a VM on this host.

@@ -43,6 +43,8 @@ pub enum QuestionKind {
     },
     /// The VM's counters over the last hour.
     History,
+    /// How far its live migration is.
+    Migration,
     /// Something newer: the agent refuses it.
     #[serde(other)]
     Other,
@@ -83,6 +85,8 @@ pub enum Reply {
         #[serde(deserialize_with = "bounds::list::<SAMPLES_MAX, _, _>")]
         samples: Vec<Sample>,
     },
+    /// How far its live migration is.
+    Migration(crate::migration::Progress),
     /// The VM has the screen or serial port.
     Vnc,
     /// There is no answer.

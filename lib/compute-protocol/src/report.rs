@@ -115,6 +115,20 @@ pub enum Event {
         #[serde(deserialize_with = "bounds::text::<{ bounds::PASSWORD_BYTES_MAX }, _>")]
         password: String,
     },
+    /// A migration has reached a stage.
+    Migration {
+        /// The migration.
+        id: Uuid,
+        /// The stage.
+        stage: crate::migration::Stage,
+    },
+    /// The VM can send only while the host has its lease.
+    Leased {
+        /// [`Machine::lease`](crate::Machine::lease).
+        policy: u64,
+        /// That of the desired state.
+        revision: u64,
+    },
     /// Nothing of it is left here.
     Deleted,
     /// Something newer.

@@ -114,6 +114,12 @@ pub struct Machine {
     /// The operation whose result the compute service waits for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<Operation>,
+    /// This host's part in the VM's migration. No other change is made meanwhile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration: Option<crate::migration::Migration>,
+    /// The VM needs the host's [lease](crate::lease), under the policy with this id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lease: Option<u64>,
     /// The key pair for its first user, [packed](crate::keys).
     #[serde(default, deserialize_with = "bounds::list::<KEYS_MAX, _, _>")]
     pub keys: Vec<Key>,

@@ -168,6 +168,19 @@ impl Ledger {
         Ok(self.store.is_upgraded(&cx, shard).await?)
     }
 
+    /// Whether the cluster can no longer go back to release 0.3. A new cluster gets the seconds that it needs.
+    pub async fn has_left_0_3(&self) -> Result<bool, LedgerError> {
+        let cx = self.context();
+        match self
+            .store
+            .check_transfers(&cx, self.bucket(&cx).await?.info.shard)
+            .await
+        {
+            Err(StoreError::NotUpgraded) => Ok(false),
+            checked => Ok(checked.map(|()| true)?),
+        }
+    }
+
     fn context(&self) -> RequestContext {
         let request = RequestId::new(self.clock.now_ms(), self.rng.u128());
         RequestContext::new(request, self.project.to_owned(), DEADLINE)

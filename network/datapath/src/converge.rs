@@ -13,7 +13,7 @@ use crate::namespace::{Namespace, set_sysctls};
 use crate::preview::Preview;
 use crate::steps::{Step, Steps};
 use crate::uplink::Wiring;
-use crate::{Error, Result, Settings, Status, dhcp, files, host, network, probe, router, tunnel};
+use crate::{Error, Result, Settings, Status, dhcp, files, host, host_lease, network, probe, router, tunnel};
 
 /// How often changed floating IPs are announced: once at the change, then at each repair.
 const ANNOUNCEMENTS: u8 = 3;
@@ -24,6 +24,8 @@ pub(crate) struct State {
     plan: Option<Arc<Plan>>,
     /// False for a saved plan.
     confirmed: bool,
+    /// The VMs that need the host's lease.
+    protected: BTreeSet<Uuid>,
     preview: Preview,
     steps: Steps,
     errors: BTreeMap<Namespace, String>,
@@ -43,6 +45,7 @@ impl State {
             settings,
             plan: None,
             confirmed: false,
+            protected: BTreeSet::new(),
             preview,
             steps: Steps::default(),
             errors: BTreeMap::new(),
@@ -135,8 +138,27 @@ impl State {
     fn restrict(&mut self, plan: &Plan, local: &LocalNetwork) {
         self.attempt(local.namespace(), |state| {
             state.create(local.namespace())?;
-            network::restrict(&state.settings, local, &plan.groups, &mut state.steps)
+            network::restrict(&state.settings, local, &plan.groups, &mut state.steps)?;
+            state.load_lease_rules(plan, local)
         });
+    }
+
+    fn load_lease_rules(&mut self, plan: &Plan, local: &LocalNetwork) -> Result {
+        let (place, rules) = (local.namespace(), host_lease::rules(plan, local, &self.protected));
+        self.steps.run(place, Step::HostLease, &rules, || place.nft(&rules))
+    }
+
+    pub(crate) fn require_lease(&mut self, machines: &BTreeSet<Uuid>) -> bool {
+        self.protected.clone_from(machines);
+        let Some(plan) = self.plan.clone() else { return false };
+        let (networks, mut is_enforced) = (Layout::new(&plan).networks, true);
+        for local in &networks {
+            if self.load_lease_rules(&plan, local).is_err() {
+                self.ready.remove(&local.network.id);
+                is_enforced = false;
+            }
+        }
+        is_enforced
     }
 
     /// Loads a newer plan's filters, so that one project's many networks do not delay another's rules.

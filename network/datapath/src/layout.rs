@@ -39,7 +39,7 @@ pub(crate) struct LocalRouter<'a> {
     pub(crate) router: &'a Router,
     pub(crate) snat: bool,
     pub(crate) floating_ips: &'a [FloatingIp],
-    /// Connected only while there are floating IPs.
+    /// Connected only while there are floating IPs, or one is about to arrive.
     pub(crate) external: Option<&'a Network>,
 }
 
@@ -145,7 +145,8 @@ impl<'a> LocalNetwork<'a> {
 impl<'a> LocalRouter<'a> {
     fn new(router: &'a Router, plan: &'a Plan) -> Self {
         let gateway = router.gateway.as_ref();
-        let translating = gateway.filter(|gateway| !gateway.floating_ips.is_empty());
+        let translating =
+            gateway.filter(|gateway| !gateway.floating_ips.is_empty() || plan.arriving.contains(&router.id));
         Self {
             router,
             snat: gateway.is_some_and(|gateway| gateway.snat),

@@ -13,6 +13,7 @@
 //! The folder holds only folders, because an agent of release 0.2 fails on a file there.
 //! `docs/design/networks.md` has the topology and its reasons.
 
+pub mod connections;
 mod conntrack;
 mod converge;
 mod dhcp;
@@ -22,6 +23,7 @@ mod filter;
 mod forwarding;
 mod groups;
 mod host;
+mod host_lease;
 mod layout;
 mod leases;
 mod names;
@@ -41,7 +43,7 @@ mod transit;
 mod tunnel;
 mod uplink;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -51,6 +53,7 @@ use uuid::Uuid;
 
 use converge::State;
 pub use dhcp::RESOLVER_PORT;
+pub use host_lease::Timers;
 pub use names::{gateway_bridge, tap};
 use namespace::Namespace;
 use preview::Preview;
@@ -153,6 +156,11 @@ impl Datapath {
     /// until the next [`Self::apply`]. Those that are configured stay.
     pub fn apply_saved(&self, plan: &Plan) -> Result {
         self.state().apply_saved(plan)
+    }
+
+    /// Sets the VMs that can send only while one of the [`Timers`] is held. Returns whether all networks enforce that now.
+    pub fn require_lease(&self, machines: &BTreeSet<Uuid>) -> bool {
+        self.state().require_lease(machines)
     }
 
     /// Makes the next [`Self::repair`] send gratuitous ARP for all floating IPs. Call it only while the plan is current.

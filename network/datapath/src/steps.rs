@@ -18,6 +18,7 @@ pub(crate) enum Step {
     Uplink,
     Transit,
     Leases,
+    HostLease,
     FloatingIps,
     Connections,
 }

@@ -6,14 +6,20 @@
 
 import argparse
 import configparser
+import contextlib
 import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
 sys.path.append(str(Path(__file__).resolve().parents[2]))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "machines"))
 
+import rack  # noqa: E402
+from cases.evacuation import two_hosts  # noqa: E402
 from kit import apart, enclosure, tiny_image  # noqa: E402
 from kit.cluster import Cluster, own_environment  # noqa: E402
 from kit.keystone import Keystone, Service  # noqa: E402
@@ -34,6 +40,8 @@ FEATURES = {
     "network-feature-enabled": {"ipv6": False, "port_security": True},
     "volume-feature-enabled": {"backup": False, "extend_attached_volume": True},
 }
+MOVES = ("cold_migration", "live_migration", "shelve", "shelve_migrate", "live_migrate_back_and_forth")
+MOVES += ("block_migration_for_live_migration", "block_migrate_cinder_iscsi", "volume_backed_live_migration")
 WAIT_SECONDS_MAX = 180
 
 
@@ -86,6 +94,9 @@ def configuration(cluster: Cluster, options: argparse.Namespace) -> configparser
             | {"ssh_shell_prologue": prologue()},
         }
     )
+    if options.moves:
+        settings.read_dict({"compute-feature-enabled": dict.fromkeys(MOVES, True), "compute": {"min_compute_nodes": 2}})
+        settings["identity"]["ca_certificates_file"] = cluster.s3["ca_file"]
     return settings
 
 
@@ -99,6 +110,15 @@ def project_name(info: dict) -> str:
     return Keystone(info).login(project=info["project"])[2]["token"]["project"]["name"]
 
 
+@contextlib.contextmanager
+def with_two_hosts(options: argparse.Namespace) -> Iterator[Cluster]:
+    world = SimpleNamespace(halo=options.halo, folder=options.folder, stop=lambda: None)
+    with two_hosts(world, nodes=options.nodes, vcpus=16) as (cluster, _):
+        cluster.openstack(*"network create --external --provider-network-type flat --provider-physical-network physnet1 public".split())
+        cluster.openstack(*f"subnet create --network public --subnet-range {rack.PROVIDER} --no-dhcp public".split())
+        yield cluster
+
+
 def inside(options: argparse.Namespace) -> int:
     enclosure.Enclosure(options.folder / "host")
     data = options.folder / "data"
@@ -106,7 +126,7 @@ def inside(options: argparse.Namespace) -> int:
         folder.mkdir(mode=0o700)
     (data / "agent/agent.toml").write_text(HOST)
     try:
-        with Cluster(options.halo, data, options.nodes, extra=("--compute",)) as cluster:
+        with with_two_hosts(options) if options.moves else Cluster(options.halo, data, options.nodes, extra=("--compute",)) as cluster:
             with (options.folder / "tempest.conf").open("w") as file:
                 configuration(cluster, options).write(file)
             environment = own_environment() | {"TEMPEST_CONFIG_DIR": str(options.folder), "PYTHONPATH": str(options.checkout)}
@@ -114,7 +134,7 @@ def inside(options: argparse.Namespace) -> int:
             classes = [options.python, Path(__file__).with_name("classes.py"), options.out, str(options.jobs), options.tests]
             return subprocess.run(classes, env=environment, cwd=options.out).returncode
     finally:
-        for log in data.glob("*/*.log"):
+        for log in (*data.glob("*/*.log"), *options.folder.glob("rack-*/*/*.log")):
             shutil.copyfile(log, options.out / f"{log.parent.name}-{log.name}")
 
 
@@ -126,6 +146,7 @@ def main() -> int:
     flags.add_argument("--jobs", type=int, required=True)
     flags.add_argument("--nodes", type=int, required=True)
     flags.add_argument("--log-in", action="store_true", help="tests log in to their VMs")
+    flags.add_argument("--moves", action="store_true", help="two hosts, with migration and shelving")
     flags.add_argument("--image", type=Path, help="a tiny image that is there already")
     flags.add_argument("--folder", type=Path, help=argparse.SUPPRESS)
     options = flags.parse_args()

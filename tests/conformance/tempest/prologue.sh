@@ -7,3 +7,7 @@ blkid() { findfs "LABEL=$2"; }
 mkfs() { mkdosfs "$3"; }
 # The root file system is in memory, so what must survive goes here.
 grep -q ' /disk ' /proc/mounts || { mkdir -p /disk; mount -t vfat /dev/vda1 /disk; }
+# Scripts do not inherit the function.
+# shellcheck disable=SC2016
+[ -x /tmp/curl ] || { echo 'exec wget -qO- "$1"' >/tmp/curl; chmod +x /tmp/curl; }
+export PATH="$PATH:/tmp"

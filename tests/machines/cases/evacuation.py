@@ -21,17 +21,29 @@ def run(world) -> None:
 
 
 @contextlib.contextmanager
-def two_hosts(world, prepare=lambda _: None, settings=lambda _: "") -> Iterator[tuple[TlsCluster, list[rack.Host]]]:
+def two_hosts(
+    world,
+    prepare=lambda _: None,
+    settings=lambda _: "",
+    names: str = "ab",
+    halo: Path | None = None,
+    system_libvirt: bool = False,
+    nodes: int = 3,
+    vcpus: int = 4,
+) -> Iterator[tuple[TlsCluster, list[rack.Host]]]:
     """`prepare` gets the cluster before hosts join. `settings` gets a host's name, and returns more lines for its agent.toml."""
     world.stop()
+    halo = halo or world.halo
     folder = Path(tempfile.mkdtemp(prefix="rack-", dir=world.folder))
     with rack.outside():
-        cluster = TlsCluster(world.halo, folder / "cluster")
+        cluster = TlsCluster(halo, folder / "cluster", nodes)
         cluster.up()
         prepare(cluster)
-        hosts = [rack.Host(name, f"192.0.2.{number}", folder / name, world.halo.with_name("halo-agent")) for number, name in enumerate("ab", 11)]
+        hosts = [rack.Host(name, f"192.0.2.{number}", folder / name, halo.with_name("halo-agent")) for number, name in enumerate(names, 11)]
         for each in hosts:
-            each.join(cluster, 4, "--interface", "physnet1=eth1", settings=settings(each.name))
+            if system_libvirt:
+                each.start_libvirtd()
+            each.join(cluster, vcpus, "--interface", "physnet1=eth1", settings=settings(each.name))
         yield cluster, hosts
         for each in hosts:
             each.remove()

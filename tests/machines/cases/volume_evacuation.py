@@ -49,8 +49,7 @@ class Job:
         old_boot = self.guest.boot_id()
         with self.old.cut_off():
             # The agent would stop the old VM on its return, and the cluster must not depend on that.
-            (agent,) = [pid for pid, words in host.commands().items() if words[1:2] == ["run"] and self.old.runs(pid)]
-            kill(agent)
+            kill(self.old.agent_process())
             self.openstack(f"compute service set --down {self.old.name} nova-compute")
             self.openstack("server evacuate first")
             self.settle("SHUTOFF", self.new)
@@ -66,7 +65,7 @@ class Job:
 
     def reconnect(self) -> None:
         def virsh(verb: str) -> str:
-            return self.old.run(f'virsh --connect "qemu:///system?socket=$(echo /run/halo/*/libvirt/libvirt-sock)" {verb} {self.server}')
+            return self.old.virsh(f"{verb} {self.server}")
 
         def wait_paused() -> None:
             wait_for(lambda: "paused" in virsh("domstate"), BOOT_SECONDS_MAX, "the old VM's write to fail")

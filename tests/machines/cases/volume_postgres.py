@@ -72,6 +72,10 @@ def unpacked() -> Path:
 def create_database(world, cloud: Cloud, programs: Path, folder: Path) -> tuple[str, str, "Database"]:
     """Returns the server, the volume and the running database, which has an empty table."""
     server, guest = cloud.boot("database", "--image tiny")
+    return server, *add_database(world, cloud, server, guest, programs, folder)
+
+
+def add_database(world, cloud: Cloud, server: str, guest: Guest, programs: Path, folder: Path) -> tuple[str, "Database"]:
     volume = cloud.create(f"--size 1 --image {cloud.cluster.upload('postgresql', file_system(programs, folder))} data")
     database = Database(guest.wait(), programs)
     database.mount(cloud.attach(server, guest, volume))
@@ -80,7 +84,7 @@ def create_database(world, cloud: Cloud, programs: Path, folder: Path) -> tuple[
     database.run("initdb --data-checksums --no-locale --no-sync /data/db && /busybox sync")
     database.start()
     database.query("create table orders (id int primary key, note text)")
-    return server, volume, database
+    return volume, database
 
 
 def file_system(programs: Path, folder: Path) -> Path:

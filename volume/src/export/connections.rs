@@ -4,7 +4,7 @@
 //! lets the next connection fail at its first error.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use nbd::Memory;
@@ -14,7 +14,7 @@ use uuid::Uuid;
 use super::Refused;
 use super::device::Connection;
 
-const CONNECTIONS_MAX: usize = 2048;
+pub(super) const CONNECTIONS_MAX: usize = 2048;
 const BACKOFF: Duration = Duration::from_secs(4);
 /// For this long after a failure, requests are not retried.
 const FAIL_FAST: Duration = Duration::from_secs(20);
@@ -22,8 +22,10 @@ const FAIL_FAST: Duration = Duration::from_secs(20);
 pub(super) struct Connections {
     memory: Memory,
     host_bytes: usize,
-    /// By volume, with the memory of its host.
-    open: BTreeMap<Uuid, (Arc<Connection>, Memory)>,
+    /// The share of each host that has connections.
+    hosts: BTreeMap<String, Weak<Memory>>,
+    /// By volume.
+    open: BTreeMap<Uuid, Arc<Connection>>,
     failed: BTreeMap<Uuid, Instant>,
 }
 
@@ -33,13 +35,14 @@ impl Connections {
             memory: Memory::new(memory_bytes),
             // A host that stops reading must leave memory for the others.
             host_bytes: memory_bytes / 4,
+            hosts: BTreeMap::new(),
             open: BTreeMap::new(),
             failed: BTreeMap::new(),
         }
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Connection> {
-        self.open.values().map(|(connection, _)| &**connection)
+        self.open.values().map(|connection| &**connection)
     }
 
     pub(super) fn check_room(&self, volume: Uuid) -> Result<(), Refused> {
@@ -59,22 +62,30 @@ impl Connections {
     }
 
     /// Ends the volume's previous connection, and returns the memory for this one. `None` if there is no room.
-    pub(super) fn insert(&mut self, new: &Arc<Connection>) -> Option<Memory> {
+    pub(super) fn insert(&mut self, new: &Arc<Connection>) -> Option<Arc<Memory>> {
         self.check_room(new.ticket.volume).ok()?;
-        let memory = match self.open.values().find(|(open, _)| open.ticket.host == new.ticket.host) {
-            Some((_, memory)) => memory.clone(),
-            None => self.memory.share(self.host_bytes),
-        };
-        if let Some((previous, _)) = self.open.insert(new.ticket.volume, (new.clone(), memory.clone())) {
+        let memory = self.memory_of(&new.ticket.host);
+        if let Some(previous) = self.open.insert(new.ticket.volume, new.clone()) {
             previous.replaced.notify_one();
         }
         self.update_gauge();
         Some(memory)
     }
 
+    pub(super) fn memory_of(&mut self, host: &str) -> Arc<Memory> {
+        self.hosts.retain(|_, memory| memory.strong_count() > 0);
+        let memory = self
+            .hosts
+            .get(host)
+            .and_then(Weak::upgrade)
+            .unwrap_or_else(|| Arc::new(self.memory.share(self.host_bytes)));
+        self.hosts.insert(host.to_owned(), Arc::downgrade(&memory));
+        memory
+    }
+
     pub(super) fn remove(&mut self, ended: &Arc<Connection>, now: Instant) {
         let volume = ended.ticket.volume;
-        if self.open.get(&volume).is_some_and(|(open, _)| Arc::ptr_eq(open, ended)) {
+        if self.open.get(&volume).is_some_and(|open| Arc::ptr_eq(open, ended)) {
             self.open.remove(&volume);
         }
         if ended.gave_up() {

@@ -8,11 +8,13 @@
 //!   403    the ticket is not that of the current attachment, or is from before a restore
 //!   503    try another server, or later
 //! ```
-//! The body of an error response is a message for the VM's owner.
+//! The body of an error response is a message for the VM's owner. A migration's destination gets a `standby` connection, which
+//! fences nothing.
 
 mod connections;
 mod device;
 mod lease;
+mod standby;
 mod statistics;
 #[cfg(test)]
 mod tests;
@@ -30,6 +32,7 @@ use http::request::Parts;
 use http_server::Upgrade;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 use volume_disk::DiskError;
@@ -39,6 +42,7 @@ use crate::{Volume, Volumes};
 use connections::Connections;
 use device::Connection;
 use lease::Lease;
+use standby::Standby;
 pub use statistics::{Requests, Statistics};
 use ticket::Ticket;
 
@@ -52,6 +56,7 @@ pub struct Exports {
     volumes: Arc<Volumes>,
     url: String,
     connections: Mutex<Connections>,
+    standbys: Arc<Semaphore>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -75,6 +80,8 @@ enum Refused {
     Raced,
     #[error("the volume server has too many connections")]
     Busy,
+    #[error("the volume's server has not moved to this host yet")]
+    Migrating,
 }
 
 impl Refused {
@@ -82,7 +89,9 @@ impl Refused {
         match self {
             Self::Ticket | Self::Detached | Self::Restored => StatusCode::FORBIDDEN,
             Self::Failing => StatusCode::INSUFFICIENT_STORAGE,
-            Self::Unavailable | Self::Damaged | Self::Raced | Self::Busy => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Unavailable | Self::Damaged | Self::Raced | Self::Busy | Self::Migrating => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
         }
     }
 }
@@ -108,6 +117,7 @@ impl Exports {
             volumes,
             url,
             connections,
+            standbys: Arc::new(Semaphore::new(connections::CONNECTIONS_MAX)),
         })
     }
 
@@ -119,6 +129,17 @@ impl Exports {
     }
 
     async fn respond(self: Arc<Self>, ticket: Ticket, upgrade: Option<Upgrade>) -> Result<Response, Refused> {
+        let volume = self.volume(&ticket).await?;
+        if let Some(standby) = Standby::new(&self, &ticket, &volume) {
+            let place = self.standbys.clone().try_acquire_owned().map_err(|_| Refused::Busy)?;
+            let serve = |socket| async move {
+                standby.serve(socket).await;
+                drop(place);
+            };
+            return Ok(upgrade.map_or(StatusCode::NO_CONTENT.into_response(), |upgrade| {
+                switch(upgrade, volume.size_bytes(), serve)
+            }));
+        }
         let Some(upgrade) = upgrade else {
             return self
                 .check(&ticket)
@@ -126,20 +147,20 @@ impl Exports {
                 .map(|()| StatusCode::NO_CONTENT.into_response());
         };
         let connection = self.open(ticket).await?;
-        let mut response: Response = upgrade.response();
-        response.headers_mut().insert("x-volume-size", connection.size.into());
-        tokio::spawn(async move {
-            if let Some(socket) = upgrade.socket().await {
-                self.serve(connection, socket).await;
-            }
-        });
-        Ok(response)
+        Ok(switch(upgrade, connection.size, |socket| async move {
+            self.serve(connection, socket).await
+        }))
+    }
+
+    async fn volume(&self, ticket: &Ticket) -> Result<Volume, Refused> {
+        let volume = self.volumes.volume(ticket.volume).await;
+        volume.map_err(|_| Refused::Unavailable)?.ok_or(Refused::Detached)
     }
 
     async fn attached(&self, ticket: &Ticket) -> Result<Volume, Refused> {
-        let volume = self.volumes.volume(ticket.volume).await;
-        let volume = volume.map_err(|_| Refused::Unavailable)?;
-        volume.filter(|volume| ticket.opens(volume)).ok_or(Refused::Detached)
+        Some(self.volume(ticket).await?)
+            .filter(|volume| ticket.opens(volume))
+            .ok_or(Refused::Detached)
     }
 
     /// The timeline of the volume's disk, unless the ticket is of another.
@@ -162,8 +183,12 @@ impl Exports {
 
     async fn open(&self, ticket: Ticket) -> Result<Connection, Refused> {
         self.connections.lock().check_room(ticket.volume)?;
+        let epoch = self.volumes.disks.info(self.attached(&ticket).await?.disk).await?.epoch;
+        self.open_at(ticket, epoch).await
+    }
+
+    async fn open_at(&self, ticket: Ticket, epoch: u64) -> Result<Connection, Refused> {
         let disks = &self.volumes.disks;
-        let epoch = disks.info(self.attached(&ticket).await?.disk).await?.epoch;
         // Ending an attachment changes its record and then raises the epoch. So if the record is unchanged after the epoch
         // was read, this open either fails or is fenced in time, however late it arrives.
         let volume = self.attached(&ticket).await?;
@@ -193,6 +218,21 @@ impl Exports {
         self.connections.lock().remove(&connection, Instant::now());
         tracing::info!(%volume, host, epoch, reason, "a volume's connection ended");
     }
+}
+
+fn switch<F: Future<Output = ()> + Send>(
+    upgrade: Upgrade,
+    size: u64,
+    serve: impl FnOnce(http_server::Upgraded) -> F + Send + 'static,
+) -> Response {
+    let mut response: Response = upgrade.response();
+    response.headers_mut().insert("x-volume-size", size.into());
+    tokio::spawn(async move {
+        if let Some(socket) = upgrade.socket().await {
+            serve(socket).await;
+        }
+    });
+    response
 }
 
 async fn handle(State(exports): State<Arc<Exports>>, Path(volume): Path<Uuid>, head: Parts) -> Response {

@@ -226,3 +226,27 @@ async fn a_connection_that_outlasts_a_restore_neither_reads_nor_writes() {
     assert!(is_closed(&mut serve(&exports, connection).await).await);
     assert_eq!(world.open("$v").await.read(0, 4096).await.unwrap(), block(1));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_writes_only_after_the_move_and_never_after_a_newer_connection() {
+    let (world, exports, ticket) = attached().await;
+    let (volumes, id) = (&world.service, ticket.volume);
+    let other = volumes
+        .verify_ticket(id, &volumes.ticket(id, ATTACHMENT, "b", 0))
+        .unwrap();
+    let standby = async || Standby::new(&exports, &other, &exports.volume(&other).await.unwrap());
+    let source = exports.open(ticket).await.unwrap();
+    assert!(standby().await.is_none());
+    volumes
+        .set_destination(id, ATTACHMENT, Some((Uuid::max(), "b")))
+        .await
+        .unwrap();
+    let (first, stalled) = (standby().await.unwrap(), standby().await.unwrap());
+    assert!(first.read(0, 4096).await.is_err() && first.write(0, block(9)).await.is_err());
+    source.write(0, block(1)).await.unwrap();
+    volumes.connect(id, ATTACHMENT, "b", 2).await.unwrap();
+    assert!(source.write(0, block(9)).await.is_err());
+    assert_eq!(first.read(0, 4096).await.unwrap(), block(1));
+    assert!(stalled.write(0, block(9)).await.is_err());
+    first.write(0, block(2)).await.unwrap();
+}

@@ -9,6 +9,7 @@
 
 use uuid::Uuid;
 
+use crate::records::Destination;
 use crate::{Volume, Volumes};
 
 /// A ticket with a valid signature. Its attachment may have ended.
@@ -21,6 +22,14 @@ pub(super) struct Ticket {
 }
 
 impl Ticket {
+    pub(super) fn destination<'a>(&self, volume: &'a Volume) -> Option<&'a Destination> {
+        let current = volume
+            .attachment
+            .as_ref()
+            .filter(|current| current.id == self.attachment)?;
+        current.destination.as_ref().filter(|to| to.host == self.host)
+    }
+
     pub(super) fn opens(&self, volume: &Volume) -> bool {
         let current = volume.attachment.as_ref().filter(|_| volume.has_disk());
         current.is_some_and(|current| current.id == self.attachment && current.host.as_ref() == Some(&self.host))

@@ -60,6 +60,7 @@ pub struct Host {
     pub qemu_user: Option<(u32, u32)>,
     pub(crate) statistics: tokio::sync::watch::Sender<HostStatistics>,
     pub(crate) vm_history: crate::vm_history::VmHistory,
+    pub(crate) lease: crate::lease::Lease,
     turns: Arc<Semaphore>,
     /// Somebody needs a state with new tickets.
     pub(crate) poll_anew: Notify,
@@ -124,6 +125,7 @@ impl Host {
             qemu_user: parts.qemu_user,
             statistics: tokio::sync::watch::Sender::default(),
             vm_history: crate::vm_history::VmHistory::default(),
+            lease: crate::lease::Lease::default(),
             turns: Arc::new(Semaphore::new(TURNS)),
             poll_anew: Notify::new(),
         })
@@ -158,6 +160,7 @@ impl Agent {
             if let Err(error) = asked.images.prune() {
                 tracing::warn!(%error, "cannot remove unused images");
             }
+            asked.restore_lease()?;
             asked.networks.restore(&asked.folder);
             processes::restore(&asked);
             crate::statistics::begin(&asked);

@@ -33,6 +33,14 @@ pub(super) async fn reply(agent: &Agent, question: Question) -> Reply {
             crate::vnc::reply(&agent.host, question.machine, Device::Serial, session).await
         }
         QuestionKind::History => agent.host.vm_history.reply(question.machine),
+        QuestionKind::Migration => {
+            let driver = agent.host.driver.clone();
+            let progress = blocking(move || driver.libvirt()?.progress(question.machine)).await;
+            progress
+                .ok()
+                .flatten()
+                .map_or_else(|| refused("the VM is not being copied"), Reply::Migration)
+        }
         QuestionKind::Other => refused("the host's agent is too old for this request"),
     }
 }

@@ -47,7 +47,7 @@ pub(super) async fn watch_domains(agent: Arc<Agent>) {
     }
 }
 
-/// Keeps logs within their bounds.
+/// Keeps logs within their bounds, and the lease renewed.
 pub(super) async fn tidy(agent: Arc<Agent>) {
     let mut ticks = interval(TIDY_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -55,6 +55,9 @@ pub(super) async fn tidy(agent: Arc<Agent>) {
         ticks.tick().await;
         let host = Arc::clone(&agent.host);
         blocking(move || {
+            if let Err(error) = host.supervise_lease() {
+                tracing::warn!(%error, "cannot start the process that renews the lease");
+            }
             for id in host.folder.machine_ids().unwrap_or_default() {
                 let machine = host.folder.machine(id);
                 if let Err(error) = console::trim(&machine.console(), &machine.console_before()) {

@@ -29,7 +29,7 @@ const REPORT_MAX: Duration = Duration::from_secs(30);
 #[derive(Clone)]
 pub struct ComputeClient {
     transport: Transport,
-    authorization: String,
+    pub(crate) authorization: String,
     pub(crate) processes: watch::Sender<Processes>,
 }
 

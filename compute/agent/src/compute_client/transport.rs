@@ -50,6 +50,16 @@ impl Transport {
         Ok(Self { tls })
     }
 
+    pub(crate) fn server(&self, uri: &Uri) -> Result<Server, TransportError> {
+        may_dial(uri).map_err(TransportError::Address)?;
+        let authority = uri.authority().ok_or(TransportError::Address("the URL has no host"))?;
+        let trust = match uri.scheme_str() {
+            Some("https") => Some(self.tls.clone().ok_or(TransportError::Address("https needs ca_file"))?),
+            _ => None,
+        };
+        Ok(Server::new(authority.as_str(), trust)?.with_connect_timeout(CONNECT_MAX))
+    }
+
     pub(super) fn has_ca(&self) -> bool {
         self.tls.is_some()
     }
@@ -95,8 +105,7 @@ impl Transport {
         body: impl Body<Data = Bytes, Error = Infallible> + Send + Sync + 'static,
     ) -> Result<Response<Incoming>, TransportError> {
         let uri: Uri = url.parse().map_err(|_| TransportError::Address("invalid URL"))?;
-        may_dial(&uri).map_err(TransportError::Address)?;
-        let authority = uri.authority().ok_or(TransportError::Address("the URL has no host"))?;
+        let server = self.server(&uri)?;
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
         let mut request = Request::builder().method(method).uri(path);
         for (name, value) in headers {
@@ -106,11 +115,6 @@ impl Transport {
             );
         }
         let request = request.body(body).map_err(|_| unsendable())?;
-        let trust = match uri.scheme_str() {
-            Some("https") => Some(self.tls.clone().ok_or(TransportError::Address("https needs ca_file"))?),
-            _ => None,
-        };
-        let server = Server::new(authority.as_str(), trust)?.with_connect_timeout(CONNECT_MAX);
         Ok(server.connect().await?.send(request).await?)
     }
 }

@@ -1,4 +1,4 @@
-//! Opens the tunnel of a VNC session.
+//! Opens the tunnel of a VNC session or a migration.
 
 use std::collections::BTreeSet;
 
@@ -17,23 +17,26 @@ impl ComputeClient {
         let processes: BTreeSet<String> = self.processes.borrow().all().cloned().collect();
         let offers = processes
             .into_iter()
-            .map(|process| Box::pin(self.offer_tunnel(process, session)));
-        Ok(TokioIo::new(select_ok(offers).await?.0))
+            .map(|process| Box::pin(self.tunnel(format!("{process}{}/{session}", vnc::PATH), vnc::PROTOCOL)));
+        Ok(select_ok(offers).await?.0)
     }
 
-    async fn offer_tunnel(&self, process: String, session: Uuid) -> Result<Upgraded, ClientError> {
+    pub(crate) async fn tunnel(&self, url: String, protocol: &str) -> Result<TokioIo<Upgraded>, ClientError> {
         let headers = [
             ("authorization", self.authorization.as_str()),
             ("connection", "upgrade"),
-            ("upgrade", vnc::PROTOCOL),
+            ("upgrade", protocol),
         ];
-        let url = format!("{process}{}/{session}", vnc::PATH);
+        // The path has the secret of a VNC session.
+        let process = url.split("/agent/").next().unwrap_or_default();
         let response = self.transport.get(&url, &headers).await;
-        let response = response.map_err(|error| unreachable(&process, error.to_string()))?;
+        let response = response.map_err(|error| unreachable(process, error.to_string()))?;
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
-            return Err(unreachable(&process, format!("it returned {}", response.status())));
+            return Err(unreachable(process, format!("it returned {}", response.status())));
         }
         let upgraded = hyper::upgrade::on(response).await;
-        upgraded.map_err(|error| unreachable(&process, error.to_string()))
+        upgraded
+            .map(TokioIo::new)
+            .map_err(|error| unreachable(process, error.to_string()))
     }
 }

@@ -19,6 +19,8 @@ const MIB: u64 = 1024 * 1024;
 const GIB: u64 = 1024 * MIB;
 /// Where a qcow2 header has the size of its disk.
 const QCOW2_SIZE_OFFSET: u64 = 24;
+const QCOW2_FEATURES_OFFSET: u64 = 72;
+const QCOW2_DATA_FILE: u64 = 4;
 
 /// Why there is no disk.
 #[derive(Debug, thiserror::Error)]
@@ -64,9 +66,8 @@ impl Builder<'_> {
         if layout.root_is_volume {
             return self.extra_disks(machine, layout);
         }
-        let (disk, mut field) = (self.folder.disk(), [0; 8]);
-        File::open(&disk)?.read_exact_at(&mut field, QCOW2_SIZE_OFFSET)?;
-        let before = u64::from_be_bytes(field);
+        let disk = self.folder.disk();
+        let before = virtual_size(&disk)?;
         let bytes = size("the server", machine.root_gib, before)?;
         if bytes > before {
             self.create(&staged(&disk), |path, _| {
@@ -113,14 +114,61 @@ impl Builder<'_> {
     fn overlay(&self, disk: &Path, source: &Source, gib: u64) -> Result<(), DiskError> {
         let base = source.base.as_deref().and_then(Kept::from_file_name);
         let bytes = size("the image", gib, base.as_ref().map_or(GIB, |base| base.virtual_size))?;
+        Ok(self.create_overlay(&staged(disk), source, bytes)?)
+    }
+
+    fn create_overlay(&self, file: &Path, source: &Source, bytes: u64) -> io::Result<()> {
+        self.create(file, |path, _| {
+            run(self.on_base("create", source).arg(path).arg(bytes.to_string()))
+        })
+    }
+
+    fn on_base(&self, verb: &str, source: &Source) -> Command {
         let mut command = Command::new("qemu-img");
-        command.args(["create", "-q", "-f", "qcow2"]);
-        if let Some(base) = base {
+        command.args([verb, "-q", "-f", "qcow2"]);
+        if let Some(base) = source.base.as_deref().and_then(Kept::from_file_name) {
             command
                 .args(["-F", base.format.name(), "-b"])
                 .arg(self.cache.join(base.file_name()));
         }
-        Ok(self.create(&staged(disk), |path, _| run(command.arg(path).arg(bytes.to_string())))?)
+        command
+    }
+
+    /// The empty disks that a live migration fills, under their final names.
+    pub(crate) fn blank(&self, layout: &Layout, root_bytes: u64) -> io::Result<()> {
+        if !layout.root_is_volume {
+            self.create_overlay(&self.folder.disk(), &layout.root, root_bytes)?;
+        }
+        for (disk, bytes) in [
+            (self.folder.ephemeral_disk(), layout.ephemeral_gib.saturating_mul(GIB)),
+            (self.folder.swap_disk(), layout.swap_mib.saturating_mul(MIB)),
+        ] {
+            if bytes > 0 {
+                self.create(&disk, |_, file| file.set_len(bytes))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes a root disk from another host name its image here.
+    pub(crate) fn rebase(&self, layout: &Layout) -> io::Result<()> {
+        if !layout.root_is_volume {
+            let mut features = [0; 8];
+            File::open(self.folder.disk())?.read_exact_at(&mut features, QCOW2_FEATURES_OFFSET)?;
+            // A compromised QEMU could name one of this host's files there.
+            if u64::from_be_bytes(features) & QCOW2_DATA_FILE != 0 {
+                return Err(io::Error::other("the root disk names an external data file"));
+            }
+        }
+        if layout.root.base.is_none() {
+            return Ok(());
+        }
+        let mut command = self.on_base("rebase", &layout.root);
+        if let Some((user, group)) = self.owner {
+            command.uid(user).gid(group);
+        }
+        run(command.arg("-u").arg(self.folder.disk()))?;
+        File::open(self.folder.disk())?.sync_all()
     }
 
     fn extra_disks(&self, machine: &Machine, layout: Layout) -> Result<Layout, DiskError> {
@@ -177,6 +225,13 @@ impl Builder<'_> {
         }
         file.sync_all()
     }
+}
+
+/// The size of the disk in a qcow2 file.
+pub(crate) fn virtual_size(file: &Path) -> io::Result<u64> {
+    let mut field = [0; 8];
+    File::open(file)?.read_exact_at(&mut field, QCOW2_SIZE_OFFSET)?;
+    Ok(u64::from_be_bytes(field))
 }
 
 /// The size in bytes of a disk that holds `needed` bytes. A flavor with 0 GiB fits everything.

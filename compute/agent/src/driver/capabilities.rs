@@ -1,6 +1,7 @@
 //! The capabilities of this host's libvirt and QEMU, read from libvirt's XML when the agent starts.
 
 use compute_protocol::{Bus, Choice, Firmware, MachineType, NicModel, ScsiModel, VideoModel, VirtType};
+use sha2::{Digest, Sha256};
 
 /// The first QEMU that emulates AVX2, 7.2, as libvirt counts versions.
 const QEMU_WITH_AVX2: u32 = 7_002_000;
@@ -18,6 +19,12 @@ pub struct Capabilities {
     pub(super) emulates_v3: bool,
     /// Distributions put some models into optional packages.
     pub(super) video: Vec<VideoModel>,
+    /// The host's CPU model, and a digest of its features.
+    pub(crate) host_cpu: String,
+    /// The models that it can run.
+    pub(super) cpu_models: Vec<String>,
+    /// The one that the operator chose.
+    pub(super) cpu_model: Option<String>,
 }
 
 impl Capabilities {
@@ -35,6 +42,14 @@ impl Capabilities {
         let video = VideoModel::ALL.iter().copied();
         Self {
             qemu_user: qemu_user(host, virt),
+            host_cpu: host_cpu(domain),
+            cpu_models: domain
+                .split("<model usable='yes'")
+                .skip(1)
+                .filter_map(|rest| between(rest, ">", "<"))
+                .map(String::from)
+                .collect(),
+            cpu_model: None,
             uefi: has("os", "firmware", "efi"),
             pc: host.contains(">pc</machine>"),
             emulates_v3: qemu_version >= QEMU_WITH_AVX2,
@@ -58,11 +73,32 @@ impl Capabilities {
         features
     }
 
+    /// The CPU model of VMs; none if they get the host's own.
+    pub(super) fn named_cpu(&self, virt: VirtType) -> Option<&str> {
+        // The oldest models of x86-64-v3, which RHEL 10 needs, and of v2: every newer feature costs time when emulated.
+        let emulated = if self.emulates_v3 { "Haswell-noTSX" } else { "Nehalem" };
+        self.cpu_model
+            .as_deref()
+            .or((virt != VirtType::Kvm).then_some(emulated))
+    }
+
     /// The video device for an image that asks for `wanted`.
     pub(super) fn video(&self, wanted: Option<VideoModel>) -> VideoModel {
         let possible = |model: &VideoModel| *model == VideoModel::Absent || self.video.contains(model);
         wanted.filter(possible).unwrap_or_default()
     }
+}
+
+fn host_cpu(domain: &str) -> String {
+    let cpu = between(domain, "<mode name='host-model' supported='yes'>", "</mode>").unwrap_or_default();
+    let mut features: Vec<&str> = cpu
+        .split('<')
+        .map(str::trim)
+        .filter(|tag| tag.starts_with("feature "))
+        .collect();
+    features.sort_unstable();
+    let model = between(cpu, ">", "</model>").unwrap_or("unknown");
+    format!("{model}+{}", hex::encode(&Sha256::digest(features.concat())[..4]))
 }
 
 /// Reads `<model>dac</model>…<baselabel type='kvm'>+64055:+109</baselabel>`.

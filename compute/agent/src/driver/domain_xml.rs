@@ -113,12 +113,10 @@ fn firmware(xml: &mut String, plan: &Plan) {
 }
 
 fn cpu(xml: &mut String, virt: VirtType, host: &Capabilities, topology: &str) {
-    if virt == VirtType::Kvm {
+    let Some(model) = host.named_cpu(virt) else {
         let _ = write!(xml, "<cpu mode='host-passthrough' check='none'>{topology}</cpu>");
         return;
-    }
-    // The oldest models of x86-64-v3, which RHEL 10 needs, and of v2: every newer feature costs time when emulated.
-    let model = if host.emulates_v3 { "Haswell-noTSX" } else { "Nehalem" };
+    };
     let _ = write!(
         xml,
         "<cpu mode='custom' match='exact' check='none'><model fallback='allow'>{model}</model>{topology}</cpu>"

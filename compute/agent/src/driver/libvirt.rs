@@ -26,10 +26,10 @@ use crate::reconcile::OffCause;
 
 /// Machines run by the libvirtd behind one address.
 pub struct Libvirt {
-    libvirtd: Libvirtd,
+    pub(crate) libvirtd: Libvirtd,
     prefix: String,
     virt: VirtType,
-    capabilities: Capabilities,
+    pub(crate) capabilities: Capabilities,
     /// Shared by all calls, and made anew when libvirtd went away.
     connection: Mutex<Option<Watched>>,
 }
@@ -70,6 +70,30 @@ impl Libvirt {
         Ok(self.capabilities.clone())
     }
 
+    /// Gives VMs this CPU model from their next start. Call it after [`Self::probe`]. Returns the feature that names their CPU.
+    ///
+    /// # Errors
+    /// When this host cannot run the model.
+    pub fn choose_cpu(&mut self, model: Option<String>) -> Result<String, String> {
+        let host = &mut self.capabilities;
+        if model.as_ref().is_some_and(|model| !host.cpu_models.contains(model)) {
+            return Err(format!(
+                "this host cannot run its cpu_model; choose one of: {}",
+                host.cpu_models.join(", ")
+            ));
+        }
+        host.cpu_model = model;
+        let (kind, model) = (
+            domain_xml::domain_type(self.virt),
+            host.named_cpu(self.virt).unwrap_or(&host.host_cpu),
+        );
+        Ok(format!("{}{kind}/{model}", compute_protocol::migration::CPU_FEATURE))
+    }
+
+    pub(super) fn log(&self, id: Uuid) -> PathBuf {
+        self.libvirtd.machine_logs().join(format!("{}{id}.log", self.prefix))
+    }
+
     /// Calls libvirt. An error on a connection that broke says nothing about the machine.
     fn call<T>(&self, work: impl FnOnce(&Connect) -> Result<T, Error>) -> Result<T, DriverError> {
         let connection = self.connection()?;
@@ -97,12 +121,16 @@ impl Libvirt {
     }
 
     /// Does something to a domain that must be there.
-    fn with<T>(&self, id: Uuid, work: impl FnOnce(&Handle) -> Result<T, Error>) -> Result<T, DriverError> {
+    pub(super) fn with<T>(&self, id: Uuid, work: impl FnOnce(&Handle) -> Result<T, Error>) -> Result<T, DriverError> {
         self.call(|connection| work(&lookup(connection, id)?.ok_or_else(Error::last_error)?))
     }
 }
 
 impl Driver for Libvirt {
+    fn libvirt(&self) -> Result<&Libvirt, DriverError> {
+        Ok(self)
+    }
+
     fn define(&self, plan: &Plan) -> Result<(), DriverError> {
         let wanted = plan.hardware.video;
         if wanted.is_some_and(|model| model != self.capabilities.video(wanted)) {
@@ -176,8 +204,7 @@ impl Driver for Libvirt {
             None => Ok(()),
         })?;
         resets::forget(id);
-        let log = self.libvirtd.machine_logs().join(format!("{}{id}.log", self.prefix));
-        there(std::fs::remove_file(log)).map_err(|error| DriverError::Refused(error.to_string()))?;
+        there(std::fs::remove_file(self.log(id))).map_err(|error| DriverError::Refused(error.to_string()))?;
         Ok(())
     }
 

@@ -65,7 +65,7 @@ pub(super) fn end(domain: &Domain, drive: &str) -> Result<(), Error> {
     checked(unsafe { sys::virDomainBlockJobAbort(domain.as_ptr(), drive.as_ptr(), 0) }).map(drop)
 }
 
-fn checked(status: c_int) -> Result<c_int, Error> {
+pub(super) fn checked(status: c_int) -> Result<c_int, Error> {
     if status < 0 {
         Err(Error::last_error())
     } else {

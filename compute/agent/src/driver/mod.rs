@@ -8,6 +8,7 @@ mod domain_xml;
 mod drive_xml;
 mod libvirt;
 pub mod memory;
+mod migration;
 mod mirror;
 mod nic_xml;
 mod resets;
@@ -23,6 +24,7 @@ use uuid::Uuid;
 pub use capabilities::Capabilities;
 pub(crate) use domain_xml::drive_prefix;
 pub use libvirt::Libvirt;
+pub(crate) use migration::Route;
 pub use mirror::Mirror;
 
 use crate::reconcile::OffCause;
@@ -34,6 +36,14 @@ pub const VOLUME_SLOTS_VERSION: u32 = 4;
 
 /// Runs machines.
 pub trait Driver: Send + Sync + 'static {
+    /// For live migrations, which use libvirt's own protocol.
+    ///
+    /// # Errors
+    /// For any other driver.
+    fn libvirt(&self) -> Result<&Libvirt, DriverError> {
+        Err(DriverError::Refused("live migration needs libvirt".into()))
+    }
+
     /// Tells it what the machine is. Replaces what it knew; a machine that runs is not changed.
     ///
     /// # Errors

@@ -115,6 +115,22 @@ impl Images {
         Ok(kept)
     }
 
+    /// Puts a file of another host's cache into this one. A converted image has no digest that could be checked, so the file
+    /// is marked, and new VMs fetch the image again. Blocks.
+    pub(crate) fn adopt(&self, file: &Path, name: &str) -> std::io::Result<()> {
+        self.let_qemu_read(file)?;
+        fs::set_permissions(
+            file,
+            fs::Permissions::from_mode(fs::metadata(file)?.permissions().mode() | super::UNVERIFIED),
+        )?;
+        let (cache, target) = (self.folder.images(), self.folder.images().join(name));
+        if target.exists() {
+            return fs::remove_file(file);
+        }
+        fs::rename(file, target)?;
+        File::open(cache)?.sync_all()
+    }
+
     /// Takes all the room that an image needs before it arrives, so that no other one counts on it, if the disk has so
     /// much; images that nobody uses give way.
     fn take_room(&self, file: &File, size: u64) -> std::io::Result<bool> {

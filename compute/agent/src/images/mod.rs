@@ -4,7 +4,8 @@
 //! DATA/images/DIGEST.67108864.qcow2     an image: the digest of its download, the size of the disk in it, its format
 //!             DIGEST.part               one that is being fetched or converted
 //! ```
-//! An image file exists only if its digest matched and it passed inspection. It is never modified. It is evicted when no VM is
+//! An image file exists only if its digest matched and it passed inspection, or if a migration brought it.
+//! It is never modified. It is evicted when no VM is
 //! based on it and other images were used more recently; [`Base`] pins it until the VM's record refers to it.
 
 mod convert;
@@ -15,6 +16,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
@@ -31,6 +33,9 @@ use crate::driver::BaseFormat;
 
 /// Each conversion may take 1 GiB of memory.
 const CONVERSIONS_MAX: usize = 2;
+
+/// In the mode of a file that another host has sent: the sticky bit, which has no other meaning there.
+const UNVERIFIED: u32 = 0o1000;
 
 /// The images on this host.
 pub struct Images {
@@ -245,7 +250,11 @@ impl Images {
 
     /// Finds an image, and notes that it was used now.
     fn touch(&self, digest: &str) -> io::Result<Option<Kept>> {
-        let found = self.kept()?.into_iter().find(|kept| kept.digest == digest);
+        let is_verified = |kept: &Kept| fs::metadata(self.path(kept)).is_ok_and(|about| about.mode() & UNVERIFIED == 0);
+        let found = self
+            .kept()?
+            .into_iter()
+            .find(|kept| kept.digest == digest && is_verified(kept));
         if let Some(kept) = &found {
             let now = SystemTime::UNIX_EPOCH + Duration::from_millis(self.clock.now_ms());
             File::open(self.path(kept))?.set_modified(now)?;

@@ -77,6 +77,17 @@ impl Libvirtd {
         }
     }
 
+    pub(crate) fn socket(&self) -> PathBuf {
+        match self {
+            Self::Own(own) => own.socket(),
+            Self::System => SYSTEM_SOCKETS
+                .into_iter()
+                .rfind(|socket| answers(Path::new(socket)))
+                .unwrap_or(SYSTEM_SOCKETS[0])
+                .into(),
+        }
+    }
+
     /// Where it writes one log for each machine.
     #[must_use]
     pub fn machine_logs(&self) -> PathBuf {

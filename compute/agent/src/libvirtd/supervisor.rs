@@ -10,9 +10,11 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::process::Command;
 
+use clock::{Rng, SystemRng};
 use rustix::io::Errno;
 use rustix::mount::mount_bind;
 use rustix::process::{WaitOptions, getpid, set_child_subreaper, setsid, wait};
+use uuid::Uuid;
 
 use super::Own;
 use crate::data_folder::{replace, there};
@@ -46,7 +48,9 @@ pub fn supervise(data: &Path, runtime: &Path) -> io::Result<()> {
     make(&runtime.join("libvirt"))?;
     forget_ended(&runtime.join("libvirt/qemu"))?;
     replace(&own.settings(), QEMU_CONF.as_bytes(), 0o600)?;
-    replace(&own.place("etc").join("libvirtd.conf"), LIBVIRTD_CONF.as_bytes(), 0o600)?;
+    // libvirt does not migrate between hosts with one UUID, which containers and cheap boards have.
+    let settings = format!("{LIBVIRTD_CONF}host_uuid = \"{}\"\n", Uuid::from_u128(SystemRng.u128()));
+    replace(&own.place("etc").join("libvirtd.conf"), settings.as_bytes(), 0o600)?;
     for (source, target) in [
         (own.place("etc"), "/etc/libvirt"),
         (own.place("lib"), "/var/lib/libvirt"),

@@ -9,9 +9,12 @@
 //! ShutDown     record (Leaving) -> power button … -> off
 //! Suspend      record (Pausing) -> paused -> links down -> memory saved
 //! Operation    see reconcile::Journal
+//! Migration    see reconcile::Attempt
 //! Remove       domain, files; the folder goes last
 //! ```
 
+mod lease;
+mod migration;
 mod nics;
 mod operation;
 mod pause;
@@ -88,6 +91,10 @@ pub(crate) struct Worker {
     /// A generation that failed, until that is reported.
     failure: Option<(u64, Failure)>,
     steps: Vec<Step>,
+    /// Why the attempt to migrate it ended.
+    migration_error: Option<String>,
+    leased: Option<bool>,
+    confirmed_lease: Option<Event>,
 }
 
 /// From when to when, in milliseconds since the Unix epoch.
@@ -158,6 +165,9 @@ pub(crate) fn tend(host: Arc<Host>, wish: Arc<Machine>) -> Handle {
         published: None,
         failure: None,
         steps: Vec::new(),
+        migration_error: None,
+        leased: None,
+        confirmed_lease: None,
     };
     tokio::spawn(async {
         tokio::select! {
@@ -187,6 +197,8 @@ impl Worker {
                     pause = AGAIN_AFTER;
                     continue;
                 }
+                // The server is already coming back.
+                Ok(Done::Gone) if self.wish.has_changed().unwrap_or(false) => continue,
                 Ok(Done::Gone) => return,
                 Err(Trouble::Later(why)) => {
                     tracing::warn!(machine = %self.id, why, "a VM operation failed; retrying");
@@ -235,19 +247,26 @@ impl Worker {
         }
         let was_on = is_on(self.observed.borrow().power);
         let found = self.look(wish).await?;
-        if was_on && !found.power.is_some_and(is_on) {
+        // After a migration the paused guest waits for this host's report.
+        if wish.migration.is_none() && was_on && !found.power.is_some_and(is_on) {
             let networks = Arc::clone(&self.host.networks);
             blocking(move || networks.refresh()).await;
         }
-        if found.folder && !is_leaving(wish) && self.published.as_ref() != Some(wish) {
+        if found.folder && !is_leaving(wish) && wish.migration.is_none() && self.published.as_ref() != Some(wish) {
             self.publish(wish).await;
+        }
+        if !is_leaving(wish) && self.leased != Some(wish.lease.is_some()) {
+            self.set_leased(wish.lease.is_some()).await;
         }
         let step = next(wish, &found);
         if step != Next::Rest {
             tracing::debug!(machine = %self.id, ?step, "next step");
         }
         // Without their file system nothing is there of machines that have disks.
-        if matches!(step, Next::Prepare | Next::Operation(_) | Next::Report(Event::Deleted)) {
+        if matches!(
+            step,
+            Next::Prepare | Next::Operation(_) | Next::Migration(_) | Next::Report(Event::Deleted)
+        ) {
             let host = Arc::clone(&self.host);
             let machines = blocking(move || host.folder.machine_ids()).await;
             machines.map_err(|error| Trouble::Later(format!("is the data folder mounted? {error}")))?;
@@ -255,10 +274,14 @@ impl Worker {
         // Nobody would stop its relays afterwards.
         if step == Next::Report(Event::Deleted) {
             self.supervisor.sync().await?;
+            if wish.wanted == Wanted::Deleted && !self.release_lease(wish).await {
+                return Ok(self.rest(Some(AGAIN_AFTER)).await);
+            }
         }
         let done = match step {
             Next::Wait => Ok(self.rest(Some(CHECK_EVERY)).await),
             Next::Operation(step) => self.operate(wish, &found, step).await,
+            Next::Migration(step) => Box::pin(self.migrate(wish, &found, step)).await,
             Next::Pause => self.pause().await,
             Next::Unpause => self.command(|driver, id| driver.resume(id)).await,
             Next::Suspend => self.suspend(wish).await,
@@ -269,6 +292,7 @@ impl Worker {
             }
             Next::Rest => {
                 let due = self.update_volumes(wish, &found).await?;
+                let due = due.or((!self.confirm_lease(wish).await).then_some(lease::CONFIRM_AGAIN_AFTER));
                 self.update_nics(wish, found.power, due).await
             }
             Next::Prepare => self.prepare(wish).await,

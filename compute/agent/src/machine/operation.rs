@@ -195,13 +195,13 @@ impl Worker {
     }
 
     /// Writes the record so that a power cut cannot reorder it with the renames before and after.
-    async fn commit(&mut self, change: impl FnOnce(&mut Record)) -> Result<(), Trouble> {
+    pub(super) async fn commit(&mut self, change: impl FnOnce(&mut Record)) -> Result<(), Trouble> {
         self.change_files(MachineFolder::sync).await?;
         self.remember(change).await?;
         self.change_files(MachineFolder::sync).await
     }
 
-    async fn change_files(
+    pub(super) async fn change_files(
         &self,
         work: impl FnOnce(&MachineFolder) -> io::Result<()> + Send + 'static,
     ) -> Result<(), Trouble> {

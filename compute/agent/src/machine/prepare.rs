@@ -120,7 +120,7 @@ impl Worker {
         built
     }
 
-    async fn with_builder<T: Send + 'static>(
+    pub(super) async fn with_builder<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Builder<'_>) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, Trouble> {

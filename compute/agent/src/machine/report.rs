@@ -56,7 +56,9 @@ impl Worker {
                 self.remember_at_least_here(|record| record.phase = Phase::Suspended)
                     .await
             }
-            Event::OperationDone { .. } | Event::OperationFailed { .. } => self.reported_for = Some(wish.revision),
+            Event::OperationDone { .. } | Event::Migration { .. } | Event::OperationFailed { .. } => {
+                self.reported_for = Some(wish.revision)
+            }
             Event::Failed { .. }
             | Event::Evacuated
             | Event::Deleted
@@ -65,6 +67,7 @@ impl Worker {
             | Event::AttachFailed { .. }
             | Event::DetachFailed { .. }
             | Event::VolumesRenamed
+            | Event::Leased { .. }
             | Event::Password { .. }
             | Event::Waiting { .. }
             | Event::Other => {}

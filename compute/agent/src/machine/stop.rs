@@ -81,6 +81,7 @@ impl Worker {
         let removing = blocking(move || {
             host.driver.destroy(id)?;
             host.driver.undefine(id)?;
+            super::migration::link::remove_sockets(id);
             folder
                 .remove()
                 .map_err(|error| Trouble::Later(format!("cannot remove the VM's files: {error}")))?;

@@ -37,6 +37,8 @@ pub(crate) fn publish(folder: &MachineFolder, mut machine: Machine) -> io::Resul
         admin_password: None,
         rescue: None,
         operation: None,
+        migration: None,
+        lease: None,
         volumes: Vec::new(),
         ..machine
     };

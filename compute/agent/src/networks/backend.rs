@@ -1,6 +1,6 @@
 //! The interface to the kernel's networking, which tests replace.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::Arc;
 
@@ -16,6 +16,7 @@ pub trait Datapath: Send + Sync + 'static {
     fn apply_saved(&self, plan: &Plan) -> Result<(), Error>;
     fn preview(&self, plan: Arc<Plan>);
     fn announce_again(&self);
+    fn require_lease(&self, machines: &BTreeSet<Uuid>) -> bool;
     fn repair(&self) -> Result<(), Error>;
     fn ready(&self, port: Uuid) -> Result<(), Error>;
     fn attach(&self, port: Uuid) -> Result<(), Error>;
@@ -41,6 +42,10 @@ impl Datapath for datapath::Datapath {
 
     fn preview(&self, plan: Arc<Plan>) {
         self.preview(plan);
+    }
+
+    fn require_lease(&self, machines: &BTreeSet<Uuid>) -> bool {
+        self.require_lease(machines)
     }
 
     fn announce_again(&self) {

@@ -73,6 +73,10 @@ impl Datapath for Memory {
         *self.preview.lock().unwrap_or_else(PoisonError::into_inner) = plan;
     }
 
+    fn require_lease(&self, _: &std::collections::BTreeSet<Uuid>) -> bool {
+        false
+    }
+
     fn announce_again(&self) {
         self.state().announcements += 1;
     }

@@ -96,6 +96,20 @@ impl View {
             .collect()
     }
 
+    /// Whether a migrated VM's ports and floating IPs are this host's.
+    pub(crate) fn has_switched(&self, machine: &Machine) -> bool {
+        self.applied_serial > 0
+            && machine
+                .ports
+                .iter()
+                .all(|port| !self.applied.arriving.contains(&port.id))
+    }
+
+    /// Whether a plan without the VM is applied.
+    pub(crate) fn has_released(&self, machine: Uuid) -> bool {
+        self.applied_serial > 0 && self.applied.ports.iter().all(|port| port.machine != machine)
+    }
+
     fn stage(&self, machine: Uuid, id: Uuid) -> Stage {
         let has = |plan: &Plan| plan.ports.iter().any(|port| (port.id, port.machine) == (id, machine));
         let connected = self.status.applied.iter().any(|applied| applied.id == id);

@@ -306,3 +306,39 @@ fn disks_are_made_again_for_other_hardware_only_before_the_first_start() {
     (found.record.phase, found.record.layout.hardware) = (Phase::New, wish.hardware);
     assert_eq!(next(&wish, &found), Next::Start);
 }
+
+#[test]
+fn a_destination_never_runs_the_vm_and_replaces_only_disks_that_it_has_sent_away() {
+    use compute_protocol::migration::{Migration, Role, Stage};
+    let migration = Migration {
+        id: uuid::Uuid::max(),
+        role: Role::Destination,
+        is_live: true,
+        aborts: false,
+        pauses: false,
+    };
+    let incoming = |generation| Machine {
+        migration: Some(migration),
+        generation,
+        ..machine(1)
+    };
+    let receives = Next::Migration(MigrationStep::Receive(migration));
+    for found in everything() {
+        match next(&incoming(2), &found) {
+            Next::Report(Event::Migration {
+                stage: Stage::Failed { .. },
+                ..
+            })
+            | Next::Wait => {}
+            step => assert!(step == receives && !found.disk && !found.is_active(), "{found:?}"),
+        }
+    }
+    let mut sent = ran(Some(Power::Stopped));
+    sent.record.migration = Some(Attempt {
+        id: uuid::Uuid::nil(),
+        is_source: true,
+        result: Some(Stage::Sent),
+    });
+    assert_eq!(next(&incoming(2), &sent), receives);
+    assert_ne!(next(&incoming(1), &sent), receives);
+}

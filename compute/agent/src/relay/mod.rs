@@ -48,7 +48,7 @@ pub fn run(folder: &Path) -> io::Result<()> {
     let _span = tracing::info_span!("relay", volume = %settings.volume).entered();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
-        let listener = listen(&settings)?;
+        let listener = listen(&settings.socket, settings.owner)?;
         let relay = Relay::new(settings);
         tokio::select! {
             error = relay.accept(listener) => Err(error),
@@ -69,13 +69,13 @@ fn lock(folder: &Path) -> io::Result<Option<PidLock>> {
 }
 
 /// Nobody can connect before the permissions are set.
-fn listen(settings: &Settings) -> io::Result<UnixListener> {
-    there(fs::remove_file(&settings.socket))?;
+pub(crate) fn listen(path: &Path, owner: Option<(u32, u32)>) -> io::Result<UnixListener> {
+    there(fs::remove_file(path))?;
     let socket = UnixSocket::new_stream()?;
-    socket.bind(&settings.socket)?;
-    fs::set_permissions(&settings.socket, Permissions::from_mode(0o600))?;
-    let (user, group) = settings.owner.unzip();
-    chown(&settings.socket, user, group)?;
+    socket.bind(path)?;
+    fs::set_permissions(path, Permissions::from_mode(0o600))?;
+    let (user, group) = owner.unzip();
+    chown(path, user, group)?;
     socket.listen(BACKLOG)
 }
 

@@ -59,8 +59,8 @@ async fn it_fails_over_follows_its_settings_and_says_why_it_cannot_connect() {
         socket: socket.clone(),
         owner: None,
     };
-    drop(listen(&settings).unwrap());
-    let listener = listen(&settings).expect("the socket of a killed relay is replaced");
+    drop(listen(&settings.socket, settings.owner).unwrap());
+    let listener = listen(&settings.socket, settings.owner).expect("the socket of a killed relay is replaced");
     assert_eq!(fs::metadata(&socket).unwrap().permissions().mode() & 0o777, 0o600);
     let relay = Relay::new(settings);
     let connect = async || UnixStream::connect(&socket).await.unwrap();

@@ -49,6 +49,8 @@ pub(crate) fn machine(number: u8) -> Machine {
         guest_password: None,
         rescue: None,
         operation: None,
+        migration: None,
+        lease: None,
         volumes: Vec::new(),
         tagged: Vec::new(),
         tuning: Default::default(),
@@ -130,6 +132,7 @@ pub(crate) fn plan<'a>(machines: impl IntoIterator<Item = &'a Machine>) -> plan:
     plan::Plan {
         ports,
         networks: networks.collect(),
+        arriving: Vec::new(),
         routers: Vec::new(),
         groups: vec![group],
     }

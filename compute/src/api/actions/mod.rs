@@ -6,6 +6,7 @@ mod migrate;
 mod rebuild;
 mod rescue;
 pub(super) mod resize;
+mod shelve;
 
 use std::sync::Arc;
 
@@ -57,9 +58,11 @@ pub(super) async fn dispatch(call: Arc<Call>) -> Result<Answer, Refusal> {
         "os-getVNCConsole" => super::remote_consoles::legacy(call, server, Device::Screen, value).await,
         "os-getSerialConsole" => super::remote_consoles::legacy(call, server, Device::Serial, value).await,
         "migrate" => migrate::migrate(call, server, value).await,
-        "os-migrateLive" | "shelve" | "shelveOffload" | "unshelve" | "createBackup" | "changePassword" => {
-            Err(Refusal::BadRequest(format!("The action {name} is not supported.")))
-        }
+        "os-migrateLive" => migrate::live(call, server, value).await,
+        "shelve" => shelve::shelve(call, server).await,
+        "shelveOffload" => Err(shelve::refuse_offload(server)),
+        "unshelve" => shelve::unshelve(call, server, value).await,
+        "createBackup" | "changePassword" => Err(Refusal::BadRequest(format!("The action {name} is not supported."))),
         _ => Err(Refusal::BadRequest(format!(
             "There is no such action: {}",
             name.escape_debug()

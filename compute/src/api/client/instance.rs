@@ -88,13 +88,14 @@ fn phase(server: &Server) -> Phase {
         _ if server.deleted_ms.is_some() => Phase::Terminated,
         (DesiredState::Delete, ..) => Phase::ShuttingDown,
         (_, VmState::Error, None) if !is_on => Phase::Stopped,
-        (DesiredState::Run, VmState::Building, _) | (DesiredState::Run, _, Some(TaskState::PoweringOn)) => {
-            Phase::Pending
-        }
+        (DesiredState::Run, VmState::Building, _)
+        | (DesiredState::Run, _, Some(TaskState::PoweringOn | TaskState::Unshelving)) => Phase::Pending,
         (DesiredState::Run, VmState::Stopped | VmState::Paused | VmState::Suspended, _) => Phase::Pending,
         (DesiredState::Run, VmState::Error, Some(_)) => Phase::Pending,
         (DesiredState::Run, ..) => Phase::Running,
-        (_, _, Some(TaskState::PoweringOff | TaskState::Pausing | TaskState::Suspending)) => Phase::Stopping,
+        (_, _, Some(TaskState::PoweringOff | TaskState::Pausing | TaskState::Suspending | TaskState::Shelving)) => {
+            Phase::Stopping
+        }
         _ => Phase::Stopped,
     }
 }

@@ -33,9 +33,11 @@ impl Change {
     fn apply(&self, host: &mut Host, timeline: u64) {
         if let Some(disabled) = self.disabled {
             (host.disabled, host.disabled_reason) = (disabled, self.reason.clone());
+            host.drain.take_if(|_| !disabled);
         }
         if let Some(down) = self.forced_down {
             (host.forced_down, host.forced_down_in) = (down, timeline);
+            host.was_down |= down;
         }
     }
 }

@@ -151,10 +151,13 @@ async fn a_lock_blocks_every_route_that_changes_the_vm() {
             ("PUT", Some(""))
             | ("DELETE", Some("/os-server-password"))
             | (_, None | Some("/tags" | "/tags/{tag}" | "/remote-consoles" | "/action")) => {}
+            // Only administrators steer migrations, and no lock stops them.
+            (_, Some(rest)) if rest.starts_with("/migrations/") => {}
             (method, Some(rest)) => requests.push((method, rest.replace(['{', '}'], ""), json!({}))),
         }
     }
-    let plain = "os-start os-stop pause unpause suspend resume forceDelete confirmResize revertResize rescue unrescue";
+    let plain = "os-start os-stop pause unpause suspend resume forceDelete confirmResize revertResize rescue unrescue \
+        shelve unshelve";
     let actions = plain.split(' ').map(|name| json!({ name: null })).chain([
         json!({ "reboot": { "type": "HARD" } }),
         json!({ "resize": { "flavorRef": "2" } }),

@@ -32,6 +32,7 @@ const WORDS: &[&str] = &[
     "?fault=1 + ?message=1",
     "?detailed=1 + ?start=1970-01-01T00:00:00 + ?end=2100-01-01T00:00:00",
     "?host=h1",
+    "?reasons=true",
     "?hypervisor_hostname_pattern=h + ?with_servers=true",
     "?is_public=none",
     "?instance_uuid={server}",
@@ -64,7 +65,7 @@ const PARAMETERS: &str = "CURRENT UNKNOWN UP asc availability_zone base config_d
     min_count min_version not-tags not-tags-any output power_state rel request_id reservation_id self server server_id \
     servers servers_links soft_deleted tags tags-any task_state type updated v2.1 version vm_state \
     AUTO auto_disk_config launched_at progress root_device_name terminated_at \
-    T disabled_reason down enabled forced_down nova-compute services state updated_at \
+    live-migration migration_id reason T disabled_reason down enabled forced_down nova-compute services state updated_at \
     access_ip_v4 access_ip_v6 dest_compute dest_host dest_node display_description evacuation hidden kernel_id locked_by \
     max_server_per_host members metadata migration_type migrations migrations_links new_instance_type_id none \
     old_instance_type_id policies policy ramdisk_id resize rules server_groups source_compute source_node user_data \
@@ -228,6 +229,7 @@ async fn sec_1_every_endpoint_is_guarded() {
                     ("{host_name}", "h1"),
                     ("{hypervisor_id}", "h1"),
                     ("{key}", "k"),
+                    ("{migration_id}", "1"),
                     ("{keypair_name}", "k"),
                     ("{network_label}", "private"),
                     ("{port_id}", &port.to_string()),
@@ -278,6 +280,7 @@ async fn sec_1_agents_show_their_hosts_own_key() {
         compute_protocol::REPORT_PATH,
         compute_protocol::ANSWER_PATH,
         compute_protocol::plan::PATH,
+        compute_protocol::lease::PATH,
     ] {
         for shown in [
             None,

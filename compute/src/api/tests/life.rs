@@ -82,7 +82,7 @@ async fn a_machine_lives_as_its_user_wants() {
         StatusCode::CONFLICT
     );
     assert_eq!(
-        act(&world, &id, json!({ "shelve": null })).await,
+        act(&world, &id, json!({ "createBackup": null })).await,
         StatusCode::BAD_REQUEST
     );
     assert_eq!(act(&world, &id, json!({})).await, StatusCode::BAD_REQUEST);

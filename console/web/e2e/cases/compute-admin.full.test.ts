@@ -120,4 +120,21 @@ describe.runIf(canRunVms)("flavors, aggregates and hosts", () => {
     await click(page, "Reload");
     await shows(page, "m1.tiny");
   });
+
+  test("drain, automatic restarts and balancing", async () => {
+    const page = await openAs(cluster, admin, "vms");
+    await navigate(page, "Hosts");
+    await choose(page, host, "Drain");
+    await shows(page, /vm-1 stays/);
+    await submit(page);
+    await follow(page, "Maintenance");
+    await page.getByRole("cell", { name: "Stays", exact: true }).first().waitFor();
+    await click(page, "Set restarts");
+    await submit(page, { VMs: "All VMs on volumes", "Lease (seconds)": "90" });
+    expect(await cluster.admin("compute", "ha")).toMatchObject({ mode: "all", lease_seconds: 90 });
+    await click(page, "Set rate");
+    await submit(page, { "Moves per hour": "4" });
+    await shows(page, /up to 4 per hour/);
+    await checkPage(page);
+  });
 });

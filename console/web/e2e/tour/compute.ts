@@ -72,6 +72,7 @@ const further = [
   stop("vm-metrics", "vms/{internal}/metrics", (page) => page.locator("figure canvas").first().waitFor()),
   stop("vm-hours", "usage/hours"),
   stop("all-vm-hours", "/cluster/hosts/hours"),
+  stop("maintenance", "/cluster/hosts/maintenance"),
   stop("aggregates", "/cluster/hosts/aggregates"),
   stop("create-aggregate", "/cluster/hosts/aggregates", "Create aggregate"),
   stop("create-flavor", "/cluster/flavors", "Create flavor"),

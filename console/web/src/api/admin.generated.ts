@@ -25,6 +25,13 @@ export type BackupState = {
   destination: ContinuousState | null;
 };
 
+export type BalanceStatus = {
+  moves_per_hour: number;
+  applying: boolean;
+  moves: Array<ServerMove>;
+  failed: Array<ServerMove>;
+};
+
 export type ChangeOptions = {
   policy: string | null;
   min_part_hours: number | null;
@@ -97,6 +104,13 @@ export type DeviceLine = {
   compared_ms: number | null;
 };
 
+export type DrainStatus = {
+  host: string;
+  draining: boolean;
+  total: number;
+  servers: Array<ServerMove>;
+};
+
 export type EndpointKind = "halo" | "s3" | "webhook" | "amqp";
 
 export type EndpointLine = {
@@ -162,6 +176,8 @@ export type HostView = {
   disabled: boolean;
   disabled_reason: string | null;
   forced_down: boolean;
+  draining: boolean;
+  lost: boolean;
   live: LiveFigures | null;
 };
 
@@ -256,6 +272,8 @@ export type MemberLine = {
   applied: number | null;
   behind: number | null;
 };
+
+export type MoveState = "planned" | "busy" | "moving" | "stays";
 
 export type NewCopies = {
   copies: number;
@@ -400,6 +418,18 @@ export type Resources = {
   disk_gib: number;
 };
 
+export type RestartMode = "off" | "property" | "all";
+
+export type RestartStatus = {
+  mode: RestartMode;
+  lease_seconds: number;
+  protected: number;
+  lost: Array<string>;
+  undecided: Array<string>;
+  not_absorbed: Array<string>;
+  stranded: Array<ServerMove>;
+};
+
 export type RingPlan = {
   policy: string;
   replicas_moved: number;
@@ -430,6 +460,17 @@ export type RingStatus = {
   eta_s: number | null;
   devices: Array<ReceiverLine>;
   replicas_to_drain: number;
+};
+
+export type ServerMove = {
+  server: string;
+  name: string;
+  source: string;
+  destination: string | null;
+  live: boolean;
+  state: MoveState;
+  percent: number | null;
+  reason: string | null;
 };
 
 export type ShardHealth = "ok" | "degraded" | "down";

@@ -35,6 +35,7 @@ export const area: Area = [
     element: <Lazy script={script} page="hosts" />,
     nav: { group: "Compute", label: "Hosts", icon: Cpu },
   },
+  { ...admin, path: "/cluster/hosts/maintenance", element: <Lazy script={script} page="maintenance" /> },
   { ...admin, path: "/cluster/hosts/aggregates", element: <Lazy script={script} page="aggregates" /> },
   { ...admin, path: "/cluster/hosts/hours", element: <Lazy script={script} page="allHours" /> },
   {

@@ -6,6 +6,7 @@ import { Flavors } from "./flavors/Flavors";
 import { History } from "./History";
 import { Aggregates } from "./hosts/Aggregates";
 import { Hosts } from "./hosts/Hosts";
+import { Maintenance } from "./hosts/Maintenance";
 import { KeyPairs } from "./KeyPairs";
 import { Metrics } from "./Metrics";
 import { Screen } from "./Screen";
@@ -26,6 +27,7 @@ export const PAGES = {
   keys: <KeyPairs />,
   projectHours: <ProjectHours />,
   hosts: <Hosts />,
+  maintenance: <Maintenance />,
   aggregates: <Aggregates />,
   allHours: <AllHours />,
   flavors: <Flavors />,

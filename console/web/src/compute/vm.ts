@@ -72,6 +72,8 @@ const STATES: Record<string, [string, Tone]> = {
   SHUTOFF: ["Stopped", "neutral"],
   PAUSED: ["Paused", "neutral"],
   SUSPENDED: ["Suspended", "neutral"],
+  SHELVED: ["Shelved", "neutral"],
+  SHELVED_OFFLOADED: ["Shelved", "neutral"],
   RESCUE: ["In rescue", "warn"],
   VERIFY_RESIZE: ["Resized", "warn"],
   ERROR: ["Failed", "bad"],
@@ -91,6 +93,9 @@ const STATES: Record<string, [string, Tone]> = {
   resize_reverting: ["Reverting", "busy"],
   rescuing: ["Rescuing", "busy"],
   unrescuing: ["Unrescuing", "busy"],
+  migrating: ["Migrating", "busy"],
+  shelving: ["Shelving", "busy"],
+  unshelving: ["Unshelving", "busy"],
   deleting: ["Deleting", "busy"],
 };
 
@@ -110,12 +115,14 @@ export function stateOf(vm: Vm): [word: string, tone: Tone] {
 }
 
 const VERBS = {
-  ACTIVE: ["Stop", "Reboot", "Reset", "Pause", "Suspend", "Snapshot", "Resize", "Rebuild", "Rescue"],
-  SHUTOFF: ["Start", "Snapshot", "Resize", "Rebuild", "Rescue"],
+  ACTIVE: ["Stop", "Reboot", "Reset", "Pause", "Suspend", "Snapshot", "Resize", "Rebuild", "Rescue", "Shelve"],
+  SHUTOFF: ["Start", "Snapshot", "Resize", "Rebuild", "Rescue", "Shelve"],
   PAUSED: ["Unpause", "Reset", "Snapshot"],
   SUSPENDED: ["Resume", "Reset", "Snapshot"],
   VERIFY_RESIZE: ["Confirm resize", "Revert resize"],
   RESCUE: ["Unrescue"],
+  SHELVED: ["Unshelve"],
+  SHELVED_OFFLOADED: ["Unshelve"],
   ERROR: ["Retry", "Rebuild", "Rescue"],
 } as const;
 
@@ -124,7 +131,8 @@ export type Verb = (typeof VERBS)[keyof typeof VERBS][number] | "Edit" | "Lock" 
 /** What the API accepts in the VM's state; the most likely one is first. An administrator also has to unlock it first. */
 export function verbsOf(vm: Vm): Verb[] {
   const task = taskOf(vm);
-  const verbs: readonly Verb[] = (vm.hostId && !task && VERBS[vm.status as keyof typeof VERBS]) || [];
+  const verbs: readonly Verb[] =
+    ((vm.hostId || vm.status === "SHELVED_OFFLOADED") && !task && VERBS[vm.status as keyof typeof VERBS]) || [];
   if (vm.locked) return ["Unlock", ...verbs.filter((verb) => verb === "Snapshot")];
   if (["rebooting", "pausing", "unpausing", "suspending", "resuming"].includes(task)) return ["Reset"];
   // A rebuild does not replace the data of a root volume.

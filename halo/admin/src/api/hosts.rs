@@ -25,6 +25,8 @@ const CA_BYTES_MAX: usize = 32 * 1024;
 pub struct HostParts {
     pub(super) service: Arc<Compute>,
     pub(super) config: Arc<Config>,
+    /// With the time until which it is used.
+    pub(super) restarts: parking_lot::Mutex<Option<(std::time::Instant, compute::maintenance::RestartStatus)>>,
 }
 
 impl HostParts {
@@ -34,6 +36,7 @@ impl HostParts {
         Self {
             service,
             config: Arc::new(config.clone()),
+            restarts: parking_lot::Mutex::default(),
         }
     }
 }
@@ -65,7 +68,7 @@ pub struct HostToken {
 
 /// All hosts, by name.
 pub(super) async fn list(State(parts): Parts) -> Answer<Vec<HostView>> {
-    let Some(HostParts { service, config }) = &parts.compute else {
+    let Some(HostParts { service, config, .. }) = &parts.compute else {
         return Ok(Json(Vec::new()));
     };
     if config.has(Role::Compute) {
@@ -122,7 +125,7 @@ pub(super) async fn accept_restore(parts: &AdminParts) -> &'static str {
 }
 
 pub(super) async fn token(State(parts): Parts, Document(wanted): Document<NewHostToken>) -> Answer<HostToken> {
-    let HostParts { service, config } = serving(&parts).await?;
+    let HostParts { service, config, .. } = serving(&parts).await?;
     let mut urls = service.agent_urls().await?;
     urls.truncate(URLS_MAX);
     if urls.is_empty() {
@@ -177,7 +180,14 @@ pub(super) async fn problems(parts: &AdminParts) -> (Vec<ProblemLine>, Vec<Probl
     let warnings = hosts.iter().filter_map(down).filter(|_| settled);
     let problems = hosts.iter().filter_map(problem).chain(starts_wait(&awaited));
     let problems = problems.chain(vms_unconfirmed(&vms.unwrap_or_default()));
-    (problems.collect(), warnings.collect())
+    let (losses, risks) = compute.restart_problems().await;
+    (
+        problems.chain(losses).collect(),
+        warnings
+            .chain(risks)
+            .chain(super::maintenance::old_agents(&hosts))
+            .collect(),
+    )
 }
 
 fn vms_unconfirmed(vms: &[Uuid]) -> Option<ProblemLine> {
@@ -264,6 +274,8 @@ fn view(host: HostInfo) -> HostView {
         disabled: host.disabled,
         disabled_reason: host.disabled_reason,
         forced_down: host.forced_down,
+        draining: host.draining,
+        lost: host.lost,
         live: host.live.map(figures),
     }
 }

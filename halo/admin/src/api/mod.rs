@@ -35,6 +35,7 @@ pub(crate) mod imports;
 pub(crate) mod invitations;
 pub(crate) mod leftovers;
 pub mod lifecycle;
+pub(crate) mod maintenance;
 pub mod metadata_copies;
 pub mod model;
 pub mod nodes;

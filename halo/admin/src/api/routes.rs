@@ -14,8 +14,8 @@ use super::refusal::ApiError;
 use super::{
     AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, access, apply, auditing, billing, certificates, classes, copies,
     deliveries, disks, doctor_vm, encryption, endpoints, handlers, health, hosts, identity_admin, import_users,
-    imports, invitations, leftovers, lifecycle, metadata_copies, nodes, overview, policies, public_network, quota,
-    recovery, repairs, rings, shard_count, sso, stopping, upgrade, uploads, volumes,
+    imports, invitations, leftovers, lifecycle, maintenance, metadata_copies, nodes, overview, policies,
+    public_network, quota, recovery, repairs, rings, shard_count, sso, stopping, upgrade, uploads, volumes,
 };
 
 /// One endpoint, for the test that walks them.
@@ -158,6 +158,13 @@ routes! {
     get "/v1/compute/hosts" ClusterRead => hosts::list;
     post "/v1/compute/hosts" ClusterWrite => hosts::add;
     delete "/v1/compute/hosts/{name}" ClusterWrite => hosts::remove;
+    get "/v1/compute/hosts/{name}/drain" ClusterRead => maintenance::drain_status;
+    post "/v1/compute/hosts/{name}/drain" ClusterWrite => maintenance::drain;
+    delete "/v1/compute/hosts/{name}/drain" ClusterWrite => maintenance::cancel_drain;
+    get "/v1/compute/balance" ClusterRead => maintenance::balance_status;
+    post "/v1/compute/balance" ClusterWrite => maintenance::balance;
+    get "/v1/compute/ha" ClusterRead => maintenance::restart_status;
+    post "/v1/compute/ha" ClusterWrite => maintenance::set_restart;
     get "/v1/compute/copies" ClusterRead => copies::list;
     delete "/v1/compute/copies/{host}/{server}" ClusterWrite => copies::remove;
     post "/v1/compute/confirm-restore" ClusterWrite => hosts::confirm_restore;

@@ -56,6 +56,9 @@ fn the_generated_types_are_current() {
     all.visit::<quota::QuotaLine>();
     all.visit::<quota::NewQuota>();
     all.visit::<hosts::HostView>();
+    all.visit::<compute::maintenance::BalanceStatus>();
+    all.visit::<compute::maintenance::DrainStatus>();
+    all.visit::<compute::maintenance::RestartStatus>();
     all.visit::<leftovers::Leftovers>();
     all.visit::<recovery::DeviceChanged>();
     all.visit::<deliveries::Deliveries>();

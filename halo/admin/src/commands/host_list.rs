@@ -106,6 +106,8 @@ fn state(host: &HostView) -> String {
         .into_iter()
         .chain(forced)
         .chain(disabled)
+        .chain(host.draining.then(|| coloured("draining", Colour::Yellow)))
+        .chain(host.lost.then(|| coloured("lost", Colour::Red)))
         .collect::<Vec<_>>()
         .join(", ")
 }

@@ -12,7 +12,7 @@ use halo_deploy::up::cluster::Cluster;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::{Shown, host_list};
+use super::{Shown, host_list, maintenance};
 use crate::api::copies::CopyView;
 use crate::api::hosts::{HostToken, HostView, NewHostToken};
 use crate::api::model::DoneLine;
@@ -40,6 +40,17 @@ pub(super) enum ComputeAction {
         #[arg(long)]
         watch: bool,
     },
+    /// Disable a host and move its servers away, two at a time. Running servers keep running. Fails if any server stays.
+    #[command(
+        after_help = "Examples:\n  halo admin compute drain rack1-7 --dry-run\n  halo admin compute drain rack1-7 --wait"
+    )]
+    Drain(maintenance::Drain),
+    /// Plan the live migrations that even out memory and CPU use within each zone.
+    #[command(after_help = "Examples:\n  halo admin compute balance\n  halo admin compute balance --apply --wait")]
+    Balance(maintenance::Balance),
+    /// Show or set which servers restart on other hosts when theirs is lost.
+    #[command(after_help = "Examples:\n  halo admin compute ha\n  halo admin compute ha property --lease 120")]
+    Ha(maintenance::Restarts),
     /// Remove a host that has no VMs, and revoke its key and any unused token.
     Remove {
         /// Name of the host.
@@ -115,6 +126,9 @@ pub(super) async fn run(
             };
             shown.show(&done, || terminal::line(&done.done))
         }
+        ComputeAction::Drain(drain) => drain.run(client, shown).await,
+        ComputeAction::Balance(balance) => balance.run(client, shown).await,
+        ComputeAction::Ha(restarts) => restarts.run(client, shown).await,
         ComputeAction::Copies => {
             let copies: Vec<CopyView> = client.get("/v1/compute/copies").await?;
             shown.show(&copies, || list_copies(&copies))
@@ -148,7 +162,7 @@ fn list_copies(copies: &[CopyView]) {
     terminal::line(table.to_string());
 }
 
-fn host_name(text: &str) -> Result<String, compute::HostError> {
+pub(super) fn host_name(text: &str) -> Result<String, compute::HostError> {
     compute::is_host_name(text)
         .then(|| text.to_owned())
         .ok_or(compute::HostError::BadName)

@@ -20,6 +20,7 @@ mod invitations;
 mod keys;
 mod leftovers;
 mod lifecycle;
+mod maintenance;
 mod membership;
 mod metadata_copies;
 mod policy;

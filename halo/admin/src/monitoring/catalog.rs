@@ -164,6 +164,8 @@ catalog! {
 
     Counter "halo_compute_actions_total" (action result) "Server actions that ended, by their name in the action log; result is success or error";
     Summary "halo_compute_action_seconds" (action) "Time from the request for a server action to its end, as percentiles for one process";
+    Counter "halo_compute_maintenance_total" (action) "Moves that the service began (drain, balance, restart), and its decisions about hosts (host_lost, host_returned)";
+    Gauge "halo_compute_hosts_lost" () "VM hosts that were silent for a whole lease and are not forced down; absent until automatic restarts are set";
     Counter "halo_compute_queue_messages_total" (transport kind) "Messages to agents (call, cast, fanout) and replies that completed a call (reply), by long_poll or rabbitmq";
     Gauge "halo_compute_broker_connected" () "1 while this process is connected to RabbitMQ; absent if none is configured";
     Gauge "halo_host_info" (host zone version) "Always 1; a VM host's availability zone and agent version. Every compute process exports all hosts";

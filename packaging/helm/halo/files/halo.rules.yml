@@ -245,6 +245,15 @@ groups:
           summary: "VM hosts that cannot apply their networks: {{ $value }}"
           description: Run halo admin compute list, which shows each host's error. See docs/troubleshooting.md#vm-hosts
 
+      - alert: HaloHostLost
+        expr: max by (job) (halo_compute_hosts_lost) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "VM hosts that are lost: {{ $value }}"
+          description: Run halo admin compute ha, which lists the VMs that have not restarted. See docs/host-maintenance.md#restart-after-a-hosts-loss
+
       - alert: HaloHostDown
         expr: max by (job, host) (halo_host_up + halo_host_disabled + halo_host_forced_down) == 0
         for: 5m

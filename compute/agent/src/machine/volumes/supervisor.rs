@@ -117,7 +117,7 @@ impl Supervisor {
         health.host_disk_full = health.io_error
             && rustix::fs::statvfs(host.folder.path())
                 .is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < FULL_DISK_FREE_BYTES);
-        if health.active || machine.wanted == Wanted::Running {
+        if health.active || machine.wanted == Wanted::Running || machine.migration.is_some_and(|one| one.is_live) {
             let servers = host.client.processes.borrow().volume_servers();
             for volume in &machine.volumes {
                 host.relays.configure(id, volume, &servers, host.qemu_user)?;

@@ -2,10 +2,12 @@
 
 mod ec2;
 mod evacuate;
+mod migrations;
 mod random;
 mod rebuild;
 mod resize;
 mod restore;
+mod simulation;
 mod states;
 mod volume_clients;
 mod volume_moves;
@@ -29,6 +31,7 @@ const ADMIN: &str = "admin-admin";
 struct Cloud {
     world: World,
     hosts: Vec<Agent>,
+    tasks: tokio::task::JoinSet<()>,
 }
 
 impl Cloud {
@@ -41,6 +44,7 @@ impl Cloud {
         let mut cloud = Self {
             world,
             hosts: Vec::new(),
+            tasks: Default::default(),
         };
         cloud.add_host("a", capacity).await;
         cloud

@@ -277,3 +277,25 @@ async fn sec_1_a_host_cannot_claim_a_vm_that_runs_elsewhere_or_after_it_has_join
         assert!(told.is_none_or(|machine| machine.wanted == Wanted::Evacuated));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_server_that_was_unshelved_after_the_backup_keeps_its_vm() {
+    for is_offloaded in [false, true] {
+        let (mut cloud, id, _) = Cloud::with_root_volume().await;
+        cloud.run(id, "shelve .").await;
+        cloud.sweep().await;
+        if is_offloaded {
+            cloud.converge().await;
+        }
+        let backup = cloud.back_up(SERVERS).await;
+        cloud.run(id, ". unshelve").await;
+        cloud.converge().await;
+        cloud.restore(&backup).await;
+        cloud
+            .survey(0, id, Some((cloud.hosts[0].running[&id], Power::Running)))
+            .await;
+        assert_ne!(cloud.desired(0, id).await.wanted, Wanted::Deleted);
+        cloud.converge().await;
+        assert!(cloud.row(id).await.is_on("a") && cloud.hosts[0].running.contains_key(&id));
+    }
+}

@@ -150,6 +150,7 @@ async fn new_actions_wait_for_the_upgrade_of_cluster_and_agent() {
     let world = World::new(ComputeOptions::default());
     world.cluster.metadata.reset(2);
     let mut cloud = Cloud {
+        tasks: Default::default(),
         world,
         hosts: Vec::new(),
     };

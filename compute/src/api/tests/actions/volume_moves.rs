@@ -21,7 +21,7 @@ impl Cloud {
         );
     }
 
-    async fn writer(&self, volume: Uuid) -> String {
+    pub(super) async fn writer(&self, volume: Uuid) -> String {
         let volume = self.cinder().volume(volume).await.unwrap().unwrap();
         volume.attachment.unwrap().host.unwrap()
     }
@@ -91,7 +91,7 @@ async fn a_server_with_a_local_disk_keeps_its_copy_and_takes_its_volumes() {
         cloud.attach(id, json!({ "volumeId": volume })).await;
     }
     cloud.converge().await;
-    cloud.assert_refused(id, body("migrate"), 400, "disk on its host").await;
+    cloud.assert_refused(id, body("migrate"), 409, "too old").await;
     cloud.force_down("a", true).await;
     cloud.detach(id, freed).await;
     cloud.sweep().await;

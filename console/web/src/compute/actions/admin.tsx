@@ -19,7 +19,7 @@ import {
 } from "../../ui";
 import { HostField } from "../hosts/HostField";
 import { act, send, vmPath } from "../requests";
-import { hasScreen, hostOf, isHostDown, type Vm } from "../vm";
+import { hasScreen, hostOf, isHostDown, taskOf, type Vm } from "../vm";
 
 export function useAdminActions(): (vm: Vm) => MenuItem[] {
   const [can, show] = [useCan(), useDialog()];
@@ -28,10 +28,33 @@ export function useAdminActions(): (vm: Vm) => MenuItem[] {
     if (!can("compute:administer_server") || !host) return [];
     return [
       !isHostDown(vm) && hasScreen(vm) && { label: "Diagnostics", onSelect: () => show(<Diagnostics vm={vm} />) },
+      !isHostDown(vm) &&
+        !taskOf(vm) &&
+        ["ACTIVE", "PAUSED", "SHUTOFF"].includes(vm.status) && { label: "Migrate", onSelect: () => show(<Migrate vm={vm} />) },
       { label: "Set state", onSelect: () => show(<SetState vm={vm} />) },
       vm.host_status === "DOWN" && { label: "Evacuate", danger: true, onSelect: () => show(<Evacuate host={host} vms={[vm]} />) },
     ].filter((item) => !!item);
   };
+}
+
+function Migrate({ vm }: { vm: Vm }): ReactNode {
+  const [api, isLive] = [useApi(), vm.status !== "SHUTOFF"];
+  const request = (host: string | null): object =>
+    isLive ? { "os-migrateLive": { host, block_migration: "auto" } } : { migrate: { host } };
+  return (
+    <FormDialog
+      title={`Migrate ${vm.name}`}
+      description={
+        isLive
+          ? "The VM moves to another host without a restart."
+          : "The VM moves to another host. Confirm that afterwards, like a resize."
+      }
+      submit="Migrate"
+      onSubmit={(values) => act(api, vm, request(values.text("host") || null))}
+    >
+      <HostField label="New host" />
+    </FormDialog>
+  );
 }
 
 function SetState({ vm }: { vm: Vm }): ReactNode {

@@ -41,6 +41,11 @@ const ACTIONS: Record<Verb, Action> = {
   Rebuild: { dialog: Rebuild },
   Rescue: { dialog: Rescue },
   Unrescue: { body: { unrescue: null }, warning: "The VM restarts from its own disk. The rescue disk is deleted." },
+  Shelve: {
+    body: { shelve: null },
+    warning: "The VM shuts down and leaves its host. It keeps its disks and addresses, and still counts against the quota.",
+  },
+  Unshelve: { body: { unshelve: null } },
   Edit: { dialog: Edit },
   Lock: { dialog: Lock },
   Unlock: { body: { unlock: null } },

@@ -30,6 +30,7 @@ import { Copies } from "./Copies";
 
 function problemOf(host: HostView): string | false {
   if (host.forced_down) return "It is forced down, so it gets no new VMs, and its VMs can be evacuated.";
+  if (host.lost) return "It is lost, so its protected VMs restart on other hosts. See Maintenance.";
   if (host.disabled)
     return `It is disabled, so it gets no new VMs. ${sentence(visible(host.disabled_reason ?? "No reason was given"))}`;
   if (!host.alive || !host.capacity)
@@ -44,7 +45,9 @@ function problemOf(host: HostView): string | false {
 
 function State({ host }: { host: HostView }): ReactNode {
   if (host.forced_down) return <Badge tone="bad">Forced down</Badge>;
+  if (host.lost) return <Badge tone="bad">Lost</Badge>;
   if (!host.alive || !host.capacity) return <Badge tone="bad">Down</Badge>;
+  if (host.draining) return <Badge tone="busy">Draining</Badge>;
   if (host.disabled) return <Badge tone="warn">Disabled</Badge>;
   return problemOf(host) ? <Badge tone="warn">Degraded</Badge> : <Badge tone="good">Up</Badge>;
 }
@@ -74,6 +77,7 @@ function vmStates({ live }: HostView): ReactNode {
 
 const TABS = [
   { label: "Overview", to: "/cluster/hosts" },
+  { label: "Maintenance", to: "/cluster/hosts/maintenance" },
   { label: "Aggregates", to: "/cluster/hosts/aggregates" },
   { label: "VM hours", to: "/cluster/hosts/hours" },
 ];

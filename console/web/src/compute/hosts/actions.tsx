@@ -5,13 +5,14 @@ import { Evacuate } from "../actions/admin";
 import { ReasonField } from "../parts";
 import { COMPUTE, send } from "../requests";
 import { hostOf, type Vm } from "../vm";
+import { Drain } from "./moves";
 
 /** The last microversion that addresses a service by its host's name. */
 const BY_NAME = "2.52";
 
 export function useHostActions(allVms: Vm[] = []): (host: HostView) => MenuItems {
   const [api, can, show] = [useApi(), useCan(), useDialog()];
-  return ({ name, disabled, forced_down }) => {
+  return ({ name, disabled, forced_down, draining, features }) => {
     if (!can("compute:write_host")) return [];
     const update = (action: string, fields?: object): Promise<unknown> =>
       send(api, "PUT", `${COMPUTE}/os-services/${action}`, { host: name, binary: "nova-compute", ...fields }, BY_NAME);
@@ -37,6 +38,9 @@ export function useHostActions(allVms: Vm[] = []): (host: HostView) => MenuItems
       disabled
         ? { label: "Enable", onSelect: () => run(() => update("enable")) }
         : { label: "Disable", onSelect: () => show(disabling) },
+      features.includes("migration") &&
+        !draining &&
+        !forced_down && { label: "Drain", onSelect: () => show(<Drain host={name} />) },
       forced_down
         ? { label: "Clear forced down", onSelect: () => run(() => update("force-down", { forced_down: false })) }
         : { label: "Force down", danger: true, onSelect: () => show(forcing) },

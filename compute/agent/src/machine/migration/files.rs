@@ -1,0 +1,109 @@
+//! Copies files without their holes. Numbers are big-endian u64.
+//!
+//! ```text
+//! file      0                             it does not exist
+//!         | 1, extent..., SIZE, 0
+//! extent    OFFSET, LENGTH, bytes
+//! ```
+
+use std::io::{self, SeekFrom};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::SeekFrom::{Data, Hole};
+use rustix::io::Errno;
+use tokio::fs::File;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeekExt, AsyncWrite, AsyncWriteExt};
+
+use crate::data_folder::{MachineFolder, there};
+
+const BUFFER_BYTES: u64 = 1 << 20;
+
+/// The VM's files that the agents copy, in order. libvirt copies the disks of one that runs.
+pub(super) fn of(folder: &MachineFolder, is_live: bool) -> Vec<PathBuf> {
+    let disks = [folder.disk(), folder.ephemeral_disk(), folder.swap_disk()]
+        .into_iter()
+        .filter(|_| !is_live);
+    disks
+        .chain([folder.config_drive(), folder.nvram(), folder.kernel(), folder.ramdisk()])
+        .collect()
+}
+
+pub(super) async fn send(path: &Path, to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+    let file = there(File::open(path).await)?;
+    to.write_u64(file.is_some().into()).await?;
+    let (Some(mut file), mut end) = (file, 0) else {
+        return Ok(());
+    };
+    loop {
+        let start = match rustix::fs::seek(&file, Data(end)) {
+            Err(Errno::NXIO) => break,
+            start => start?,
+        };
+        end = rustix::fs::seek(&file, Hole(start))?;
+        file.seek(SeekFrom::Start(start)).await?;
+        to.write_u64(start).await?;
+        to.write_u64(end - start).await?;
+        copy(&mut file, to, end - start).await?;
+    }
+    to.write_u64(file.metadata().await?.len()).await?;
+    to.write_u64(0).await
+}
+
+/// Returns whether the file exists.
+pub(super) async fn receive(path: &Path, from: &mut (impl AsyncRead + Unpin)) -> io::Result<bool> {
+    if from.read_u64().await? == 0 {
+        return Ok(false);
+    }
+    let mut file = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)
+        .await?;
+    loop {
+        let (offset, length) = (from.read_u64().await?, from.read_u64().await?);
+        if length == 0 {
+            file.set_len(offset).await?;
+            return file.sync_all().await.map(|()| true);
+        }
+        file.seek(SeekFrom::Start(offset)).await?;
+        copy(from, &mut file, length).await?;
+    }
+}
+
+async fn copy(
+    from: &mut (impl AsyncRead + Unpin),
+    to: &mut (impl AsyncWrite + Unpin),
+    mut left: u64,
+) -> io::Result<()> {
+    let mut buffer = vec![0; left.min(BUFFER_BYTES) as usize];
+    while left > 0 {
+        buffer.truncate(left.min(BUFFER_BYTES) as usize);
+        left -= from.read_exact(&mut buffer).await? as u64;
+        to.write_all(&buffer).await?;
+    }
+    // A file reports a failed write only here.
+    to.flush().await
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::FileExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_sparse_file_arrives_whole_or_with_an_error() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        let (file, mut sent) = (std::fs::File::create(path("a")).unwrap(), Vec::new());
+        file.write_all_at(&vec![7; 1_500_000], 3 << 20).unwrap();
+        file.write_all_at(b"end", 9 << 20).unwrap();
+        file.set_len(12 << 20).unwrap();
+        send(&path("a"), &mut sent).await.unwrap();
+        assert!(sent.len() < 6 << 20);
+        assert!(receive(&path("b"), &mut &sent[..]).await.unwrap());
+        assert!(std::fs::read(path("a")).unwrap() == std::fs::read(path("b")).unwrap());
+        assert!(receive(&path("c"), &mut &sent[..sent.len() - 16]).await.is_err());
+    }
+}

@@ -1,0 +1,257 @@
+//! The destination's part of a migration.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use compute_protocol::migration::Migration;
+use compute_protocol::{Machine, Power, Wanted};
+use tokio::net::UnixStream;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::link::{self, Channel, Listener, Tunnel};
+use super::{Activity, Manifest, Needs, files, unless_cancelled};
+use crate::data_folder::{MachineFolder, replace};
+use crate::driver::Libvirt;
+use crate::images::Kept;
+use crate::machine::{Done, Trouble, Worker, nics};
+use crate::networks::Stage;
+use crate::reconcile::{Attempt, Found, Phase, Record};
+use crate::{blocking, free_space, vnc};
+
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(60);
+const RELAY_CHECK_EVERY: Duration = Duration::from_millis(20);
+/// How long the paused guest waits for its ports and floating IPs. What it sends before would get the host's address.
+const PLAN_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Worker {
+    pub(super) async fn receive(&mut self, wish: &Arc<Machine>, migration: Migration) -> anyhow::Result<()> {
+        let mut listener = Listener::new(&self.host.client, self.id, migration.id);
+        self.remove().await?;
+        self.steps.clear();
+        self.change_files(MachineFolder::make).await?;
+        self.remember(|record| {
+            record.migration = Some(Attempt {
+                id: migration.id,
+                is_source: false,
+                result: None,
+            })
+        })
+        .await?;
+        let (wishes, folder) = (self.wish.clone(), self.folder.path().to_owned());
+        let receiving = async {
+            let heartbeat = listener.expect(Channel::Heartbeat).await?;
+            let mut control = listener.expect(Channel::Control).await?;
+            let copying = async {
+                self.receive_files(wish, &mut control, migration).await?;
+                if migration.is_live {
+                    timeout(PREPARE_TIMEOUT, self.prepare_domain(wish))
+                        .await
+                        .ok()
+                        .context("the destination cannot reach the VM's volumes or build its networks")??;
+                }
+                self.receive_activity(&mut control, migration).await?;
+                link::write(&mut control, &()).await?;
+                if !migration.is_live {
+                    return Ok(());
+                }
+                tokio::select! {
+                    Err(error) = self.serve_libvirt(wish, &mut listener) => return Err(error),
+                    () = sleep(super::longest(wish) + PREPARE_TIMEOUT) => bail!("the migration took too long"),
+                    last = self.receive_activity(&mut control, migration) => last?,
+                }
+                ensure!(
+                    self.libvirt(Libvirt::has_arrived).await?,
+                    "the destination's QEMU has exited"
+                );
+                Ok(())
+            };
+            link::while_alive(heartbeat, Box::pin(copying)).await
+        };
+        free_space::guard(folder, unless_cancelled(wishes, migration, receiving))
+            .await
+            .context("the destination's disk is full")?
+    }
+
+    async fn receive_files(
+        &mut self,
+        wish: &Arc<Machine>,
+        control: &mut Tunnel,
+        migration: Migration,
+    ) -> anyhow::Result<()> {
+        let Manifest {
+            version,
+            layout,
+            devices,
+            config_drive,
+            root_bytes,
+            passed_cpu,
+        } = link::read(control).await?;
+        ensure!(
+            layout.images().all(|name| Kept::from_file_name(name).is_some()),
+            "the source named an invalid image"
+        );
+        ensure!(
+            version == super::VERSION && layout.rescue.is_none(),
+            "the source's agent is too new"
+        );
+        if let Some(cpu) = passed_cpu {
+            let own = &self.host.driver.libvirt()?.capabilities.host_cpu;
+            ensure!(
+                cpu == *own,
+                "the guest uses the source's CPU ({cpu}), and the destination has another ({own}); migrate it cold"
+            );
+        }
+        // From here on the record keeps the images in the cache.
+        self.remember(|record| {
+            (record.layout, record.devices, record.config_drive) = (layout.clone(), devices, config_drive)
+        })
+        .await?;
+        self.publish(wish).await;
+        let (images, cache) = (Arc::clone(&self.host.images), self.host.folder.images());
+        for image in [
+            Some(&wish.image),
+            wish.image.kernel.as_deref(),
+            wish.image.ramdisk.as_deref(),
+        ]
+        .into_iter()
+        .flatten()
+        {
+            if layout.images().any(|name| name.starts_with(&image.digest))
+                && let Err(error) = images.get(image).await
+            {
+                tracing::info!(machine = %self.id, %error, "the image comes from the source instead");
+            }
+        }
+        let needs = Needs {
+            images: layout
+                .images()
+                .filter(|name| !cache.join(name).exists())
+                .cloned()
+                .collect(),
+            folders: self.folders(),
+        };
+        link::write(control, &needs).await?;
+        for name in needs.images {
+            let (images, part) = (Arc::clone(&images), self.folder.path().join("image.part"));
+            ensure!(
+                files::receive(&part, control).await?,
+                "neither the image service nor the source has the VM's image"
+            );
+            blocking(move || images.adopt(&part, &name)).await?;
+        }
+        for file in files::of(&self.folder, migration.is_live) {
+            if files::receive(&file, control).await? {
+                self.host.give_to_qemu(&file)?;
+            }
+        }
+        self.with_builder(move |disks| {
+            Ok(if migration.is_live {
+                disks.blank(&layout, root_bytes)
+            } else {
+                disks.rebase(&layout)
+            }?)
+        })
+        .await?;
+        Ok(())
+    }
+
+    async fn prepare_domain(&self, wish: &Arc<Machine>) -> anyhow::Result<()> {
+        self.host
+            .networks
+            .until(|view| view.stages(wish).iter().all(|stage| *stage >= Stage::Applied))
+            .await;
+        while !self.volumes_ready(wish).await? {
+            sleep(RELAY_CHECK_EVERY).await;
+        }
+        let (host, wish) = (Arc::clone(&self.host), Arc::clone(wish));
+        blocking(move || {
+            host.give_to_qemu(&link::new_socket_folder(wish.id)?)?;
+            Ok(wish
+                .ports
+                .iter()
+                .try_for_each(|port| host.networks.prepare(wish.id, port.id))?)
+        })
+        .await
+    }
+
+    async fn receive_activity(&self, control: &mut Tunnel, migration: Migration) -> anyhow::Result<()> {
+        let Activity { connections, console } = link::read(control).await?;
+        let (id, plan, log) = (self.id, self.host.networks.view().plan, self.folder.console_before());
+        blocking(move || {
+            for port in plan.ports.iter().filter(|port| migration.is_live && port.machine == id) {
+                datapath::connections::add(port, connections.get(&port.id).map_or(&[], Vec::as_slice))?;
+            }
+            Ok(replace(&log, console.as_bytes(), 0o600)?)
+        })
+        .await
+    }
+
+    /// The source has this host's libvirtd until the future is dropped.
+    async fn serve_libvirt(&self, wish: &Arc<Machine>, listener: &mut Listener) -> anyhow::Result<Infallible> {
+        let mut copies = JoinSet::new();
+        loop {
+            let (channel, tunnel) = listener.accept().await?;
+            let socket = match channel {
+                Channel::Libvirt => UnixStream::connect(self.host.driver.libvirt()?.libvirtd.socket()).await?,
+                Channel::Memory | Channel::Disks => vnc::connect(channel.socket(self.id)).await?,
+                Channel::Heartbeat | Channel::Control => bail!("the source opened a tunnel twice"),
+            };
+            if channel == Channel::Memory {
+                self.attach_taps(wish).await?;
+            }
+            copies.spawn(link::copy(socket, tunnel));
+        }
+    }
+
+    /// The links stay up, so every tap must be behind its filter before the guest can arrive.
+    async fn attach_taps(&self, wish: &Arc<Machine>) -> anyhow::Result<()> {
+        let (host, wish) = (Arc::clone(&self.host), Arc::clone(wish));
+        blocking(move || {
+            for nic in host.driver.nics(wish.id)? {
+                match wish.ports.iter().find(|port| nics::serves(&nic, port)) {
+                    Some(port) => host.networks.attach(wish.id, port.id)?,
+                    None => ensure!(!nic.up, "a port of the VM was just removed; try again"),
+                }
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    pub(super) async fn take_over(
+        &mut self,
+        wish: &Machine,
+        found: &Found,
+        migration: Migration,
+    ) -> Result<Done, Trouble> {
+        let phase = match wish.wanted {
+            _ if !found.is_active() => Phase::Leaving,
+            Wanted::Running => Phase::Running,
+            _ => Phase::Paused,
+        };
+        // The generation protects the disks from a restored request to delete them.
+        let own = |record: &mut Record| {
+            (record.generation, record.made_for, record.reboots) = (wish.generation, wish.generation, wish.reboots);
+            (record.ran, record.phase) = (true, phase);
+        };
+        self.commit(own).await?;
+        if found.power == Some(Power::Paused) {
+            let planned = timeout(PLAN_TIMEOUT, self.host.networks.until(|view| view.has_switched(wish)))
+                .await
+                .is_ok();
+            self.command(|driver, id| driver.resume(id)).await?;
+            let announced = self.libvirt(Libvirt::announce).await.is_ok();
+            tracing::info!(machine = %self.id, migration = %migration.id, planned, announced, "a migrated VM runs here");
+        }
+        // Until its first resume QEMU leaves the disks inactive, and before version 10 it crashes at another migration.
+        if phase == Phase::Paused {
+            self.command(|driver, id| driver.pause(id)).await?;
+        }
+        (self.names, self.volumes) = Default::default();
+        self.remember_at_least_here(|record| record.migration = None).await;
+        Ok(Done::Changed)
+    }
+}
