@@ -111,7 +111,7 @@ impl Worker {
             }
             (true, true) => match self.domain().await?.map(|domain| domain.power) {
                 Some(Power::Paused) if wish.wanted == Wanted::Running => {
-                    drop(self.command(|driver, id| driver.resume(id)).await?)
+                    self.command(|driver, id| driver.resume(id)).await?;
                 }
                 Some(Power::Running | Power::Paused) => {}
                 _ => return Ok(self.rest(Some(CHECK_EVERY)).await),
