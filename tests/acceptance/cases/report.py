@@ -28,6 +28,9 @@ def run(world):
             settings.write('# PLANTED-comment\n[unknown]\npassword = "PLANTED-password"\nurl = "amqp://halo:PLANTED-broker@localhost/"\n')
         secrets = [*held, "PLANTED", signature, key["secret_key"], cluster.s3["secret_key"]]
         assert '"nodes"' in report(world, cluster, "running.zip", secrets)["status.json"]
+    # Raft's debug lines push the first copy out of the log's tail within seconds.
+    with open(f"{folder}/halo.log", "a") as log:
+        log.write(f"end of the log {held} {url}\n")
     assert '"error"' in report(world, cluster, "stopped.zip", secrets)["status.json"]
     assert "--out" in cluster.admin_refused("report", "--out", world.folder / "stopped.zip")
 
