@@ -1,7 +1,7 @@
 import { unreachable } from "../../api";
 import type { Job, Result, Sum } from "./checksum";
 
-const READ_BYTES = 8 << 20;
+const READ_BYTES = 2 << 20;
 
 let worker: Worker | undefined;
 let lastId = 0;
