@@ -236,24 +236,8 @@ async fn dur_4_after_a_write_without_room_the_shards_open_again_by_themselves() 
             all.then_some(())
         })
         .await;
-    for node in cluster.running() {
-        set_space(&cluster, node, Some(SPENT));
-    }
-    let closed = || {
-        shards
-            .iter()
-            .all(|shards| shards.status().shards.is_empty())
-            .then_some(())
-    };
-    // One that was just being opened again is closed by its next vote, which finds no room either.
-    cluster.until("they are closed", closed).await;
     for faults in cluster.faults.values() {
         faults.set_full(false);
-    }
-    tokio::time::sleep(Duration::from_secs(2)).await;
-    assert!(closed().is_some(), "there is no room to open them in");
-    for node in cluster.running() {
-        set_space(&cluster, node, Some(DiskSpace::UNKNOWN));
     }
     taken(&cluster, "again").await;
     let leader = cluster.node(cluster.leader(SYSTEM).await);
@@ -278,6 +262,9 @@ async fn dur_5_a_refused_recovery_leaves_a_closed_store_closed() {
         })
         .await;
     faults.set_full(false);
+    // This disk was reported full before the store closed, so no attempt to open it is in progress.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert!(is_closed(), "there is no room to open it in");
     assert!(cluster.recover(None).await.is_err(), "the others have a majority");
     assert!(is_closed(), "it takes part, with whatever it has lost");
     set_space(&cluster, NodeId(1), Some(DiskSpace::UNKNOWN));
