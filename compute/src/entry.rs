@@ -103,7 +103,7 @@ impl Entry {
         {
             self.put_migration(migration);
         }
-        self.change_copies(&before.row, &after.copies);
+        self.change_copies(&before.row, Some(after));
         self.track_transfer(&before.row, Some(after));
         self.track_shelf(&before.row, Some(after));
         if (before.row.shelf.is_some() || after.shelf.is_some()) && before.row.host_of_ports() != after.host_of_ports()
@@ -111,7 +111,10 @@ impl Entry {
             self.moves.push((after.id, Some(after.host_of_ports().to_owned())));
         }
         if let (Some(placement), None) = (&before.row.placement, &after.placement) {
-            self.remove(names::assignment(&placement.host, after.id), RecordCondition::Any);
+            match after.copies.contains(&placement.host) {
+                true => self.keep_copy(&placement.host, &before.row),
+                false => self.remove(names::assignment(&placement.host, after.id), RecordCondition::Any),
+            }
         }
         self.track_group(Some(&before.row), Some(after));
         self.track_volumes(Some(&before.row), Some(after));
@@ -194,7 +197,7 @@ impl Entry {
         for number in 0..migrations.min(MIGRATIONS_MAX) {
             self.remove(names::migration(server.id, number), RecordCondition::Any);
         }
-        self.change_copies(server, &[]);
+        self.change_copies(server, None);
         self.track_transfer(server, None);
         self.track_shelf(server, None);
         self.track(server.holding(), None);
@@ -245,13 +248,15 @@ impl Entry {
         }
     }
 
-    /// Has hosts delete the evacuated copies that are no longer among `copies`.
-    fn change_copies(&mut self, before: &Server, copies: &[String]) {
+    /// Has hosts delete the evacuated copies that the server no longer lists.
+    fn change_copies(&mut self, before: &Server, after: Option<&Server>) {
+        let copies = after.map_or(&[][..], |after| &after.copies);
+        let is_kept = |host: &String| copies.contains(host) || after.is_some_and(|after| after.is_on(host));
         let shelved = before.shelf.as_ref().map(|shelf| Assignment::removal(shelf.generation));
         let Some(assignment) = Assignment::of(before).or(shelved).filter(|_| before.copies != copies) else {
             return;
         };
-        for host in before.copies.iter().filter(|host| !copies.contains(host)) {
+        for host in before.copies.iter().filter(|host| !is_kept(host)) {
             self.leave(host, before.id, assignment);
         }
         match copies {

@@ -83,6 +83,7 @@ pub(crate) fn reported(server: &Server, host: &str, report: &Report, now_ms: u64
         | Event::Waiting { .. } => volumes::host::apply(&mut after, &report.event),
         // A host that has no files of the VM reports it deleted.
         Event::Evacuated | Event::Deleted if server.awaits_power_off() => volumes::restore::powered_off(&mut after),
+        Event::Evacuated if server.leaves_shelved_copy() => after.offload(true),
         Event::Evacuated => return Outcome::Refused("the VM belongs to this host"),
         Event::Stopped { cause } => stopped(&mut after, *cause),
         Event::Failed { reason, again } => {
@@ -96,7 +97,7 @@ pub(crate) fn reported(server: &Server, host: &str, report: &Report, now_ms: u64
             fail(&mut after, reason.clone(), now_ms);
         }
         Event::Deleted if server.wish == DesiredState::Delete => return Outcome::Gone,
-        Event::Deleted if server.shelve_stage() == Some(ShelveStage::Remove) => after.offload(),
+        Event::Deleted if server.shelve_stage() == Some(ShelveStage::Remove) => after.offload(false),
         Event::Deleted => return Outcome::Refused("the VM is not marked for deletion"),
         Event::Other => return Outcome::Refused("this release does not support the reported event"),
     }
@@ -189,6 +190,7 @@ pub(crate) fn mark_running(server: &mut Server) {
         volumes::host::mark_attached(server);
     }
     if server.wish == DesiredState::Run {
+        server.take_shelved_copy();
         (server.power, server.shelf) = (PowerState::Running, None);
     }
 }

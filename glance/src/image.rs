@@ -140,6 +140,9 @@ pub(crate) struct About {
     pub(crate) hidden: bool,
     /// Not to be deleted.
     pub(crate) protected: bool,
+    /// It is the disk of a shelved server, so only a cluster administrator can unprotect it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) shelved: bool,
     pub(crate) container_format: Option<String>,
     pub(crate) disk_format: Option<String>,
     /// GiB of disk that a machine needs.
@@ -167,6 +170,7 @@ impl About {
             visibility: Visibility::Shared,
             hidden: false,
             protected: false,
+            shelved: false,
             container_format: None,
             disk_format: None,
             min_disk: 0,

@@ -13,7 +13,7 @@ use crate::service::Images;
 
 impl Images {
     /// Creates a queued image of `project`. `fields` is a body for `POST /v2/images`, and is trusted. `properties` come from
-    /// a user, so they cannot set fields such as the owner or the visibility.
+    /// a user, so they cannot set fields such as the owner or the visibility. A protected image is that of a shelved server.
     ///
     /// # Errors
     /// When a property is invalid, or the project may have no more images.
@@ -34,6 +34,7 @@ impl Images {
                 }
                 say(&mut about, name, &value.as_str().into())?;
             }
+            about.shelved = about.protected;
             check_said(&about)?;
             declared(&about)?;
             let id = id.ok_or_else(|| Refusal::invalid("id", "it is missing"))?;

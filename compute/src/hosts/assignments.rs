@@ -91,7 +91,7 @@ impl Compute {
         if Assignment::of(&server) != Some(assignment.row) {
             return Ok(None);
         }
-        if server.awaits_power_off() {
+        if server.awaits_power_off() || server.leaves_shelved_copy() {
             return Ok(Some(leaving(id, assignment, Wanted::Evacuated)));
         }
         if server.shelve_stage() == Some(ShelveStage::Remove) {

@@ -202,12 +202,12 @@ impl Compute {
         }
         // The old VM is off, and its host has none of its data.
         if report.event == Event::Evacuated && has_only_volumes {
-            self.drop_copy(host, report.machine).await?;
+            self.drop_copy(host, report.machine, report.generation).await?;
             return self.accepted(host, report.machine).await;
         }
         if report.event == Event::Deleted {
             // An operator may have removed an evacuated copy on the host itself.
-            self.drop_copy(host, report.machine).await?;
+            self.drop_copy(host, report.machine, report.generation).await?;
         }
         let left: Option<Stored<Assignment>> = self.ledger.get(&name).await?;
         let is_copy = left.as_ref().is_some_and(|left| left.row.evacuated);
@@ -218,7 +218,7 @@ impl Compute {
             Event::Deleted => {}
             _ => return Ok(refused("there is no such VM on this host")),
         }
-        if let Some(left) = left.filter(|left| left.row.left) {
+        if let Some(left) = left.filter(|left| left.row.left && left.row.generation <= report.generation) {
             let mut entry = Entry::default();
             entry.remove(name, left.unchanged());
             // When somebody was faster, the machine is here again, and the agent hears of it.

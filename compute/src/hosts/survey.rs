@@ -213,6 +213,7 @@ impl Compute {
             });
             if let Some(server) = shelved.filter(|_| host.added_in != timeline) {
                 let (mut after, mut entry) = (unshelved(&server.row, vm), Entry::default());
+                after.copies.retain(|copy| copy != name);
                 after.placement = Some(Placement {
                     host: name.to_owned(),
                     generation: vm.generation + 1,
@@ -226,7 +227,7 @@ impl Compute {
                 entry.change_server(server, &after);
                 return self.committed(entry).await.map(|_| None);
             }
-            let Some(mut server) = server.filter(|server| server.row.placement.is_some()) else {
+            let Some(server) = server.filter(|server| server.row.placement.is_some()) else {
                 return Ok(Some(true));
             };
             let (mut entry, mut is_settled) = (Entry::default(), true);
@@ -240,8 +241,6 @@ impl Compute {
                 match self.judge(&mut entry, &server.row, host, vm, timeline).await? {
                     Claim::Waits => return Ok(Some(false)),
                     Claim::Wins => {
-                        // Otherwise the host would be told to delete its copy.
-                        server.row.copies.retain(|copy| copy != name);
                         self.adopt(&mut entry, &server, name, vm, timeline).await?;
                     }
                     Claim::Loses => {

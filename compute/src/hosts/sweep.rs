@@ -37,6 +37,7 @@ impl Compute {
             tokio::join!(
                 sweeping,
                 self.watch_snapshots(),
+                self.watch_shelved_copies(),
                 self.watch_volumes(),
                 self.watch_restores(),
                 Box::pin(self.maintain_hosts()),

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use compute_protocol::{Bus, CDROM_BUS, Choice, Hardware, Upload};
+use identity::token::TokenContext;
 use ledger::LedgerError;
 use openstack::{LocalRequest, Refusal};
 use serde::{Deserialize, Serialize};
@@ -226,7 +227,10 @@ impl Compute {
 
     async fn delete_protected(&self, project: &str, image: Uuid) -> Result<(), Refusal> {
         let (caller, parameters) = (
-            std::sync::Arc::new(acting_in(project, &["member", "reader"])),
+            std::sync::Arc::new(TokenContext {
+                admin_project: true,
+                ..acting_in(project, &["admin", "member", "reader"])
+            }),
             &[image.to_string()],
         );
         let unprotect = json!([{ "op": "replace", "path": "/protected", "value": false }]);

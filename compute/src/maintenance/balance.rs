@@ -31,18 +31,24 @@ const GAIN_MIN: f64 = 0.25;
 /// For how long a server stays after balancing has moved it, or tried to.
 const REST_MS: u64 = 86_400_000;
 
+/// Each host's memory and vCPUs when automatic balancing first saw it. A source controls its destination's libvirtd, so nothing
+/// that a host reports later may cause a move that no operator has asked for.
+type Capacities = BTreeMap<String, [u64; 2]>;
+
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 struct Queue {
     moves_per_hour: u32,
     moves: Vec<ServerMove>,
     failed: Vec<ServerMove>,
+    #[serde(default)]
+    capacities: Capacities,
 }
 
 /// The queue's version, and since when this process has neither seen another nor planned.
 #[derive(Default)]
 pub(super) struct Pace(Option<(u64, Instant)>);
 
-/// A host's memory in MiB, and its CPU in thousandths of a thread.
+/// A host's memory in MiB, and its CPU in thousandths of a thread or in vCPUs.
 #[derive(Clone, Copy)]
 struct Load {
     used: [f64; 2],
@@ -125,8 +131,11 @@ impl Compute {
                 let before: Stored<Queue> = self.ledger.get(QUEUE).await?.unwrap_or_default();
                 let (mut queue, mut moves) = (before.row.clone(), before.row.moves.clone());
                 queue.moves_per_hour = request.moves_per_hour.unwrap_or(queue.moves_per_hour);
+                if request.moves_per_hour.is_some() {
+                    queue.capacities = self.capacities(&Capacities::new()).await?;
+                }
                 if moves.is_empty() {
-                    moves = self.plan_balance(MOVES_MAX).await?;
+                    moves = self.plan_balance(MOVES_MAX, None).await?;
                     if request.apply {
                         (queue.moves, queue.failed) = (moves.clone(), Vec::new());
                     }
@@ -149,7 +158,29 @@ impl Compute {
         Ok(*queue == before.row || self.committed(entry).await?)
     }
 
-    fn load_of(&self, host: &HostView) -> Load {
+    async fn capacities(&self, known: &Capacities) -> Result<Capacities, Refusal> {
+        let capacity = |host: &HostView| {
+            known.get(&host.name).copied().or(host
+                .row
+                .room
+                .is_some()
+                .then_some([host.most.memory_mib, host.most.vcpus]))
+        };
+        Ok(self
+            .hosts()
+            .await?
+            .iter()
+            .filter_map(|host| Some((host.name.clone(), capacity(host)?)))
+            .collect())
+    }
+
+    fn load_of(&self, host: &HostView, fixed: Option<&Capacities>) -> Option<Load> {
+        if let Some(fixed) = fixed {
+            return Some(Load {
+                used: [host.used.memory_mib as f64, host.used.vcpus as f64],
+                all: fixed.get(&host.name)?.map(|all| all.max(1) as f64),
+            });
+        }
         let measured = self
             .contacts
             .live(&host.name)
@@ -159,22 +190,22 @@ impl Compute {
         let busy = measured
             .millicpus_in_use
             .min(measured.load_averages[2].saturating_mul(10));
-        Load {
+        Some(Load {
             used: [host.used.memory_mib as f64, busy.into()],
             all: [
                 host.most.memory_mib.max(1) as f64,
                 f64::from(measured.cpus.max(1)) * 1000.0,
             ],
-        }
+        })
     }
 
-    async fn plan_balance(&self, most: usize) -> Result<Vec<ServerMove>, Refusal> {
+    async fn plan_balance(&self, most: usize, fixed: Option<&Capacities>) -> Result<Vec<ServerMove>, Refusal> {
         let (mut fleet, mut servers, now_ms) = (self.fleet().await?, Vec::new(), self.ledger.now_ms());
         let usable = fleet
             .hosts
             .iter()
             .filter(|host| host.alive && !host.row.disabled && host.row.can_migrate());
-        let mut hosts = Vec::from_iter(usable.map(|host| (host.clone(), self.load_of(host))));
+        let mut hosts = Vec::from_iter(usable.filter_map(|host| Some((host.clone(), self.load_of(host, fixed)?))));
         let highest = |load: &Load| load.share(0).max(load.share(1));
         hosts.sort_by(|(a, one), (b, other)| a.zone().cmp(b.zone()).then(highest(other).total_cmp(&highest(one))));
         let sources = Vec::from_iter(
@@ -216,7 +247,9 @@ impl Compute {
         pace.0.take_if(|(version, _)| *version != before.version);
         let idle = pace.0.get_or_insert((before.version, Instant::now())).1.elapsed();
         if queue.moves.is_empty() && idle * queue.moves_per_hour >= Duration::from_secs(3600) {
-            (queue.moves, queue.failed, pace.0) = (self.plan_balance(1).await?, Vec::new(), None);
+            queue.capacities = self.capacities(&queue.capacities).await?;
+            (queue.moves, queue.failed, pace.0) =
+                (self.plan_balance(1, Some(&queue.capacities)).await?, Vec::new(), None);
         }
         let later = queue.moves.split_off(queue.moves.len().min(MOVES_AT_ONCE));
         for one in std::mem::take(&mut queue.moves) {

@@ -85,6 +85,9 @@ pub(crate) struct Shelf {
     pub(crate) image: Option<Image>,
     /// That of its last placement.
     pub(crate) generation: u64,
+    /// The host that keeps the root disk as a copy, and until when: a backup from before has the server there, and lacks the image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) copy: Option<(String, u64)>,
 }
 
 /// Why the service itself began a migration.

@@ -10,7 +10,7 @@ use crate::desired_state::require_host;
 use crate::entry::Entry;
 use crate::hosts::HostError;
 use crate::operations::{Request, begin, check};
-use crate::rows::{Host, Migration, MigrationStatus, OperationKind, Server, Stored, Verb, names};
+use crate::rows::{Assignment, Host, Migration, MigrationStatus, OperationKind, Server, Stored, Verb, names};
 use crate::schedule::NoHost;
 use crate::service::Compute;
 use crate::volumes::retried_later;
@@ -165,13 +165,8 @@ impl Compute {
     /// When the records cannot be read now.
     pub fn list_copies(&self) -> BoxFuture<'_, Result<Vec<EvacuatedCopy>, HostError>> {
         Box::pin(async move {
-            let index = self.ledger.all(names::COPIES, LISTED_MAX).await?;
-            let rows: Vec<_> = index
-                .iter()
-                .filter_map(|(name, _)| names::id_in(name).map(names::server))
-                .collect();
             let mut copies = Vec::new();
-            for Stored { row, .. } in self.ledger.get_all::<Server>(&rows).await?.into_iter().flatten() {
+            for Stored { row, .. } in self.servers_with_copies().await? {
                 copies.extend(row.copies.into_iter().map(|host| EvacuatedCopy {
                     host,
                     name: row.name.clone(),
@@ -184,21 +179,37 @@ impl Compute {
         })
     }
 
+    pub(super) async fn servers_with_copies(&self) -> Result<Vec<Stored<Server>>, LedgerError> {
+        let index = self.ledger.all(names::COPIES, LISTED_MAX).await?;
+        let rows = Vec::from_iter(
+            index
+                .iter()
+                .filter_map(|(name, _)| names::id_in(name).map(names::server)),
+        );
+        Ok(self.ledger.get_all(&rows).await?.into_iter().flatten().collect())
+    }
+
     /// Has a host delete its copy of an evacuated server, now or when it is back. False if it has none.
     ///
     /// # Errors
     /// When the records cannot be changed now.
     pub fn remove_copy<'a>(&'a self, host: &'a str, server: Uuid) -> BoxFuture<'a, Result<bool, HostError>> {
-        Box::pin(async move { Ok(self.drop_copy(host, server).await?) })
+        Box::pin(async move { Ok(self.drop_copy(host, server, u64::MAX).await?) })
     }
 
-    pub(crate) async fn drop_copy(&self, host: &str, id: Uuid) -> Result<bool, LedgerError> {
+    /// Keeps a copy that is later than `generation`.
+    pub(crate) async fn drop_copy(&self, host: &str, id: Uuid, generation: u64) -> Result<bool, LedgerError> {
         retry(|| async {
             let server = self.server(id).await?;
             let Some(server) = server.filter(|server| server.row.copies.iter().any(|copy| copy == host)) else {
                 return Ok(Some(false));
             };
             let (mut after, mut entry) = (server.row.clone(), Entry::default());
+            // A later copy also changes the server's row, which the entry requires to be unchanged.
+            let copy = self.ledger.get::<Assignment>(&names::assignment(host, id)).await?;
+            if copy.is_some_and(|copy| copy.row.generation > generation) {
+                return Ok(Some(false));
+            }
             after.copies.retain(|copy| copy != host);
             entry.change_server(&server, &after);
             Ok(self.committed(entry).await?.then_some(true))

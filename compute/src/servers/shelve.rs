@@ -6,8 +6,10 @@
 //! ```
 //! The sweep of `volumes::sync` advances these stages.
 
+use std::time::Duration;
+
 use compute_protocol::{DiskFormat, Power};
-use ledger::retry;
+use ledger::{LedgerError, retry};
 use openstack::Refusal;
 use uuid::Uuid;
 
@@ -20,6 +22,9 @@ use crate::rows::{DesiredState, Image, Operation, OperationKind, Placement, Serv
 use crate::service::Compute;
 use crate::state::{PowerState, TaskState, VmState};
 use crate::volumes::for_nova;
+
+const COPY_KEPT_MS: u64 = 7 * 86_400_000;
+const EXPIRE_EVERY: Duration = Duration::from_secs(600);
 
 /// Where a server should return.
 #[derive(Default)]
@@ -76,10 +81,26 @@ impl Server {
             .unwrap_or(&self.image)
     }
 
+    /// Whether its host should remove the VM, but keep the disks.
+    pub(crate) fn leaves_shelved_copy(&self) -> bool {
+        self.shelve_stage() == Some(ShelveStage::Remove) && !self.image.is_volume()
+    }
+
+    /// Takes the copy that shelving left out of `copies`, and returns its host.
+    pub(crate) fn take_shelved_copy(&mut self) -> Option<String> {
+        let (host, _) = self.shelf.as_mut()?.copy.take()?;
+        let index = self.copies.iter().position(|copy| *copy == host)?;
+        Some(self.copies.remove(index))
+    }
+
     /// Applies the report that its host has removed it.
-    pub(crate) fn offload(&mut self) {
+    pub(crate) fn offload(&mut self, has_copy: bool) {
         if let (Some(shelf), Some(placement)) = (&mut self.shelf, self.placement.take()) {
             shelf.generation = placement.generation;
+            if has_copy {
+                self.copies.push(placement.host.clone());
+                shelf.copy = Some((placement.host, self.updated_ms + COPY_KEPT_MS));
+            }
             self.image.host_gib = shelf.image.as_ref().unwrap_or(&self.image).host_gib;
         }
         self.volumes.iter_mut().for_each(|mapping| mapping.host = None);
@@ -146,6 +167,28 @@ impl Compute {
         Ok(entry)
     }
 
+    pub(crate) async fn watch_shelved_copies(&self) {
+        loop {
+            tokio::time::sleep(EXPIRE_EVERY).await;
+            if let Err(error) = self.expire_shelved_copies().await {
+                tracing::debug!(%error, "the check for old copies of shelved servers failed; retrying later");
+            }
+        }
+    }
+
+    pub(crate) async fn expire_shelved_copies(&self) -> Result<(), LedgerError> {
+        for server in self.servers_with_copies().await? {
+            let copy = server.row.shelf.as_ref().and_then(|shelf| shelf.copy.as_ref());
+            if copy.is_some_and(|(_, until_ms)| *until_ms <= self.ledger.now_ms()) {
+                let (mut after, mut entry) = (server.row.clone(), Entry::default());
+                after.take_shelved_copy();
+                entry.change_server(&server, &after);
+                self.committed(entry).await?;
+            }
+        }
+        Ok(())
+    }
+
     pub(crate) async fn unshelve(&self, id: Uuid, to: &Unshelving, origin: &Origin) -> Result<(), Refusal> {
         retry(|| async {
             let server = self.server(id).await?.ok_or_else(|| no_such(id))?;
@@ -177,8 +220,13 @@ impl Compute {
         to: &Unshelving,
         generation: u64,
     ) -> Result<(), Refusal> {
+        if to.changes_zone {
+            server.zone.clone_from(&to.zone);
+        }
+        let mut without_copy = server.clone();
+        let former = without_copy.take_shelved_copy();
         if let Some(host) = &to.host {
-            self.check_destination(server, host).await.map_err(for_nova)?;
+            self.check_destination(&without_copy, host).await.map_err(for_nova)?;
         }
         if let Some(image) = server.root_image().shown_id()
             && !self
@@ -190,21 +238,25 @@ impl Compute {
                 "Image {image}, which has the server's disk, was deleted or deactivated."
             )));
         }
-        if to.changes_zone {
-            server.zone.clone_from(&to.zone);
-        }
-        let destination = self.relocate(server, Relocation::Evacuate(to.host.as_deref())).await?;
+
+        let destination = self
+            .relocate(&without_copy, Relocation::Evacuate(to.host.as_deref()))
+            .await?;
         let destination = destination.map_err(|none| Refusal::BadRequest(none.to_string()))?;
         destination.reserve(entry);
+        let has_disk = former.as_ref() == Some(&destination.host);
+        if has_disk {
+            *server = without_copy;
+        }
         server.scheduling.set_host_zone(&destination.zone);
         server.placement = Some(Placement {
             host: destination.host,
             generation,
             started: true,
-            has_run: false,
+            has_run: has_disk,
             failures: 0,
         });
-        server.operation = Some(Operation {
+        server.operation = (!has_disk).then(|| Operation {
             id: self.ledger.new_id(),
             requested_ms: server.updated_ms,
             kind: OperationKind::Unshelve,

@@ -35,6 +35,12 @@ fn check_change(call: &Call, image: &Image, about: &About) -> Result<(), Refusal
     if about.owner != now.owner {
         call.allow(&Target::project(&about.owner))?;
     }
+    if now.shelved && now.protected && !about.protected && !call.caller.as_ref().is_some_and(|caller| caller.is_admin())
+    {
+        return Err(Refusal::Forbidden(
+            "The image is the disk of a shelved server. Unshelve or delete that server instead.".into(),
+        ));
+    }
     if about.visibility != now.visibility {
         check_publicity(call, about)?;
     }

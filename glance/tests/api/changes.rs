@@ -150,3 +150,18 @@ async fn a_deactivated_image_is_read_by_administrators_only() {
     assert_eq!(turn("reactivate").await, StatusCode::NO_CONTENT);
     assert_eq!(service.get(&owner, &file).await.bytes, "hello");
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_an_administrator_unprotects_the_image_of_a_shelved_server() {
+    let (service, id) = (Service::start(), "00000000-0000-4000-8000-000000000001");
+    let fields = json!({ "id": id, "disk_format": "raw", "container_format": "bare", "protected": true });
+    service
+        .images
+        .create_snapshot(openstack::testing::PROJECT, &fields, &[].into())
+        .await
+        .unwrap();
+    for (token, status) in [(&service.callers.owner, 403), (&service.callers.admin, 200)] {
+        let unprotect = json!([{ "op": "replace", "path": "/protected", "value": false }]);
+        assert_eq!(service.patch(token, id, V21, unprotect).await.status, status);
+    }
+}

@@ -1,10 +1,13 @@
 """A protected VM restarts elsewhere when its host loses power or its management link, but not when an agent or the cluster stops."""
 
+import os
+import signal
 import socket
 import tempfile
 import time
 from pathlib import Path
 
+import host
 import moving
 import rack
 from cases import volume_postgres as postgres
@@ -27,7 +30,7 @@ def run(world) -> dict:
         cluster.admin("compute", "ha", "property", "--lease", LEASE_SECONDS)
         until(lambda: cluster.admin("compute", "ha")["protected"] == 1, "the host to confirm the lease")
         vm.migrate()
-        for step in (cut_link, stop_agent_and_cluster):
+        for step in (hang_renewal, cut_link, stop_agent_and_cluster):
             world.say(step.__name__)
             step(vm)
         volume, database = postgres.add_database(world, cloud, vm.id, vm.guest, programs, Path(folder))
@@ -50,6 +53,19 @@ def responders(address: str) -> set[bytes]:
                     found.add(packet[8:14])
         except TimeoutError:
             return found
+
+
+def hang_renewal(vm: Vm) -> None:
+    own = vm.host
+
+    def renewing() -> set[int]:
+        return {pid for pid, words in host.commands().items() if words[1:2] == ["lease"] and own.runs(pid)}
+
+    (hung,) = until(renewing, "the process that renews the lease")
+    os.kill(hung, signal.SIGSTOP)
+    until(lambda: renewing() - {hung}, "another process")
+    vm.guest.wait()
+    assert hung not in renewing() and vm.host is own
 
 
 def cut_link(vm: Vm) -> None:

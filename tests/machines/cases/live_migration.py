@@ -85,18 +85,33 @@ def on_volumes(world, cloud, hosts) -> None:
 
 def shelve(world, vm: Vm) -> None:
     world.say("shelve")
-    openstack, source, destination = vm.cloud.openstack, vm.host, vm.other
+    openstack, source, is_local = vm.cloud.openstack, vm.host, bool(vm.cluster.machine(vm.id)["image"])
     vm.guest.on_disk("touch shelved")
-    openstack(f"server shelve {vm.id}")
-    vm.cluster.settle(vm.id, "SHELVED_OFFLOADED")
-    assert not vm.emulators(source) and not source.disk(vm.id)
-    if vm.cluster.machine(vm.id)["image"]:
-        assert "protected" in openstack.refused("image delete first-shelved")
-    openstack(f"server unshelve --host {destination.name} {vm.id}")
-    vm.cluster.settle(vm.id, "ACTIVE")
+    for destination in (source, vm.other) if is_local else (vm.other,):
+        openstack(f"server shelve {vm.id}")
+        vm.cluster.settle(vm.id, "SHELVED_OFFLOADED")
+        assert not vm.emulators(source) and bool(source.disk(vm.id)) == is_local
+        if is_local:
+            assert "protected" in openstack.refused("image delete first-shelved")
+        openstack(f"server unshelve --host {destination.name} {vm.id}")
+        vm.cluster.settle(vm.id, "ACTIVE")
+        vm.guest.wait().on_disk("test -e shelved")
+        assert vm.host is destination
+        until(lambda: "first-shelved" not in openstack("image list"), "the snapshot to be deleted")
+    vm.wait_clean()
+
+
+def restore_before_shelving(world, vm: Vm) -> None:
+    world.say("restore a backup from before a shelve")
+    cluster, folder = vm.cluster, vm.host.folder / "backups"
+    cluster.admin("metadata", "backup", "--to", folder)
+    cluster.act(vm.id, "shelve")
+    cluster.settle(vm.id, "SHELVED_OFFLOADED")
+    cluster.destroy_metadata()
+    cluster.restore(next(folder.iterdir()))
+    until(lambda: "vms_unconfirmed" in cluster.problems(), "the hosts to report", cluster.problems)
+    cluster.admin("compute", "confirm-restore")
     vm.guest.wait().on_disk("test -e shelved")
-    assert vm.host is destination
-    until(lambda: "first-shelved" not in openstack("image list"), "the snapshot to be deleted")
 
 
 def cold(world, vm: Vm, check) -> None:
@@ -145,3 +160,4 @@ def with_system_libvirt(world, cloud, hosts) -> None:
     with vm.working("/dev/vda"):
         vm.migrate()
     cold(world, vm, lambda guest: guest.on_disk("test -e shelved"))
+    restore_before_shelving(world, vm)

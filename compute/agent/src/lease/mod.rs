@@ -3,6 +3,7 @@
 //! ```text
 //! RUNTIME/lease/lease.json    {"version": 1, ...Settings}    it lasts as long as the VMs and their networks
 //!               lease.lock    held by `halo-agent lease`
+//!               alive         created by that process as it works, and removed by the agent
 //! ```
 
 mod renewal;
@@ -11,7 +12,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
@@ -26,6 +27,9 @@ pub use renewal::run;
 const FOLDER: &str = "lease";
 const SETTINGS: &str = "lease/lease.json";
 const LOCK: &str = "lease/lease.lock";
+const ALIVE: &str = "lease/alive";
+/// Longer than the process waits for a response.
+const HUNG_AFTER: Duration = Duration::from_secs(9);
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +48,7 @@ pub(crate) struct Lease(Mutex<State>);
 struct State {
     machines: BTreeSet<Uuid>,
     renewal: Option<Child>,
+    alive: Option<Instant>,
 }
 
 impl Host {
@@ -77,7 +82,7 @@ impl Host {
         saved.map(|()| is_leased && is_enforced)
     }
 
-    /// Restarts the process if it has died, and gives it the current list of compute processes.
+    /// Restarts the process if it has died or hangs, and gives it the current list of compute processes.
     pub(crate) fn supervise_lease(&self) -> io::Result<()> {
         self.update_renewal(&mut self.lease())
     }
@@ -102,7 +107,19 @@ impl Host {
             make_folder(&runtime.join(FOLDER))?;
             save(&path, &settings)?;
         }
+        if there(fs::remove_file(runtime.join(ALIVE)))?.is_some() {
+            state.alive = Some(Instant::now());
+        }
+        if let Some(mut child) = state
+            .renewal
+            .take_if(|_| state.alive.is_some_and(|alive| alive.elapsed() > HUNG_AFTER))
+        {
+            tracing::warn!("the process that renews the lease hangs; restarting it");
+            child.kill()?;
+            std::thread::spawn(move || child.wait());
+        }
         if state.renewal.as_mut().map(Child::try_wait).transpose()? != Some(None) {
+            state.alive = Some(Instant::now());
             // That of the last agent may be of an older release.
             end_holder(&runtime.join(LOCK), EXIT_TIMEOUT)?;
             state.renewal = Some(own_session::start(

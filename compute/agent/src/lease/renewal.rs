@@ -18,7 +18,7 @@ use http_client::{Connection, read_body};
 use hyper::Uri;
 use tokio::time::timeout;
 
-use super::{LOCK, SETTINGS, Settings};
+use super::{ALIVE, LOCK, SETTINGS, Settings};
 use crate::compute_client::Transport;
 use crate::data_folder::load;
 use crate::pid_lock::PidLock;
@@ -47,7 +47,10 @@ pub fn run(runtime: &Path) -> io::Result<()> {
     let (mut seconds, mut due, mut known, mut was_granted) = (SECONDS_MIN, Instant::now(), Vec::new(), true);
     let connections = Connections::default();
     let mut number = SystemRng.u64() as u32;
+    // If that fails, the agent restarts this process, which renews at once.
+    let show_alive = || drop(std::fs::write(runtime.join(ALIVE), []));
     while let Some(settings) = load::<Settings>(&runtime.join(SETTINGS))? {
+        show_alive();
         let networks = Timers::all(&settings.networks).unwrap_or_else(|_| Vec::clone(&known));
         if networks == known && Instant::now() < due {
             std::thread::sleep(CHECK_EVERY);
@@ -56,6 +59,7 @@ pub fn run(runtime: &Path) -> io::Result<()> {
         (known, number) = (networks, number.wrapping_add(1));
         let started: Vec<_> = known
             .iter()
+            .inspect(|_| show_alive())
             .filter(|timers| timers.start(number, seconds).is_ok())
             .collect();
         // A host that cannot use a lease must not look healthy.
@@ -66,6 +70,7 @@ pub fn run(runtime: &Path) -> io::Result<()> {
         let granted = response.is_some_and(|response| response.granted);
         let held = started
             .into_iter()
+            .inspect(|_| show_alive())
             .filter(|timers| granted && timers.hold(number).is_ok())
             .count();
         match (std::mem::replace(&mut was_granted, granted), granted) {

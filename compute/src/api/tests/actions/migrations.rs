@@ -384,3 +384,48 @@ async fn a_drain_avoids_a_failed_destination_and_the_empty_host_is_never_lost() 
     cloud.pass(100, &[failed]).await;
     assert_eq!(cloud.counts().await[failed], 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_host_cannot_cause_an_automatic_move_by_what_it_reports() {
+    let (mut cloud, _) = Cloud::with_server().await;
+    cloud.create().await;
+    cloud.settle().await;
+    cloud.grow(&[("b", 64)]).await;
+    cloud.hosts[0].room = cloud.hosts[1].room;
+    cloud.poll(0).await;
+    let compute = cloud.world.compute.clone();
+    let plan = async |moves_per_hour| {
+        compute
+            .balance(BalanceRequest {
+                apply: false,
+                moves_per_hour,
+            })
+            .await
+            .unwrap()
+            .moves
+    };
+    assert!(plan(Some(60)).await.is_empty());
+    cloud.hosts[0].room.memory_mib = 1024;
+    cloud.pass(100, &[0, 1]).await;
+    assert_eq!(cloud.counts().await, [2, 0]);
+    assert!(!plan(None).await.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_host_keeps_the_disk_of_a_shelved_server_for_a_week() {
+    let (mut cloud, id) = Cloud::with_server().await;
+    cloud.run(id, "shelve").await;
+    let image = cloud.row(id).await.shelf.unwrap().snapshot.unwrap();
+    let compute = cloud.world.compute.clone();
+    compute.images.activate_empty(image).await.unwrap();
+    cloud.pass(10, &[0]).await;
+    let row = cloud.row(id).await;
+    assert!(row.is_offloaded());
+    let earlier = row.shelf.unwrap().generation - 1;
+    assert!(!compute.drop_copy("a", id, earlier).await.unwrap());
+    for (days, wanted) in [(6, Wanted::Evacuated), (1, Wanted::Deleted)] {
+        cloud.world.cluster.clock.advance_ms(days * 86_400_000);
+        compute.expire_shelved_copies().await.unwrap();
+        assert_eq!(cloud.desired(0, id).await.wanted, wanted);
+    }
+}
