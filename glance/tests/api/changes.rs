@@ -160,7 +160,7 @@ async fn only_an_administrator_unprotects_the_image_of_a_shelved_server() {
         .create_snapshot(openstack::testing::PROJECT, &fields, &[].into())
         .await
         .unwrap();
-    for (token, status) in [(&service.callers.owner, 403), (&service.callers.admin, 200)] {
+    for (token, status) in [(service.callers.owner.as_str(), 403), (ADMIN, 200)] {
         let unprotect = json!([{ "op": "replace", "path": "/protected", "value": false }]);
         assert_eq!(service.patch(token, id, V21, unprotect).await.status, status);
     }
