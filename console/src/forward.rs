@@ -83,6 +83,7 @@ fn is_allowed(service: &str, method: &str, path: &str, parameters: Option<&str>)
         ("identity", ["v3", "users", user, ..]) if user.contains('%') => false,
         ("identity", ["v3", collection, ..]) => IDENTITY_COLLECTIONS.contains(collection),
         ("image", ["v2", ..]) | ("compute", ["v2.1", ..]) | ("network", ["v2.0", ..]) => true,
+        ("load-balancer", ["v2", "lbaas", ..]) => true,
         // Not attachments, whose responses can hold a host's ticket.
         (
             "volume",

@@ -41,6 +41,8 @@ pub struct Targets {
     pub network: Option<Target>,
     /// Cinder.
     pub volume: Option<Target>,
+    /// Octavia.
+    pub load_balancer: Option<Target>,
 }
 
 impl Targets {
@@ -52,6 +54,7 @@ impl Targets {
             ("compute", self.compute.as_ref()),
             ("network", self.network.as_ref()),
             ("volume", self.volume.as_ref()),
+            ("load-balancer", self.load_balancer.as_ref()),
         ];
         all.into_iter().filter_map(|(name, target)| Some((name, target?)))
     }

@@ -269,7 +269,7 @@ fn peers_stand_in_for_each_other_at_one_address_and_grow() {
         let again = up(&data, &[]);
         assert_eq!(first["s3"], again["s3"]);
     }
-    for service in ["keystone", "image", "compute", "network", "volume"] {
+    for service in ["keystone", "image", "compute", "network", "volume", "load_balancer"] {
         let endpoint = first[service]
             .get("endpoint")
             .unwrap_or(&first[service]["endpoints"][0]);
@@ -303,7 +303,7 @@ fn one_process_serves_every_protocol() {
     let together = up(&data, &[]);
     let roles: Vec<String> = pids(&together).into_iter().map(|(role, _)| role).collect();
     assert_eq!(roles, ["storage+proxy+image+compute 1"]);
-    for service in ["image", "compute", "network", "volume"] {
+    for service in ["image", "compute", "network", "volume", "load_balancer"] {
         let endpoint = together[service]["endpoint"].as_str().expect("it is served");
         assert_eq!(separate[service]["endpoint"], endpoint);
         let answer = ask(endpoint);
@@ -343,7 +343,7 @@ fn move_services_to_the_node(data: &Path) {
     let mut cluster: Value = serde_json::from_str(&read(&plan)).expect("it is JSON");
     let services = cluster["services"][0].take();
     cluster["services"] = Value::Array(Vec::new());
-    for service in ["image", "compute", "network", "volume", "ec2"] {
+    for service in ["image", "compute", "network", "volume", "ec2", "load_balancer"] {
         cluster["processes"][0][service] = services[service].clone();
     }
     std::fs::write(plan, cluster.to_string()).expect("written");

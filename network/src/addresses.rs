@@ -1,9 +1,9 @@
 //! Allocation of IP addresses, MAC addresses and VXLAN ids.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 use compute_protocol::plan::Segment;
-use compute_protocol::{Cidr, Mac};
+use compute_protocol::{Address, IpCidr, Mac};
 use serde::Deserialize;
 use uuid::Uuid;
 
@@ -19,24 +19,48 @@ pub(crate) const VNI_MAX: u32 = (1 << 24) - 1;
 #[serde(deny_unknown_fields)]
 pub(crate) struct WantedIp {
     pub(crate) subnet_id: Option<Uuid>,
-    pub(crate) ip_address: Option<Ipv4Addr>,
+    pub(crate) ip_address: Option<IpAddr>,
 }
 
-impl Pool {
-    /// All addresses of a subnet but its first and last.
-    pub(crate) fn hosts(cidr: Cidr) -> Self {
+impl WantedIp {
+    pub(crate) fn within(subnet: &Subnet) -> Self {
         Self {
-            start: offset(cidr.network(), 1),
-            end: offset(cidr.broadcast(), -1),
+            subnet_id: Some(subnet.base.id),
+            ip_address: None,
         }
     }
 
-    pub(crate) fn contains(self, address: Ipv4Addr) -> bool {
+    pub(crate) fn matches(self, ip: FixedIp) -> bool {
+        self.subnet_id.is_none_or(|id| id == ip.subnet_id)
+            && self.ip_address.is_none_or(|address| address == ip.ip_address)
+    }
+}
+
+/// The range that no VM can be in, if a prefix overlaps one: unspecified, loopback, link-local (with the metadata service),
+/// multicast and reserved addresses.
+pub(crate) fn reserved(cidr: IpCidr) -> Option<IpCidr> {
+    let ranges = "0.0.0.0/8 127.0.0.0/8 169.254.0.0/16 224.0.0.0/3 ::/8 fe80::/10 ff00::/8";
+    ranges
+        .split(' ')
+        .flat_map(str::parse)
+        .find(|range| cidr.overlaps(*range))
+}
+
+impl Pool {
+    /// All addresses of a subnet but its first and the broadcast address.
+    pub(crate) fn hosts(cidr: IpCidr) -> Self {
+        Self {
+            start: offset(cidr.network(), 1),
+            end: offset(cidr.broadcast(), -i128::from(cidr.network().is_ipv4())),
+        }
+    }
+
+    pub(crate) fn contains(self, address: IpAddr) -> bool {
         (self.start..=self.end).contains(&address)
     }
 
     /// The parts before and after an address in it.
-    pub(crate) fn without(self, address: Ipv4Addr) -> Vec<Self> {
+    pub(crate) fn without(self, address: IpAddr) -> Vec<Self> {
         let parts = [
             Self {
                 end: offset(address, -1),
@@ -51,8 +75,8 @@ impl Pool {
     }
 }
 
-pub(crate) fn offset(address: Ipv4Addr, by: i32) -> Ipv4Addr {
-    Ipv4Addr::from_bits(address.to_bits().saturating_add_signed(by))
+pub(crate) fn offset(address: IpAddr, by: i128) -> IpAddr {
+    address.with_number(address.number().saturating_add_signed(by))
 }
 
 /// The numbers from 1 to [`VNI_MAX`], starting where an id says. The state's size keeps most of them free.
@@ -78,13 +102,58 @@ impl Draft {
             .expect("a network has fewer than 16 million ports")
     }
 
-    pub(crate) fn is_allocated(&self, subnet: Uuid, address: Ipv4Addr) -> bool {
+    pub(crate) fn is_allocated(&self, subnet: Uuid, address: IpAddr) -> bool {
         let key = Key::Address(subnet, address);
         self.has::<Port>(key.clone()) || self.has::<FloatingIp>(key)
     }
 
-    /// An address of a network that is neither allocated nor `taken`.
-    pub(crate) fn choose_ip(&self, network: Uuid, wanted: WantedIp, taken: &[FixedIp]) -> Result<FixedIp> {
+    /// One address of each IP version from the pools.
+    pub(crate) fn default_ips(&self, port: &Port) -> Result<Vec<FixedIp>> {
+        let (subnets, choose) = (self.subnets(port.network), |wanted| {
+            self.choose_ip(port.network, wanted, &[], Some(port.mac))
+        });
+        let ipv4 = subnets
+            .iter()
+            .any(|subnet| !subnet.is_ipv6())
+            .then(|| choose(WantedIp::default()));
+        let pooled = subnets
+            .into_iter()
+            .filter(|subnet| subnet.is_ipv6() && !subnet.is_automatic());
+        ipv4.into_iter()
+            .chain(pooled.map(WantedIp::within).map(choose).reduce(Result::or))
+            .collect()
+    }
+
+    /// Adds the addresses that the port's guest will give itself.
+    pub(crate) fn add_automatic_ips(&self, port: &mut Port) -> Result {
+        let stored = self
+            .get::<Port>(port.base.id)
+            .filter(|old| old.mac == port.mac)
+            .map_or(&[][..], |old| &old.fixed_ips);
+        for wanted in self
+            .subnets(port.network)
+            .into_iter()
+            .filter(|subnet| subnet.is_automatic())
+            .map(WantedIp::within)
+        {
+            if !port.fixed_ips.iter().any(|ip| wanted.matches(*ip)) {
+                let kept = stored.iter().copied().find(|ip| wanted.matches(*ip));
+                port.fixed_ips
+                    .push(kept.map_or_else(|| self.choose_ip(port.network, wanted, &[], Some(port.mac)), Ok)?);
+            }
+        }
+        Ok(())
+    }
+
+    /// An address of a network that is neither allocated nor `taken`. It is IPv4 unless the request or the network says
+    /// otherwise. A guest's `mac` decides it under SLAAC.
+    pub(crate) fn choose_ip(
+        &self,
+        network: Uuid,
+        wanted: WantedIp,
+        taken: &[FixedIp],
+        mac: Option<Mac>,
+    ) -> Result<FixedIp> {
         let mut subnets = self.subnets(network);
         if let Some(id) = wanted.subnet_id {
             subnets.retain(|subnet| subnet.base.id == id);
@@ -92,9 +161,21 @@ impl Draft {
                 .first()
                 .ok_or_else(|| not_found(Kind::Subnet, format!("{id} of network {network}")))?;
         }
+        let automatic = |subnet: &Subnet| subnet.automatic_address(mac?);
         let is_free = |ip: &FixedIp| !taken.contains(ip) && !self.is_allocated(ip.subnet_id, ip.ip_address);
         let Some(ip_address) = wanted.ip_address else {
-            let found = subnets.into_iter().flat_map(|subnet| self.pooled(subnet)).find(is_free);
+            let only_ipv6 = subnets.iter().all(|subnet| subnet.is_ipv6());
+            let found = subnets
+                .into_iter()
+                .filter(|subnet| subnet.is_ipv6() == only_ipv6)
+                .find_map(|subnet| match automatic(subnet) {
+                    Some(ip_address) => Some(FixedIp {
+                        subnet_id: subnet.base.id,
+                        ip_address,
+                    })
+                    .filter(is_free),
+                    None => self.pooled(subnet).find(is_free),
+                });
             let message = format!("No more IP addresses available on network {network}.");
             return found.ok_or_else(|| conflict("IpAddressGenerationFailure", message));
         };
@@ -106,6 +187,12 @@ impl Draft {
             return Err(bad_request("InvalidIpForNetwork", message));
         };
         let subnet_id = subnet.base.id;
+        if automatic(subnet).is_some_and(|own| own != ip_address) {
+            return Err(bad_request(
+                "InvalidInput",
+                format!("Subnet {subnet_id} uses SLAAC, so a port's MAC address decides its IP address."),
+            ));
+        }
         let message = format!("IP address {ip_address} is already allocated in subnet {subnet_id}.");
         Some(FixedIp { subnet_id, ip_address })
             .filter(is_free)
@@ -115,13 +202,13 @@ impl Draft {
     /// Each pool starts at a random address, because neighbours still have a recently released one in their ARP caches.
     fn pooled(&self, subnet: &Subnet) -> impl Iterator<Item = FixedIp> {
         let addresses = subnet.pools.iter().flat_map(|pool| {
-            let (start, end) = (pool.start.to_bits(), pool.end.to_bits());
-            let first = start + self.rng.u64() as u32 % (end - start + 1);
+            let (start, end) = (pool.start.number(), pool.end.number());
+            let first = start + u128::from(self.rng.u64() as u32) % (end - start + 1);
             (first..=end).chain(start..first)
         });
         addresses.map(|bits| FixedIp {
             subnet_id: subnet.base.id,
-            ip_address: bits.into(),
+            ip_address: subnet.cidr.network().with_number(bits),
         })
     }
 }

@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use compute_protocol::POLL_WAIT_SECONDS;
-use compute_protocol::plan::{Applied, FEATURE, Request, Response, Segment};
+use compute_protocol::plan::{Applied, FEATURE, IPV6_FEATURE, ROUTING_FEATURE, Request, Response, Segment};
 use futures::future::{Either, maybe_done, select};
 use ledger::LedgerError;
 use serde::Deserialize;
@@ -15,7 +15,10 @@ use uuid::Uuid;
 
 use crate::draft::Draft;
 use crate::errors::{self, conflict};
-use crate::rows::{Base, FloatingIp, Host, HostStatus, Key, Network, Port, Progress, Resource, Row, derived_id};
+use crate::rows::{
+    Balancer, Base, Device, FloatingIp, Host, HostStatus, Key, Network, Port, Progress, Resource, Router, Row,
+    derived_id,
+};
 use crate::service::Networking;
 use crate::shared;
 use crate::state::State;
@@ -29,12 +32,13 @@ fn physical_feature(name: &str) -> String {
     format!("physical_network={name}")
 }
 
-fn host_id(name: &str) -> Uuid {
+pub(crate) fn host_id(name: &str) -> Uuid {
     derived_id("host", name)
 }
 
 impl State {
-    pub(crate) fn host(&self, name: &str) -> Option<&HostStatus> {
+    /// What a host last reported.
+    pub fn host(&self, name: &str) -> Option<&HostStatus> {
         self.get::<Host>(host_id(name)).map(|host| &host.status)
     }
 
@@ -42,7 +46,10 @@ impl State {
     pub fn host_features(&self, name: &str) -> Vec<String> {
         let Some(host) = self.host(name) else { return Vec::new() };
         let physical = host.physical_networks.iter().map(|name| physical_feature(name));
-        physical.chain(host.vlans.then(|| VLAN_FEATURE.to_owned())).collect()
+        physical
+            .chain(host.vlans.then(|| VLAN_FEATURE.to_owned()))
+            .chain(host.features.clone())
+            .collect()
     }
 
     /// The features that a host needs for a network.
@@ -53,7 +60,25 @@ impl State {
             Some(Segment::Vlan { physical, .. }) => needs.extend([physical_feature(physical), VLAN_FEATURE.to_owned()]),
             _ => {}
         }
+        needs.extend(
+            self.routers_of(network)
+                .any(|id| self.needs_routing_feature(id))
+                .then(|| ROUTING_FEATURE.to_owned()),
+        );
         needs
+    }
+
+    pub(crate) fn routers_of(&self, network: Uuid) -> impl Iterator<Item = Uuid> {
+        self.find(Key::Interfaces(network)).filter_map(Port::router)
+    }
+
+    /// Whether an agent of release 0.3 would route its IPv4 packets wrongly.
+    fn needs_routing_feature(&self, router: Uuid) -> bool {
+        self.get::<Router>(router)
+            .is_some_and(|router| router.routes.iter().any(|route| route.nexthop.is_ipv4()))
+            || self
+                .gateway_port(router)
+                .is_some_and(|port| port.ipv4().next().is_some())
     }
 
     /// The features that a host needs for a port and its floating IPs.
@@ -62,13 +87,25 @@ impl State {
             .floating_ips(port.base.id)
             .map(|ip| ip.network)
             .chain([port.network]);
-        networks.flat_map(|network| self.network_needs(network)).collect()
+        let own = match port.device {
+            Device::Balancer(_) => Some(compute_protocol::balancer::FEATURE),
+            Device::Gateway(_) => Some(ROUTING_FEATURE),
+            _ => None,
+        };
+        let own = own
+            .into_iter()
+            .chain(port.has_ipv6().then_some(IPV6_FEATURE))
+            .map(String::from);
+        networks
+            .flat_map(|network| self.network_needs(network))
+            .chain(own)
+            .collect()
     }
 }
 
 impl Draft {
     /// Takes a part of a host's report. It can name only that host's own ports and floating IPs.
-    fn take_report(&mut self, host: &str, request: &Request) {
+    fn take_report(&mut self, host: &str, request: &Request, is_upgraded: bool) {
         let is_reachable =
             |ip: &Ipv4Addr| !(ip.is_loopback() || ip.is_unspecified() || ip.is_multicast() || ip.is_broadcast());
         let status = HostStatus {
@@ -76,9 +113,18 @@ impl Draft {
             physical_networks: request.physical_networks.clone(),
             vlans: request.vlans,
             error: request.error.clone(),
+            features: if is_upgraded || self.host(host).is_some_and(|known| !known.features.is_empty()) {
+                request.features.clone()
+            } else {
+                Vec::new()
+            },
         };
-        if self.host(host) != Some(&status) {
+        let handover = self
+            .pending_handover(host)
+            .filter(|handover| request.handover != Some(*handover));
+        if self.host(host) != Some(&status) || self.pending_handover(host) != handover {
             self.put(Host {
+                handover,
                 base: Base {
                     id: host_id(host),
                     ..self.base("", host)
@@ -110,12 +156,18 @@ impl Draft {
                 }
                 .into()
             }));
+            let balancer = port.hosted().and_then(|at| {
+                self.get::<Balancer>(at.owner)?
+                    .reported(self, request.balancers.get(&at.owner)?)
+            });
+            rows.extend(balancer.map(Row::from));
             for ip in self.floating_ips(port.base.id) {
                 rows.extend(
                     changed(ip.base.id, ip.progress).map(|progress| FloatingIp { progress, ..ip.clone() }.into()),
                 );
             }
         }
+        rows.extend(self.reported_virtual_ips(host, &reported));
         let mut bytes = 0;
         for row in rows {
             bytes += ledger::encode(&row).len();
@@ -142,7 +194,18 @@ impl Draft {
         for (id, before, after) in self.changes() {
             match (before, after) {
                 (Some(Row::Port(old)), Some(Row::Port(new))) if old.progress == new.progress => {}
-                (Some(Row::Port(old)), _) if old.binding().is_some() => need(old, vec![FEATURE.to_owned()]),
+                (Some(Row::Port(old)), _) if old.binding().is_some() => {
+                    let has_ipv6 = after
+                        .and_then(Port::of)
+                        .is_some_and(|new| new.binding().is_some() && new.has_ipv6());
+                    need(old, vec![if has_ipv6 { IPV6_FEATURE } else { FEATURE }.to_owned()]);
+                }
+                (_, Some(Row::Router(_))) if self.needs_routing_feature(id) => {
+                    let ports = self
+                        .using::<Port>(id)
+                        .flat_map(|interface| self.using(interface.network));
+                    ports.for_each(|port| need(port, vec![ROUTING_FEATURE.to_owned()]));
+                }
                 (_, Some(Row::Port(new))) => need(new, self.port_needs(new)),
                 (old, Some(Row::FloatingIp(new)))
                     if old.and_then(FloatingIp::of).and_then(|old| old.association) != new.association =>
@@ -180,7 +243,7 @@ impl Networking {
             features.extend(row.into_iter().flat_map(|row| row.row.features));
             let why = match needs.into_iter().find(|need| !features.contains(need)) {
                 None => continue,
-                Some(need) if need == FEATURE => {
+                Some(need) if [FEATURE, IPV6_FEATURE, ROUTING_FEATURE].contains(&need.as_str()) => {
                     "cannot enforce it until an operator upgrades or repairs its agent".to_owned()
                 }
                 Some(need) => format!("lacks {need}; an operator can connect it"),
@@ -195,8 +258,15 @@ impl Networking {
 
     /// Stores what an authenticated host reports, and waits until its plan differs from the one that it has.
     pub async fn poll(&self, host: &str, request: &Request) -> Result<Response, LedgerError> {
+        let statistics = request
+            .balancers
+            .values()
+            .flat_map(|report| report.statistics.clone())
+            .collect();
+        self.statistics
+            .send_modify(|all| drop(all.insert(host.to_owned(), statistics)));
         let storing = async {
-            if let Err(error) = self.settle(|draft| draft.take_report(host, request)).await {
+            if let Err(error) = self.store_report(host, request).await {
                 tracing::warn!(%error, host, "cannot store a host's network status");
             }
         };
@@ -207,6 +277,20 @@ impl Networking {
             Either::Left(((), waiting)) => waiting.await,
             Either::Right((response, _)) => response,
         }
+    }
+
+    async fn store_report(&self, host: &str, request: &Request) -> Result<(), LedgerError> {
+        self.settle(|draft| draft.take_report(host, request, false)).await?;
+        // During an upgrade this check takes seconds, so the rest of the report does not wait for it.
+        let lacks_features = self
+            .state
+            .borrow()
+            .host(host)
+            .is_some_and(|status| status.features != request.features);
+        if lacks_features && self.ledger.has_left_0_3().await? {
+            self.settle(|draft| draft.take_report(host, request, true)).await?;
+        }
+        Ok(())
     }
 
     async fn wait_for_plan(&self, host: &str, request: &Request) -> Result<Response, LedgerError> {
@@ -252,6 +336,7 @@ impl Networking {
 
     /// Forgets a host without VMs.
     pub async fn remove_host(&self, name: &str) -> Result<(), LedgerError> {
+        self.statistics.send_modify(|all| drop(all.remove(name)));
         self.settle(|draft| draft.remove(host_id(name))).await
     }
 }

@@ -39,8 +39,10 @@ impl State {
     fn made_automatically(&self, project: &str) -> Vec<Uuid> {
         let is_automatic = |network: &&Network| match self.subnets(network.base.id)[..] {
             [subnet] => {
-                let is_default_range =
-                    subnet.cidr.prefix() == 16 && PRIVATE_RANGES.contains(&subnet.cidr.network().octets());
+                let is_default_range = subnet.cidr.prefix() == 16
+                    && PRIVATE_RANGES
+                        .map(std::net::IpAddr::from)
+                        .contains(&subnet.cidr.network());
                 is_default_range && network.base.name == PRIVATE && subnet.base.name == PRIVATE
             }
             _ => false,
@@ -55,7 +57,13 @@ impl State {
             let name = match row {
                 Row::FloatingIp(ip) => ip.address.ip_address.to_string(),
                 Row::Port(port) if !matches!(port.device, Device::Free { .. }) => return None,
-                Row::Subnet(_) | Row::Rule(_) | Row::Host(_) => return None,
+                Row::Subnet(_)
+                | Row::Rule(_)
+                | Row::Host(_)
+                | Row::Listener(_)
+                | Row::MemberPool(_)
+                | Row::Member(_)
+                | Row::Monitor(_) => return None,
                 _ => row.base().name.clone(),
             };
             Some(Owned {
@@ -73,6 +81,7 @@ impl Draft {
     pub fn remove_leftover(&mut self, project: &str, id: Uuid) -> Result {
         match self.row(id).filter(|row| row.base().project == project).cloned() {
             Some(Row::FloatingIp(ip)) => ip.delete(self, OPERATOR),
+            Some(Row::Balancer(balancer)) => balancer.delete(self, OPERATOR),
             Some(Row::Port(port)) => port.delete(self, OPERATOR),
             Some(Row::Network(network)) => self.remove_with_interfaces(network),
             Some(Row::Router(router)) => router.delete(self, OPERATOR),

@@ -11,9 +11,9 @@
 //! nothing else. The migration then makes the hosts' rows unreadable for 0.2. A forgotten process of 0.2 needs them to create or
 //! remove a VM, so it fails instead of corrupting the new records. Any process resumes an interrupted migration.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
-use compute_protocol::Mac;
+use compute_protocol::{Address, Mac};
 use ledger::{Changes, Ledger, LedgerError, Stored};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -40,7 +40,7 @@ pub struct Card {
     subnet: Uuid,
     label: String,
     mac: Mac,
-    address: Ipv4Addr,
+    address: IpAddr,
 }
 
 #[derive(Deserialize)]
@@ -48,7 +48,7 @@ struct OldSubnet {
     id: Uuid,
     network: Uuid,
     project: String,
-    cidr: compute_protocol::Cidr,
+    cidr: compute_protocol::IpCidr,
     created_ms: u64,
 }
 
@@ -195,10 +195,7 @@ fn records(state: &State, row: &Row) -> Option<Vec<(String, Value)>> {
             json!({ "name": name, "mtu": network.mtu, "subnets": [state.subnets(*id).first()?.base.id] })
         }
         Row::Subnet(subnet) => {
-            let pool = (
-                Ipv4Addr::from_bits(subnet.dhcp?.to_bits() + 1),
-                subnet.pools.first()?.end,
-            );
+            let pool = (crate::addresses::offset(subnet.dhcp?, 1), subnet.pools.first()?.end);
             json!({
                 "network": subnet.network, "name": name, "cidr": subnet.cidr,
                 "gateway": subnet.gateway, "dhcp": subnet.dhcp, "pool": pool,
@@ -213,7 +210,7 @@ fn records(state: &State, row: &Row) -> Option<Vec<(String, Value)>> {
                 address,
                 ..
             } = state.card(port)?;
-            records.push((format!("address/{subnet}/{:08x}", address.to_bits()), json!(id)));
+            records.push((format!("address/{subnet}/{:08x}", address.number()), json!(id)));
             records.push((format!("mac/{network}/{}", mac.to_string().replace(':', "")), json!(id)));
             let server = port.binding()?.server;
             json!({ "network": network, "subnet": subnet, "mac": mac, "address": address, "server": server })

@@ -1,4 +1,4 @@
-//! Networks, routers, floating IPs and security groups: the Network API v2.0, and each host's plan.
+//! Networks, routers, floating IPs, security groups and load balancers: their APIs, and each host's plan.
 //!
 //! Knows: Neutron's resources and rules, address allocation, and what a host needs for its VMs. Must not know: bridges and
 //! packet filters (`datapath` does), scheduling, the life of a VM, disks, Raft.
@@ -14,8 +14,10 @@
 
 mod addresses;
 mod api;
+mod balancers;
 mod draft;
 mod errors;
+mod hosting;
 mod hosts;
 mod journal;
 mod leftovers;
@@ -31,8 +33,10 @@ pub mod shared;
 mod state;
 #[cfg(test)]
 mod tests;
+mod virtual_ips;
 
 pub use api::ROUTES;
+pub use balancers::{BALANCER_ROUTES, Balancing};
 pub use draft::Draft;
 pub use leftovers::Owned;
 pub use legacy::Card;

@@ -89,7 +89,7 @@ impl Draft {
 
     fn create_as<T: Operations>(&mut self, mut base: crate::rows::Base, attributes: &Value) -> Result {
         let (project, mut fields) = (base.project.clone(), Fields::of(T::KIND.name(), attributes)?);
-        base.set(&mut fields, T::HAS_NAME)?;
+        base.set::<T>(&mut fields)?;
         T::create(self, member(&project), base, &mut fields)?;
         fields.finish()
     }
@@ -109,7 +109,7 @@ impl Draft {
 
     fn update_as<T: Operations>(&mut self, mut row: T, attributes: &Value) -> Result {
         let (project, mut fields) = (row.base().project.clone(), Fields::of(T::KIND.name(), attributes)?);
-        row.base_mut().set(&mut fields, T::HAS_NAME)?;
+        row.base_mut().set::<T>(&mut fields)?;
         row.update(self, member(&project), &mut fields)?;
         fields.finish()
     }

@@ -32,6 +32,9 @@ pub(crate) fn check_sizes(draft: &Draft) -> Result {
                 format!("with the name and description they exceed {BASE_BYTES_MAX} bytes"),
             ));
         }
+        if let Row::Balancer(balancer) = row {
+            crate::balancers::check_size(draft, balancer.base.id)?;
+        }
         let port = match row {
             Row::Port(port) => Some(port),
             Row::FloatingIp(ip) => ip.association.and_then(|with| draft.get(with.port)),
@@ -84,9 +87,10 @@ impl Networking {
         }
         let added = draft
             .changes()
-            .filter_map(|(_, before, after)| after.filter(|_| before.is_none()));
+            .filter_map(|(_, before, after)| after.filter(|row| before.and_then(Row::quota) != row.quota()));
         let projects: BTreeSet<&String> = added.map(|row| &row.base().project).collect();
         for project in projects {
+            self.check_balancer_quotas(draft, project).await?;
             // Every project gets its default group, whatever its limits are.
             let mut before = Draft::new(draft.before.clone(), 0, draft.rng.clone());
             before.default_group(project);

@@ -2,12 +2,14 @@
 #![allow(missing_docs, reason = "the fields are those of the Network API")]
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
-use compute_protocol::plan::{self, Route, Segment};
-use compute_protocol::{Cidr, Mac};
+use compute_protocol::plan::{self, AddressMode, Route, Segment};
+use compute_protocol::{IpCidr, Mac};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+
+pub use crate::balancers::rows::{Balancer, Listener, Member, MemberPool, Monitor};
 
 /// What every resource has.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,20 +45,24 @@ pub struct Network {
 pub struct Subnet {
     pub base: Base,
     pub network: Uuid,
-    pub cidr: Cidr,
-    pub gateway: Option<Ipv4Addr>,
+    pub cidr: IpCidr,
+    pub gateway: Option<IpAddr>,
     pub pools: Vec<Pool>,
     /// The address of its DHCP port.
-    pub dhcp: Option<Ipv4Addr>,
-    pub name_servers: Vec<Ipv4Addr>,
-    pub routes: Vec<Route>,
+    pub dhcp: Option<IpAddr>,
+    pub name_servers: Vec<IpAddr>,
+    pub routes: Vec<Route<IpAddr>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address_mode: Option<AddressMode>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ra_mode: Option<AddressMode>,
 }
 
 /// Addresses that are allocated automatically, including both ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Pool {
-    pub start: Ipv4Addr,
-    pub end: Ipv4Addr,
+    pub start: IpAddr,
+    pub end: IpAddr,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,7 +85,7 @@ pub struct Port {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FixedIp {
     pub subnet_id: Uuid,
-    pub ip_address: Ipv4Addr,
+    pub ip_address: IpAddr,
 }
 
 /// An allowed address pair.
@@ -87,7 +93,7 @@ pub struct FixedIp {
 pub struct Pair {
     /// The address as the user wrote it, which clients compare.
     pub text: String,
-    pub allowed: plan::AddressPair,
+    pub allowed: plan::AddressPair<IpAddr>,
 }
 
 /// What uses a port.
@@ -102,6 +108,19 @@ pub enum Device {
     Server(Binding),
     Router(Uuid),
     Dhcp,
+    Balancer(Hosted),
+    Gateway(Hosted),
+}
+
+/// The place of a load balancer's or a router gateway's port.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hosted {
+    pub owner: Uuid,
+    /// Empty at first.
+    pub host: String,
+    pub is_leaving: bool,
+    /// The user created the port, so it outlives its owner.
+    pub preserve: bool,
 }
 
 /// A port's place in a VM.
@@ -132,9 +151,11 @@ pub struct Router {
     pub base: Base,
     pub up: bool,
     pub gateway: Option<Gateway>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<Route<IpAddr>>,
 }
 
-/// It has no address, because each host translates to its own.
+/// Unless it has a port, each host translates to its own address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gateway {
     pub network: Uuid,
@@ -150,6 +171,9 @@ pub struct FloatingIp {
     /// It was allocated for a new server, and is released with that server's port.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_automatic: bool,
+    /// The host that last reported it for a virtual IP.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub holder: Option<String>,
     pub progress: Progress,
 }
 
@@ -169,7 +193,7 @@ pub struct Group {
 pub struct Rule {
     pub base: Base,
     pub group: Uuid,
-    /// Such a rule is only stored.
+    /// Such a rule's prefix is not in `allows`.
     pub ipv6: bool,
     /// As the user wrote them.
     pub protocol: Option<String>,
@@ -181,6 +205,9 @@ pub struct Rule {
 pub struct Host {
     pub base: Base,
     pub status: HostStatus,
+    /// See [`plan::Plan::handover`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub handover: Option<Uuid>,
 }
 
 /// What a host's agent last reported; see [`plan::Request`].
@@ -190,6 +217,15 @@ pub struct HostStatus {
     pub physical_networks: Vec<String>,
     pub vlans: bool,
     pub error: Option<String>,
+    /// Empty until the upgrade from 0.3 is finished.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub features: Vec<String>,
+}
+
+impl HostStatus {
+    pub(crate) fn has(&self, feature: &str) -> bool {
+        self.features.iter().any(|own| own == feature)
+    }
 }
 
 /// One kind of [`Row`].
@@ -257,6 +293,11 @@ rows! {
     Group "security_group" "Security Group",
     Rule "security_group_rule" "Security Group Rule",
     Host "host" "Host",
+    Balancer "loadbalancer" "Load Balancer",
+    Listener "listener" "Listener",
+    MemberPool "pool" "Pool",
+    Member "member" "Member",
+    Monitor "healthmonitor" "Health Monitor",
 }
 
 /// A way to find rows.
@@ -269,7 +310,11 @@ pub(crate) enum Key {
     /// Rows that refer to a resource or server.
     Uses(Uuid),
     Host(String),
-    Address(Uuid, Ipv4Addr),
+    /// The ports of load balancers and gateways.
+    Hosted,
+    /// The interfaces of routers in a network.
+    Interfaces(Uuid),
+    Address(Uuid, IpAddr),
     Mac(Uuid, Mac),
     /// Rows of which only one may exist, by a [`derived_id`] of what makes them equal.
     Unique(Uuid),
@@ -321,6 +366,12 @@ impl Row {
                         .flat_map(|at| [Key::Uses(at.server), Key::Host(at.host.clone())]),
                 );
                 keys.extend(port.binding().and_then(|at| at.destination.clone()).map(Key::Host));
+                keys.extend(port.router().map(|_| Key::Interfaces(port.network)));
+                keys.extend(
+                    port.hosted()
+                        .into_iter()
+                        .flat_map(|at| [Key::Hosted, Key::Host(at.host.clone())]),
+                );
             }
             Self::Router(router) => keys.extend(router.gateway.map(|gateway| Key::Uses(gateway.network))),
             Self::FloatingIp(ip) => {
@@ -336,21 +387,48 @@ impl Row {
                 keys.extend([Key::Uses(rule.group), rule.identity()]);
                 keys.extend(rule.remote_group().map(Key::Uses));
             }
-            Self::Group(_) | Self::Host(_) => {}
+            Self::Listener(listener) => {
+                keys.extend(listener.pool.into_iter().chain([listener.balancer]).map(Key::Uses))
+            }
+            Self::MemberPool(pool) => keys.push(Key::Uses(pool.balancer)),
+            Self::Member(member) => keys.extend([
+                Key::Uses(member.balancer),
+                Key::Uses(member.pool),
+                Member::identity(member.pool, member.settings.address),
+            ]),
+            Self::Monitor(monitor) => keys.extend([monitor.balancer, monitor.pool].map(Key::Uses)),
+            Self::Group(_) | Self::Host(_) | Self::Balancer(_) => {}
         }
         keys
     }
 
-    /// DHCP ports are bounded by the quota of subnets.
-    pub(crate) fn counts_for_quota(&self) -> bool {
-        !matches!(
-            self,
+    /// Whether release 0.3 cannot read all of it.
+    pub(crate) fn needs_0_4(&self) -> bool {
+        match self {
+            Self::Subnet(subnet) => subnet.is_ipv6(),
+            Self::Router(router) => !router.routes.is_empty(),
+            Self::Port(port) => {
+                port.hosted().is_some() || port.pairs.iter().any(|pair| pair.allowed.cidr.network().is_ipv6())
+            }
+            _ => self.kind().is_octavias(),
+        }
+    }
+
+    /// The quota that it counts against. That of subnets bounds DHCP ports.
+    pub(crate) fn quota(&self) -> Option<Kind> {
+        match self {
             Self::Host(_)
-                | Self::Port(Port {
-                    device: Device::Dhcp,
+            | Self::Port(Port {
+                device: Device::Dhcp, ..
+            }) => None,
+            Self::Port(
+                port @ Port {
+                    device: Device::Gateway(_),
                     ..
-                })
-        )
+                },
+            ) => port.ipv4().next().map(|_| Kind::FloatingIp),
+            _ => Some(self.kind()),
+        }
     }
 }
 
@@ -367,9 +445,40 @@ impl Network {
     }
 }
 
+impl Subnet {
+    pub fn is_ipv6(&self) -> bool {
+        self.cidr.network().is_ipv6()
+    }
+
+    pub(crate) fn mode(&self) -> AddressMode {
+        self.address_mode.or(self.ra_mode).unwrap_or(AddressMode::Stateful)
+    }
+
+    /// Whether guests derive their addresses from their MAC addresses.
+    pub(crate) fn is_automatic(&self) -> bool {
+        self.mode() != AddressMode::Stateful
+    }
+
+    /// The address that a guest gives itself, unless the service chooses one.
+    pub(crate) fn automatic_address(&self, mac: Mac) -> Option<IpAddr> {
+        match self.cidr.network() {
+            IpAddr::V6(network) if self.is_automatic() => Some(mac.address_in(network).into()),
+            _ => None,
+        }
+    }
+}
+
 impl Port {
     pub(crate) fn is_on(&self, host: &str) -> bool {
-        self.binding().is_some_and(|binding| binding.host == host)
+        self.current_host() == Some(host)
+    }
+
+    pub(crate) fn has_ipv6(&self) -> bool {
+        self.fixed_ips.iter().any(|ip| ip.ip_address.is_ipv6())
+    }
+
+    pub fn ipv4(&self) -> impl Iterator<Item = &FixedIp> {
+        self.fixed_ips.iter().filter(|ip| ip.ip_address.is_ipv4())
     }
 
     pub fn binding(&self) -> Option<&Binding> {

@@ -1,10 +1,11 @@
 //! What the compute service does with networks: it connects, moves and disconnects servers.
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
-use compute_protocol::Cidr;
+use compute_protocol::IpCidr;
 use compute_protocol::bounds::PORTS_MAX;
+use compute_protocol::plan::IPV6_FEATURE;
 use openstack::Refusal;
 use serde_json::json;
 use uuid::Uuid;
@@ -27,7 +28,7 @@ pub enum Nic {
     /// In the project's only network, which is created if there is none.
     Auto,
     /// In this network, perhaps with this address.
-    Network(Uuid, Option<Ipv4Addr>),
+    Network(Uuid, Option<IpAddr>),
     /// In this subnet.
     Subnet(Uuid),
     /// An existing port.
@@ -165,6 +166,14 @@ impl Draft {
                 )));
             }
             attachment.needs.extend(self.network_needs(id));
+            let has_ipv6 = match *nic {
+                Nic::Port(_) => false,
+                _ if self.using(id).any(Subnet::is_automatic) => true,
+                Nic::Network(_, Some(address)) => address.is_ipv6(),
+                Nic::Subnet(id) => self.get(id).is_some_and(Subnet::is_ipv6),
+                _ => self.using(id).any(Subnet::is_ipv6),
+            };
+            attachment.needs.extend(has_ipv6.then(|| IPV6_FEATURE.to_owned()));
             attachment.nics.push((network, *nic));
         }
         Ok(attachment)
@@ -236,11 +245,15 @@ impl Draft {
         attachment: &Attachment,
         network: &Network,
         subnet_id: Option<Uuid>,
-        ip_address: Option<Ipv4Addr>,
+        ip_address: Option<IpAddr>,
     ) -> Result<Port> {
         let default = BTreeSet::from([self.default_group(&attachment.project)]);
         let mut port = self.new_port(self.base(&attachment.project, ""), network.base.id);
-        port.fixed_ips = vec![self.choose_ip(port.network, WantedIp { subnet_id, ip_address }, &[])?];
+        port.fixed_ips = match (subnet_id, ip_address) {
+            (None, None) => self.default_ips(&port)?,
+            _ => vec![self.choose_ip(port.network, WantedIp { subnet_id, ip_address }, &[], Some(port.mac))?],
+        };
+        self.add_automatic_ips(&mut port)?;
         port.port_security = network.port_security;
         // Clients name `default` even if their user named no group.
         if !attachment.groups.is_empty() && attachment.groups != default {
@@ -251,7 +264,7 @@ impl Draft {
         Ok(port)
     }
 
-    fn free_port(&self, project: &str, id: Uuid) -> Result<Port> {
+    pub(crate) fn free_port(&self, project: &str, id: Uuid) -> Result<Port> {
         let port = self.get::<Port>(id).filter(|port| port.base.project == project);
         let port = port.ok_or_else(|| not_found(Kind::Port, id))?;
         match &port.device {
@@ -340,14 +353,14 @@ impl Draft {
                 ));
             }
         }
-        let used: Vec<Cidr> = public
+        let used: Vec<IpCidr> = public
             .iter()
             .flat_map(|id| self.subnets(*id))
             .map(|subnet| subnet.cidr)
             .collect();
         let mut ranges = PRIVATE_RANGES
             .into_iter()
-            .filter_map(|first| Cidr::around(first.into(), 16));
+            .filter_map(|first| IpCidr::around(first.into(), 16));
         let cidr = ranges
             .find(|range| !used.iter().any(|used| used.overlaps(*range)))
             .ok_or_else(|| {
@@ -360,6 +373,7 @@ impl Draft {
                 base: self.base(project, PRIVATE),
                 up: true,
                 gateway: Some(Gateway { network, snat: true }),
+                routes: Vec::new(),
             };
             self.put(router.clone());
             self.connect_subnet(&router, &subnet)?;
@@ -368,7 +382,7 @@ impl Draft {
     }
 
     /// The only kind of network that release 0.2 knows: the first address is the gateway's, the second the DHCP server's.
-    pub(crate) fn add_private_network(&mut self, project: &str, network: Uuid, subnet: Uuid, cidr: Cidr) -> Subnet {
+    pub(crate) fn add_private_network(&mut self, project: &str, network: Uuid, subnet: Uuid, cidr: IpCidr) -> Subnet {
         self.default_group(project);
         self.put(Network::new(
             Base {
@@ -390,6 +404,8 @@ impl Draft {
             dhcp: Some(offset(hosts.start, 1)),
             name_servers: Vec::new(),
             routes: Vec::new(),
+            address_mode: None,
+            ra_mode: None,
         };
         self.put_subnet(subnet.clone());
         subnet

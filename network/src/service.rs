@@ -1,9 +1,10 @@
 //! The service: it keeps this process's state current, and commits drafts one at a time.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use compute_protocol::balancer::Statistics;
 use futures::future::BoxFuture;
 use identity::Identity;
 use ledger::{Changes, Ledger, LedgerError, Uncommitted, retry};
@@ -14,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::draft::Draft;
 use crate::journal::{self, Phase};
-use crate::rows::{Host, Key, Port, Resource, Row};
+use crate::rows::{Balancer, Host, Key, Port, Resource, Row};
 use crate::shared;
 use crate::state::State;
 use crate::{errors, legacy, quota};
@@ -32,6 +33,8 @@ pub struct Networking {
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) identity: Arc<Identity>,
     pub(crate) state: watch::Sender<State>,
+    /// By host and listener. Hosts report to every process, and nothing is stored.
+    pub(crate) statistics: watch::Sender<BTreeMap<String, BTreeMap<uuid::Uuid, Statistics>>>,
     /// Lets one task read the changes that many are waiting for.
     reading: Semaphore,
     /// Concurrent drafts of one process would only make each other start again.
@@ -54,6 +57,7 @@ impl Networking {
             ledger,
             identity,
             state: watch::Sender::default(),
+            statistics: watch::Sender::default(),
             reading: Semaphore::new(1),
             writing: Arc::new(Semaphore::new(1)),
         }
@@ -145,6 +149,12 @@ impl Networking {
 
     /// Refuses a user's draft that exceeds a quota, or that a host cannot enforce.
     pub async fn check(&self, draft: &Draft) -> Result<(), Refusal> {
+        if draft.changes().any(|(_, _, after)| after.is_some_and(Row::needs_0_4)) && !self.ledger.has_left_0_3().await?
+        {
+            return Err(Refusal::Conflict(
+                "This needs the finished upgrade. An operator can run `halo admin upgrade finish`.".into(),
+            ));
+        }
         quota::check_sizes(draft)?;
         self.check_quotas(draft).await?;
         self.check_hosts(draft).await
@@ -263,9 +273,13 @@ impl Networking {
 }
 
 fn measure(state: &State) {
-    for (kind, _) in quota::DEFAULTS {
+    for (kind, _) in quota::DEFAULTS.into_iter().chain(crate::balancers::DEFAULTS) {
         metrics::gauge!("halo_network_resources", "kind" => kind.name()).set(state.total(kind) as f64);
     }
+    let balancers = || state.find::<Balancer>(Key::All);
+    metrics::gauge!("halo_network_balancers_inactive")
+        .set(balancers().filter(|one| one.provisioning_status() != "ACTIVE").count() as f64);
+    metrics::gauge!("halo_network_members_down").set(balancers().map(|one| one.down.len()).sum::<usize>() as f64);
     let failing = state.find::<Host>(Key::All).filter(|host| host.status.error.is_some());
     metrics::gauge!("halo_network_host_errors").set(failing.count() as f64);
 }

@@ -75,6 +75,14 @@ impl State {
         subnets
     }
 
+    /// The same without IPv6.
+    pub fn ipv4_subnets(&self, network: Uuid) -> Vec<&Subnet> {
+        self.subnets(network)
+            .into_iter()
+            .filter(|subnet| !subnet.is_ipv6())
+            .collect()
+    }
+
     /// The rules of a group.
     pub fn rules(&self, group: Uuid) -> impl Iterator<Item = &Rule> {
         self.using::<Rule>(group).filter(move |rule| rule.group == group)
@@ -126,7 +134,7 @@ impl State {
         } else {
             self.bytes - bytes
         };
-        if row.counts_for_quota() {
+        if let Some(kind) = row.quota() {
             let before = self.usage(&base.project, kind);
             self.usage.insert_mut(
                 (base.project.clone(), kind),

@@ -9,7 +9,7 @@ from kit.enclosure import networks
 from kit.waiting import wait_for
 
 # Programs that run for machines and their networks alone.
-PROGRAMS = ("qemu-system", "dnsmasq")
+PROGRAMS = ("qemu-system", "dnsmasq", "haproxy")
 GONE_SECONDS_MAX = 40
 VIRSH_SECONDS_MAX = 60
 NETWORK_STATE = """

@@ -18,6 +18,7 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 
 import host  # noqa: E402
+import keepalived  # noqa: E402
 import ssh  # noqa: E402
 from computing import ComputingCluster  # noqa: E402
 from kit import apart, enclosure, real_images, runner, tiny_image  # noqa: E402
@@ -41,6 +42,7 @@ CASES += ("deleted_project", "device_names", "volume_hot_plug", "upgrade_volumes
 CASES += ("ec2", "ec2_requests", "ec2_commands", "ec2_kills", "ec2_opentofu", "ec2_speed")
 CASES += ("live_migration.volumes", "live_migration.local", "live_migration.system", "drain", "host_loss", "upgrade_migration")
 CASES += ("migration_kills.preparing", "migration_kills.copying", "migration_kills.switching", "migration_speed")
+CASES += ("virtual_ip", "load_balancer", "kubernetes", "ipv6", "vlan", "upgrade_balancers", "balancer_speed")
 # It must leave nothing of what the cases had made.
 LAST = "halo down"
 DEBIAN_IMAGE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "halo/debian-12-networkd.qcow2")
@@ -116,10 +118,13 @@ def main() -> int:
         elif {"grub", "live_migration.local"} & set(options.only):
             # If it cannot be made, only its case fails.
             subprocess.run([tiny_image.BUILD, "--grub", folder / "grub.qcow2"], timeout=runner.CASE_SECONDS_MAX)
-        if "debian" in options.only and not DEBIAN_IMAGE.exists() and shutil.which("mmdebstrap"):
+        if {"debian", "ipv6"} & set(options.only) and not DEBIAN_IMAGE.exists() and shutil.which("mmdebstrap"):
             subprocess.run([Path(__file__).resolve().with_name("debian-image"), DEBIAN_IMAGE], timeout=runner.FULL_CASE_SECONDS_MAX)
         if "image_formats" in options.only:
             for package in real_images.BOOTED:
+                real_images.fetched(package)
+        if "virtual_ip" in options.only:
+            for package in keepalived.PACKAGES:
                 real_images.fetched(package)
         return enclosure.run([sys.executable, *sys.argv, "--folder", folder])
 

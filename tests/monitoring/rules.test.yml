@@ -130,6 +130,7 @@ tests:
   - interval: 1m
     input_series:
       - { series: 'halo_network_host_errors{job="halo", instance="a"}', values: "1x60" }
+      - { series: 'halo_network_balancers_inactive{job="halo", instance="a"}', values: "1x60" }
       - { series: 'halo_network_host_errors{job="halo", instance="b"}', values: "1x60" }
       - { series: 'halo_compute_hosts_lost{job="halo", instance="a"}', values: "1x60" }
       - { series: 'halo_host_up{job="halo", instance="a", host="dead"}', values: "0x60" }
@@ -144,6 +145,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="HaloHostNetworkFails"}', value: 1 }
           - { labels: '{alertname="HaloHostLost"}', value: 1 }
+          - { labels: '{alertname="HaloBalancerInactive"}', value: 1 }
           - { labels: '{alertname="HaloHostDown"}', value: 1 }
 
   # Volumes: lasting trouble fires, and a single failover does not.

@@ -73,7 +73,7 @@ pub struct Config {
     pub physical_networks: BTreeMap<String, Uplink>,
     /// Outside addresses that VMs cannot connect to through a router.
     #[serde(default)]
-    pub blocked_destinations: Vec<compute_protocol::Cidr>,
+    pub blocked_destinations: Vec<compute_protocol::IpCidr>,
     /// The message broker. Without one, messages come with the long polls.
     pub rabbitmq: Option<broker::Settings<PathBuf>>,
     /// What is logged, as in `info,halo_agent=debug`.

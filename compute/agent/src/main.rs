@@ -293,6 +293,7 @@ async fn agent(config: &Config, libvirtd: &Libvirtd) -> anyhow::Result<Arc<Agent
         tunnel_address: config.tunnel_address,
         physical_networks: config.physical_networks.keys().cloned().collect(),
         vlans: datapath::supports_vlans(),
+        features: datapath::features(),
     };
     let mut features = capabilities.features();
     features.push(compute_protocol::migration::FEATURE.into());

@@ -97,6 +97,7 @@ pub(super) struct Filters {
     statuses: Vec<String>,
     /// An expression for one of its addresses.
     address: Option<Regex>,
+    address6: Option<Regex>,
     host: Option<String>,
     project: Option<String>,
     tags: Vec<(TagRule, Vec<String>)>,
@@ -175,8 +176,8 @@ impl Filters {
             _ if OF_THE_PAGE.contains(&name) => {}
             "status" => self.status(text, version)?,
             "ip" => self.address = Some(expression(name, text)?),
-            // No server has an IPv6 address or is soft-deleted.
-            "ip6" => self.none = true,
+            "ip6" => self.address6 = Some(expression(name, text)?),
+            // No server is soft-deleted.
             "soft_deleted" => self.none |= boolean_word(text) == Some(true),
             "locked" if version < LOCKED_CHECKED => self.locked = boolean_word(text),
             "locked" => self.locked = Some(truth(name, &text.into())?),
@@ -245,16 +246,17 @@ impl Choice for Filters {
             (Some(value), Wanted::Pattern(regex, text)) => value == *text || regex.is_match(&value),
         };
         let status = server.shown_status();
-        let at = |regex: &Regex| {
+        let at = |regex: &Regex, is_ipv6| {
             let ports = self.network.ports_of(server.id);
             let mut addresses = ports
                 .iter()
                 .flat_map(|port| super::networks::port_addresses(port, &self.network));
-            addresses.any(|(address, _)| regex.is_match(&address.to_string()))
+            addresses.any(|(address, _)| address.is_ipv6() == is_ipv6 && regex.is_match(&address.to_string()))
         };
         self.values.values().all(value)
             && (self.statuses.is_empty() || self.statuses.iter().any(|wanted| wanted == status))
-            && self.address.as_ref().is_none_or(at)
+            && self.address.as_ref().is_none_or(|regex| at(regex, false))
+            && self.address6.as_ref().is_none_or(|regex| at(regex, true))
             && self.host.as_ref().is_none_or(|host| server.is_on(host))
             && self.project.as_ref().is_none_or(|project| server.project == *project)
             && self.tags.iter().all(|(rule, tags)| rule.holds(tags, &server.tags))

@@ -1,7 +1,7 @@
 //! A VM's addresses, interfaces and security groups.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use compute_protocol::DEVICES_FEATURE;
@@ -33,7 +33,7 @@ async fn read(call: &Call) -> Result<(Server, State), Refusal> {
 }
 
 /// Each address of a port, with its type.
-pub(super) fn port_addresses(port: &Port, state: &State) -> impl Iterator<Item = (Ipv4Addr, &'static str)> {
+pub(super) fn port_addresses(port: &Port, state: &State) -> impl Iterator<Item = (IpAddr, &'static str)> {
     let floating = state
         .floating_ips(port.base.id)
         .map(|ip| (ip.address.ip_address, "floating"));
@@ -51,8 +51,12 @@ pub(super) fn addresses_of<'a>(server: &Server, state: &'a State) -> BTreeMap<&'
         let name = state
             .get::<Network>(port.network)
             .map_or("", |network| &network.base.name);
-        networks.entry(name).or_default().extend(port_addresses(port, state).map(|(address, kind)| {
-            json!({ "version": 4, "addr": address, "OS-EXT-IPS:type": kind, "OS-EXT-IPS-MAC:mac_addr": port.mac })
+        networks
+            .entry(name)
+            .or_default()
+            .extend(port_addresses(port, state).map(|(address, kind)| {
+            let version = if address.is_ipv4() { 4 } else { 6 };
+            json!({ "version": version, "addr": address, "OS-EXT-IPS:type": kind, "OS-EXT-IPS-MAC:mac_addr": port.mac })
         }));
     }
     networks

@@ -105,6 +105,9 @@ impl Compute {
             let (before, revision) = self.flavors().await?;
             let mut after = before.clone();
             let result = change(&mut after)?;
+            if after.values().any(|row| row.flavor.nic_feature().is_some()) {
+                self.require_0_4().await?;
+            }
             let stored = if revision.is_some() { before } else { Catalog::new() };
             let mut entry = Entry::default();
             let unchanged = revision.map_or(RecordCondition::Absent, RecordCondition::Version);

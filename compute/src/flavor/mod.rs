@@ -27,6 +27,15 @@ pub(crate) struct Flavor {
 }
 
 impl Flavor {
+    /// What a host needs, if it limits the bandwidth.
+    pub(crate) fn nic_feature(&self) -> Option<String> {
+        self.tuning()
+            .nic
+            .iter()
+            .any(|limit| limit.average > 0)
+            .then(|| compute_protocol::plan::LIMITS_FEATURE.into())
+    }
+
     /// Whether an agent of release 0.2 would ignore a part of it.
     pub(crate) fn needs_new_agent(&self) -> bool {
         self.ephemeral_gib > 0 || self.swap_mib > 0 || !self.tuning().is_default()

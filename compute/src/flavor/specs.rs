@@ -32,6 +32,10 @@ const ALWAYS_OFF: [&str; 8] = [
 ];
 /// QEMU's highest limit for a disk.
 const RATE_MAX: u64 = 1_000_000_000_000_000;
+/// 200 Gbit/s.
+const KILOBYTES_MAX: u32 = 25_000_000;
+/// The kernel counts a burst's bytes in 32 bits.
+const BURST_MAX: u32 = 2 << 20;
 /// More vCPUs than QEMU gives a VM.
 const COUNT_MAX: u32 = 4096;
 
@@ -62,6 +66,11 @@ impl Flavor {
                     "Extra spec quota:disk_total_{unit}_sec cannot be combined with its read or write limit."
                 ));
             }
+        }
+        if specs.tuning.nic.iter().any(|limit| {
+            (limit.average == 0 && limit.peak + limit.burst > 0) || (1..limit.average).contains(&limit.peak)
+        }) {
+            return Err("The extra specs quota:vif_*_peak and _burst need the average of their direction, and a peak must not be below it.".into());
         }
         if specs.exactly.iter().chain(&specs.at_most).any(Option::is_some) {
             let impossible = || format!("The hw:cpu_* extra specs allow no topology with {} vCPUs.", self.vcpus);
@@ -94,6 +103,12 @@ impl Specs {
             "quota:disk_read_iops_sec" => tuning.disk_iops.read = rate()?,
             "quota:disk_write_iops_sec" => tuning.disk_iops.write = rate()?,
             "quota:disk_total_iops_sec" => tuning.disk_iops.total = rate()?,
+            "quota:vif_inbound_average" => tuning.nic[0].average = number(value, 0..=KILOBYTES_MAX)?,
+            "quota:vif_inbound_peak" => tuning.nic[0].peak = number(value, 0..=KILOBYTES_MAX)?,
+            "quota:vif_inbound_burst" => tuning.nic[0].burst = number(value, 0..=BURST_MAX)?,
+            "quota:vif_outbound_average" => tuning.nic[1].average = number(value, 0..=KILOBYTES_MAX)?,
+            "quota:vif_outbound_peak" => tuning.nic[1].peak = number(value, 0..=KILOBYTES_MAX)?,
+            "quota:vif_outbound_burst" => tuning.nic[1].burst = number(value, 0..=BURST_MAX)?,
             _ if placement::rule(key, value)?.is_some() => {}
             _ => check_changes_nothing(key, value)?,
         }
@@ -202,7 +217,7 @@ mod tests {
             "hw:watchdog_action=pause",
             "hw_rng:allowed=maybe",
             "hide_hypervisor_id=true",
-            "quota:vif_inbound_average=1",
+            "quota:vif_inbound_peak=-1",
             "quota:disk_read_iops_sec=-1",
             "quota:disk_total_iops_sec=5,quota:disk_read_iops_sec=5",
             "resources1:VGPU=1",

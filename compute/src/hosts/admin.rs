@@ -42,6 +42,9 @@ pub enum HostError {
     /// It cannot be removed.
     #[error("host {0} has VMs; delete them first. To list them: openstack server list --all-projects --host {0}")]
     HasVms(String),
+    /// It has load balancers or gateways.
+    #[error("host {0} has load balancers or gateways; drain it, or force it down and wait for its lease to expire")]
+    HasPorts(String),
     /// Try again.
     #[error("the records of hosts are unavailable: {0}; try again")]
     Unavailable(String),
@@ -170,6 +173,12 @@ impl Compute {
     /// A host that was removed before is no error, so that a retry finishes an interrupted removal.
     async fn removal(&self, name: &str) -> Result<Entry, HostError> {
         let host = self.ledger.get::<Host>(&names::host(name)).await?;
+        let may_have_lease = host
+            .as_ref()
+            .is_some_and(|host| host.row.loss_stage() != Some(crate::rows::LossStage::Fenced));
+        if may_have_lease && !self.hosted_on(name, &[]).await?.is_empty() {
+            return Err(HostError::HasPorts(name.to_owned()));
+        }
         let vcpus = names::room(name, Part::Vcpus);
         let mut entry = Entry::default();
         match self.ledger.count(&vcpus).await? {

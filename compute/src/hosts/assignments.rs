@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use compute_protocol::bounds::{MACHINES_MAX, STATE_BYTES_MAX, VOLUMES_MAX};
 use compute_protocol::{
-    ACTIONS_FEATURE, DEVICES_FEATURE, DiskFormat, Hardware, Image, Machine, Network, Operation, Port, State,
+    ACTIONS_FEATURE, Address, DEVICES_FEATURE, DiskFormat, Hardware, Image, Machine, Network, Operation, Port, State,
     TaggedDevice, Wanted,
 };
 use ledger::LedgerError;
@@ -169,7 +169,8 @@ fn nic(port: &network::rows::Port) -> Option<Port> {
         id: port.base.id,
         network: port.network,
         mac: port.mac,
-        address: port.fixed_ips.first()?.ip_address,
+        // Only release 0.2 uses it.
+        address: Address::of(port.fixed_ips.first()?.ip_address).unwrap_or([0; 4].into()),
     })
 }
 
@@ -178,8 +179,8 @@ fn network_for_0_2(state: &network::State, port: &network::rows::Port) -> Option
     let subnet: &network::rows::Subnet = state.get(port.fixed_ips.first()?.subnet_id)?;
     Some(Network {
         id: port.network,
-        cidr: subnet.cidr,
-        dhcp: subnet.dhcp?,
+        cidr: subnet.cidr.convert()?,
+        dhcp: Address::of(subnet.dhcp?)?,
         gateway: None,
         mtu: state.get::<network::rows::Network>(port.network)?.mtu,
         name_servers: Vec::new(),

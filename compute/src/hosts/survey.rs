@@ -185,6 +185,15 @@ impl Compute {
                 return Ok(Some(()));
             };
             let (mut after, mut entry) = (before.row.clone(), Entry::default());
+            // A load balancer or gateway may have moved here in the lost changes.
+            if after.reported_in != timeline && self.has_hosted_ports().await? {
+                entry
+                    .network
+                    .insert(self.network.begin().await?)
+                    .draft
+                    .begin_handover(&host.name);
+                after.was_down = true;
+            }
             after.reported_in = timeline;
             if is_settled {
                 after.surveyed_in = timeline;

@@ -129,6 +129,17 @@ pub struct DrainStatus {
     pub total: u32,
     /// Those that it still has.
     pub servers: Vec<ServerMove>,
+    /// Likewise its load balancers and gateways.
+    pub hosted: Vec<HostedPort>,
+}
+
+/// A load balancer, or a router's gateway.
+#[derive(Clone, Debug, Serialize, Deserialize, TS)]
+pub struct HostedPort {
+    /// `loadbalancer/ID` or `router/ID`.
+    pub resource: String,
+    /// No other host can take it.
+    pub stays: bool,
 }
 
 /// `POST /v1/compute/balance`

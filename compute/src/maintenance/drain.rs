@@ -176,6 +176,7 @@ impl Compute {
         Ok(DrainStatus {
             host: host.name.clone(),
             draining: drain.is_running,
+            hosted: self.hosted_on(&host.name, &fleet.hosts).await?,
             total: drain.total.max(servers.len() as u32),
             servers,
         })
@@ -202,7 +203,7 @@ impl Compute {
         inventory: &crate::hosts::Inventory,
     ) -> Result<(), Refusal> {
         let news = self.ledger.record(&names::news(&host.name)).await?;
-        let servers = self.plan_drain(host, drain).await?.servers;
+        let DrainStatus { servers, hosted, .. } = self.plan_drain(host, drain).await?;
         let having = |state| servers.iter().filter(move |one| one.state == state);
         let next = having(MoveState::Planned)
             .next()
@@ -216,7 +217,7 @@ impl Compute {
             entry = self
                 .begin_move(&server, to, next.live, cause, &self.own_origin(&server.row.project))
                 .await?;
-        } else if having(MoveState::Stays).count() == servers.len() {
+        } else if having(MoveState::Stays).count() == servers.len() && hosted.iter().all(|one| one.stays) {
             let row = Host {
                 drain: Some(Drain {
                     is_running: false,

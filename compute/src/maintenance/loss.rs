@@ -119,7 +119,7 @@ impl Compute {
                 names::news(name),
                 news.map_or(RecordCondition::Absent, |news| RecordCondition::Version(news.version)),
             );
-            if self.has_old_vms(name).await? {
+            if self.has_old_vms(name).await? || self.network.current().await?.pending_handover(name).is_some() {
                 return Ok(false);
             }
         }
@@ -159,15 +159,14 @@ impl Compute {
     }
 
     pub(super) async fn watch_losses(&self, watch: &mut Watch) -> Result<(), Refusal> {
-        let Stored {
-            version: version @ 1..,
-            row: policy,
-        } = self.restart_policy().await?
-        else {
+        let (Stored { version, row: policy }, has_hosted) =
+            (self.restart_policy().await?, self.has_hosted_ports().await?);
+        if version == 0 && !has_hosted {
+            metrics::gauge!("halo_compute_hosts_lost").set(0.0);
             return Ok(());
-        };
+        }
         let inventory = self.inventory().await?;
-        let is_idle = policy.mode == RestartMode::Off || !self.unsurveyed_hosts().await?.is_empty();
+        let is_idle = (policy.mode == RestartMode::Off && !has_hosted) || !self.unsurveyed_hosts().await?.is_empty();
         if is_idle || watch.policy != Some(policy) || watch.last_round.elapsed() > ROUND_MAX {
             *watch = Watch {
                 policy: Some(policy),
@@ -248,7 +247,11 @@ impl Compute {
 
     async fn set_loss(&self, seen: &Host, loss: Loss) -> Result<(), LedgerError> {
         // It was drained, and is off for its repair.
-        if seen.disabled && seen.loss.is_none() && self.servers_of(&seen.name).await?.is_empty() {
+        if seen.disabled
+            && seen.loss.is_none()
+            && self.servers_of(&seen.name).await?.is_empty()
+            && self.hosted_on(&seen.name, &[]).await?.is_empty()
+        {
             return Ok(());
         }
         let (host, mut entry) = (self.host_row(&seen.name).await?, Entry::default());

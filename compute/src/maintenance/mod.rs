@@ -11,6 +11,7 @@ mod balance;
 mod documents;
 mod drain;
 mod fleet;
+mod hosted;
 mod loss;
 mod restart;
 
@@ -57,7 +58,15 @@ impl Compute {
                 .await;
             }
         };
-        tokio::join!(restarting, moving);
+        let hosting = async {
+            loop {
+                match self.place_hosted_ports().await {
+                    Ok(true) => tokio::time::sleep(ROUND_EVERY / 20).await,
+                    round => _ = pause_after(round.map(drop)).await,
+                }
+            }
+        };
+        tokio::join!(restarting, moving, hosting);
     }
 
     pub(crate) fn own_origin(&self, project: &str) -> Origin {

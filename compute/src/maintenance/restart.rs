@@ -115,7 +115,12 @@ impl Compute {
                 } else {
                     self.ledger.rng.u64()
                 };
-                let longest_lease_seconds = before.row.longest_lease_seconds.max(lease_seconds);
+                let in_use = if self.has_hosted_ports().await? {
+                    before.row.lease_seconds
+                } else {
+                    0
+                };
+                let longest_lease_seconds = before.row.longest_lease_seconds.max(lease_seconds).max(in_use);
                 entry.put(
                     POLICY.to_vec(),
                     before.unchanged(),
@@ -318,7 +323,15 @@ impl Compute {
                 lease_seconds: policy.lease_seconds,
                 ..RestartStatus::default()
             };
-            if policy.mode == RestartMode::Off {
+            // Load balancers and gateways move even then.
+            if policy.mode == RestartMode::Off
+                && self
+                    .inventory()
+                    .await?
+                    .hosts
+                    .values()
+                    .all(|(host, _)| host.loss.is_none())
+            {
                 return Ok(status);
             }
             let mut all = self.fleet().await?;

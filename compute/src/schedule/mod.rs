@@ -39,7 +39,8 @@ pub(crate) struct Requirements {
 }
 
 impl Requirements {
-    pub(crate) fn of(flavor: &Flavor, image: &Image, has_password: bool, network: BTreeSet<String>) -> Self {
+    pub(crate) fn of(flavor: &Flavor, image: &Image, has_password: bool, mut network: BTreeSet<String>) -> Self {
+        network.extend(flavor.nic_feature());
         Self {
             hardware: image.hardware,
             network,

@@ -257,6 +257,7 @@ impl Compute {
         flavor: &Flavor,
     ) -> Result<Result<Amount, NoHost>, LedgerError> {
         let mut request = Request::new(&server.project, flavor, Amount::default());
+        request.required.network.extend(flavor.nic_feature());
         request.host = Some(server.placement.as_ref().map_or("", |placement| &placement.host));
         Ok(self.place(&mut request, &mut self.hosts().await?).map(|host| host.most))
     }

@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use compute_protocol::{DiskFormat, Power};
-use ledger::{LedgerError, retry};
+use ledger::retry;
 use openstack::Refusal;
 use uuid::Uuid;
 
@@ -176,10 +176,24 @@ impl Compute {
         }
     }
 
-    pub(crate) async fn expire_shelved_copies(&self) -> Result<(), LedgerError> {
+    /// The image with the server's disk, if it cannot be read.
+    async fn lost_image(&self, server: &Server) -> Result<Option<Uuid>, Refusal> {
+        let Some(image) = server.root_image().shown_id() else {
+            return Ok(None);
+        };
+        let facts = self.visible_image(&reader_of(&server.project), image).await?;
+        Ok(facts.is_none_or(|facts| !facts.active).then_some(image))
+    }
+
+    pub(crate) async fn expire_shelved_copies(&self) -> Result<(), Refusal> {
+        if !self.unsurveyed_hosts().await?.is_empty() {
+            return Ok(());
+        }
         for server in self.servers_with_copies().await? {
             let copy = server.row.shelf.as_ref().and_then(|shelf| shelf.copy.as_ref());
-            if copy.is_some_and(|(_, until_ms)| *until_ms <= self.ledger.now_ms()) {
+            if copy.is_some_and(|(_, until_ms)| *until_ms <= self.ledger.now_ms())
+                && self.lost_image(&server.row).await?.is_none()
+            {
                 let (mut after, mut entry) = (server.row.clone(), Entry::default());
                 after.take_shelved_copy();
                 entry.change_server(&server, &after);
@@ -228,20 +242,15 @@ impl Compute {
         if let Some(host) = &to.host {
             self.check_destination(&without_copy, host).await.map_err(for_nova)?;
         }
-        if let Some(image) = server.root_image().shown_id()
-            && !self
-                .visible_image(&reader_of(&server.project), image)
-                .await?
-                .is_some_and(|facts| facts.active)
-        {
+        let lost = self.lost_image(server).await?;
+        let host = to.host.as_deref().or(lost.and(former.as_deref()));
+        if let Some(image) = lost.filter(|_| host.is_none() || host != former.as_deref()) {
             return Err(Refusal::Conflict(format!(
                 "Image {image}, which has the server's disk, was deleted or deactivated."
             )));
         }
 
-        let destination = self
-            .relocate(&without_copy, Relocation::Evacuate(to.host.as_deref()))
-            .await?;
+        let destination = self.relocate(&without_copy, Relocation::Evacuate(host)).await?;
         let destination = destination.map_err(|none| Refusal::BadRequest(none.to_string()))?;
         destination.reserve(entry);
         let has_disk = former.as_ref() == Some(&destination.host);

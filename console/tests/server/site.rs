@@ -108,6 +108,7 @@ fn process(cluster: &Cluster, options: &IdentityOptions) -> ConsoleParts {
             compute: None,
             network: None,
             volume: echo,
+            load_balancer: None,
         },
         public_url: Some("http://public.test/".into()),
         ca: Arc::new(|| None),

@@ -56,6 +56,7 @@ impl Api {
         Self::NETWORK,
         Self::VOLUME,
         Self::EC2,
+        Self::LOAD_BALANCER,
     ];
     pub const IDENTITY: &Self = &Self {
         catalog: Some(("identity", "keystone", "/v3")),
@@ -98,6 +99,18 @@ impl Api {
         has_region: true,
         is_addition: true,
         ..api("ec2", "EC2", Role::Compute, "compute.ec2", 8788)
+    };
+    pub const LOAD_BALANCER: &Self = &Self {
+        catalog: Some(("load-balancer", "octavia", "")),
+        in_console: true,
+        is_addition: true,
+        ..api(
+            "load_balancer",
+            "load balancer",
+            Role::Compute,
+            "compute.load_balancer",
+            9876,
+        )
     };
 
     /// The rows of the table.

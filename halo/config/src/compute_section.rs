@@ -1,4 +1,4 @@
-//! `[compute]`: the Compute, Network, Block Storage and EC2 APIs, and how the agents on VM hosts reach this process.
+//! `[compute]`: the Compute, Network, Load Balancer, Block Storage and EC2 APIs, and how the agents on VM hosts reach this process.
 //!
 //! Networks, volumes and EC2 have no roles of their own, because release 0.2 does not start with a role that it does not know.
 

@@ -29,6 +29,8 @@ pub struct ConsoleSection {
     pub network_urls: Vec<String>,
     #[serde(default)]
     pub volume_urls: Vec<String>,
+    #[serde(default)]
+    pub load_balancer_urls: Vec<String>,
     /// The CAs for those URLs, PEM. Unset: the system's.
     pub ca_file: Option<FilePath>,
     /// How long sessions last, and what the pages show.
@@ -54,6 +56,7 @@ impl ConsoleSection {
             ("compute_urls", &self.compute_urls),
             ("network_urls", &self.network_urls),
             ("volume_urls", &self.volume_urls),
+            ("load_balancer_urls", &self.load_balancer_urls),
         ] {
             if !urls.iter().all(|url| is_origin(url)) {
                 return Err(format!(

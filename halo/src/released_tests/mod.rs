@@ -41,6 +41,7 @@ fn today() -> BTreeMap<&'static str, Vec<String>> {
         ("glance", endpoints(glance::ROUTES)),
         ("compute", endpoints(compute::ROUTES)),
         ("network", endpoints(compute::NETWORK_ROUTES)),
+        ("load-balancer", endpoints(network::BALANCER_ROUTES)),
         ("volume", endpoints(volume::ROUTES)),
         ("admin", admin.map(|route| endpoint(route.method, route.path)).collect()),
     ])

@@ -21,6 +21,7 @@ pub(super) struct Handlers {
     pub(super) compute: Option<Router>,
     pub(super) network: Option<Router>,
     pub(super) volume: Option<Router>,
+    pub(super) load_balancer: Option<Router>,
 }
 
 impl Foundation<'_> {
@@ -42,6 +43,7 @@ impl Foundation<'_> {
             compute: target(handlers.compute, &section.compute_urls, section)?,
             network: target(handlers.network, &section.network_urls, section)?,
             volume: target(handlers.volume, &section.volume_urls, section)?,
+            load_balancer: target(handlers.load_balancer, &section.load_balancer_urls, section)?,
         };
         let owned = config.clone();
         let ca = move || {

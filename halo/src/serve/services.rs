@@ -131,7 +131,7 @@ impl Foundation<'_> {
         ))
     }
 
-    /// The listeners of the Compute, Network, Block Storage and EC2 APIs; none without the compute role.
+    /// The listeners of the compute role's APIs; none without that role.
     pub(super) async fn serve_compute(
         &self,
         compute: &Arc<Compute>,
@@ -162,6 +162,19 @@ impl Foundation<'_> {
             edges.serve(&network.listen, router.clone()).await?;
         } else {
             tracing::warn!("the Network API is off; run halo cluster plan again, or set compute.network.listen");
+        }
+        if let Some(section) = section.apis.get(Api::LOAD_BALANCER.key) {
+            let kit = Kit {
+                public_url: section.public_url.clone(),
+                ..kit.clone()
+            };
+            let balancing = Arc::new(network::Balancing::new(compute.networking().clone()));
+            let router = handlers.load_balancer.insert(openstack::router(balancing, kit));
+            edges.serve(&section.listen, router.clone()).await?;
+        } else {
+            tracing::info!(
+                "the Load Balancer API is off; run halo cluster plan again, or set compute.load_balancer.listen"
+            );
         }
         if let Some(volume) = &section.volume {
             let kit = Kit {

@@ -32,6 +32,7 @@
 //! lists that exceed their limits, so the sender must respect them.
 
 mod addresses;
+pub mod balancer;
 pub mod bounds;
 mod devices;
 mod hardware;
@@ -54,7 +55,7 @@ mod tuning;
 pub mod vnc;
 mod volume;
 
-pub use addresses::{AddressError, Cidr, Mac};
+pub use addresses::{Address, AddressError, Cidr, Cidr6, IpCidr, Mac, Prefix};
 pub use devices::{DEVICES_FEATURE, GuestName, NamedVolume, TaggedDevice, disk_letters};
 pub use hardware::{Bus, CDROM_BUS, Choice, Firmware, Hardware, MachineType, NicModel, ScsiModel, VideoModel};
 pub use operation::{ACTIONS_FEATURE, Operation, OperationKind, Upload};
@@ -63,7 +64,7 @@ pub use question::{Answer, Question, QuestionKind, Reply};
 pub use report::{Event, Report, Step, StepKind, StopCause, Verdict};
 pub use state::{DiskFormat, Image, Key, Machine, Network, Port, State, Wanted};
 pub use statistics::{Diagnostics, DiskCounters, HostStatistics, NicCounters, SAMPLES_MAX, Sample, Traffic};
-pub use tuning::{DiskLimit, Tuning, WatchdogAction};
+pub use tuning::{DiskLimit, NicLimit, Tuning, WatchdogAction};
 pub use volume::{VOLUMES_FEATURE, Volume, VolumeState};
 
 /// The query of a poll that must not be held. Release 0.2 ignores it.

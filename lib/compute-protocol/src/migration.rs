@@ -10,7 +10,7 @@
 //!               101: connected to the other host    204: it did not come, try again    404: not this host's migration
 //! ```
 
-use std::net::SocketAddrV4;
+use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -107,9 +107,9 @@ pub struct Connection {
     /// Otherwise UDP.
     pub is_tcp: bool,
     /// The side that opened it.
-    pub from: SocketAddrV4,
+    pub from: SocketAddr,
     /// The other side.
-    pub to: SocketAddrV4,
+    pub to: SocketAddr,
     /// When it expires without traffic.
     pub seconds: u32,
 }

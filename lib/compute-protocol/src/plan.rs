@@ -5,14 +5,16 @@
 //! each request, so an older plan never replaces a newer one, and restored metadata needs no special case.
 //!
 //! A process of release 0.2 responds with 404. Lists are sorted, so an unchanged part of a plan compares equal.
+//! Fields that release 0.3 lacks are left out while empty, so processes of both releases compute the same digest.
 
-use std::net::Ipv4Addr;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::bounds::{self, FEATURE_BYTES_MAX, REASON_BYTES_MAX};
-use crate::{Cidr, Mac};
+use crate::{Address, Mac, Prefix, balancer};
 
 /// Where [`Request`] goes.
 pub const PATH: &str = "/agent/v1/network";
@@ -22,6 +24,12 @@ pub const REQUEST_BYTES_MAX: usize = 4 << 20;
 pub const RESPONSE_BYTES_MAX: usize = 128 << 20;
 /// In [`Poll::features`](crate::Poll::features): the agent enforces plans.
 pub const FEATURE: &str = "network=filtered";
+/// In [`Request::features`]: the agent knows gateway ports, extra routes and virtual IPs.
+pub const ROUTING_FEATURE: &str = "network=gateways";
+/// Likewise for IPv6.
+pub const IPV6_FEATURE: &str = "network=ipv6";
+/// Likewise for [`NicLimit`](crate::NicLimit).
+pub const LIMITS_FEATURE: &str = "network=limits";
 /// The address of the metadata service.
 pub const METADATA_ADDRESS: Ipv4Addr = Ipv4Addr::new(169, 254, 169, 254);
 
@@ -44,6 +52,16 @@ pub struct Request {
     /// Why a part of the plan is not applied, for the operator.
     #[serde(deserialize_with = "bounds::maybe_text::<REASON_BYTES_MAX, _>")]
     pub error: Option<String>,
+    /// What the agent can do beyond release 0.3.
+    #[serde(deserialize_with = "bounds::features")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub features: Vec<String>,
+    /// The balancers of the applied plan.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub balancers: BTreeMap<Uuid, balancer::Report>,
+    /// The applied plan's [`Plan::handover`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub handover: Option<Uuid>,
 }
 
 /// A port or floating IP that works as the plan says.
@@ -79,9 +97,40 @@ pub struct Plan {
     /// The ports of VMs that are migrating here, which are down until then, and the routers of their floating IPs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub arriving: Vec<Uuid>,
+    /// As `groups`, for the ports with IPv6.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ipv6_groups: Vec<Group<Ipv6Addr>>,
+    /// The load balancers on this host.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub balancers: Vec<balancer::Balancer>,
+    /// Set while a balancer or gateway has left this host, until the host confirms its removal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub handover: Option<Uuid>,
 }
 
-/// A port of a VM on this host.
+impl Plan {
+    /// Whether it has a balancer or gateway, which another host takes over when this one's lease has expired.
+    #[must_use]
+    pub fn needs_lease(&self) -> bool {
+        !self.balancers.is_empty()
+            || self
+                .routers
+                .iter()
+                .filter_map(|router| router.gateway.as_ref()?.port)
+                .any(|port| port.is_here)
+    }
+
+    /// Whether a VM on this host may take a virtual IP that has a floating IP.
+    #[must_use]
+    pub fn has_virtual_ips(&self) -> bool {
+        self.routers
+            .iter()
+            .flat_map(|router| &router.gateway)
+            .any(|gateway| !gateway.virtual_ips.is_empty())
+    }
+}
+
+/// A port of a VM or load balancer on this host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Port {
     /// Its id.
@@ -102,6 +151,9 @@ pub struct Port {
     pub up: bool,
     /// None without port security.
     pub filter: Option<Filter>,
+    /// Without these, a filtered port is closed to IPv6.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ipv6: Vec<Ipv6Addr>,
 }
 
 /// What a port may send and receive.
@@ -111,15 +163,18 @@ pub struct Filter {
     pub groups: Vec<Uuid>,
     /// Further source addresses.
     pub pairs: Vec<AddressPair>,
+    /// The same for IPv6.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ipv6_pairs: Vec<AddressPair<Ipv6Addr>>,
 }
 
 /// Addresses that a port may use beside its own. Several ports may have the same pair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct AddressPair {
+pub struct AddressPair<A: Address = Ipv4Addr> {
     /// The MAC address.
     pub mac: Mac,
     /// The IP addresses.
-    pub cidr: Cidr,
+    pub cidr: Prefix<A>,
 }
 
 /// A layer 2 network.
@@ -135,6 +190,9 @@ pub struct Network {
     pub subnets: Vec<Subnet>,
     /// The ports of VMs on other hosts; only for VXLAN.
     pub peers: Vec<Peer>,
+    /// Without these, it carries no IPv6.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ipv6_subnets: Vec<Ipv6Subnet>,
 }
 
 /// How a network's frames travel between hosts.
@@ -163,28 +221,53 @@ pub enum Segment {
     Other,
 }
 
-/// An IPv4 subnet. It never overlaps 0.0.0.0/8, 127.0.0.0/8, 169.254.0.0/16 or 224.0.0.0/3.
+/// A subnet. It never has loopback, link-local or multicast addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Subnet {
+pub struct Subnet<A: Address = Ipv4Addr> {
     /// Its addresses.
-    pub cidr: Cidr,
+    pub cidr: Prefix<A>,
     /// The default route of its VMs, and of routers if it is external. No router may have this address yet.
-    pub gateway: Option<Ipv4Addr>,
+    pub gateway: Option<A>,
     /// The address of its DHCP and DNS server, the same on every host; none without DHCP.
-    pub dhcp: Option<Ipv4Addr>,
+    pub dhcp: Option<A>,
     /// Empty means the server at `dhcp`.
-    pub name_servers: Vec<Ipv4Addr>,
+    pub name_servers: Vec<A>,
     /// Further routes of its VMs.
-    pub routes: Vec<Route>,
+    pub routes: Vec<Route<A>>,
+}
+
+/// A subnet, and how guests configure it if it has DHCP.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ipv6Subnet {
+    /// What it has in common with IPv4.
+    pub subnet: Subnet<Ipv6Addr>,
+    /// Where addresses come from.
+    pub mode: AddressMode,
+    /// False if a physical router sends the advertisements.
+    pub is_advertised: bool,
+}
+
+/// Where a guest's IPv6 address comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AddressMode {
+    /// Its MAC address.
+    #[serde(rename = "slaac")]
+    Slaac,
+    /// The same, with options from DHCPv6.
+    #[serde(rename = "dhcpv6-stateless")]
+    Stateless,
+    /// DHCPv6.
+    #[serde(rename = "dhcpv6-stateful")]
+    Stateful,
 }
 
 /// A static route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Route {
+pub struct Route<A: Address = Ipv4Addr> {
     /// Its destination.
-    pub destination: Cidr,
+    pub destination: Prefix<A>,
     /// Its next hop.
-    pub nexthop: Ipv4Addr,
+    pub nexthop: A,
 }
 
 /// A port of a VM on another host.
@@ -200,6 +283,9 @@ pub struct Peer {
     pub addresses: Vec<Ipv4Addr>,
     /// Its allowed address pairs.
     pub pairs: Vec<AddressPair>,
+    /// Its IPv6 addresses.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ipv6: Vec<Ipv6Addr>,
 }
 
 /// This host's copy of a router.
@@ -211,11 +297,17 @@ pub struct Router {
     pub interfaces: Vec<Interface>,
     /// Its way to the outside.
     pub gateway: Option<Gateway>,
+    /// As `interfaces`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ipv6_interfaces: Vec<Interface<Ipv6Addr>>,
+    /// Extra routes. Their next hops are in the subnets of its interfaces.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<Route<IpAddr>>,
 }
 
 /// A router's port in a subnet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Interface {
+pub struct Interface<A: Address = Ipv4Addr> {
     /// The port's id.
     pub port: Uuid,
     /// Its network.
@@ -223,9 +315,9 @@ pub struct Interface {
     /// Its MAC address.
     pub mac: Mac,
     /// Its IP address.
-    pub address: Ipv4Addr,
+    pub address: A,
     /// Its subnet.
-    pub cidr: Cidr,
+    pub cidr: Prefix<A>,
 }
 
 /// A router's connection to an external network.
@@ -237,6 +329,27 @@ pub struct Gateway {
     pub snat: bool,
     /// The floating IPs of this host's ports.
     pub floating_ips: Vec<FloatingIp>,
+    /// The floating IPs of virtual IPs, once for each port of this host that may take the address.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub virtual_ips: Vec<FloatingIp>,
+    /// Its own addresses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port: Option<GatewayPort>,
+}
+
+/// A gateway's addresses, which one host has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GatewayPort {
+    /// The port and its generation.
+    pub version: Applied,
+    /// The router's other copies send outbound packets to this address. It is a [`Peer`] in the router's networks.
+    pub mac: Mac,
+    /// Whether this host has them.
+    pub is_here: bool,
+    /// It replaces the hosts' addresses for SNAT.
+    pub address: Option<Ipv4Addr>,
+    /// The next hop for the router's IPv6 subnets.
+    pub ipv6: Option<Ipv6Addr>,
 }
 
 /// An external address that stands for a fixed IP.
@@ -256,18 +369,18 @@ pub struct FloatingIp {
 
 /// A security group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Group {
+pub struct Group<A: Address = Ipv4Addr> {
     /// Its id.
     pub id: Uuid,
-    /// Its IPv4 rules; empty unless a port of this host is in the group.
-    pub rules: Vec<Rule>,
+    /// Its rules of one family; empty unless a port of this host is in the group.
+    pub rules: Vec<Rule<A>>,
     /// The fixed IPs and address pairs of its ports, which may overlap; empty unless it is a rule's remote group.
-    pub members: Vec<Cidr>,
+    pub members: Vec<Prefix<A>>,
 }
 
 /// Allows connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Rule {
+pub struct Rule<A: Address = Ipv4Addr> {
     /// Seen from the VM.
     pub direction: Direction,
     /// The IP protocol; none for all.
@@ -277,7 +390,7 @@ pub struct Rule {
     /// The last destination port, which is given with the first; or the ICMP code.
     pub max: Option<u16>,
     /// The other end.
-    pub remote: Remote,
+    pub remote: Remote<A>,
 }
 
 /// Who opens a connection.
@@ -293,11 +406,11 @@ pub enum Direction {
 /// The other end of a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Remote {
+pub enum Remote<A: Address = Ipv4Addr> {
     /// Any address.
     Any,
     /// These addresses.
-    Prefix(Cidr),
+    Prefix(Prefix<A>),
     /// The members of a group.
     Group(Uuid),
 }

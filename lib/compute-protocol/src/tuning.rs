@@ -22,6 +22,19 @@ pub struct Tuning {
     pub disk_bytes: DiskLimit,
     /// Operations per second of each writable disk.
     pub disk_iops: DiskLimit,
+    /// What each NIC receives, and what it sends.
+    pub nic: [NicLimit; 2],
+}
+
+/// A token bucket, in libvirt's units; 0 is no limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NicLimit {
+    /// Thousands of bytes per second.
+    pub average: u32,
+    /// The same during a burst.
+    pub peak: u32,
+    /// KiB.
+    pub burst: u32,
 }
 
 impl Tuning {

@@ -2,7 +2,7 @@
 //! takes only one per process before version 1.4.7.
 
 use std::io::{self, Read};
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, SocketAddr};
 
 use compute_protocol::migration::Connection;
 use compute_protocol::plan::Port;
@@ -31,7 +31,12 @@ const TCP_CONNTRACK_ESTABLISHED: u8 = 3;
 /// # Errors
 /// When its network does not exist here.
 pub fn list(port: &Port) -> Result<Vec<Connection>> {
-    let listed = Namespace::Network(port.network).run("conntrack", &["--dump"], "")?;
+    let dump = |family| Namespace::Network(port.network).run("conntrack", &["--dump", "--family", family], "");
+    let listed = ["ipv4"]
+        .into_iter()
+        .chain(port.ipv6.first().map(|_| "ipv6"))
+        .map(dump)
+        .collect::<Result<String>>()?;
     Ok(listed
         .lines()
         .filter_map(parse)
@@ -72,8 +77,11 @@ pub fn add(port: &Port, connections: &[Connection]) -> Result {
 
 fn belongs(port: &Port, connection: &Connection) -> bool {
     let pairs = || port.filter.iter().flat_map(|filter| &filter.pairs);
-    let owns =
-        |address: &Ipv4Addr| port.addresses.contains(address) || pairs().any(|pair| pair.cidr.contains(*address));
+    let ipv6_pairs = || port.filter.iter().flat_map(|filter| &filter.ipv6_pairs);
+    let owns = |address| match address {
+        IpAddr::V4(address) => port.addresses.contains(&address) || pairs().any(|pair| pair.cidr.contains(address)),
+        IpAddr::V6(address) => port.ipv6.contains(&address) || ipv6_pairs().any(|pair| pair.cidr.contains(address)),
+    };
     owns(connection.from.ip()) || owns(connection.to.ip())
 }
 
@@ -86,7 +94,7 @@ fn parse(entry: &str) -> Option<Connection> {
     };
     let value = |key: &str| words.iter().find_map(|word| word.strip_prefix(key));
     let end = |address, port| {
-        Some(SocketAddrV4::new(
+        Some(SocketAddr::new(
             value(address)?.parse().ok()?,
             value(port)?.parse().ok()?,
         ))
@@ -121,8 +129,12 @@ fn message(
         seconds,
     }: &Connection,
 ) -> Vec<u8> {
-    let tuple = |kind, from: SocketAddrV4, to: SocketAddrV4| {
-        let addresses = nested(1, &[&from.ip().octets(), &to.ip().octets()]);
+    let address = |kind, end: SocketAddr| match end.ip() {
+        IpAddr::V4(address) => attribute(kind, &address.octets()),
+        IpAddr::V6(address) => attribute(kind + 2, &address.octets()),
+    };
+    let tuple = |kind, from: SocketAddr, to: SocketAddr| {
+        let addresses = attribute(1 | NLA_F_NESTED, &[address(1, from), address(2, to)].concat());
         let ports = nested(
             2,
             &[
@@ -133,9 +145,9 @@ fn message(
         );
         attribute(kind | NLA_F_NESTED, &[addresses, ports].concat())
     };
-    let ipv4 = vec![2, 0, 0, 0];
+    let family = vec![if from.is_ipv4() { 2 } else { 10 }, 0, 0, 0];
     let mut body = [
-        ipv4,
+        family,
         tuple(CTA_TUPLE_ORIG, from, to),
         tuple(CTA_TUPLE_REPLY, to, from),
         attribute(CTA_TIMEOUT, &seconds.to_be_bytes()),

@@ -10,7 +10,7 @@ use crate::{Error, Result, files};
 /// Floating IPs, each with its fixed IP.
 type Pairs = BTreeSet<(Ipv4Addr, Ipv4Addr)>;
 
-pub(crate) fn delete_stale(place: Namespace, pairs: &Pairs) -> Result {
+pub(crate) fn delete_stale(place: Namespace, pairs: &Pairs, gateway: Option<Ipv4Addr>) -> Result {
     if place
         .enter(|| files::read("/proc/sys/net/netfilter/nf_conntrack_count"))?
         .trim()
@@ -19,7 +19,10 @@ pub(crate) fn delete_stale(place: Namespace, pairs: &Pairs) -> Result {
         return Ok(());
     }
     let listed = place.run("conntrack", &["--dump"], "")?;
-    let selections: BTreeSet<String> = listed.lines().filter_map(|entry| stale(entry, pairs)).collect();
+    let selections: BTreeSet<String> = listed
+        .lines()
+        .filter_map(|entry| stale(entry, pairs, gateway))
+        .collect();
     for selection in selections {
         let arguments: Vec<&str> = ["--delete"].into_iter().chain(selection.split(' ')).collect();
         match place.run("conntrack", &arguments, "") {
@@ -31,7 +34,7 @@ pub(crate) fn delete_stale(place: Namespace, pairs: &Pairs) -> Result {
 }
 
 /// If the entry is stale, the options that select all entries with the same translation.
-fn stale(entry: &str, pairs: &Pairs) -> Option<String> {
+fn stale(entry: &str, pairs: &Pairs, gateway: Option<Ipv4Addr>) -> Option<String> {
     let addresses = entry.split(' ').filter_map(|word| word.split_once('=')?.1.parse().ok());
     let [source, destination, reply_source, reply_destination] = addresses.collect::<Vec<Ipv4Addr>>()[..] else {
         return None;
@@ -41,7 +44,7 @@ fn stale(entry: &str, pairs: &Pairs) -> Option<String> {
         return Some(format!("--orig-dst {destination} --reply-src {reply_source}"));
     }
     let outbound = ![source, destination].contains(&reply_destination) && !reply_destination.is_link_local();
-    (outbound && !pairs.contains(&(reply_destination, source)))
+    (outbound && gateway != Some(reply_destination) && !pairs.contains(&(reply_destination, source)))
         .then(|| format!("--orig-src {source} --reply-dst {reply_destination}"))
 }
 
@@ -64,7 +67,7 @@ mod tests {
             ([other, floating, floating, "169.254.64.1"], true),
         ] {
             let entry = format!("udp 17 29 src={a} dst={b} sport=1 dport=2 src={c} dst={d} sport=2 dport=1 mark=0");
-            assert_eq!(stale(&entry, &pairs).is_some(), expected, "{entry}");
+            assert_eq!(stale(&entry, &pairs, None).is_some(), expected, "{entry}");
         }
     }
 }

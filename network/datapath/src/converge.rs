@@ -2,10 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Instant;
 
+use compute_protocol::NicLimit;
+use compute_protocol::balancer::Report;
 use compute_protocol::plan::{Applied, Network, Plan, Segment};
 use uuid::Uuid;
 
+use crate::balancer::{self, Haproxy};
 use crate::dnsmasq::Dnsmasq;
 use crate::layout::{Layout, LocalNetwork, LocalRouter};
 use crate::names::{self, tap};
@@ -13,6 +17,7 @@ use crate::namespace::{Namespace, set_sysctls};
 use crate::preview::Preview;
 use crate::steps::{Step, Steps};
 use crate::uplink::Wiring;
+use crate::virtual_ips::Holders;
 use crate::{Error, Result, Settings, Status, dhcp, files, host, host_lease, network, probe, router, tunnel};
 
 /// How often changed floating IPs are announced: once at the change, then at each repair.
@@ -35,8 +40,11 @@ pub(crate) struct State {
     warnings: Vec<String>,
     /// The networks whose filter, bridge and uplink work.
     ready: BTreeSet<Uuid>,
-    /// The announcements that routers have left to send.
+    /// The announcements that routers and balancers have left to send.
     announcements: BTreeMap<Namespace, u8>,
+    holders: Holders,
+    balancers: BTreeMap<Uuid, Report>,
+    handover: Option<Uuid>,
 }
 
 impl State {
@@ -53,6 +61,9 @@ impl State {
             warnings: Vec::new(),
             ready: BTreeSet::new(),
             announcements: BTreeMap::new(),
+            holders: Holders::default(),
+            balancers: BTreeMap::new(),
+            handover: None,
         }
     }
 
@@ -61,10 +72,25 @@ impl State {
     }
 
     pub(crate) fn apply_saved(&mut self, plan: &Plan) -> Result {
-        self.take(&router::without_new_floating_ips(plan.clone()), false)
+        self.take(&router::without_new_floating_ips(plan), false)
+    }
+
+    pub(crate) fn follow_virtual_ips(&mut self) {
+        let Some(plan) = self
+            .plan
+            .clone()
+            .filter(|plan| self.holders.update(plan, Instant::now()))
+        else {
+            return;
+        };
+        let plan = Arc::new(self.holders.applied_to(Plan::clone(&plan)));
+        self.plan = Some(Arc::clone(&plan));
+        self.converge(&plan, &Layout::new(&plan));
     }
 
     fn take(&mut self, plan: &Plan, confirmed: bool) -> Result {
+        self.holders.update(plan, Instant::now());
+        let plan = &self.holders.applied_to(plan.clone());
         let layout = Layout::new(plan);
         if self.plan.is_none() {
             // After an upgrade, the new filters would drop what the previous release's table lets in from peers.
@@ -96,6 +122,13 @@ impl State {
         for local in &layout.routers {
             self.attempt(local.namespace(), |state| state.announce(local));
         }
+        for balancer in &plan.balancers {
+            let place = Namespace::Balancer(balancer.id);
+            if let Some(left @ 1..) = self.announcements.get_mut(&place) {
+                *left -= 1;
+                self.attempt(place, |_| balancer::announce(balancer));
+            }
+        }
         self.outcome()
     }
 
@@ -104,7 +137,8 @@ impl State {
         self.dhcp_errors.clear();
         self.warnings.clear();
         self.ready.clear();
-        let wanted = layout.namespaces();
+        let mut wanted = layout.namespaces();
+        wanted.extend(plan.balancers.iter().map(|balancer| Namespace::Balancer(balancer.id)));
         self.filter_ports(plan, layout);
         for local in layout.networks.iter().filter(|local| local.ports.is_empty()) {
             self.catch_up();
@@ -127,6 +161,44 @@ impl State {
         }) {
             self.connect(layout);
         }
+        self.run_balancers(plan);
+        let has_old_address = |place: &Namespace| {
+            layout
+                .routers
+                .iter()
+                .any(|local| local.namespace() == *place && router::has_other_address(local))
+        };
+        let is_harmless =
+            |place: &Namespace| *place == Namespace::Host || (wanted.contains(place) && !has_old_address(place));
+        self.handover = plan
+            .handover
+            .filter(|_| self.errors.keys().chain(&wanted).all(is_harmless));
+    }
+
+    fn run_balancers(&mut self, plan: &Plan) {
+        self.balancers.clear();
+        for balancer in &plan.balancers {
+            let Some(port) = plan.ports.iter().find(|port| port.machine == balancer.id) else {
+                continue;
+            };
+            self.catch_up();
+            let (place, mut report) = (
+                Namespace::Balancer(balancer.id),
+                Report {
+                    generation: balancer.generation,
+                    has_failed: true,
+                    ..Report::default()
+                },
+            );
+            self.attempt(place, |state| {
+                let network = state.built_network(port.id)?.clone();
+                state.create(place)?;
+                report = balancer::build(balancer, port, &network, &mut state.steps)?;
+                state.announcements.entry(place).or_insert(ANNOUNCEMENTS);
+                Ok(())
+            });
+            self.balancers.insert(balancer.id, report);
+        }
     }
 
     fn filter_ports(&mut self, plan: &Plan, layout: &Layout) {
@@ -138,7 +210,7 @@ impl State {
     fn restrict(&mut self, plan: &Plan, local: &LocalNetwork) {
         self.attempt(local.namespace(), |state| {
             state.create(local.namespace())?;
-            network::restrict(&state.settings, local, &plan.groups, &mut state.steps)?;
+            network::restrict(&state.settings, local, plan, &mut state.steps)?;
             state.load_lease_rules(plan, local)
         });
     }
@@ -189,7 +261,7 @@ impl State {
         for local in &layout.routers {
             self.catch_up();
             self.attempt(local.namespace(), |state| {
-                if router::build(local, layout, &mut state.steps)? {
+                if router::build(local, layout, &mut state.steps, &mut state.warnings)? {
                     state.announcements.insert(local.namespace(), ANNOUNCEMENTS);
                     state.announce(local)?;
                 }
@@ -270,6 +342,9 @@ impl State {
     fn destroy(&mut self, place: Namespace) -> Result {
         self.steps.forget_all(place);
         self.announcements.remove(&place);
+        if let Namespace::Balancer(id) = place {
+            Haproxy::of(id).remove()?;
+        }
         Dnsmasq::server(&self.settings.folder, place).stop()?;
         Dnsmasq::resolver(&self.settings.folder, place).stop()?;
         // The kernel would delete the links only later, and not while a socket or shell is left in the namespace.
@@ -311,10 +386,15 @@ impl State {
         Err(Error::Unavailable(error.cloned().unwrap_or_default()))
     }
 
-    pub(crate) fn attach(&mut self, port: Uuid) -> Result {
+    pub(crate) fn attach(&mut self, port: Uuid, limits: [NicLimit; 2]) -> Result {
         let network = self.ready(port)?;
         let place = Namespace::Network(network.id);
-        network::attach(network, port).inspect_err(|_| self.steps.forget(place, Step::Taps))
+        let attached = network::attach(network, port, limits);
+        if !network.ipv6_subnets.is_empty() {
+            // A rebuilt guest has another DUID, and would not get its address while the old lease lasts.
+            self.steps.forget(place, Step::Leases);
+        }
+        attached.inspect_err(|_| self.steps.forget(place, Step::Taps))
     }
 
     pub(crate) fn detach(&self, port: Uuid) -> Result {
@@ -342,6 +422,7 @@ impl State {
             for local in &layout.routers {
                 let connected = local.external.is_some_and(|external| self.works(external.id));
                 if connected && !self.errors.contains_key(&local.namespace()) {
+                    applied.extend(local.own_port().map(|port| port.version));
                     let ips = local
                         .floating_ips
                         .iter()
@@ -356,6 +437,8 @@ impl State {
         applied.sort();
         Status {
             applied,
+            balancers: self.balancers.clone(),
+            handover: self.handover,
             error: self.outcome().err().map(|error| error.to_string()),
         }
     }

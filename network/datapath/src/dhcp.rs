@@ -10,12 +10,12 @@ use crate::dnsmasq::Dnsmasq;
 use crate::layout::LocalNetwork;
 use crate::names::BRIDGE;
 use crate::steps::{Step, Steps};
-use crate::{Result, files, leases, transit};
+use crate::{Result, files, ipv6, leases, transit};
 
 /// The port of the host's DNS forwarder. Not 53, which a resolver on the host may have bound for all addresses.
 pub const RESOLVER_PORT: u16 = 9653;
 /// systemd-resolved sends a name without a dot to DNS only if it has a search domain.
-const DOMAIN: &str = "halo.internal";
+pub(crate) const DOMAIN: &str = "halo.internal";
 /// The room for host routes and on-link routes in option 121. The option could hold 255 bytes, but dnsmasq drops options
 /// that do not fit into a 576-byte response, beside the metadata and default routes, a long host name and DNS servers.
 const ROUTE_BYTES_MAX: usize = 144;
@@ -66,9 +66,10 @@ pub(crate) fn serve(
         .members()
         .filter(|(.., name)| leases::is_label(name) && !is_trusted(name));
     let names: String = named.map(|(address, _, name)| format!("{address} {name}\n")).collect();
-    let written = steps.run(place, Step::Leases, &format!("{record}{names}"), || {
+    let hosts = leases::hosts(&leases) + &ipv6::dhcp::hosts(local);
+    let written = steps.run(place, Step::Leases, &format!("{record}{names}{hosts}"), || {
         files::replace(&server.file("network.json"), &record, 0o600)?;
-        files::replace(&server.file("hosts"), &leases::hosts(&leases), 0o644)?;
+        files::replace(&server.file("hosts"), &hosts, 0o644)?;
         files::replace(&server.file("names"), &names, 0o644)?;
         server.reload();
         // dnsmasq refuses an address to its next port while it remembers the previous one.
@@ -79,7 +80,7 @@ pub(crate) fn serve(
         }
         Ok(())
     });
-    written.and(server.run(&settings(&place.folder(root), local.network, upstream)))
+    written.and(server.run(&(settings(&place.folder(root), local.network, upstream) + &ipv6::dhcp::settings(local))))
 }
 
 fn settings(folder: &Path, network: &Network, upstream: Option<Ipv4Addr>) -> String {

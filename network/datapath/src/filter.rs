@@ -11,15 +11,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use compute_protocol::plan::{AddressPair, Direction, Filter, Group, METADATA_ADDRESS, Port};
+use compute_protocol::plan::{AddressPair, Direction, Filter, Group, METADATA_ADDRESS, Plan, Port};
 use compute_protocol::{Cidr, Mac};
 
 use crate::layout::LocalNetwork;
 use crate::names::{self, tap};
-use crate::nft::{self, LINK_LOCAL};
+use crate::nft::{self, Family, LINK_LOCAL};
 use crate::tables::Table;
 use crate::tunnel::FROM_PEER;
-use crate::{TUNNEL_PORT, groups};
+use crate::{TUNNEL_PORT, groups, ipv6};
 
 const DHCP_REQUEST: &str = "udp sport 68 udp dport 67";
 pub(crate) const DHCP_REPLY: &str = "udp sport 67 udp dport 68";
@@ -27,13 +27,20 @@ pub(crate) const DHCP_REPLY: &str = "udp sport 67 udp dport 68";
 type Filtered<'a> = BTreeMap<u32, (&'a Port, &'a Filter)>;
 
 /// `orphans` are the taps whose ports are not in the plan.
-pub(crate) fn render(local: &LocalNetwork, groups: &[Group], orphans: &BTreeSet<String>) -> [Table; 2] {
+pub(crate) fn render(local: &LocalNetwork, plan: &Plan, orphans: &BTreeSet<String>) -> Vec<Table> {
     let filtered = number_ports(&local.ports);
     let frames = port_chains(local, &filtered) + &sets(local, orphans) + &bridge_chains(local);
-    [
+    let mut tables = vec![
         Table::new("bridge halo", &frames),
-        Table::new("ip halo", &group_chains(&filtered, groups)),
-    ]
+        Table::new("ip halo", &group_chains(&filtered, &plan.groups, "")),
+    ];
+    tables.extend(local.has_ipv6().then(|| {
+        Table::new(
+            "ip6 halo",
+            &group_chains(&filtered, &plan.ipv6_groups, ipv6::filter::ALWAYS),
+        )
+    }));
+    tables
 }
 
 /// Numbers come from ids, so that they keep their meaning for packets in flight while other ports come and go.
@@ -78,18 +85,32 @@ fn bridge_chains(local: &LocalNetwork) -> String {
         spread += &format!("ether daddr {mac} arp operation reply ether daddr set ff:ff:ff:ff:ff:ff\n");
         restore += &format!("oifname \"{link}\" arp operation reply arp daddr ether {mac} ether daddr set {mac}\n");
     }
+    let if_ipv6 = |text: String| if local.has_ipv6() { text } else { String::new() };
+    let [prerouting6, output6, forward6] =
+        ["prerouting6", "output6", "forward6"].map(|chain| if_ipv6(format!("jump {chain}")));
+    let closed = if local.has_ipv6() { "" } else { "ip6, " };
+    let outbound = String::from_iter(local.routers.iter().filter_map(|link| {
+        let family = if link.is_ipv6 { "ip6" } else { "ip" };
+        Some(format!(
+            "iifname \"vx-*\" ether daddr {} ether type {family} ether daddr set {}\n",
+            link.gateway_mac?, link.mac?
+        ))
+    }));
+    let chains6 = if_ipv6(ipv6::filter::bridge_chains(local));
     format!(
-        r#"chain prerouting {{
+        r#"{chains6}chain prerouting {{
             type filter hook prerouting priority -200
-            ether type {{ ip6, 0x8100, 0x88a8 }} drop
+            ether type {{ {closed}0x8100, 0x88a8 }} drop
             iifname @disabled drop
             iifname "vx-*" meta priority != {FROM_PEER} drop
+            {outbound}
             iifname != "halo*" accept
             iifname @orphans ip saddr @taken drop
             iifname @orphans arp saddr ip @taken drop
             iifname vmap @sources
             ip daddr @services meta pkttype set host ether daddr set {bridge}
             {spread}
+            {prerouting6}
         }}
         chain input {{
             type filter hook input priority -200
@@ -103,6 +124,7 @@ fn bridge_chains(local: &LocalNetwork) -> String {
             type filter hook output priority -200
             oifname != "halo*" drop
             oifname @disabled drop
+            {output6}
             ip saddr {METADATA_ADDRESS} oifname . ip daddr != @fixed drop
         }}
         chain to_uplink {{
@@ -120,6 +142,7 @@ fn bridge_chains(local: &LocalNetwork) -> String {
             oifname "up-*" jump to_uplink
             iifname "rt-*" oifname "vx-*" arp operation reply drop
             {restore}
+            {forward6}
             meta mark set 0
             iifname "halo*" iifname != @ports accept
             oifname "halo*" oifname != @ports accept
@@ -144,12 +167,21 @@ fn port_chains(local: &LocalNetwork, filtered: &Filtered) -> String {
             Some(_) => ("drop", "drop"),
             None => ("return", r#"iifname != "rt-*" return"#),
         };
+        let (mut source6, mut types) = (String::new(), "ip");
+        if !port.ipv6.is_empty() {
+            text += &ipv6::filter::source_chain(port, filter);
+            (source6, types) = (
+                format!("ether type ip6 jump source6_{tap}\nether type ip6 return"),
+                "{ ip, ip6 }",
+            );
+        }
         text += &format!(
             "chain dhcp_{tap} {{
                 {clients}
                 drop
             }}
             chain source_{tap} {{
+                {source6}
                 udp dport 67 jump dhcp_{tap}
                 {DHCP_REPLY} drop
                 {sources}
@@ -162,8 +194,8 @@ fn port_chains(local: &LocalNetwork, filtered: &Filtered) -> String {
             chain receiver_{tap} {{
                 ether daddr & 01:00:00:00:00:00 == 00:00:00:00:00:00 ether daddr != {{ {macs} }} drop
                 ether type arp return
-                ether type != ip drop
-                {DHCP_REPLY} {reply}
+                ether type != {types} drop
+                ether type ip {DHCP_REPLY} {reply}
                 meta mark set meta mark | {}
             }}\n",
             number << 16
@@ -195,7 +227,7 @@ fn source_rules(port: &Port, filter: &Filter) -> String {
 
 /// Sender and receiver have a base chain each, because both must accept. Other hosts' traffic is not checked: routing is
 /// asymmetric, so this bridge may see only one direction of it.
-fn group_chains(filtered: &Filtered, all: &[Group]) -> String {
+fn group_chains<A: Family>(filtered: &Filtered, all: &[Group<A>], always: &str) -> String {
     let used = filtered.values().flat_map(|(_, filter)| &filter.groups);
     let mut text = groups::render(&used.copied().collect(), all);
     for (role, shift, original, reply) in [
@@ -221,6 +253,7 @@ fn group_chains(filtered: &Filtered, all: &[Group]) -> String {
                 meta mark & {mask} == 0 accept
                 ct state related accept
                 meta mark & {mask} vmap @{role}s
+                {always}
                 drop
             }}\n"
         );
@@ -246,6 +279,7 @@ mod tests {
             addresses: Vec::new(),
             up: true,
             filter: Some(Filter::default()),
+            ipv6: Vec::new(),
         };
         assert_eq!(number_ports(&[&port; 3]).len(), 3);
     }

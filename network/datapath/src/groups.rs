@@ -6,13 +6,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use compute_protocol::Cidr;
+use compute_protocol::IpCidr;
 use compute_protocol::plan::{Direction, Group, Remote, Rule};
 use uuid::Uuid;
 
-use crate::nft;
+use crate::nft::{self, Family};
 
 const ICMP: u8 = 1;
+const ICMPV6: u8 = 58;
 
 /// What the ranges of a set are.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,7 +33,7 @@ enum Remotes {
 /// Protocols or ports from `first` to `last`.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Range {
-    prefix: Option<Cidr>,
+    prefix: Option<IpCidr>,
     first: u16,
     last: u16,
 }
@@ -46,7 +47,7 @@ pub(crate) fn chain(group: Uuid, direction: Direction) -> String {
 }
 
 /// The chains and sets of the `used` groups. A group that is missing from `all` is empty.
-pub(crate) fn render(used: &BTreeSet<Uuid>, all: &[Group]) -> String {
+pub(crate) fn render<A: Family>(used: &BTreeSet<Uuid>, all: &[Group<A>]) -> String {
     let find = |id: Uuid| all.iter().find(|group| group.id == id).into_iter();
     let rules = |id: Uuid| find(id).flat_map(|group| &group.rules);
     let mut text = String::new();
@@ -68,7 +69,7 @@ pub(crate) fn render(used: &BTreeSet<Uuid>, all: &[Group]) -> String {
     text
 }
 
-fn render_chain<'a>(name: &str, remote: &str, rules: impl Iterator<Item = &'a Rule>) -> String {
+fn render_chain<'a, A: Family + 'a>(name: &str, remote: &str, rules: impl Iterator<Item = &'a Rule<A>>) -> String {
     let mut classes = BTreeMap::<_, Vec<Range>>::new();
     // A descending range matches nothing, and nft would refuse the whole table.
     for (class, range) in rules.map(classify).filter(|(_, range)| range.first <= range.last) {
@@ -77,7 +78,7 @@ fn render_chain<'a>(name: &str, remote: &str, rules: impl Iterator<Item = &'a Ru
     let (mut sets, mut lines) = (String::new(), String::new());
     for (number, ((remotes, field), ranges)) in classes.into_iter().enumerate() {
         let (protocol, key, kind) = match field {
-            Field::Protocol => (String::new(), "ip protocol", "inet_proto"),
+            Field::Protocol => (String::new(), A::PROTOCOL, "inet_proto"),
             Field::PortOf(protocol) => (
                 format!("meta l4proto {protocol} "),
                 "ct original proto-dst",
@@ -85,9 +86,15 @@ fn render_chain<'a>(name: &str, remote: &str, rules: impl Iterator<Item = &'a Ru
             ),
         };
         let (address, address_kind) = match remotes {
-            Remotes::Any => (String::new(), ""),
-            Remotes::Group(id) => (format!("ct original ip {remote} @members_{} ", id.simple()), ""),
-            Remotes::Length(_) => (format!("ct original ip {remote} . "), "ipv4_addr . "),
+            Remotes::Any => (String::new(), String::new()),
+            Remotes::Group(id) => (
+                format!("ct original {} {remote} @members_{} ", A::NAME, id.simple()),
+                String::new(),
+            ),
+            Remotes::Length(_) => (
+                format!("ct original {} {remote} . ", A::NAME),
+                format!("{} . ", A::TYPE),
+            ),
         };
         let kind = format!("{address_kind}{kind}; flags interval");
         sets += &nft::set(&format!("{name}_{number}"), &kind, merge(ranges).iter().map(element));
@@ -96,20 +103,20 @@ fn render_chain<'a>(name: &str, remote: &str, rules: impl Iterator<Item = &'a Ru
     format!("{sets}chain {name} {{\n{lines}}}\n")
 }
 
-fn classify(rule: &Rule) -> ((Remotes, Field), Range) {
+fn classify<A: Family>(rule: &Rule<A>) -> ((Remotes, Field), Range) {
     let (field, first, last) = match (rule.protocol, rule.min, rule.max) {
         (None, ..) => (Field::Protocol, 0, 255),
         (Some(protocol), None, _) => (Field::Protocol, protocol.into(), protocol.into()),
         // Conntrack keeps ICMP's type and code in place of the destination port.
-        (Some(ICMP), Some(kind), code) => (
-            Field::PortOf(ICMP),
+        (Some(icmp @ (ICMP | ICMPV6)), Some(kind), code) => (
+            Field::PortOf(icmp),
             kind << 8 | code.unwrap_or(0),
             kind << 8 | code.unwrap_or(255),
         ),
         (Some(protocol), Some(first), last) => (Field::PortOf(protocol), first, last.unwrap_or(first)),
     };
     let (remotes, prefix) = match rule.remote {
-        Remote::Prefix(cidr) if cidr.prefix() > 0 => (Remotes::Length(cidr.prefix()), Some(cidr)),
+        Remote::Prefix(cidr) if cidr.prefix() > 0 => (Remotes::Length(cidr.prefix()), Some(cidr.widen())),
         Remote::Prefix(_) | Remote::Any => (Remotes::Any, None),
         Remote::Group(id) => (Remotes::Group(id), None),
     };

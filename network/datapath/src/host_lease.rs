@@ -1,5 +1,6 @@
-//! Drops the frames of protected VMs and their floating IPs once the host's lease has expired. The kernel does that without
-//! any process: a timer is a set element with a timeout, and the chain `held` accepts frames while the granted one exists.
+//! Drops the frames of protected VMs, balancers, gateways and their floating IPs once the host's lease has expired.
+//! The kernel does that without any process: a timer is a set element with a timeout,
+//! and the chain `held` accepts frames while the granted one exists.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -17,13 +18,15 @@ const TIMERS: &str = "set timers { type mark; flags timeout; }\nchain held {}\n"
 
 /// The commands for one network.
 pub(crate) fn rules(plan: &Plan, local: &LocalNetwork, protected: &BTreeSet<Uuid>) -> String {
-    if protected.is_empty() {
+    if protected.is_empty() && !plan.needs_lease() {
         return tables::removal(TABLE);
     }
     let ports: BTreeSet<Uuid> = plan
         .ports
         .iter()
-        .filter(|port| protected.contains(&port.machine))
+        .filter(|port| {
+            protected.contains(&port.machine) || plan.balancers.iter().any(|balancer| balancer.id == port.machine)
+        })
         .map(|port| port.id)
         .collect();
     let taps = nft::list(
@@ -38,11 +41,17 @@ pub(crate) fn rules(plan: &Plan, local: &LocalNetwork, protected: &BTreeSet<Uuid
         .iter()
         .flat_map(|router| &router.gateway)
         .filter(|gateway| gateway.network == local.network.id);
+    let own = gateways
+        .clone()
+        .filter_map(|gateway| gateway.port.filter(|port| port.is_here)?.address);
+    // Only the host with a gateway's port has IPv6 on that link.
+    let ipv6 = String::from_iter(local.has_ipv6().then_some("ip6"));
     let floating = nft::list(
         gateways
             .flat_map(|gateway| &gateway.floating_ips)
             .filter(|ip| ports.contains(&ip.port))
-            .map(|ip| ip.address),
+            .map(|ip| ip.address)
+            .chain(own),
     );
     let mut text = format!(
         "table {TABLE} {{\n{TIMERS}chain leased {{}}\nchain prerouting {{ type filter hook prerouting priority -300; }}\n}}
@@ -53,6 +62,7 @@ pub(crate) fn rules(plan: &Plan, local: &LocalNetwork, protected: &BTreeSet<Uuid
     );
     for (key, values) in [
         ("iifname", &taps),
+        (r#"iifname "gw-*" ether type"#, &ipv6),
         (r#"iifname "gw-*" arp saddr ip"#, &floating),
         (r#"iifname "gw-*" ip saddr"#, &floating),
     ] {

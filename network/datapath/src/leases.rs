@@ -82,14 +82,14 @@ fn is_setting(name: &str) -> bool {
     number.bytes().all(|byte| byte.is_ascii_digit()) || matches!(name, "ignore" | "infinite")
 }
 
-/// dnsmasq's lease file without the ports that are gone. A line is `expiry mac address name id`.
+/// dnsmasq's lease file without the ports that are gone, and without IPv6, whose leases name no port. A line is `expiry mac address name id`.
 pub(crate) fn still_valid(file: &str, leases: &[Lease]) -> String {
     let valid: Vec<String> = leases
         .iter()
         .map(|lease| format!(" {} {} ", lease.mac, lease.address))
         .collect();
     file.split_inclusive('\n')
-        .filter(|line| valid.iter().any(|lease| line.contains(lease)))
+        .filter(|line| line.starts_with("duid ") || valid.iter().any(|lease| line.contains(lease)))
         .collect()
 }
 

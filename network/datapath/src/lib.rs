@@ -9,10 +9,13 @@
 //!     dnsmasq.conf, hosts, names, leases, pid
 //!     resolver/         dnsmasq.conf and pid of the DNS forwarder
 //! FOLDER/router-ID/     owns the namespace halo-router-ID
+//! FOLDER/balancer-ID/   owns the namespace halo-balancer-ID
 //! ```
 //! The folder holds only folders, because an agent of release 0.2 fails on a file there.
 //! `docs/design/networks.md` has the topology and its reasons.
 
+mod balancer;
+mod bandwidth;
 pub mod connections;
 mod conntrack;
 mod converge;
@@ -24,6 +27,7 @@ mod forwarding;
 mod groups;
 mod host;
 mod host_lease;
+mod ipv6;
 mod layout;
 mod leases;
 mod names;
@@ -34,6 +38,7 @@ mod offload;
 mod preview;
 mod probe;
 mod router;
+mod routes;
 mod routing_rules;
 mod settings;
 mod steps;
@@ -42,12 +47,15 @@ mod traffic;
 mod transit;
 mod tunnel;
 mod uplink;
+mod virtual_ips;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use compute_protocol::NicLimit;
+use compute_protocol::balancer::Report;
 use compute_protocol::plan::{Applied, METADATA_ADDRESS, Plan};
 use uuid::Uuid;
 
@@ -57,7 +65,7 @@ pub use host_lease::Timers;
 pub use names::{gateway_bridge, tap};
 use namespace::Namespace;
 use preview::Preview;
-pub use probe::{check, supports_vlans};
+pub use probe::{check, features, supports_vlans};
 pub use settings::{GatewayAddress, Settings, Uplink};
 pub use traffic::guest_traffic;
 
@@ -85,6 +93,10 @@ pub struct Status {
     pub applied: Vec<Applied>,
     /// What failed in the last [`Datapath::apply`] or [`Datapath::repair`].
     pub error: Option<String>,
+    /// The load balancers, as of the same call.
+    pub balancers: BTreeMap<Uuid, Report>,
+    /// The plan's [`Plan::handover`], once nothing is left of earlier plans.
+    pub handover: Option<Uuid>,
 }
 
 /// Why a call failed. Every call may be tried again.
@@ -174,14 +186,19 @@ impl Datapath {
         self.state().repair()
     }
 
+    /// Moves the floating IPs of virtual IPs to and from local VMs. Call it several times a second while the plan has any.
+    pub fn follow_virtual_ips(&self) {
+        self.state().follow_virtual_ips();
+    }
+
     /// Whether the port is in the plan, and its filter and DHCP server are ready for [`Self::attach`].
     pub fn ready(&self, port: Uuid) -> Result {
         self.state().ready(port).map(drop)
     }
 
     /// Moves the port's [`tap`] behind its filter, unless it is there. Until then, keep the VM paused or its link down.
-    pub fn attach(&self, port: Uuid) -> Result {
-        self.state().attach(port)
+    pub fn attach(&self, port: Uuid, limits: [NicLimit; 2]) -> Result {
+        self.state().attach(port, limits)
     }
 
     /// Deletes the port's tap, if there is one, even while a VM has it open. The port need not be in the plan.

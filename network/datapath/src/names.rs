@@ -1,8 +1,8 @@
 //! Names of links and tables. A link's name is a hash of the settings that cannot be changed later, so a list of names
 //! tells which links to keep. Changing a hash's input makes an upgrade replace the link.
 
-use compute_protocol::Mac;
 use compute_protocol::plan::{Interface, Network};
+use compute_protocol::{Address, Mac};
 use uuid::Uuid;
 
 /// The bridge in a network's namespace.
@@ -30,7 +30,7 @@ pub(crate) fn is_plain(name: &str) -> bool {
 /// Whether this crate made a link that is in one of its namespaces. The kernel adds others, such as `sit0`.
 pub(crate) fn is_connection(name: &str) -> bool {
     name == TO_HOST
-        || ["vx-", "up-", "tr-", "rt-", "gw-"]
+        || ["vx-", "up-", "tr-", "rt-", "gw-", "lb-"]
             .iter()
             .any(|kind| name.starts_with(kind))
 }
@@ -44,6 +44,11 @@ pub(crate) fn hash(text: &str) -> u64 {
 
 pub(crate) fn link(prefix: &str, identity: &str) -> String {
     cut(format!("{prefix}{:016x}", hash(identity)))
+}
+
+/// For one end of a veth. The kernel delays carrier by up to a second if both ends have the same index.
+pub(crate) fn index(link: &str) -> u64 {
+    (hash(link) >> 35) | 1 << 29
 }
 
 /// A high address, because a bridge without its own takes the lowest of its ports.
@@ -77,7 +82,7 @@ pub fn gateway_bridge(cluster: &str, physical: &str) -> String {
 }
 
 /// Both ends of the veth between a router and a tenant network.
-pub(crate) fn interface(router: Uuid, interface: &Interface) -> String {
+pub(crate) fn interface<A: Address>(router: Uuid, interface: &Interface<A>) -> String {
     let Interface {
         network,
         mac,

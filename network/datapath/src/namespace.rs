@@ -23,6 +23,7 @@ const MESSAGE_CHARS_MAX: usize = 300;
 pub(crate) enum Namespace {
     /// That of the calling thread.
     Host,
+    Balancer(Uuid),
     Network(Uuid),
     Router(Uuid),
 }
@@ -30,17 +31,22 @@ pub(crate) enum Namespace {
 impl Namespace {
     /// Those that have a folder in `root`.
     pub(crate) fn owned(root: &Path) -> Result<Vec<Self>> {
-        let parse = |name: &String| match name.strip_prefix("router-") {
-            Some(id) => id.parse().ok().map(Self::Router),
-            None => name.parse().ok().map(Self::Network),
+        let parse = |name: &String| match name.split_once('-')? {
+            ("router", id) => id.parse().ok().map(Self::Router),
+            ("balancer", id) => id.parse().ok().map(Self::Balancer),
+            _ => name.parse().ok().map(Self::Network),
         };
-        Ok(files::list(root)?.iter().filter_map(parse).collect())
+        let mut places = Vec::from_iter(files::list(root)?.iter().filter_map(parse));
+        // A balancer's link would keep its network from being removed.
+        places.sort();
+        Ok(places)
     }
 
     fn suffix(self) -> String {
         match self {
             Self::Host => "host".into(),
             Self::Network(id) => id.to_string(),
+            Self::Balancer(id) => format!("balancer-{id}"),
             Self::Router(id) => format!("router-{id}"),
         }
     }
@@ -159,7 +165,7 @@ impl Namespace {
         self.batch("nft", "-f", commands)
     }
 
-    fn batch(self, program: &'static str, option: &str, commands: &str) -> Result {
+    pub(crate) fn batch(self, program: &'static str, option: &str, commands: &str) -> Result {
         if commands.is_empty() {
             return Ok(());
         }
@@ -210,6 +216,7 @@ impl fmt::Display for Namespace {
         match self {
             Self::Host => f.write_str("host"),
             Self::Network(id) => write!(f, "network {id}"),
+            Self::Balancer(id) => write!(f, "load balancer {id}"),
             Self::Router(id) => write!(f, "router {id}"),
         }
     }
@@ -236,6 +243,10 @@ pub(crate) fn set_sysctls(is_router: bool) -> Result {
     files::sysctl("ipv4/conf/all/arp_announce", 2)?;
     files::sysctl("ipv4/conf/all/promote_secondaries", 1)?;
     files::sysctl("ipv4/fwmark_reflect", 1)?;
-    files::sysctl("ipv6/conf/all/disable_ipv6", 1)?;
+    // Writing it again would remove the addresses of the links that have IPv6.
+    if files::read("/proc/sys/net/ipv6/conf/all/disable_ipv6")?.trim() == "0" {
+        files::sysctl("ipv6/conf/all/disable_ipv6", 1)?;
+    }
+    files::sysctl("bridge/bridge-nf-call-ip6tables", 1)?;
     files::sysctl("bridge/bridge-nf-call-iptables", 1)
 }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use compute_protocol::plan::{Group, METADATA_ADDRESS, Network, Segment};
+use compute_protocol::NicLimit;
+use compute_protocol::plan::{METADATA_ADDRESS, Network, Plan, Segment};
 use uuid::Uuid;
 
 use crate::dnsmasq::Dnsmasq;
@@ -12,7 +13,7 @@ use crate::namespace::Namespace;
 use crate::steps::{Step, Steps};
 use crate::tables::{self, Table};
 use crate::uplink::Wiring;
-use crate::{Error, Result, Settings, files, filter, offload, tunnel};
+use crate::{Error, Result, Settings, bandwidth, files, filter, ipv6, offload, tunnel};
 
 /// The taps whose ports are not in the plan.
 pub(crate) fn orphans(local: &LocalNetwork) -> Result<BTreeSet<String>> {
@@ -25,9 +26,9 @@ pub(crate) fn orphans(local: &LocalNetwork) -> Result<BTreeSet<String>> {
 }
 
 /// Loads the filter, and deletes the links that the plan no longer has.
-pub(crate) fn restrict(settings: &Settings, local: &LocalNetwork, groups: &[Group], steps: &mut Steps) -> Result {
+pub(crate) fn restrict(settings: &Settings, local: &LocalNetwork, plan: &Plan, steps: &mut Steps) -> Result {
     let place = local.namespace();
-    let rules = filter::render(local, groups, &orphans(local)?);
+    let rules = filter::render(local, plan, &orphans(local)?);
     load_rules(place, &rules, steps)?;
     let mut wanted: BTreeSet<String> = local.routers.iter().map(|link| link.name.clone()).collect();
     wanted.extend(local.resolves.then(|| TO_HOST.to_owned()));
@@ -36,7 +37,10 @@ pub(crate) fn restrict(settings: &Settings, local: &LocalNetwork, groups: &[Grou
     } else if let Ok(wiring) = Wiring::new(settings, local.network) {
         wanted.extend([wiring.port, wiring.trunk]);
     }
-    place.delete_links(|link| names::is_connection(link) && !wanted.contains(link))
+    let present = place.links()?;
+    place.delete_links(|link| {
+        (names::is_connection(link) && !wanted.contains(link)) || bandwidth::is_unused(link, &present)
+    })
 }
 
 /// Conntrack sees some packets twice and some connections from their middle, so it cannot check TCP windows. Its
@@ -56,6 +60,7 @@ pub(crate) fn isolate(settings: &Settings, id: Uuid, steps: &mut Steps) -> Resul
         segment: Segment::Other,
         subnets: Vec::new(),
         peers: Vec::new(),
+        ipv6_subnets: Vec::new(),
     };
     let local = LocalNetwork {
         network,
@@ -63,8 +68,9 @@ pub(crate) fn isolate(settings: &Settings, id: Uuid, steps: &mut Steps) -> Resul
         routers: Vec::new(),
         hosts: BTreeSet::new(),
         resolves: false,
+        ipv6_gateways: Vec::new(),
     };
-    restrict(settings, &local, &[], steps)?;
+    restrict(settings, &local, &Plan::default(), steps)?;
     Dnsmasq::resolver(&settings.folder, local.namespace()).remove()?;
     Dnsmasq::server(&settings.folder, local.namespace()).revive()
 }
@@ -87,7 +93,7 @@ pub(crate) fn build(local: &LocalNetwork, steps: &mut Steps) -> Result {
     Ok(())
 }
 
-fn join(link: &str, mtu: u16) -> String {
+pub(crate) fn join(link: &str, mtu: u16) -> String {
     format!("link set {link} mtu {mtu} master {BRIDGE} up\n")
 }
 
@@ -105,14 +111,14 @@ fn bridge(local: &LocalNetwork, steps: &mut Steps) -> Result {
             "link add {BRIDGE} address {mac} type bridge forward_delay 0 mcast_snooping 0\n"
         ))?;
     }
-    for RouterLink { router, name, mac } in &local.routers {
+    for RouterLink { router, name, mac, .. } in &local.routers {
         if !present.contains(name) {
             let router = Namespace::Router(*router);
             steps.forget(place, Step::Links);
             steps.forget(router, if mac.is_some() { Step::Links } else { Step::FloatingIps });
+            steps.forget(router, Step::Routes);
             let address = mac.map(|mac| format!("address {mac}")).unwrap_or_default();
-            // The kernel delays carrier by up to a second if both ends have the same index.
-            let index = (names::hash(name) >> 35) | 1 << 29;
+            let index = names::index(name);
             create += &format!(
                 "link add {name} index {index} type veth peer name {name} {address} netns {}\n",
                 router.name()
@@ -131,19 +137,25 @@ fn bridge(local: &LocalNetwork, steps: &mut Steps) -> Result {
     let addresses = subnets
         .filter_map(|subnet| Some(format!("{}/{}", subnet.dhcp?, subnet.cidr.prefix())))
         .collect();
-    steps.run(place, Step::Links, &format!("{configure}{addresses:?}"), || {
+    let subnets = local.network.ipv6_subnets.iter().map(|one| &one.subnet);
+    let ipv6 = subnets
+        .filter_map(|subnet| Some(format!("{}/{}", subnet.dhcp?, subnet.cidr.prefix())))
+        .collect();
+    steps.run(place, Step::Links, &format!("{configure}{addresses:?}{ipv6:?}"), || {
         place.ip(&(create + &place.address_changes(BRIDGE, &addresses, "brd +")? + &configure))?;
         place.enter(|| offload::turn_off(BRIDGE).map_err(Error::io("turn off the bridge's checksum offload")))?;
+        ipv6::configure(place, BRIDGE, names::bridge_mac(local.network.id), ipv6)?;
         place.bridge(&entries)
     })
 }
 
-pub(crate) fn attach(network: &Network, port: Uuid) -> Result {
+pub(crate) fn attach(network: &Network, port: Uuid, limits: [NicLimit; 2]) -> Result {
     let (place, tap) = (Namespace::Network(network.id), tap(port));
     if Namespace::Host.links()?.contains(&tap) {
         // The port's previous VM may still hold a tap of this name.
         place.delete_links(|link| link == tap)?;
         Namespace::Host.ip(&format!("link set {tap} netns {}\n", place.name()))?;
     }
+    bandwidth::limit(place, &tap, limits)?;
     place.ip(&join(&tap, network.mtu))
 }

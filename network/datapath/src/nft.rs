@@ -1,10 +1,31 @@
 //! Pieces of nftables syntax.
 
 use std::fmt::Display;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
-use compute_protocol::Cidr;
+use compute_protocol::{Address, Prefix};
 
 pub(crate) const LINK_LOCAL: &str = "169.254.0.0/16";
+
+/// The words for an address family.
+pub(crate) trait Family: Address {
+    const NAME: &str;
+    const TYPE: &str;
+    /// `meta l4proto` cannot be a part of a key with ranges.
+    const PROTOCOL: &str;
+}
+
+impl Family for Ipv4Addr {
+    const NAME: &str = "ip";
+    const TYPE: &str = "ipv4_addr";
+    const PROTOCOL: &str = "ip protocol";
+}
+
+impl Family for Ipv6Addr {
+    const NAME: &str = "ip6";
+    const TYPE: &str = "ipv6_addr";
+    const PROTOCOL: &str = "ip6 nexthdr";
+}
 
 /// Declares a set or map, which may be empty.
 pub(crate) fn set(name: &str, kind: &str, elements: impl IntoIterator<Item = impl Display>) -> String {
@@ -16,11 +37,11 @@ pub(crate) fn set(name: &str, kind: &str, elements: impl IntoIterator<Item = imp
 }
 
 /// Declares a set of prefixes, without those inside others: nftables refuses overlaps.
-pub(crate) fn prefixes(name: &str, cidrs: impl IntoIterator<Item = Cidr>) -> String {
-    let mut cidrs: Vec<Cidr> = cidrs.into_iter().collect();
+pub(crate) fn prefixes<A: Family>(name: &str, cidrs: impl IntoIterator<Item = Prefix<A>>) -> String {
+    let mut cidrs: Vec<_> = cidrs.into_iter().collect();
     cidrs.sort();
     cidrs.dedup_by(|later, earlier| earlier.overlaps(*later));
-    set(name, "ipv4_addr; flags interval", cidrs)
+    set(name, &format!("{}; flags interval", A::TYPE), cidrs)
 }
 
 pub(crate) fn list(elements: impl IntoIterator<Item = impl Display>) -> String {

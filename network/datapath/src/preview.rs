@@ -17,6 +17,7 @@ impl Preview {
         let newest = self.0.lock().unwrap_or_else(PoisonError::into_inner).take()?;
         let mut plan = current.clone();
         plan.groups.clone_from(&newest.groups);
+        plan.ipv6_groups.clone_from(&newest.ipv6_groups);
         for port in &mut plan.ports {
             if let Some(new) = newest
                 .ports

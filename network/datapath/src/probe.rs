@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::sync::LazyLock;
 
+use compute_protocol::{balancer, plan};
+
 use crate::namespace::Namespace::Host;
 use crate::{Error, PROGRAMS, Result, TUNNEL_PORT, files};
 
@@ -33,6 +35,29 @@ pub fn check() -> Vec<String> {
         );
     }
     missing
+}
+
+/// What the host can do beyond [`check`].
+#[must_use]
+pub fn features() -> Vec<String> {
+    let limits =
+        "ip link add i type ifb; tc qdisc add dev i root tbf rate 1mbit burst 9k limit 9k; tc qdisc add dev lo ingress
+        tc filter add dev lo ingress u32 match u32 0 0 action mirred egress redirect dev i\n";
+    let balancer = "listen l\nbind 127.0.0.1:1\nmode http\noption idle-close-on-response\n";
+    let found = [
+        (plan::ROUTING_FEATURE, true),
+        (plan::IPV6_FEATURE, Path::new("/proc/sys/net/ipv6/conf").exists()),
+        (plan::LIMITS_FEATURE, attempt("sh", "-e", limits).is_ok()),
+        (
+            balancer::FEATURE,
+            Host.run("haproxy", &["-c", "-f", "/dev/stdin"], balancer).is_ok(),
+        ),
+    ];
+    found
+        .into_iter()
+        .filter(|(_, has)| *has)
+        .map(|(name, _)| name.to_owned())
+        .collect()
 }
 
 /// Whether the kernel has 802.1Q devices.

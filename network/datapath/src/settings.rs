@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use compute_protocol::Cidr;
+use compute_protocol::{Cidr, IpCidr};
 use serde::{Deserialize, Serialize};
 
 use crate::{Error, Result, names};
@@ -23,7 +23,7 @@ pub struct Settings {
     /// How this host reaches each physical network.
     pub physical_networks: BTreeMap<String, Uplink>,
     /// Routers open no connections to these outside addresses.
-    pub blocked_destinations: Vec<Cidr>,
+    pub blocked_destinations: Vec<IpCidr>,
 }
 
 /// A host's connection to a physical network. In TOML: `{ bridge = "br-ex" }`.

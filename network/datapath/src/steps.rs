@@ -12,6 +12,7 @@ pub(crate) enum Step {
     Rules,
     RoutingRules,
     Links,
+    Routes,
     Taps,
     Tunnel,
     Peers,

@@ -174,6 +174,7 @@ mod tests {
             segment,
             subnets: Vec::new(),
             peers: Vec::new(),
+            ipv6_subnets: Vec::new(),
         };
         let wiring = Wiring::new(&settings, &network)?;
         let (on_host, inside) = wiring.creation();

@@ -16,6 +16,8 @@ const EXTENSIONS: &[(&str, &str)] = &[
     ("empty-string-filtering", "Filters for empty attributes"),
     ("ext-gw-mode", "Router gateways with or without SNAT"),
     ("external-net", "External networks"),
+    ("extraroute", "Routes of routers"),
+    ("extraroute-atomic", "Adding and removing single routes"),
     ("filter-validation", "Refusal of unknown filters"),
     ("fip-port-details", "Port details in floating IPs"),
     ("ip-substring-filtering", "Port filters by a part of an address"),

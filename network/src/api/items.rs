@@ -6,7 +6,7 @@ use openstack::{Answer, Target};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::{Call, caller, named, plural, select};
+use super::{Api, Call, caller, named, plural, select};
 use crate::draft::Draft;
 use crate::errors::{Result, invalid, not_found};
 use crate::resources::{Caller, Fields, Operations};
@@ -16,25 +16,25 @@ use crate::state::State;
 /// The resources of one request. All other changes wait while it is evaluated.
 const BULK_MAX: usize = 500;
 
-fn item<T: Operations>(call: &Call, state: &State) -> Result<T> {
+pub(crate) fn item<T: Operations>(call: &Call<impl Api>, state: &State) -> Result<T> {
     T::of(named(call, state, T::KIND)?)
         .cloned()
         .ok_or_else(|| not_found(T::KIND, call.parameter("id")))
 }
 
-fn document<T: Operations>(call: &Call, state: &State, id: Uuid) -> Result<Value> {
+fn document<T: Operations>(call: &Call<impl Api>, state: &State, id: Uuid) -> Result<Value> {
     let caller = caller(call)?;
     Ok(select(call, caller.get::<T>(state, id)?.show(state, caller)))
 }
 
-pub(super) async fn show<T: Operations>(call: Arc<Call>) -> Result<Answer> {
-    let state = call.service.current().await?;
+pub(crate) async fn show<T: Operations>(call: Arc<Call<impl Api>>) -> Result<Answer> {
+    let state = call.service.networking().current().await?;
     let id = named(&call, &state, T::KIND)?.base().id;
     Ok(Answer::ok(json!({ T::KIND.name(): document::<T>(&call, &state, id)? })))
 }
 
 /// The project that a new resource is for.
-fn project(call: &Call, fields: &mut Fields) -> Result<String> {
+fn project(call: &Call<impl Api>, fields: &mut Fields) -> Result<String> {
     let project = match (
         fields.optional::<String>("project_id")?,
         fields.optional::<String>("tenant_id")?,
@@ -49,19 +49,29 @@ fn project(call: &Call, fields: &mut Fields) -> Result<String> {
         .ok_or_else(|| invalid("project_id", "it is not a project's id"))
 }
 
-pub(super) async fn create<T: Operations>(call: Arc<Call>) -> Result<Answer> {
-    let (caller, name, plural) = (caller(&call)?, T::KIND.name(), plural(T::KIND));
+pub(crate) fn create_one<T: Operations>(call: &Call<impl Api>, draft: &mut Draft, body: &Value) -> Result<Uuid> {
+    let mut fields = Fields::of(T::KIND.name(), body)?;
+    let mut base = draft.base(&project(call, &mut fields)?, "");
+    base.set::<T>(&mut fields)?;
+    let id = base.id;
+    T::create(draft, caller(call)?, base, &mut fields)?;
+    fields.finish()?;
+    Ok(id)
+}
+
+pub(crate) async fn create<T: Operations>(call: Arc<Call<impl Api>>) -> Result<Answer> {
+    caller(&call)?;
+    let (name, plural) = (T::KIND.name(), plural(T::KIND));
     let create = |draft: &mut Draft, body: &Value| {
-        let mut fields = Fields::of(name, body)?;
-        let mut base = draft.base(&project(&call, &mut fields)?, "");
-        base.set(&mut fields, T::HAS_NAME)?;
-        let id = base.id;
-        T::create(draft, caller, base, &mut fields)?;
-        fields.finish()?;
+        let id = create_one::<T>(&call, draft, body)?;
         document::<T>(&call, draft, id)
     };
-    let Some(bulk) = call.body.get(&plural) else {
-        let created = call.service.change(|draft| create(draft, &call.body[name])).await?;
+    let Some(bulk) = call.body.get(&plural).filter(|_| !T::KIND.is_octavias()) else {
+        let created = call
+            .service
+            .networking()
+            .change(|draft| create(draft, &call.body[name]))
+            .await?;
         return Ok(Answer::created(json!({ name: created })));
     };
     let bulk = bulk.as_array().filter(|bulk| (1..=BULK_MAX).contains(&bulk.len()));
@@ -71,33 +81,33 @@ pub(super) async fn create<T: Operations>(call: Arc<Call>) -> Result<Answer> {
             .map(|body| create(draft, body.get(name).unwrap_or(body)))
             .collect()
     };
-    let created: Vec<Value> = call.service.change(create_all).await?;
+    let created: Vec<Value> = call.service.networking().change(create_all).await?;
     Ok(Answer::created(json!({ plural: created })))
 }
 
-pub(super) async fn update<T: Operations>(call: Arc<Call>) -> Result<Answer> {
+pub(crate) async fn update<T: Operations>(call: Arc<Call<impl Api>>) -> Result<Answer> {
     let (caller, name) = (caller(&call)?, T::KIND.name());
     let update = |draft: &mut Draft| {
         let mut item = item::<T>(&call, draft)?;
         let (id, mut fields) = (item.base().id, Fields::of(name, &call.body[name])?);
         fields.clear_if_empty(T::CLEARED_BY_EMPTY_UPDATE);
-        item.base_mut().set(&mut fields, T::HAS_NAME)?;
+        item.base_mut().set::<T>(&mut fields)?;
         item.update(draft, caller, &mut fields)?;
         fields.finish()?;
         document::<T>(&call, draft, id)
     };
-    let updated = call.service.change(update).await?;
+    let updated = call.service.networking().change(update).await?;
     Ok(Answer::ok(json!({ name: updated })))
 }
 
-pub(super) async fn delete<T: Operations>(call: Arc<Call>) -> Result<Answer> {
+pub(crate) async fn delete<T: Operations>(call: Arc<Call<impl Api>>) -> Result<Answer> {
     let caller = caller(&call)?;
     let delete = |draft: &mut Draft| {
         let item = item::<T>(&call, draft)?;
         call.deleting(&item.base().name);
         item.delete(draft, caller)
     };
-    call.service.change(delete).await?;
+    call.service.networking().change(delete).await?;
     Ok(Answer::nothing())
 }
 
@@ -131,4 +141,16 @@ async fn change_interface(
         }))
     };
     call.service.change(change).await.map(Answer::ok)
+}
+
+pub(super) async fn change_routes<const ADDS: bool>(call: Arc<Call>) -> Result<Answer> {
+    caller(&call)?;
+    let change = |draft: &mut Draft| {
+        let router = item::<Router>(&call, draft)?;
+        let (id, mut fields) = (router.base.id, Fields::of("router", &call.body["router"])?);
+        router.change_routes(draft, &mut fields, ADDS)?;
+        fields.finish()?;
+        document::<Router>(&call, draft, id)
+    };
+    Ok(Answer::ok(json!({ "router": call.service.change(change).await? })))
 }

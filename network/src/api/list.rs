@@ -9,7 +9,7 @@ use openstack::{Answer, Refusal};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::{Call, caller, plural, select};
+use super::{Api, Call, caller, plural, select};
 use crate::errors::{Result, invalid, not_found};
 use crate::resources::{BASE_ATTRIBUTES, Caller, Operations};
 use crate::rows::{Base, Key, Kind};
@@ -18,7 +18,8 @@ use crate::state::State;
 const PAGE_MAX: usize = 1000;
 const SORT_KEYS_MAX: usize = 8;
 /// Parameters that are not filters.
-const CONTROLS: [&str; 7] = [
+const CONTROLS: [&str; 8] = [
+    "sort",
     "fields",
     "limit",
     "marker",
@@ -40,7 +41,7 @@ fn is_attribute<T: Operations>(name: &str) -> bool {
 struct Filters<'a>(BTreeMap<&'a str, Vec<&'a str>>);
 
 impl<'a> Filters<'a> {
-    fn read<T: Operations>(call: &'a Call) -> Result<Self> {
+    fn read<T: Operations>(call: &'a Call<impl Api>) -> Result<Self> {
         let sent = call.path.split_once('?').map_or("", |(_, query)| query);
         if sent.split('&').filter(|pair| !pair.is_empty()).count() > call.query.len() {
             return Err(invalid(
@@ -152,9 +153,13 @@ struct Order<'a>(Vec<(&'a str, bool)>);
 type Rank = (Vec<(Option<u64>, Option<String>)>, Uuid);
 
 impl<'a> Order<'a> {
-    fn read<T: Operations>(call: &'a Call) -> Result<Self> {
-        let (keys, directions): (Vec<_>, Vec<_>) =
-            (call.filters("sort_key").collect(), call.filters("sort_dir").collect());
+    fn read<T: Operations>(call: &'a Call<impl Api>) -> Result<Self> {
+        // Octavia's form is `sort=name:desc,id`.
+        let pairs = call.filters("sort").flat_map(|list| list.split(','));
+        let (mut keys, mut directions): (Vec<_>, Vec<_>) =
+            pairs.map(|pair| pair.split_once(':').unwrap_or((pair, "asc"))).unzip();
+        keys.extend(call.filters("sort_key"));
+        directions.extend(call.filters("sort_dir"));
         if keys.len() > SORT_KEYS_MAX || !keys.iter().all(|key| is_attribute::<T>(key)) {
             return Err(invalid(
                 "sort_key",
@@ -189,7 +194,11 @@ impl<'a> Order<'a> {
     }
 }
 
-pub(super) async fn list<T: Operations>(call: Arc<Call>) -> Result<Answer> {
+pub(crate) async fn list<T: Operations>(call: Arc<Call<impl Api>>) -> Result<Answer> {
+    list_parts::<T>(call, None).await
+}
+
+pub(crate) async fn list_parts<T: Operations>(call: Arc<Call<impl Api>>, of: Option<Uuid>) -> Result<Answer> {
     let caller = caller(&call)?;
     let (filters, order, page) = (
         Filters::read::<T>(&call)?,
@@ -204,7 +213,7 @@ pub(super) async fn list<T: Operations>(call: Arc<Call>) -> Result<Answer> {
         // The list also works when nothing can be stored.
         add_default_group(&call, caller).await.ok();
     }
-    let state = call.service.current().await?;
+    let state = call.service.networking().current().await?;
     let visible = |id: Uuid| state.row(id).filter(|row| caller.sees(&state, row)).and_then(T::of);
     let marker = page.marker.map(|text| match text.parse().map(|id| (id, visible(id))) {
         Ok((id, Some(item))) => Ok(order.rank(id, &item.show(&state, caller))),
@@ -224,7 +233,8 @@ pub(super) async fn list<T: Operations>(call: Arc<Call>) -> Result<Answer> {
     // In the order of ids, only the page itself is examined.
     let is_by_id = order.0.is_empty() && !is_reverse;
     let mut found = Vec::new();
-    for id in filters.candidates(&state, caller, T::KIND) {
+    let parts = of.map(|of| state.ids(Key::Uses(of), T::KIND).collect());
+    for id in parts.unwrap_or_else(|| filters.candidates(&state, caller, T::KIND)) {
         let Some(item) = (!is_by_id || follows(&(Vec::new(), id)))
             .then_some(id)
             .and_then(visible)
@@ -262,7 +272,7 @@ pub(super) async fn list<T: Operations>(call: Arc<Call>) -> Result<Answer> {
     Ok(Answer::ok(document))
 }
 
-fn links(call: &Call, page: &[Uuid], [has_previous, has_next]: [bool; 2]) -> Vec<Value> {
+fn links(call: &Call<impl Api>, page: &[Uuid], [has_previous, has_next]: [bool; 2]) -> Vec<Value> {
     let link = |relation: &str, marker: &Uuid, suffix: &str| {
         let next = call.next(&marker.to_string());
         let (path, query) = next.split_once('?').unwrap_or_default();
@@ -281,7 +291,7 @@ fn links(call: &Call, page: &[Uuid], [has_previous, has_next]: [bool; 2]) -> Vec
 }
 
 /// Clients expect every project to have its default group, also one that an administrator has just created.
-async fn add_default_group(call: &Call, caller: Caller<'_>) -> Result {
+async fn add_default_group(call: &Call<impl Api>, caller: Caller<'_>) -> Result {
     let mut project = caller.project;
     if let Some(other) = call
         .filter("project_id")
@@ -290,6 +300,7 @@ async fn add_default_group(call: &Call, caller: Caller<'_>) -> Result {
     {
         let exists = call
             .service
+            .networking()
             .identity
             .directory()
             .project_meant(other)
@@ -298,7 +309,10 @@ async fn add_default_group(call: &Call, caller: Caller<'_>) -> Result {
         project = exists.then_some(other);
     }
     if let Some(project) = project {
-        call.service.settle(|draft| _ = draft.default_group(project)).await?;
+        call.service
+            .networking()
+            .settle(|draft| _ = draft.default_group(project))
+            .await?;
     }
     Ok(())
 }

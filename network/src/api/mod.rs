@@ -1,9 +1,9 @@
 //! The Network API v2.0: its endpoints, errors and authorization.
 
 mod discover;
-mod items;
-mod list;
-mod quotas;
+pub(crate) mod items;
+pub(crate) mod list;
+pub(crate) mod quotas;
 mod tags;
 
 use axum::response::Response;
@@ -17,7 +17,18 @@ use crate::rows::{FloatingIp, Group, Kind, Network, Port, Router, Row, Rule, Sub
 use crate::service::Networking;
 use crate::state::State;
 
-type Call = openstack::Call<Networking>;
+type Call<S = Networking> = openstack::Call<S>;
+
+/// A service whose resources are in the network state.
+pub(crate) trait Api: Service {
+    fn networking(&self) -> &Networking;
+}
+
+impl Api for Networking {
+    fn networking(&self) -> &Networking {
+        self
+    }
+}
 
 impl Service for Networking {
     const NAME: &'static str = "network";
@@ -84,6 +95,8 @@ openstack::routes! {
     DELETE "/v2.0/routers/{id}" NetworkWrite => items::delete::<Router>,
     PUT "/v2.0/routers/{id}/add_router_interface" NetworkWrite => items::add_interface,
     PUT "/v2.0/routers/{id}/remove_router_interface" NetworkWrite => items::remove_interface,
+    PUT "/v2.0/routers/{id}/add_extraroutes" NetworkWrite => items::change_routes::<true>,
+    PUT "/v2.0/routers/{id}/remove_extraroutes" NetworkWrite => items::change_routes::<false>,
 
     GET "/v2.0/floatingips" NetworkRead => list::list::<FloatingIp>,
     POST "/v2.0/floatingips" NetworkWrite => items::create::<FloatingIp>,
@@ -117,7 +130,7 @@ fn plural(kind: Kind) -> String {
 }
 
 /// Refuses a caller who may not do the endpoint's action even in their own project.
-fn caller(call: &Call) -> Result<Caller<'_>> {
+pub(crate) fn caller(call: &Call<impl Api>) -> Result<Caller<'_>> {
     let project = call.caller()?.project().map(|project| project.id.as_str());
     call.allow(&Target {
         project,
@@ -132,10 +145,14 @@ fn caller(call: &Call) -> Result<Caller<'_>> {
 }
 
 /// The resource in the path, if the caller may do the endpoint's action on it.
-fn named<'a>(call: &Call, state: &'a State, kind: Kind) -> Result<&'a Row> {
-    let (caller, id) = (caller(call)?, call.parameter("id"));
+fn named<'a>(call: &Call<impl Api>, state: &'a State, kind: Kind) -> Result<&'a Row> {
+    let (caller, id) = (
+        caller(call)?,
+        call.parameter(if kind == Kind::MemberPool { "pool_id" } else { "id" }),
+    );
     let row = id.parse().ok().and_then(|id| state.row(id));
     let row = row
+        .filter(|row| !matches!(row, Row::Member(member) if call.parameter("pool_id").parse() != Ok(member.pool)))
         .filter(|row| row.kind() == kind && caller.sees(state, row))
         .ok_or_else(|| not_found(kind, id))?;
     if call.action == Action::NetworkRead {
@@ -154,7 +171,7 @@ fn named<'a>(call: &Call, state: &'a State, kind: Kind) -> Result<&'a Row> {
 }
 
 /// Keeps the attributes that `fields` asks for.
-fn select(call: &Call, mut document: Value) -> Value {
+fn select(call: &Call<impl Api>, mut document: Value) -> Value {
     if let Some(object) = document
         .as_object_mut()
         .filter(|_| call.filters("fields").any(|name| !name.is_empty()))

@@ -8,7 +8,7 @@ use openstack::fields::value::boolean;
 use openstack::{Answer, Target};
 use serde_json::{Value, json};
 
-use super::Call;
+use super::{Api, Call};
 use crate::errors::{Result, invalid};
 use crate::resources::Neutron;
 use crate::rows::Kind;
@@ -19,11 +19,11 @@ const DEFAULTS: &str = "";
 /// Resources that cannot be created. Their limits are stored, because configurations written for other clouds set them.
 const UNSUPPORTED: [&str; 2] = ["rbac_policy", "subnetpool"];
 
-fn signed(limit: u64) -> i64 {
+pub(crate) fn signed(limit: u64) -> i64 {
     limit.try_into().unwrap_or(-1)
 }
 
-fn named_project(call: &Call) -> Result<&str> {
+pub(crate) fn named_project(call: &Call<impl Api>) -> Result<&str> {
     let project = call.parameter("project_id");
     call.allow(&Target::project(project))?;
     match openstack::form::is_id(project) {

@@ -1,9 +1,9 @@
 //! Neutron's errors for attributes, and the attributes that several resources have.
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
-use compute_protocol::Cidr;
+use compute_protocol::IpCidr;
 use openstack::Refusal;
 use openstack::fields::Wording;
 use openstack::fields::value::asks_for_nothing;
@@ -54,15 +54,27 @@ pub(crate) fn tags(tags: BTreeSet<String>) -> Result<BTreeSet<String>> {
     Ok(tags)
 }
 
-/// An IPv4 address or prefix. As in Neutron, host bits are cleared.
-pub(super) fn prefix(name: &str, text: &str) -> Result<Cidr> {
-    let (address, length) = text.split_once('/').unwrap_or((text, "32"));
-    let parts = address
-        .parse::<Ipv4Addr>()
+/// An address or prefix. As in Neutron, host bits are cleared.
+pub(crate) fn prefix(name: &str, text: &str) -> Result<IpCidr> {
+    let (address, length) = text
+        .split_once('/')
+        .map_or((text, None), |(address, length)| (address, Some(length)));
+    // nftables cannot read an IPv4-mapped address.
+    let address = address
+        .parse::<IpAddr>()
         .ok()
-        .zip(length.parse().ok().filter(|_| length.len() <= 2));
-    let cidr = parts.and_then(|(address, length)| Cidr::around(address, length));
-    cidr.ok_or_else(|| invalid(name, "it must be an IPv4 address or a prefix such as 10.0.0.0/24"))
+        .filter(|address| address.to_canonical() == *address);
+    let cidr = address.and_then(|address| match length {
+        None => Some(IpCidr::single(address)),
+        Some(length) => IpCidr::around(
+            address,
+            length
+                .parse()
+                .ok()
+                .filter(|_| length.len() <= 2 + usize::from(address.is_ipv6()))?,
+        ),
+    });
+    cidr.ok_or_else(|| invalid(name, "it must be an IP address or a prefix such as 10.0.0.0/24"))
 }
 
 /// Replaces a text if it is given.
@@ -74,7 +86,7 @@ pub(super) fn set_text(fields: &mut Fields, name: &str, target: &mut String) -> 
 }
 
 /// Accepts attributes of missing features only if they ask for nothing.
-pub(super) fn unsupported(fields: &mut Fields, names: &str) -> Result {
+pub(crate) fn unsupported(fields: &mut Fields, names: &str) -> Result {
     for name in names.split_whitespace() {
         let is_empty = match fields.optional(name)?.unwrap_or_default() {
             // Networks and routers are in every zone.
@@ -89,11 +101,13 @@ pub(super) fn unsupported(fields: &mut Fields, names: &str) -> Result {
 }
 
 impl Base {
-    pub(crate) fn set(&mut self, fields: &mut Fields, has_name: bool) -> Result {
-        if has_name {
+    pub(crate) fn set<T: super::Operations>(&mut self, fields: &mut Fields) -> Result {
+        if T::HAS_NAME {
             set_text(fields, "name", &mut self.name)?;
         }
-        if let Some(given) = fields.optional("tags")? {
+        if let Some(mut given) = fields.optional::<BTreeSet<String>>("tags")? {
+            // Kubernetes removes a load balancer's last tag this way.
+            given.retain(|tag| !(tag.is_empty() && T::KIND.is_octavias()));
             self.tags = tags(given)?;
         }
         set_text(fields, "description", &mut self.description)

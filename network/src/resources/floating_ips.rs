@@ -1,6 +1,6 @@
 //! Floating IPs.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 use openstack::Refusal;
 use serde_json::{Value, json};
@@ -10,27 +10,30 @@ use super::{Caller, Fields, Operations};
 use crate::addresses::WantedIp;
 use crate::draft::Draft;
 use crate::errors::{Result, conflict, invalid, typed};
-use crate::rows::{Association, Base, Device, FloatingIp, Key, Network, Port, Progress, Router, Subnet};
+use crate::rows::{Association, Base, Device, FloatingIp, Key, Member, Network, Port, Progress, Router, Subnet};
 use crate::state::State;
 
 impl FloatingIp {
-    fn associate(&self, state: &State, port: &Port, address: Option<Ipv4Addr>) -> Result<Association> {
+    fn associate(&self, state: &State, port: &Port, address: Option<IpAddr>) -> Result<Association> {
         if port.base.project != self.base.project {
             return Err(invalid(
                 "port_id",
                 "the port and the floating IP belong to different projects",
             ));
         }
-        if matches!(port.device, Device::Router(_) | Device::Dhcp) {
+        if matches!(port.device, Device::Router(_) | Device::Gateway(_) | Device::Dhcp) {
             return Err(invalid("port_id", "router and DHCP ports cannot have floating IPs"));
         }
+        let mut members = port.hosted().into_iter().flat_map(|at| state.using::<Member>(at.owner));
+        if members.any(|member| member.settings.address.ip() == self.address.ip_address) {
+            return Err(invalid("port_id", "the floating IP is a member of that load balancer"));
+        }
         let mut matching = port
-            .fixed_ips
-            .iter()
+            .ipv4()
             .filter(|ip| address.is_none_or(|address| address == ip.ip_address));
         let fixed = match (matching.next(), matching.next()) {
             (Some(fixed), None) => *fixed,
-            (None, _) => return Err(invalid("fixed_ip_address", "the port has no such fixed IP")),
+            (None, _) => return Err(invalid("fixed_ip_address", "the port has no such fixed IPv4 address")),
             _ => {
                 return Err(invalid(
                     "fixed_ip_address",
@@ -102,13 +105,17 @@ impl Operations for FloatingIp {
                 ));
             }
         }
-        let address = draft.choose_ip(network, wanted, &[])?;
+        let address = draft.choose_ip(network, wanted, &[], None)?;
+        if address.ip_address.is_ipv6() {
+            return Err(invalid("subnet_id", "a floating IP needs an IPv4 subnet"));
+        }
         Self {
             base,
             network,
             address,
             association: None,
             is_automatic: false,
+            holder: None,
             progress: Progress::default(),
         }
         .update(draft, caller, fields)

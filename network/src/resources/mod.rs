@@ -3,6 +3,7 @@
 mod caller;
 mod fields;
 mod floating_ips;
+mod gateways;
 mod groups;
 mod networks;
 mod ports;
@@ -14,7 +15,7 @@ use openstack::form::moment_seconds;
 use serde_json::{Value, json};
 
 pub(crate) use self::caller::Caller;
-pub(crate) use self::fields::{Fields, Neutron, check_text, tags};
+pub(crate) use self::fields::{Fields, Neutron, check_text, prefix, tags, unsupported};
 pub(crate) use self::groups::default_group_id;
 use crate::draft::Draft;
 use crate::errors::Result;
@@ -42,14 +43,16 @@ pub(crate) trait Operations: Resource {
     fn show(&self, state: &State, caller: Caller<'_>) -> Value {
         let (base, mut document) = (self.base(), self.attributes(state, caller));
         let name = Self::HAS_NAME.then(|| ("name", json!(base.name)));
+        // Octavia's times have no zone, and gophercloud refuses one.
+        let time = |ms| json!(moment_seconds(ms).trim_end_matches(|last| last == 'Z' && Self::KIND.is_octavias()));
         let shared = [
             ("id", json!(base.id)),
             ("project_id", json!(base.project)),
             ("tenant_id", json!(base.project)),
             ("description", json!(base.description)),
             ("tags", json!(base.tags)),
-            ("created_at", json!(moment_seconds(base.created_ms))),
-            ("updated_at", json!(moment_seconds(base.updated_ms))),
+            ("created_at", time(base.created_ms)),
+            ("updated_at", time(base.updated_ms)),
             ("revision_number", json!(base.revision)),
         ];
         for (name, value) in shared.into_iter().chain(name) {

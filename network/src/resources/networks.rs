@@ -154,8 +154,13 @@ impl Operations for Network {
         } else {
             OVERLAY_MTU.max(old.mtu)
         };
-        if !(*MTUS.start()..=largest).contains(&self.mtu) {
-            return Err(invalid("mtu", format!("it must be from {} to {largest}", MTUS.start())));
+        let least = if draft.using(id).any(Subnet::is_ipv6) {
+            super::subnets::IPV6_MTU_MIN
+        } else {
+            *MTUS.start()
+        };
+        if !(least..=largest).contains(&self.mtu) {
+            return Err(invalid("mtu", format!("it must be from {least} to {largest}")));
         }
         self.check_external(draft)?;
         if old.shared
@@ -179,7 +184,11 @@ impl Operations for Network {
             return Err(in_use(
                 Kind::Network,
                 id,
-                format!("it still has ports, such as {}", port.base.id),
+                // Clients search for these words.
+                format!(
+                    "There are one or more ports still in use on the network, such as {}",
+                    port.base.id
+                ),
             ));
         }
         if let Some(router) = draft.using::<Router>(id).next() {

@@ -118,6 +118,8 @@ impl Port {
             Device::Free { id, owner } => (id.clone(), owner.clone()),
             Device::Server(binding) => (binding.server.to_string(), "compute:nova".into()),
             Device::Router(router) => (router.to_string(), "network:router_interface".into()),
+            Device::Gateway(at) => (at.owner.to_string(), "network:router_gateway".into()),
+            Device::Balancer(at) => (format!("lb-{}", at.owner), "Octavia".into()),
             Device::Dhcp => (format!("dhcp-{}", self.network), "network:dhcp".into()),
         }
     }
@@ -140,7 +142,10 @@ impl Port {
     }
 
     fn host(&self) -> &str {
-        self.binding().map_or(&self.host_label, |binding| &binding.host)
+        match self.binding().is_some() || self.hosted().is_some() {
+            true => self.current_host().unwrap_or_default(),
+            false => &self.host_label,
+        }
     }
 
     fn set_host(&mut self, caller: Caller<'_>, fields: &mut Fields) -> Result {
@@ -165,7 +170,7 @@ impl Port {
         Ok(())
     }
 
-    fn set_mac(&mut self, state: &State, mac: Mac) -> Result {
+    fn set_mac(&mut self, state: &Draft, mac: Mac) -> Result {
         if self.binding().is_some() {
             return Err(conflict(
                 "PortBound",
@@ -179,24 +184,28 @@ impl Port {
             ));
         }
         self.mac = unicast("mac_address", mac)?;
+        for ip in &mut self.fixed_ips {
+            if let Some(subnet) = state
+                .get::<Subnet>(ip.subnet_id)
+                .filter(|subnet| subnet.automatic_address(mac).is_some())
+            {
+                *ip = state.choose_ip(self.network, WantedIp::within(subnet), &[], Some(mac))?;
+            }
+        }
         Ok(())
     }
 
     /// Keeps the present addresses that match. Returns whether the user chose a new one.
-    fn set_fixed_ips(&mut self, draft: &Draft, wanted: Vec<WantedIp>) -> Result<bool> {
+    pub(super) fn set_fixed_ips(&mut self, draft: &Draft, wanted: Vec<WantedIp>) -> Result<bool> {
         // Exact addresses come first, so that no other entry takes them.
         let mut wanted: Vec<_> = wanted.into_iter().enumerate().collect();
         wanted.sort_by_key(|(_, wanted)| wanted.ip_address.is_none());
         let (mut chosen, mut has_chosen) = (Vec::new(), false);
         for (_, wanted) in &wanted {
-            let matches = |ip: &&FixedIp| {
-                !chosen.contains(*ip)
-                    && wanted.subnet_id.is_none_or(|id| id == ip.subnet_id)
-                    && wanted.ip_address.is_none_or(|address| address == ip.ip_address)
-            };
+            let matches = |ip: &&FixedIp| !chosen.contains(*ip) && wanted.matches(**ip);
             let kept = self.fixed_ips.iter().find(matches).copied();
             has_chosen |= kept.is_none() && wanted.ip_address.is_some();
-            chosen.push(kept.map_or_else(|| draft.choose_ip(self.network, *wanted, &chosen), Ok)?);
+            chosen.push(kept.map_or_else(|| draft.choose_ip(self.network, *wanted, &chosen, Some(self.mac)), Ok)?);
         }
         let is_dropped = |ip: &&FloatingIp| ip.association.is_some_and(|with| !chosen.contains(&with.fixed));
         if let Some(ip) = draft.floating_ips(self.base.id).find(is_dropped) {
@@ -255,7 +264,9 @@ impl Port {
 
     /// Why only the service may change or delete this port.
     fn service_use(&self) -> Option<openstack::Refusal> {
-        let remedy = match self.device {
+        let remedy = match &self.device {
+            Device::Gateway(at) => format!("the gateway of router {}; change the router", at.owner),
+            Device::Balancer(at) => format!("load balancer {}; change that", at.owner),
             Device::Router(router) => format!("router {router}; remove it from the router"),
             Device::Dhcp => "the DHCP server; disable DHCP on the subnet".to_owned(),
             _ => return None,
@@ -293,9 +304,15 @@ impl Operations for Port {
         self.set_device(fields)?;
         let mac = fields.optional("mac_address")?.filter(|mac| *mac != old.mac);
         mac.map(|mac| self.set_mac(draft, mac)).transpose()?;
-        let any = (is_new && draft.has::<Subnet>(Key::Uses(self.network))).then(|| vec![WantedIp::default()]);
-        let wanted = fields.list("fixed_ips", FIXED_IPS_MAX)?.or(any);
+        let wanted = fields.list("fixed_ips", FIXED_IPS_MAX)?;
+        if is_new && wanted.is_none() {
+            self.fixed_ips = draft.default_ips(&self)?;
+        }
+        let gets_addresses = wanted.as_ref().map_or(is_new, |wanted| !wanted.is_empty());
         let has_chosen = wanted.map_or(Ok(false), |wanted| self.set_fixed_ips(draft, wanted))?;
+        if gets_addresses && self.service_use().is_none() {
+            draft.add_automatic_ips(&mut self)?;
+        }
         fields
             .list("allowed_address_pairs", PAIRS_MAX)?
             .map(|pairs| self.set_pairs(pairs))

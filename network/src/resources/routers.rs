@@ -1,22 +1,30 @@
 //! Routers, their interfaces and their gateways.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use compute_protocol::plan::Route;
 use openstack::Refusal;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::fields::unsupported;
-use super::{Caller, Fields, Operations};
-use crate::addresses::WantedIp;
+use super::{Caller, Fields, Operations, gateways};
+use crate::addresses::{WantedIp, reserved};
 use crate::draft::Draft;
 use crate::errors::{Result, bad_request, conflict, in_use, invalid, not_found, typed};
-use crate::rows::{Base, Device, FloatingIp, Gateway, Key, Kind, Network, Port, Router, Subnet};
+use crate::rows::{Base, Device, FloatingIp, Gateway, Key, Kind, Network, Pool, Port, Router, Subnet};
 use crate::state::State;
 
 const INTERFACES_MAX: usize = 100;
+/// Kubernetes adds one for each node.
+const ROUTES_MAX: usize = 500;
+/// One destination's next hops must fit into one `ip route` command.
+const NEXT_HOPS_MAX: usize = 16;
 const GATEWAY: &str = "external_gateway_info";
 
 impl State {
-    fn routed_subnets(&self, router: Uuid) -> impl Iterator<Item = &Subnet> {
+    pub(crate) fn routed_subnets(&self, router: Uuid) -> impl Iterator<Item = &Subnet> {
         self.using::<Port>(router)
             .flat_map(|port| &port.fixed_ips)
             .filter_map(|ip| self.get(ip.subnet_id))
@@ -65,11 +73,11 @@ impl Draft {
             ip_address: subnet.gateway,
         };
         let mut port = self.new_port(self.base(&router.base.project, ""), subnet.network);
-        port.fixed_ips = vec![self.choose_ip(subnet.network, wanted, &[])?];
+        port.fixed_ips = vec![self.choose_ip(subnet.network, wanted, &[], None)?];
         Ok(self.connect(router, port))
     }
 
-    fn connect_port(&mut self, router: &Router, caller: Caller<'_>, port: Port) -> Result<Port> {
+    fn connect_port(&mut self, router: &Router, caller: Caller<'_>, mut port: Port) -> Result<Port> {
         if !port.device_names().0.is_empty() || self.has::<FloatingIp>(Key::Uses(port.base.id)) {
             return Err(in_use(
                 Kind::Port,
@@ -77,6 +85,10 @@ impl Draft {
                 "it belongs to another device or has a floating IP",
             ));
         }
+        // The port got these without asking.
+        let first = port.fixed_ips.first().copied();
+        port.fixed_ips
+            .retain(|ip| Some(*ip) == first || !self.get(ip.subnet_id).is_some_and(Subnet::is_automatic));
         let [ip] = port.fixed_ips[..] else {
             return Err(invalid("port_id", "a router's port needs exactly one fixed IP"));
         };
@@ -99,7 +111,7 @@ impl Draft {
 
 impl Router {
     pub(crate) fn add_interface(&self, draft: &mut Draft, caller: Caller<'_>, fields: &mut Fields) -> Result<Port> {
-        match (fields.optional("subnet_id")?, fields.optional("port_id")?) {
+        let port = match (fields.optional("subnet_id")?, fields.optional("port_id")?) {
             (Some(subnet), None) => {
                 let subnet: Subnet = caller.get(draft, subnet)?;
                 caller.require_owner(&subnet.base, "connect a router to this subnet")?;
@@ -110,7 +122,8 @@ impl Router {
                 draft.connect_port(self, caller, port)
             }
             _ => Err(bad_request("BadRequest", "Specify either subnet_id or port_id.")),
-        }
+        }?;
+        self.set_gateway_port(draft, caller, None).map(|()| port)
     }
 
     pub(crate) fn remove_interface(&self, draft: &mut Draft, _: Caller<'_>, fields: &mut Fields) -> Result<Port> {
@@ -138,13 +151,83 @@ impl Router {
         }
         draft.touch(id);
         draft.remove(found.base.id);
+        if let Some(route) = self.routes.iter().find(|route| !self.reaches(draft, route.nexthop)) {
+            return Err(conflict(
+                "RouterInterfaceInUseByRoute",
+                format!(
+                    "The route to {} needs this interface; remove the route first.",
+                    route.destination
+                ),
+            ));
+        }
         Ok(found)
     }
 
-    fn read_gateway(&self, state: &State, caller: Caller<'_>, info: &Value) -> Result<Option<Gateway>> {
-        let mut fields = Fields::of(GATEWAY, info)?;
+    fn reaches(&self, state: &State, nexthop: IpAddr) -> bool {
+        let is_neighbour = |ip: &crate::rows::FixedIp| {
+            ip.ip_address != nexthop
+                && state
+                    .get::<Subnet>(ip.subnet_id)
+                    .is_some_and(|subnet| Pool::hosts(subnet.cidr).contains(nexthop))
+        };
+        state
+            .using::<Port>(self.base.id)
+            .flat_map(|port| &port.fixed_ips)
+            .any(is_neighbour)
+    }
+
+    fn check_routes(&self, state: &State) -> Result {
+        if self.routes.len() > ROUTES_MAX || BTreeSet::from_iter(&self.routes).len() < self.routes.len() {
+            return Err(invalid(
+                "routes",
+                format!("there can be at most {ROUTES_MAX}, and none twice"),
+            ));
+        }
+        let subnets = Vec::from_iter(state.routed_subnets(self.base.id).map(|subnet| subnet.cidr));
+        for &Route { destination, nexthop } in &self.routes {
+            let why = if destination.network().is_ipv4() != nexthop.is_ipv4() || !self.reaches(state, nexthop) {
+                "its next hop must be another address of that IP version in one of the router's subnets".into()
+            } else if reserved(destination).is_some_and(|range| range.prefix() <= destination.prefix()) {
+                "that range is reserved".into()
+            } else if nexthop.is_ipv6()
+                && subnets
+                    .iter()
+                    .any(|own| own.overlaps(destination) && own.prefix() < destination.prefix())
+            {
+                // Linux before 7.0 would then refuse the next hops in that range.
+                "it is a part of one of the router's subnets".into()
+            } else if self
+                .routes
+                .iter()
+                .filter(|route| route.destination == destination)
+                .count()
+                > NEXT_HOPS_MAX
+            {
+                format!("it can have at most {NEXT_HOPS_MAX} next hops")
+            } else {
+                continue;
+            };
+            return Err(bad_request(
+                "InvalidRoutes",
+                format!("The route to {destination} is invalid: {why}."),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Adds or removes routes, whether or not it has them.
+    pub(crate) fn change_routes(mut self, draft: &mut Draft, fields: &mut Fields, adds: bool) -> Result {
+        let given = BTreeSet::<Route<IpAddr>>::from_iter(fields.list("routes", ROUTES_MAX)?.unwrap_or_default());
+        self.routes.retain(|route| !given.contains(route));
+        self.routes.extend(given.into_iter().filter(|_| adds));
+        self.check_routes(draft)?;
+        draft.put(self);
+        Ok(())
+    }
+
+    fn read_gateway(&self, state: &State, caller: Caller<'_>, mut fields: Fields) -> Result<Option<Gateway>> {
         let (network, snat) = (fields.optional("network_id")?, fields.scalar("enable_snat")?);
-        unsupported(&mut fields, "external_fixed_ips qos_policy_id")?;
+        unsupported(&mut fields, "qos_policy_id")?;
         fields.finish()?;
         let Some(network) = network else {
             return snat.map_or(Ok(None), |_| Err(invalid(GATEWAY, "enable_snat needs a network_id")));
@@ -175,6 +258,7 @@ impl Operations for Router {
             base,
             up: true,
             gateway: None,
+            routes: Vec::new(),
         }
         .update(draft, caller, fields)
     }
@@ -182,9 +266,19 @@ impl Operations for Router {
     fn update(mut self, draft: &mut Draft, caller: Caller<'_>, fields: &mut Fields) -> Result {
         fields.set("admin_state_up", &mut self.up)?;
         fields.constant("distributed", true)?;
-        unsupported(fields, "routes ha availability_zone_hints flavor_id")?;
+        unsupported(fields, "ha availability_zone_hints flavor_id")?;
+        if let Some(routes) = fields.list("routes", ROUTES_MAX)? {
+            self.routes = routes;
+            self.check_routes(draft)?;
+        }
         if let Some(info) = fields.nullable::<Value>(GATEWAY)? {
-            self.gateway = info.map_or(Ok(None), |info| self.read_gateway(draft, caller, &info))?;
+            let mut info = Fields::of(GATEWAY, &info.unwrap_or_else(|| json!({})))?;
+            let wanted = info.list(gateways::FIELD, 2)?;
+            self.gateway = self.read_gateway(draft, caller, info)?;
+            if self.gateway.is_none() && wanted.as_ref().is_some_and(|wanted| !wanted.is_empty()) {
+                return Err(invalid(gateways::FIELD, "it needs a network_id"));
+            }
+            self.set_gateway_port(draft, caller, wanted)?;
         }
         let network = self.gateway.map(|gateway| gateway.network);
         if let Some(ip) = draft.floating_ips(self.base.id).find(|ip| Some(ip.network) != network) {
@@ -198,7 +292,7 @@ impl Operations for Router {
         Ok(())
     }
 
-    fn delete(self, draft: &mut Draft, _: Caller<'_>) -> Result {
+    fn delete(self, draft: &mut Draft, caller: Caller<'_>) -> Result {
         if let Some(subnet) = draft.routed_subnets(self.base.id).next() {
             return Err(in_use(
                 Kind::Router,
@@ -207,19 +301,19 @@ impl Operations for Router {
             ));
         }
         draft.remove(self.base.id);
-        Ok(())
+        Self { gateway: None, ..self }.set_gateway_port(draft, caller, None)
     }
 
-    fn attributes(&self, _: &State, _: Caller<'_>) -> Value {
-        let gateway =
-            |Gateway { network, snat }| json!({ "network_id": network, "enable_snat": snat, "external_fixed_ips": [] });
+    fn attributes(&self, state: &State, _: Caller<'_>) -> Value {
+        let ips = state.gateway_port(self.base.id).map_or(&[][..], |port| &port.fixed_ips);
+        let gateway = |Gateway { network, snat }| json!({ "network_id": network, "enable_snat": snat, "external_fixed_ips": ips });
         json!({
             "status": "ACTIVE",
             "admin_state_up": self.up,
             GATEWAY: self.gateway.map(gateway),
             "distributed": true,
             "ha": false,
-            "routes": [],
+            "routes": self.routes,
             "availability_zones": [],
             "availability_zone_hints": [],
         })

@@ -118,7 +118,9 @@ fn remote_group(fields: &mut Fields) -> Result<Option<Uuid>> {
 /// The prefix as it is shown, and what it means for IPv4.
 fn remote_prefix(text: &str, ipv6: bool) -> Result<(String, Remote)> {
     if !ipv6 {
-        let cidr = prefix(PREFIX, text)?;
+        let cidr = prefix(PREFIX, text)?
+            .convert()
+            .ok_or_else(|| invalid(PREFIX, "an IPv6 prefix needs the ethertype IPv6"))?;
         let remote = if cidr.prefix() == 0 {
             Remote::Any
         } else {

@@ -1,31 +1,29 @@
 //! Subnets and their DHCP ports.
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
-use compute_protocol::Cidr;
+use compute_protocol::plan::AddressMode;
+use compute_protocol::{Address, IpCidr};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::fields::{prefix, unsupported};
 use super::{Caller, Fields, Operations};
+use crate::addresses::{WantedIp, reserved};
 use crate::draft::Draft;
 use crate::errors::{Result, bad_request, conflict, in_use, invalid};
 use crate::rows::{Base, Device, FixedIp, FloatingIp, Key, Kind, Network, Pool, Port, Subnet, derived_id};
 use crate::state::State;
 
 const SUBNETS_PER_NETWORK_MAX: usize = 100;
+/// Each one changes every port.
+const AUTOMATIC_MAX: usize = 4;
 const POOLS_MAX: usize = 64;
 /// Neutron's defaults. The routes must fit into one DHCP option.
 const NAME_SERVERS_MAX: usize = 5;
 const ROUTES_MAX: usize = 20;
-/// This network, loopback, link-local (with the metadata service), multicast and reserved.
-const RESERVED: [([u8; 4], u8); 4] = [
-    ([0; 4], 8),
-    ([127, 0, 0, 0], 8),
-    ([169, 254, 0, 0], 16),
-    ([224, 0, 0, 0], 3),
-];
+pub(super) const IPV6_MTU_MIN: u16 = 1280;
 
 fn dhcp_port(subnet: Uuid) -> Uuid {
     derived_id("dhcp", subnet)
@@ -55,15 +53,16 @@ impl Draft {
     }
 }
 
-fn cidr(state: &State, network: Uuid, text: &str) -> Result<Cidr> {
+fn cidr(state: &State, network: Uuid, text: &str) -> Result<IpCidr> {
     let cidr = prefix("cidr", text)?;
-    if !(8..=30).contains(&cidr.prefix()) {
-        return Err(invalid("cidr", "its prefix length must be from 8 to 30"));
+    let longest = cidr.network().width() - 2;
+    if !(8..=longest).contains(&cidr.prefix()) {
+        return Err(invalid(
+            "cidr",
+            format!("its prefix length must be from 8 to {longest}"),
+        ));
     }
-    let mut reserved = RESERVED
-        .into_iter()
-        .filter_map(|(first, length)| Cidr::around(first.into(), length));
-    if let Some(range) = reserved.find(|range| range.overlaps(cidr)) {
+    if let Some(range) = reserved(cidr) {
         return Err(invalid("cidr", format!("it overlaps the reserved range {range}")));
     }
     let others = state.subnets(network);
@@ -83,13 +82,28 @@ fn cidr(state: &State, network: Uuid, text: &str) -> Result<Cidr> {
     }
 }
 
-fn gateway(cidr: Cidr, fields: &mut Fields) -> Result<Option<Option<Ipv4Addr>>> {
+fn gateway(cidr: IpCidr, fields: &mut Fields) -> Result<Option<Option<IpAddr>>> {
     match fields.nullable("gateway_ip")? {
+        Some(Some(IpAddr::V6(ip)))
+            if cidr.network().is_ipv6() && (ip.is_unicast_link_local() || cidr.network() == ip) =>
+        {
+            Ok(Some(Some(ip.into())))
+        }
         Some(Some(ip)) if !Pool::hosts(cidr).contains(ip) => {
             Err(invalid("gateway_ip", format!("{ip} is not a host address in {cidr}")))
         }
         gateway => Ok(gateway),
     }
+}
+
+fn mode(fields: &mut Fields, name: &str) -> Result<Option<AddressMode>> {
+    let given = fields
+        .optional(name)?
+        .filter(|value| !openstack::fields::value::asks_for_nothing(value));
+    given
+        .map(serde_json::from_value)
+        .transpose()
+        .map_err(|_| invalid(name, "it must be slaac, dhcpv6-stateless or dhcpv6-stateful"))
 }
 
 fn distinct<T: Ord>(name: &str, list: &[T]) -> Result {
@@ -133,6 +147,40 @@ impl Subnet {
         Ok(())
     }
 
+    fn check_version(&self, has_dhcp: bool) -> Result {
+        let is_other = |address: IpAddr| address.is_ipv6() != self.is_ipv6();
+        let (has_mode, length) = (self.address_mode.or(self.ra_mode).is_some(), self.cidr.prefix());
+        let (field, why) = if self.name_servers.iter().copied().any(is_other) {
+            ("dns_nameservers", "they must have the subnet's IP version")
+        } else if self
+            .routes
+            .iter()
+            .any(|route| is_other(route.nexthop) || is_other(route.destination.network()))
+        {
+            ("host_routes", "they must have the subnet's IP version")
+        } else if has_mode && !(self.is_ipv6() && has_dhcp) {
+            ("ipv6_address_mode", "a mode needs IPv6 and enable_dhcp")
+        } else if self.ra_mode.is_some_and(|mode| mode != self.mode()) {
+            ("ipv6_ra_mode", "it must equal ipv6_address_mode")
+        } else if self.is_automatic() && length != 64 {
+            ("cidr", "SLAAC needs a /64")
+        } else if self.is_ipv6() && has_dhcp && length < 64 {
+            ("cidr", "DHCPv6 needs a /64 or a smaller subnet")
+        } else {
+            return Ok(());
+        };
+        Err(invalid(field, why))
+    }
+
+    /// The ports that get and lose an address with this subnet, because their guests take one anyway.
+    fn automatic_ports(&self, state: &State) -> Vec<Port> {
+        let ports = state.using::<Port>(self.network).take_while(|_| self.is_automatic());
+        ports
+            .filter(|port| matches!(port.device, Device::Server(_) | Device::Free { .. }))
+            .cloned()
+            .collect()
+    }
+
     /// Takes the attributes that are read alike for new and existing subnets.
     fn finish(mut self, draft: &mut Draft, fields: &mut Fields, mut has_dhcp: bool) -> Result {
         let id = self.base.id;
@@ -145,13 +193,15 @@ impl Subnet {
         distinct("dns_nameservers", &self.name_servers)?;
         distinct("host_routes", &self.routes)?;
         self.check_pools()?;
+        self.check_version(has_dhcp)?;
         self.dhcp = self.dhcp.filter(|ip| has_dhcp && Some(*ip) != self.gateway);
         if has_dhcp && self.dhcp.is_none() {
             draft.remove(dhcp_port(id));
             let free = self
                 .pools
                 .iter()
-                .flat_map(|pool| pool.start..=pool.end)
+                .flat_map(|pool| pool.start.number()..=pool.end.number())
+                .map(|number| self.cidr.network().with_number(number))
                 .find(|ip| !draft.is_allocated(id, *ip));
             let message = "The allocation pools have no free address for the DHCP server.";
             self.dhcp = Some(free.ok_or_else(|| conflict("IpAddressGenerationFailure", message))?);
@@ -168,12 +218,19 @@ impl Operations for Subnet {
     fn create(draft: &mut Draft, caller: Caller<'_>, base: Base, fields: &mut Fields) -> Result {
         let network: Network = caller.get(draft, fields.required("network_id")?)?;
         caller.require_owner(&network.base, "add a subnet to this network")?;
-        fields.constant("ip_version", 4)?;
-        unsupported(
-            fields,
-            "ipv6_address_mode ipv6_ra_mode subnetpool_id use_default_subnetpool prefixlen",
-        )?;
+
+        unsupported(fields, "subnetpool_id use_default_subnetpool prefixlen")?;
         let cidr = cidr(draft, network.base.id, &fields.required::<String>("cidr")?)?;
+        let version = if cidr.network().is_ipv6() { 6 } else { 4 };
+        if fields.scalar("ip_version")?.unwrap_or(4) != version {
+            return Err(invalid("ip_version", format!("it must be {version} for {cidr}")));
+        }
+        if version == 6 && network.mtu < IPV6_MTU_MIN {
+            return Err(conflict(
+                "NetworkMTUSubnetConflict",
+                format!("IPv6 needs a network with an MTU of at least {IPV6_MTU_MIN}."),
+            ));
+        }
         let hosts = Pool::hosts(cidr);
         let gateway = gateway(cidr, fields)?.unwrap_or(Some(hosts.start));
         let pools = fields
@@ -184,12 +241,35 @@ impl Operations for Subnet {
             network: network.base.id,
             cidr,
             gateway,
-            pools: pools.unwrap_or_else(|| gateway.map_or(vec![hosts], |gateway| hosts.without(gateway))),
+            pools: pools.unwrap_or_else(|| {
+                gateway
+                    .filter(|gateway| hosts.contains(*gateway))
+                    .map_or(vec![hosts], |gateway| hosts.without(gateway))
+            }),
             dhcp: None,
             name_servers: Vec::new(),
             routes: Vec::new(),
+            address_mode: mode(fields, "ipv6_address_mode")?,
+            ra_mode: mode(fields, "ipv6_ra_mode")?,
         };
-        subnet.finish(draft, fields, true)
+        subnet.clone().finish(draft, fields, true)?;
+        if draft
+            .using::<Self>(subnet.network)
+            .filter(|subnet| subnet.is_automatic())
+            .count()
+            > AUTOMATIC_MAX
+        {
+            return Err(invalid(
+                "network_id",
+                format!("a network can have at most {AUTOMATIC_MAX} subnets with SLAAC"),
+            ));
+        }
+        for mut port in subnet.automatic_ports(draft) {
+            port.fixed_ips
+                .push(draft.choose_ip(port.network, WantedIp::within(&subnet), &[], Some(port.mac))?);
+            draft.put_port(port);
+        }
+        Ok(())
     }
 
     fn update(mut self, draft: &mut Draft, _: Caller<'_>, fields: &mut Fields) -> Result {
@@ -211,6 +291,12 @@ impl Operations for Subnet {
     fn delete(self, draft: &mut Draft, _: Caller<'_>) -> Result {
         let id = self.base.id;
         draft.remove(dhcp_port(id));
+        for mut port in self.automatic_ports(draft) {
+            port.fixed_ips.retain(|ip| ip.subnet_id != id);
+            if port.check().is_ok() {
+                draft.put_port(port);
+            }
+        }
         if let Some(port) = draft.using::<Port>(id).next() {
             let user = port
                 .router()
@@ -230,7 +316,7 @@ impl Operations for Subnet {
         json!({
             "network_id": self.network,
             "cidr": self.cidr,
-            "ip_version": 4,
+            "ip_version": if self.is_ipv6() { 6 } else { 4 },
             "gateway_ip": self.gateway,
             "allocation_pools": self.pools,
             "enable_dhcp": self.dhcp.is_some(),
@@ -238,8 +324,8 @@ impl Operations for Subnet {
             "host_routes": self.routes,
             "shared": network.map(|network| network.shared),
             "router:external": network.map(|network| network.external),
-            "ipv6_address_mode": null,
-            "ipv6_ra_mode": null,
+            "ipv6_address_mode": self.address_mode,
+            "ipv6_ra_mode": self.ra_mode,
             "subnetpool_id": null,
             "service_types": [],
             "dns_publish_fixed_ip": false,

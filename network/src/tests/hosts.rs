@@ -15,15 +15,15 @@ use uuid::Uuid;
 use super::Client;
 use crate::Nic;
 
-struct Host {
+pub(super) struct Host {
     name: String,
-    request: Request,
-    plan: Plan,
+    pub(super) request: Request,
+    pub(super) plan: Plan,
 }
 
 impl Host {
     /// A host with one VM.
-    async fn new(client: &Client, number: u8, project: &str, nic: Nic) -> Self {
+    pub(super) async fn new(client: &Client, number: u8, project: &str, nic: Nic) -> Self {
         let name = format!("h{number}");
         let (mut transaction, mut changes) = (client.service.begin().await.unwrap(), Changes::default());
         changes.put(
@@ -51,8 +51,16 @@ impl Host {
         host
     }
 
+    pub(super) async fn upgrade(&mut self, client: &Client) {
+        use compute_protocol::{balancer, plan};
+        self.request.features = [balancer::FEATURE, plan::IPV6_FEATURE, plan::ROUTING_FEATURE]
+            .map(String::from)
+            .into();
+        self.poll(client).await;
+    }
+
     /// Whether a new plan came.
-    async fn poll(&mut self, client: &Client) -> bool {
+    pub(super) async fn poll(&mut self, client: &Client) -> bool {
         let response = client.service.poll(&self.name, &self.request).await.unwrap();
         self.request.digest = response.digest;
         response.plan.map(|plan| self.plan = plan).is_some()

@@ -1,11 +1,13 @@
 //! The service over a cluster in memory, through its HTTP API.
 
+mod balancers;
 mod hosts;
 mod leftovers;
 mod lists;
 mod processes;
 mod resources;
 mod rights;
+mod routing;
 
 use std::sync::Arc;
 
@@ -26,6 +28,7 @@ use crate::Networking;
 struct Client {
     service: Arc<Networking>,
     router: axum::Router,
+    octavia: axum::Router,
     token: String,
 }
 
@@ -54,6 +57,7 @@ impl Client {
             running: tokio_util::task::TaskTracker::new(),
         };
         Self {
+            octavia: openstack::router(Arc::new(crate::Balancing::new(service.clone())), kit.clone()),
             router: openstack::router(service.clone(), kit),
             service,
             token: callers.owner,
@@ -90,8 +94,12 @@ impl Client {
         {
             request = request.header(name, *value);
         }
-        let response = self
-            .router
+        let router = if words[1].starts_with("lbaas/") {
+            &self.octavia
+        } else {
+            &self.router
+        };
+        let response = router
             .clone()
             .oneshot(request.body(Body::from(body.to_string())).unwrap())
             .await

@@ -92,7 +92,7 @@ async fn a_router_has_disjoint_subnets_and_a_floating_ip_needs_one() {
         400 BadRequest PUT routers/$router/add_router_interface {"subnet_id": "$subnet"}
         404 RouterInterfaceNotFoundForSubnet PUT routers/$router/remove_router_interface {"subnet_id": "$overlap"}
         400 InvalidInput PUT routers/$router {"external_gateway_info": {"network_id": "$second"}}
-        400 InvalidInput PUT routers/$router {"routes": [{"destination": "10.9.0.0/24", "nexthop": "10.0.0.5"}]}
+        400 InvalidRoutes PUT routers/$router {"routes": [{"destination": "10.9.0.0/24", "nexthop": "10.8.0.5"}]}
         201 $alone POST ports {"network_id": "$second"}
         404 ExternalGatewayForFloatingIPNotFound PUT floatingips/$ip {"port_id": "$alone"}
         409 FloatingIPPortAlreadyAssociated POST floatingips {"floating_network_id": "$public", "port_id": "$port"}
@@ -232,7 +232,6 @@ async fn con_3_missing_features_are_refused() {
         404 HTTPNotFound POST trunks
         404 HTTPNotFound POST rbac-policies
         404 HTTPNotFound POST qos/policies
-        404 HTTPNotFound POST lbaas/loadbalancers
         404 HTTPNotFound POST floatingips/$ip/port_forwardings
         501 HTTPNotImplemented POST subnetpools";
     client.run(&mut client.topology().await, table).await;

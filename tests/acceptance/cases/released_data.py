@@ -35,7 +35,7 @@ def opened(world: Any, release: str, archive: Path) -> int:
             assert contents.catalog_url(cluster, "network") == cluster.info["network"]["endpoint"]
             assert contents.catalog_url(cluster, "volumev3").startswith(cluster.info["volume"]["endpoint"] + "/v3/")
         console = Console(cluster.info["console"]["url"], cluster.info["keystone"]["password"])
-        assert {"s3", "image", "compute", "network", "volume"} <= set(console.session["services"]), console.session
+        assert {"s3", "image", "compute", "network", "volume", "load-balancer"} <= set(console.session["services"]), console.session
         assert console.session["ec2_url"] == cluster.info["ec2"]["endpoint"], console.session
         if not kept:
             return contents.check(cluster)

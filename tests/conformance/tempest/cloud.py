@@ -37,7 +37,7 @@ FEATURES = {
         "stable_rescue": True,
         "vnc_console": True,
     },
-    "network-feature-enabled": {"ipv6": False, "port_security": True},
+    "network-feature-enabled": {"ipv6": True, "ipv6_subnet_attributes": True, "port_security": True},
     "volume-feature-enabled": {"backup": False, "extend_attached_volume": True},
 }
 MOVES = ("cold_migration", "live_migration", "shelve", "shelve_migrate", "live_migrate_back_and_forth")

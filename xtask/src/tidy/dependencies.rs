@@ -246,6 +246,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "proxy",
             "glance",
             "compute",
+            "network",
             "volume",
             "kms",
             "halo-cli",

@@ -153,7 +153,8 @@ impl Worker {
             Change::Disconnect(nic) => self.drive(move |driver| driver.set_link(id, &nic, false)).await?,
             Change::Unplug(nic) => self.drive(move |driver| driver.unplug(id, &nic)).await?,
             Change::Connect(port, nic) => {
-                blocking(move || networks.attach(id, port.id)).await.map_err(later)?;
+                let wish = Arc::clone(&self.wish.borrow());
+                blocking(move || networks.attach(&wish, port.id)).await.map_err(later)?;
                 self.drive(move |driver| driver.set_link(id, &nic, true)).await?;
             }
             Change::Plug(port) => {

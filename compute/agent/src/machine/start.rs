@@ -139,7 +139,7 @@ impl Worker {
             for nic in host.driver.nics(wish.id).map_err(refused)? {
                 let port = wish.ports.iter().find(|port| nics::serves(&nic, port));
                 if let Some(port) = port {
-                    host.networks.attach(wish.id, port.id).map_err(no_network)?;
+                    host.networks.attach(&wish, port.id).map_err(no_network)?;
                 }
                 host.driver.set_link(wish.id, &nic, port.is_some()).map_err(refused)?;
             }

@@ -5,13 +5,14 @@
 
 use std::net::Ipv4Addr;
 
-use compute_protocol::Machine;
-use compute_protocol::plan::{Network, Plan, Port, Subnet};
+use compute_protocol::plan::{AddressMode, Ipv6Subnet, Network, Plan, Port, Subnet};
+use compute_protocol::{Address, Machine};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 pub(crate) fn network_data(machine: &Machine, plan: &Plan) -> Value {
     let (mut links, mut networks, mut services) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut routed, mut has_default) = (Vec::new(), false);
+    let (mut ipv4, mut ipv6) = (Routed(Vec::new()), Routed(Vec::new()));
     for port in super::ports(machine, plan) {
         let Some(network) = plan.networks.iter().find(|network| network.id == port.network) else {
             continue;
@@ -20,39 +21,62 @@ pub(crate) fn network_data(machine: &Machine, plan: &Plan) -> Value {
         links.push(json!({
             "id": link, "type": "phy", "ethernet_mac_address": port.mac, "vif_id": port.id, "mtu": network.mtu,
         }));
+        let first = networks.len();
         for (index, (address, subnet)) in addresses(port, network).into_iter().enumerate() {
-            let dns: Vec<Value> = subnet
-                .name_servers
-                .iter()
-                // As in Neutron, 0.0.0.0 means none.
-                .filter(|server| !server.is_unspecified())
-                .map(|server| json!({"type": "dns", "address": server}))
-                .collect();
-            let mut entry = if index == 0 && subnet.dhcp.is_some() {
+            let entry = ipv4.entry("ipv4", address, subnet, &mut services);
+            networks.push(if index == 0 && subnet.dhcp.is_some() {
                 json!({"type": "ipv4_dhcp"})
             } else {
-                let routes = if routed.contains(&subnet) {
-                    Vec::new()
-                } else {
-                    routes(subnet, has_default)
-                };
-                let netmask = subnet.cidr.netmask();
-                json!({"type": "ipv4", "ip_address": address, "netmask": netmask, "routes": routes, "services": dns})
+                entry
+            });
+        }
+        let mut has_lease = false;
+        for &address in &port.ipv6 {
+            let Some(Ipv6Subnet { subnet, mode, .. }) = network
+                .ipv6_subnets
+                .iter()
+                .find(|one| one.subnet.cidr.contains(address))
+            else {
+                continue;
             };
-            entry["id"] = json!(format!("network{}", networks.len()));
+            let entry = ipv6.entry("ipv6", address, subnet, &mut services);
+            let kind = subnet.dhcp.and_then(|_| match mode {
+                AddressMode::Slaac => Some("ipv6_slaac"),
+                AddressMode::Stateless => Some("ipv6_dhcpv6-stateless"),
+                AddressMode::Stateful => (!std::mem::replace(&mut has_lease, true)).then_some("ipv6_dhcpv6-stateful"),
+            });
+            networks.push(kind.map_or(entry, |kind| json!({"type": kind, "routes": routes(subnet, true)})));
+        }
+        for (number, entry) in networks.iter_mut().enumerate().skip(first) {
+            entry["id"] = json!(format!("network{number}"));
             entry["link"] = json!(link);
             entry["network_id"] = json!(network.id);
-            networks.push(entry);
-            routed.push(subnet);
-            has_default |= default_route(subnet).is_some();
-            for service in dns {
-                if !services.contains(&service) {
-                    services.push(service);
-                }
-            }
         }
     }
     json!({"links": links, "networks": networks, "services": services})
+}
+
+/// The subnets of one family's earlier addresses.
+struct Routed<'a, A: Address>(Vec<&'a Subnet<A>>);
+
+impl<'a, A: Address + Serialize> Routed<'a, A> {
+    /// The static form of an address. Its DNS servers are added to `services`.
+    fn entry(&mut self, kind: &str, address: A, subnet: &'a Subnet<A>, services: &mut Vec<Value>) -> Value {
+        // As in Neutron, 0.0.0.0 means none.
+        let servers = subnet.name_servers.iter().filter(|server| server.number() != 0);
+        let dns = Vec::from_iter(servers.map(|server| json!({"type": "dns", "address": server})));
+        services.extend(Vec::from_iter(
+            dns.iter().filter(|service| !services.contains(service)).cloned(),
+        ));
+        let has_default = self.0.iter().any(|earlier| default_route(earlier).is_some());
+        let routes = if self.0.contains(&subnet) {
+            Vec::new()
+        } else {
+            routes(subnet, has_default)
+        };
+        self.0.push(subnet);
+        json!({"type": kind, "ip_address": address, "netmask": subnet.cidr.netmask(), "routes": routes, "services": dns})
+    }
 }
 
 /// The port's addresses with their subnets, first the one that DHCP offers.
@@ -67,15 +91,15 @@ fn addresses<'a>(port: &Port, network: &'a Network) -> Vec<(Ipv4Addr, &'a Subnet
     found
 }
 
-fn default_route(subnet: &Subnet) -> Option<Ipv4Addr> {
+fn default_route<A: Address>(subnet: &Subnet<A>) -> Option<A> {
     let explicit = subnet.routes.iter().find(|route| route.destination.prefix() == 0);
     explicit.map(|route| route.nexthop).or(subnet.gateway)
 }
 
-fn routes(subnet: &Subnet, has_default: bool) -> Vec<Value> {
+fn routes<A: Address + Serialize>(subnet: &Subnet<A>, has_default: bool) -> Vec<Value> {
     let entry = |network, netmask, gateway| json!({"network": network, "netmask": netmask, "gateway": gateway});
     let default = default_route(subnet).filter(|_| !has_default);
-    let default = default.map(|gateway| entry(Ipv4Addr::UNSPECIFIED, Ipv4Addr::UNSPECIFIED, gateway));
+    let default = default.map(|gateway| entry(gateway.with_number(0), gateway.with_number(0), gateway));
     let others = subnet.routes.iter().filter(|route| route.destination.prefix() > 0);
     let others = others.map(|route| entry(route.destination.network(), route.destination.netmask(), route.nexthop));
     default.into_iter().chain(others).collect()

@@ -20,6 +20,10 @@ const REPAIR_EVERY: Duration = Duration::from_secs(5);
 /// Floating IPs are announced again at the first response after this time, which is every second idle poll.
 const ANNOUNCE_AFTER: Duration = Duration::from_secs(40);
 
+const FOLLOW_EVERY: Duration = Duration::from_millis(250);
+/// Stands for the plan's balancers and gateways among the VMs that need the lease.
+const PLAN: uuid::Uuid = uuid::Uuid::nil();
+
 #[derive(Serialize, Deserialize)]
 struct Saved<P> {
     plan: P,
@@ -45,7 +49,7 @@ impl Networks {
 
     /// Keeps the host as the plan says, and serves metadata in its networks.
     pub(crate) async fn run(self: Arc<Self>, host: Arc<Host>) {
-        let (folder, mut metadata) = (host.folder.clone(), metadata::Listeners::new(host));
+        let mut metadata = metadata::Listeners::new(Arc::clone(&host));
         let input = |view: &View| (view.serial, view.tunnel_address);
         let (mut saved, mut announce_at) = (None, Instant::now());
         loop {
@@ -56,18 +60,34 @@ impl Networks {
             let view = self.view();
             let current = input(&view);
             let pause = if view.is_settled() { REPAIR_EVERY } else { REPAIR_AFTER };
-            let (networks, folder) = (Arc::clone(&self), folder.clone());
+            let (networks, host) = (Arc::clone(&self), Arc::clone(&host));
             saved = blocking(move || {
-                let on_disk = view.serial == 0 || saved == Some(current) || store(&view, &folder);
+                let on_disk = view.serial == 0 || saved == Some(current) || store(&view, &host.folder);
                 if announce {
                     networks.datapath.announce_again();
+                }
+                let needs_lease = (view.serial > 0).then(|| view.plan.needs_lease());
+                if let Some(needed) = needs_lease.filter(|needed| *needed != host.needs_lease(PLAN))
+                    && let Err(error) = host.set_leased(PLAN, needed)
+                {
+                    tracing::warn!(%error, "cannot update the lease of load balancers and gateways");
                 }
                 networks.converge(view);
                 on_disk.then_some(current)
             })
             .await;
             metadata.update().await;
-            let _ = timeout(pause, self.until(|view| input(view) != current)).await;
+            let (repair_at, follows) = (Instant::now() + pause, self.view().plan.has_virtual_ips());
+            let changed = || {
+                timeout(
+                    if follows { FOLLOW_EVERY } else { pause },
+                    self.until(|view| input(view) != current),
+                )
+            };
+            while changed().await.is_err() && Instant::now() < repair_at {
+                let networks = Arc::clone(&self);
+                blocking(move || networks.change(|datapath| datapath.follow_virtual_ips())).await;
+            }
         }
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::Arc;
 
+use compute_protocol::NicLimit;
 use compute_protocol::plan::Plan;
 use datapath::{Error, Status};
 use uuid::Uuid;
@@ -16,10 +17,11 @@ pub trait Datapath: Send + Sync + 'static {
     fn apply_saved(&self, plan: &Plan) -> Result<(), Error>;
     fn preview(&self, plan: Arc<Plan>);
     fn announce_again(&self);
+    fn follow_virtual_ips(&self);
     fn require_lease(&self, machines: &BTreeSet<Uuid>) -> bool;
     fn repair(&self) -> Result<(), Error>;
     fn ready(&self, port: Uuid) -> Result<(), Error>;
-    fn attach(&self, port: Uuid) -> Result<(), Error>;
+    fn attach(&self, port: Uuid, limits: [NicLimit; 2]) -> Result<(), Error>;
     fn detach(&self, port: Uuid) -> Result<(), Error>;
     fn status(&self) -> Status;
     fn metadata_networks(&self) -> BTreeMap<Uuid, u64>;
@@ -48,6 +50,10 @@ impl Datapath for datapath::Datapath {
         self.require_lease(machines)
     }
 
+    fn follow_virtual_ips(&self) {
+        self.follow_virtual_ips();
+    }
+
     fn announce_again(&self) {
         self.announce_again();
     }
@@ -60,8 +66,8 @@ impl Datapath for datapath::Datapath {
         self.ready(port)
     }
 
-    fn attach(&self, port: Uuid) -> Result<(), Error> {
-        self.attach(port)
+    fn attach(&self, port: Uuid, limits: [NicLimit; 2]) -> Result<(), Error> {
+        self.attach(port, limits)
     }
 
     fn detach(&self, port: Uuid) -> Result<(), Error> {

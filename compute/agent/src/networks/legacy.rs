@@ -55,6 +55,7 @@ impl Legacy {
                     addresses: vec![port.address],
                     up: true,
                     filter: None,
+                    ipv6: Vec::new(),
                 };
                 let network = state.networks.iter().find(|network| network.id == port.network);
                 self.ports
@@ -108,6 +109,7 @@ fn add_network(plan: &mut Plan, network: &compute_protocol::Network) -> Option<(
             routes: Vec::new(),
         }],
         peers: Vec::new(),
+        ipv6_subnets: Vec::new(),
     });
     plan.networks.sort_by_key(|network| network.id);
     Some(())

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use compute_protocol::NicLimit;
 use compute_protocol::plan::{Applied, Plan};
 use datapath::{Error, Status, tap};
 use uuid::Uuid;
@@ -77,6 +78,8 @@ impl Datapath for Memory {
         false
     }
 
+    fn follow_virtual_ips(&self) {}
+
     fn announce_again(&self) {
         self.state().announcements += 1;
     }
@@ -94,7 +97,7 @@ impl Datapath for Memory {
         state.error.clone().map(Error::Unavailable).map_or(Ok(()), Err)
     }
 
-    fn attach(&self, port: Uuid) -> Result<(), Error> {
+    fn attach(&self, port: Uuid, _: [NicLimit; 2]) -> Result<(), Error> {
         self.ready(port)?;
         self.state().attached.insert(port);
         Ok(())
@@ -117,6 +120,7 @@ impl Datapath for Memory {
                 })
                 .collect(),
             error: state.error.clone(),
+            ..Status::default()
         }
     }
 

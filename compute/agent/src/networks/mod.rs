@@ -36,6 +36,8 @@ pub struct Support {
     pub physical_networks: Vec<String>,
     /// Whether its kernel has 802.1Q devices.
     pub vlans: bool,
+    /// What else it can do.
+    pub features: Vec<String>,
 }
 
 /// The host's networks.
@@ -169,6 +171,9 @@ impl Networks {
             tunnel_address: view.tunnel_address,
             physical_networks: self.support.physical_networks.clone(),
             vlans: self.support.vlans,
+            features: self.support.features.clone(),
+            balancers: view.status.balancers.clone(),
+            handover: view.status.handover,
             applied: view.status.applied.clone(),
             error: error.map(|error| beginning(error, REASON_BYTES_MAX).to_owned()),
         }
@@ -209,8 +214,8 @@ impl Networks {
     }
 
     /// Moves the port's tap behind its filter. Blocks.
-    pub(crate) fn attach(&self, machine: Uuid, port: Uuid) -> Result<(), Error> {
-        self.change_port(machine, port, |datapath| datapath.attach(port))
+    pub(crate) fn attach(&self, machine: &Machine, port: Uuid) -> Result<(), Error> {
+        self.change_port(machine.id, port, |datapath| datapath.attach(port, machine.tuning.nic))
     }
 
     /// Updates the status after taps vanished with their VM. Blocks.

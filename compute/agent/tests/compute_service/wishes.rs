@@ -111,7 +111,9 @@ pub(crate) fn plan<'a>(machines: impl IntoIterator<Item = &'a Machine>) -> plan:
             filter: Some(plan::Filter {
                 groups: vec![group.id],
                 pairs: Vec::new(),
+                ipv6_pairs: Vec::new(),
             }),
+            ipv6: Vec::new(),
         }));
     }
     let Network { cidr, dhcp, mtu, .. } = network(7);
@@ -128,6 +130,7 @@ pub(crate) fn plan<'a>(machines: impl IntoIterator<Item = &'a Machine>) -> plan:
             routes: Vec::new(),
         }],
         peers: Vec::new(),
+        ipv6_subnets: Vec::new(),
     });
     plan::Plan {
         ports,
@@ -135,5 +138,8 @@ pub(crate) fn plan<'a>(machines: impl IntoIterator<Item = &'a Machine>) -> plan:
         arriving: Vec::new(),
         routers: Vec::new(),
         groups: vec![group],
+        balancers: [].into(),
+        ipv6_groups: Vec::new(),
+        handover: None,
     }
 }

@@ -1,6 +1,6 @@
 //! RunInstances: builds the request that Nova would get.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 use compute::{COUNT_MAX, Client, ClientToken, Ec2Settings, Instance, Launch};
 use network::PortOptions;
@@ -281,7 +281,7 @@ async fn connect(call: &Call<'_>, server: &mut Value, tags: &Tags, options: &mut
     server["security_groups"] = groups.iter().map(|id| json!({ "name": id })).collect();
 
     given.rename("PrivateIpAddresses.1.PrivateIpAddress", "PrivateIpAddress");
-    let address = given.parsed::<Ipv4Addr>("PrivateIpAddress", "an IPv4 address")?;
+    let address = given.parsed::<IpAddr>("PrivateIpAddress", "an IPv4 address")?;
     let subnet = match given.text("SubnetId") {
         Some(id) => Some(SUBNET.parse(&id)?),
         None => networks::vpcs::default_subnet(call, &state),

@@ -1,6 +1,6 @@
 //! Floating IPs as elastic addresses.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 use network::rows::{FloatingIp, Kind, Port};
 use network::{Draft, State};
@@ -75,7 +75,7 @@ fn search<'a>(call: &Call<'_>, state: &'a State, is_wanted: impl Fn(&FloatingIp)
 }
 
 fn by_address(call: &Call<'_>, state: &State, address: &str) -> Result<Uuid> {
-    let parsed = address.parse::<Ipv4Addr>().ok();
+    let parsed = address.parse::<IpAddr>().ok();
     let ip = search(call, state, |ip| Some(ip.address.ip_address) == parsed);
     ip.map(|ip| ip.base.id).ok_or_else(|| {
         Error::new(
@@ -151,7 +151,7 @@ pub(crate) async fn allocate(call: &Call<'_>) -> Result<Value> {
     Ok(json!({ "allocationId": call.created(&ADDRESS, id), "publicIp": address, "domain": "vpc" }))
 }
 
-fn set_port(call: &Call<'_>, draft: &mut Draft, id: Uuid, to: Option<(Uuid, Option<Ipv4Addr>)>) -> Result {
+fn set_port(call: &Call<'_>, draft: &mut Draft, id: Uuid, to: Option<(Uuid, Option<IpAddr>)>) -> Result {
     let attributes =
         json!({ "port_id": to.map(|(port, _)| port), "fixed_ip_address": to.and_then(|(_, address)| address) });
     Ok(draft.update(call.project, Kind::FloatingIp, id, &attributes)?)
@@ -178,7 +178,7 @@ pub(crate) async fn associate(call: &Call<'_>) -> Result<Value> {
     };
     let fixed = params
         .parsed("PrivateIpAddress", "an IPv4 address")?
-        .or(port.fixed_ips.first().map(|fixed| fixed.ip_address));
+        .or(port.ipv4().next().map(|fixed| fixed.ip_address));
     // The address that is replaced, and the interface that loses this one, change too.
     for ip in state.floating_ips(port.base.id).filter(|ip| !ip.is_automatic) {
         authorized::<FloatingIp>(call, &state, ip.base.id)?;

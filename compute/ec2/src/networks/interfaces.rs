@@ -61,7 +61,7 @@ pub(crate) fn document(call: &Call<'_>, port: &Port, state: &State) -> Value {
     };
     let address = |(index, fixed): (usize, &FixedIp)| json!({ "privateIpAddress": fixed.ip_address, "primary": index == 0, "association": association(fixed) });
     let group = |id: &Uuid| json!({ "groupId": GROUP.id(*id), "groupName": state.get::<Group>(*id).map(|group| &group.base.name) });
-    let first = port.fixed_ips.first();
+    let first = port.ipv4().next();
     let mut document = json!({
         "networkInterfaceId": INTERFACE.id(port.base.id),
         "interfaceType": "interface",
@@ -76,7 +76,7 @@ pub(crate) fn document(call: &Call<'_>, port: &Port, state: &State) -> Value {
         "sourceDestCheck": port.port_security,
     });
     document["groupSet"] = port.groups.iter().map(group).collect();
-    document["privateIpAddressesSet"] = port.fixed_ips.iter().enumerate().map(address).collect();
+    document["privateIpAddressesSet"] = port.ipv4().enumerate().map(address).collect();
     if let Some(binding) = port.binding() {
         document["attachment"] = json!({
             "attachmentId": attachment_id(port.base.id),

@@ -64,7 +64,7 @@ pub(crate) fn default_vpc(call: &Call<'_>, state: &State) -> Option<Uuid> {
 /// The oldest subnet of the default VPC.
 pub(crate) fn default_subnet(call: &Call<'_>, state: &State) -> Option<Uuid> {
     state
-        .subnets(default_vpc(call, state)?)
+        .ipv4_subnets(default_vpc(call, state)?)
         .first()
         .map(|subnet| subnet.base.id)
 }
@@ -82,7 +82,7 @@ impl Shown for Network {
     }
 
     fn document(&self, call: &Call<'_>, state: &State) -> Value {
-        let subnets = state.subnets(self.base.id);
+        let subnets = state.ipv4_subnets(self.base.id);
         let block = |subnet: &&Subnet| {
             json!({
                 "associationId": format!("vpc-cidr-assoc-{}", subnet.base.id.simple()),
@@ -114,7 +114,9 @@ impl Shown for Subnet {
 
     fn candidates<'a>(project: &'a str, state: &'a State, _: Uuid) -> impl Iterator<Item = &'a Self> {
         let networks = state.usable_networks(project).into_iter();
-        let mut subnets: Vec<_> = networks.flat_map(|network| state.subnets(network.base.id)).collect();
+        let mut subnets: Vec<_> = networks
+            .flat_map(|network| state.ipv4_subnets(network.base.id))
+            .collect();
         subnets.sort_by_key(|subnet| subnet.base.id);
         subnets.into_iter()
     }
@@ -171,7 +173,7 @@ pub(crate) async fn attribute(call: &Call<'_>) -> Result<Value> {
     authorized::<Network>(call, &state, id)?;
     let value = match name.as_str() {
         // The DHCP server is also the DNS server.
-        "enableDnsSupport" => state.subnets(id).iter().any(|subnet| subnet.dhcp.is_some()),
+        "enableDnsSupport" => state.ipv4_subnets(id).iter().any(|subnet| subnet.dhcp.is_some()),
         "enableDnsHostnames" | "enableNetworkAddressUsageMetrics" => false,
         _ => return Err(Error::invalid(format!("A VPC has no attribute {name:.100}."))),
     };

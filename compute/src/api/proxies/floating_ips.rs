@@ -1,6 +1,6 @@
 //! `/os-floating-ips`, their pools, and the actions that associate one with a server.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use network::State;
@@ -115,7 +115,7 @@ pub(in crate::api) async fn delete(call: Arc<Call>) -> Reply {
 }
 
 /// The floating IP of the server's project that an action names.
-async fn named(call: &Call, server: &Server, address: Option<Ipv4Addr>) -> Result<Value, Refusal> {
+async fn named(call: &Call, server: &Server, address: Option<IpAddr>) -> Result<Value, Refusal> {
     let address = address.ok_or_else(|| Refusal::required("address"))?.to_string();
     let filters = [
         ("project_id", server.project.as_str()),
@@ -149,8 +149,8 @@ pub(in crate::api) async fn add(call: &Call, server: &Server, value: &Value) -> 
     let (wanted, state) = (parsed(&given, "fixed_address")?, call.service.network.current().await?);
     let ports = state.ports_of(server.id).into_iter();
     let found = ports
-        .flat_map(|port| port.fixed_ips.iter().map(|fixed| (port.base.id, fixed.ip_address)))
-        .find(|(_, address)| wanted.is_none_or(|wanted: Ipv4Addr| wanted == *address));
+        .flat_map(|port| port.ipv4().map(|fixed| (port.base.id, fixed.ip_address)))
+        .find(|(_, address)| wanted.is_none_or(|wanted: IpAddr| wanted == *address));
     let (port, address) = found.ok_or_else(|| Refusal::invalid("fixed_address", "the server has no such fixed IP"))?;
     update(call, &ip, json!({ "port_id": port, "fixed_ip_address": address })).await
 }

@@ -10,7 +10,7 @@ use super::{Call, LAST, Reply, items, neutron, path_id, request, require_version
 
 fn document(network: &Value, state: &State) -> Value {
     let id = network["id"].as_str().and_then(|id| id.parse().ok());
-    let cidr = id.and_then(|id| Some(state.subnets(id).first()?.cidr));
+    let cidr = id.and_then(|id| Some(state.ipv4_subnets(id).first()?.cidr));
     json!({ "id": network["id"], "label": network["name"], "cidr": cidr })
 }
 

@@ -22,7 +22,7 @@ async fn started() -> (World, Agent) {
     (world, host)
 }
 
-async fn make(world: &World, token: &str, kind: &str, body: Value) -> String {
+pub(super) async fn make(world: &World, token: &str, kind: &str, body: Value) -> String {
     let reply = world
         .neutron(
             token,
@@ -43,7 +43,7 @@ async fn network(world: &World, token: &str, body: Value, cidr: &str) -> String 
     id
 }
 
-async fn public(world: &World) -> String {
+pub(super) async fn public(world: &World) -> String {
     let body = json!({ "name": "public", "router:external": true, "provider:network_type": "flat", "provider:physical_network": "lan" });
     network(world, "admin-admin", body, "192.0.2.0/24").await
 }

@@ -17,7 +17,7 @@ export interface User extends Login {
   project: string;
 }
 
-type Service = "identity" | "image" | "compute" | "network" | "volume" | "admin";
+type Service = "identity" | "image" | "compute" | "network" | "load_balancer" | "volume" | "admin";
 
 /** The output of `halo up --json`. */
 interface Info extends Record<Exclude<Service, "identity"> | "swift", { endpoint: string }> {

@@ -95,6 +95,7 @@ const further = [
   stop("allow-ssh", "vms/{internal}", "Allow SSH"),
   stop("delete-vm", "vms/{vm}", (page) => choose(page, null, "Delete")),
   stop("create-network", "networks", "Create network"),
+  stop("create-load-balancer", "load-balancers", "Create load balancer"),
   stop("add-rule", "security-groups/{group}", "Add rule"),
 ];
 
@@ -113,6 +114,7 @@ export const tour: Tour = {
     stop("network", "networks/{frontend}"),
     stop("router", "routers/{router}"),
     stop("security-group", "security-groups/{group}"),
+    stop("load-balancers"),
     stop("server-groups"),
     stop("volumes"),
     stop("hosts", "/cluster/hosts"),

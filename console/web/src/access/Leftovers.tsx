@@ -61,7 +61,11 @@ export function AllLeftovers(): ReactNode {
         rowName={({ id }) => id}
         columns={[
           { header: "Name", cell: ({ name, id }) => visible(name || id) },
-          { header: "Kind", cell: ({ kind }) => kind.replace("_", " ").replace("floatingip", "floating IP") },
+          {
+            header: "Kind",
+            cell: ({ kind }) =>
+              kind.replace("_", " ").replace("floatingip", "floating IP").replace("loadbalancer", "load balancer"),
+          },
           { header: "Project", cell: ({ project }) => project },
           { header: "Size", priority: 2, cell: ({ bytes }) => (bytes === null ? <None /> : formatBytes(bytes)) },
         ]}

@@ -109,6 +109,7 @@ export type DrainStatus = {
   draining: boolean;
   total: number;
   servers: Array<ServerMove>;
+  hosted: Array<HostedPort>;
 };
 
 export type EndpointKind = "halo" | "s3" | "webhook" | "amqp";
@@ -181,6 +182,11 @@ export type HostView = {
   live: LiveFigures | null;
 };
 
+export type HostedPort = {
+  resource: string;
+  stays: boolean;
+};
+
 export type HourLine = {
   hour: string;
   meter: string;
@@ -237,7 +243,7 @@ export type Leftover = {
   bytes: number | null;
 };
 
-export type LeftoverKind = "server" | "server_group" | "image" | "snapshot" | "volume" | "floatingip" | "port" | "network" | "router" | "security_group" | "bucket";
+export type LeftoverKind = "server" | "server_group" | "image" | "snapshot" | "volume" | "floatingip" | "loadbalancer" | "port" | "network" | "router" | "security_group" | "bucket";
 
 export type Leftovers = {
   leftovers: Array<Leftover>;

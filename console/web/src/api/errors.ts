@@ -43,6 +43,7 @@ function parse(body: string): { code?: unknown; message?: unknown } {
   try {
     const document = JSON.parse(body);
     if (typeof document.error === "string") return { code: document.code, message: document.error };
+    if (document.faultstring) return { message: document.faultstring };
     const inner = document.message ? document : Object.values(document)[0];
     return { code: inner.type, message: inner.message.replaceAll("<br />", " ") };
   } catch {

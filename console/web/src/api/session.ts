@@ -3,7 +3,7 @@ import { createContext, use } from "react";
 import { browserStore } from "../ui/stored";
 import { Api } from "./client";
 
-export type Service = "s3" | "swift" | "identity" | "admin" | "image" | "compute" | "network" | "volume";
+export type Service = "s3" | "swift" | "identity" | "admin" | "image" | "compute" | "network" | "load-balancer" | "volume";
 
 export interface Project {
   id: string;

@@ -6,7 +6,16 @@ import { RangeField } from "../network/Groups";
 import { useNetworking } from "../network/parts";
 import { attachFloatingIp, create, list, pathOf, remove, setGroups } from "../network/requests";
 import { ANYWHERE, admitsOnlySsh, admitsSsh, portRange } from "../network/rules";
-import { externalNetworks, floatingIpOf, type Group, gatewaysOf, type Port, portsOf, type Topology } from "../network/topology";
+import {
+  externalNetworks,
+  floatingIpOf,
+  type Group,
+  gatewaysOf,
+  ipv4Of,
+  type Port,
+  portsOf,
+  type Topology,
+} from "../network/topology";
 import { Button, Code, FormDialog, Notice, Section, Skeleton, shellWord, useDialog, type Values, visible } from "../ui";
 import type { Vm } from "./vm";
 
@@ -26,7 +35,7 @@ function accessOf(topology: Topology, port: Port): Access {
   const rules = port.security_groups.flatMap((id) => byId(topology.groups, id)?.security_group_rules ?? []);
   return {
     port,
-    address: floatingIpOf(topology, port)?.floating_ip_address ?? (direct ? port.fixed_ips[0]?.ip_address : undefined),
+    address: floatingIpOf(topology, port)?.floating_ip_address ?? (direct ? ipv4Of(port)?.ip_address : undefined),
     sources: port.port_security_enabled ? rules.filter(admitsSsh).map((rule) => rule.remote_ip_prefix ?? ANYWHERE) : [ANYWHERE],
   };
 }
@@ -74,6 +83,10 @@ export function Ssh({ vm, user }: { vm: Vm; user: string }): ReactNode {
     if (!query.data) return !query.error && <Skeleton className="h-15 w-full" />;
     if (ready) return <Code label="SSH command">{`ssh ${user}@${ready.address}`}</Code>;
     if (all.length === 0) return <Notice>Add a network interface first.</Notice>;
+    if (!all.some(({ port }) => ipv4Of(port)))
+      return (
+        <Notice>This VM has no IPv4 address. To connect over IPv6, open port 22 to an IPv6 range in a security group.</Notice>
+      );
     if (externalNetworks(topology).length === 0 && !best) return <Notice>{NO_EXTERNAL_NETWORK}</Notice>;
     if (!best) return <Notice>Connect the VM's subnet to a router with an external network first.</Notice>;
     const needs = [!best.address && "a floating IP", best.sources.length === 0 && "port 22 open"].filter(Boolean).join(" and ");

@@ -32,7 +32,7 @@ import {
 } from "./parts";
 import { create, remove, update } from "./requests";
 import { ANYWHERE, portRange, trafficOf } from "./rules";
-import { addressesOf, type Group, type Port, type Rule, type Topology, vmCount } from "./topology";
+import { addressesOf, type Group, isIpv6, type Port, type Rule, type Topology, vmCount } from "./topology";
 
 const DIRECTIONS = [
   { value: "ingress", label: "Inbound" },
@@ -50,12 +50,13 @@ const TRAFFIC = [
 
 const peerLabel = (direction: string): string => (direction === "ingress" ? "Source" : "Destination");
 
-/** Hosts drop all IPv6 frames, so the IPv6 rules that every group has would only mislead. */
 function rulesOf(group: Group, direction: string): Rule[] {
   return group.security_group_rules
-    .filter((rule) => rule.direction === direction && rule.ethertype === "IPv4")
+    .filter((rule) => rule.direction === direction)
     .sort((one, other) => trafficOf(one).localeCompare(trafficOf(other), "en", { numeric: true }));
 }
+
+const versionNote = (rule: Rule): string => (rule.ethertype === "IPv6" ? " (IPv6)" : "");
 
 function membersOf(topology: Topology, group: Group): Port[] {
   return topology.ports.filter((port) => port.security_groups.includes(group.id));
@@ -96,11 +97,13 @@ function AddRule({ groups, group }: { groups: Group[]; group: Group }): ReactNod
   const [peer, setPeer] = useState("");
   const submit = (values: Values): Promise<unknown> => {
     const [protocol, ports = values.text("ports")] = traffic.split(" ");
+    const ethertype = values.text("version") || (isIpv6(values.text("range")) ? "IPv6" : "IPv4");
     return create(api, "security_group_rule", {
       security_group_id: group.id,
       description: values.text("description"),
       direction,
-      protocol,
+      ethertype,
+      protocol: protocol === "icmp" && ethertype === "IPv6" ? "ipv6-icmp" : protocol,
       ...(ports && portRange(ports)),
       ...(peer ? { remote_group_id: peer } : { remote_ip_prefix: values.text("range").trim() }),
     });
@@ -124,14 +127,18 @@ function AddRule({ groups, group }: { groups: Group[]; group: Group }): ReactNod
         <TextField label="Ports" name="ports" required hint="One port, or a range such as 8000-8080." />
       )}
       <SelectField label={peerLabel(direction)} options={peers} value={peer} onChange={(event) => setPeer(event.target.value)} />
-      {!peer && <RangeField label="Address range" />}
+      {peer ? (
+        <SelectField label="IP version" name="version" options={["IPv4", "IPv6"]} />
+      ) : (
+        <RangeField label="Address range" ipv6 />
+      )}
       <DescriptionField />
     </FormDialog>
   );
 }
 
 /** The pattern refuses a blank range, which the API would read as everywhere. */
-export function RangeField({ label }: { label: string }): ReactNode {
+export function RangeField({ label, ipv6 }: { label: string; ipv6?: boolean }): ReactNode {
   return (
     <TextField
       label={label}
@@ -139,7 +146,7 @@ export function RangeField({ label }: { label: string }): ReactNode {
       required
       pattern=".*\S.*"
       defaultValue={ANYWHERE}
-      hint={`${ANYWHERE} is every address.`}
+      hint={`${ANYWHERE} is every IPv4 address${ipv6 ? ", and ::/0 every IPv6 address" : ""}.`}
     />
   );
 }
@@ -159,7 +166,7 @@ export function Groups(): ReactNode {
   const { query, topology } = networking;
   const summary = (rule: Rule): string => {
     const peer = byId(topology.groups, rule.remote_group_id)?.name ?? rule.remote_ip_prefix ?? ANYWHERE;
-    return trafficOf(rule) + (peer === ANYWHERE ? "" : ` from ${peer}`);
+    return trafficOf(rule) + (peer === ANYWHERE ? "" : ` from ${peer}`) + versionNote(rule);
   };
   return (
     <Page title="Security groups" buttons={<AddButton dialog={<GroupForm />}>Create security group</AddButton>}>
@@ -188,8 +195,10 @@ export function GroupPage(): ReactNode {
   const members = membersOf(topology, group);
   const peer = (rule: Rule): string => {
     if (rule.remote_group_id)
-      return `VMs in ${nameOf(byId(topology.groups, rule.remote_group_id) ?? { id: rule.remote_group_id })}`;
-    return rule.remote_ip_prefix && rule.remote_ip_prefix !== ANYWHERE ? rule.remote_ip_prefix : "Anywhere";
+      return `VMs in ${nameOf(byId(topology.groups, rule.remote_group_id) ?? { id: rule.remote_group_id })}${versionNote(rule)}`;
+    return rule.remote_ip_prefix && !rule.remote_ip_prefix.endsWith("/0")
+      ? rule.remote_ip_prefix
+      : `Anywhere${versionNote(rule)}`;
   };
   const loss = "Open connections that only this rule allows are cut.";
   return (

@@ -4,7 +4,13 @@ import { completeOrDelete, nameOf, optionOf } from "../api/openstack";
 import { Checkbox, Disclosure, FieldRow, FormDialog, SelectField, TextField, type Values } from "../ui";
 import { DescriptionField, NameField, nameAndDescription } from "./parts";
 import { create, createSubnet, pathOf, update } from "./requests";
-import { externalNetworks, freeRange, isPhysical, type Network, type Subnet, type Topology } from "./topology";
+import { externalNetworks, freeRange, isIpv6, isPhysical, type Network, type Subnet, type Topology } from "./topology";
+
+export const IPV6_MODES = [
+  { value: "slaac", label: "SLAAC" },
+  { value: "dhcpv6-stateless", label: "Stateless DHCPv6" },
+  { value: "dhcpv6-stateful", label: "Stateful DHCPv6" },
+];
 
 function DhcpFields({ enabled, servers = [] }: { enabled: boolean; servers?: string[] }): ReactNode {
   return (
@@ -36,10 +42,25 @@ function SubnetFields({ topology, physical }: { topology: Topology; physical: bo
     ...externalNetworks(topology).map((network) => ({ value: network.id, label: `New router to ${nameOf(network)}` })),
     { value: "", label: "None (isolated)" },
   ];
-  const range = physical ? "" : freeRange(topology.subnets.map((subnet) => subnet.cidr));
+  const [range, setRange] = useState(physical ? "" : freeRange(topology.subnets.map((subnet) => subnet.cidr)));
   return (
     <>
-      <TextField label="Address range" name="cidr" required hint="IPv4, from /8 to /30." defaultValue={range} />
+      <TextField
+        label="Address range"
+        name="cidr"
+        required
+        hint="IPv4 from /8 to /30, or IPv6 such as fd00:1::/64."
+        value={range}
+        onChange={(event) => setRange(event.target.value)}
+      />
+      {isIpv6(range) && (
+        <SelectField
+          label="IPv6 addresses"
+          name="mode"
+          options={IPV6_MODES}
+          hint="Applies with DHCP on. SLAAC and stateless DHCPv6 need a /64."
+        />
+      )}
       {!physical && <SelectField label="Router" name="router" options={routers} hint="VMs need one to reach other networks." />}
       <Disclosure label="Addresses and DNS" open={physical}>
         <TextField label="Gateway" name="gateway" placeholder="The range's first address" />
@@ -56,7 +77,9 @@ function SubnetFields({ topology, physical }: { topology: Topology; physical: bo
 function newSubnet(values: Values): object {
   const [cidr, gateway_ip, start, end] = ["cidr", "gateway", "start", "end"].map((name) => values.text(name).trim() || undefined);
   if (!start !== !end) throw new Error("Enter both the first and the last address to assign, or neither.");
-  return { ...editableSubnet(values), cidr, gateway_ip, allocation_pools: start && [{ start, end }] };
+  const mode = values.has("dhcp") ? values.text("mode") : undefined;
+  const version = values.has("mode") ? { ip_version: 6, ipv6_address_mode: mode, ipv6_ra_mode: mode } : { ip_version: 4 };
+  return { ...editableSubnet(values), ...version, cidr, gateway_ip, allocation_pools: start && [{ start, end }] };
 }
 
 export function CreateNetwork({ topology }: { topology: Topology }): ReactNode {

@@ -4,11 +4,12 @@ import { useParams } from "react-router";
 import { byId, nameOf } from "../api/openstack";
 import { Badge, Facts, type MenuItems, None, Page, Section, Table, Time, visible } from "../ui";
 import { Missing } from "../ui/Missing";
-import { AddSubnet, CreateNetwork, EditNetwork, EditSubnet } from "./NetworkForms";
+import { AddSubnet, CreateNetwork, EditNetwork, EditSubnet, IPV6_MODES } from "./NetworkForms";
 import { AddButton, Device, Links, type Networking, tableOf, useNetworking } from "./parts";
 import { deleteNetworkOrSubnet, remove } from "./requests";
 import {
   addressesOf,
+  isBalancerPort,
   isInfrastructure,
   isInUse,
   isRouterPort,
@@ -26,6 +27,8 @@ function Type({ network }: { network: Network }): ReactNode {
 }
 
 function portType(port: Port): string {
+  if (isBalancerPort(port)) return "Load balancer";
+  if (port.device_owner === "network:router_gateway") return "Router gateway";
   if (isInfrastructure(port)) return isRouterPort(port) ? "Router" : "Service";
   return isVmPort(port) ? "VM" : "Reserved";
 }
@@ -108,7 +111,12 @@ export function NetworkPage(): ReactNode {
               header: "DNS",
               cell: (subnet) => subnet.dns_nameservers.join(", ") || (subnet.enable_dhcp ? "Built in" : <None />),
             },
-            { header: "DHCP", width: 20, cell: (subnet) => (subnet.enable_dhcp ? "On" : "Off") },
+            {
+              header: "DHCP",
+              width: 38,
+              cell: (subnet) =>
+                subnet.enable_dhcp ? (IPV6_MODES.find(({ value }) => value === subnet.ipv6_address_mode)?.label ?? "On") : "Off",
+            },
           ]}
         />
       </Section>

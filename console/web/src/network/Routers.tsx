@@ -1,16 +1,32 @@
 import { Network, Router as RouterIcon } from "lucide-react";
-import type { ReactNode } from "react";
+import { type ReactNode, useState } from "react";
 import { useParams } from "react-router";
-import { useApi } from "../api";
+import { useApi, useCan } from "../api";
 import { byId, nameOf, optionOf } from "../api/openstack";
-import { Facts, FormDialog, type MenuItems, Page, Section, SelectField, Table, Time, type Values } from "../ui";
+import {
+  Button,
+  Checkbox,
+  Facts,
+  FormDialog,
+  type MenuItems,
+  Page,
+  Section,
+  SelectField,
+  Table,
+  TextField,
+  Time,
+  useDialog,
+  type Values,
+} from "../ui";
 import { Missing } from "../ui/Missing";
 import { AddButton, Links, NameField, type Networking, tableOf, useNetworking } from "./parts";
-import { connect, create, deleteRouter, disconnect, update } from "./requests";
+import { connect, create, deleteRouter, disconnect, pathOf, update } from "./requests";
 import {
   addressesOf,
   externalNetworks,
   floatingIpOf,
+  isIpv6,
+  isRouterPort,
   type Port,
   portsIn,
   portsOf,
@@ -22,11 +38,20 @@ import {
 function RouterForm({ topology, router }: { topology: Topology; router?: Router }): ReactNode {
   const api = useApi();
   const current = router?.external_gateway_info?.network_id ?? "";
+  const [network_id, setNetwork] = useState(router ? current : (externalNetworks(topology)[0]?.id ?? ""));
+  const held = router?.external_gateway_info?.external_fixed_ips ?? [];
+  const heldIn = (subnet: string): object | undefined => held.find((ip) => ip.subnet_id === subnet);
   const submit = (values: Values): Promise<unknown> => {
-    const network_id = values.text("gateway");
+    const chosen = values.list("subnets");
+    const sameAddresses = chosen.length === held.length && chosen.every(heldIn);
+    const external_fixed_ips = sameAddresses ? undefined : chosen.map((subnet_id) => heldIn(subnet_id) ?? { subnet_id });
+    // Without it, the API would turn SNAT back on.
+    const snat = network_id === current && router?.external_gateway_info?.enable_snat === false && { enable_snat: false };
     const fields = {
       name: values.text("name"),
-      ...(network_id !== current && { external_gateway_info: network_id ? { network_id } : null }),
+      ...((network_id !== current || !sameAddresses) && {
+        external_gateway_info: network_id ? { network_id, external_fixed_ips, ...snat } : null,
+      }),
     };
     return router ? update(api, "router", router, fields) : create(api, "router", fields);
   };
@@ -35,14 +60,26 @@ function RouterForm({ topology, router }: { topology: Topology; router?: Router 
       <NameField item={router} />
       <SelectField
         label="External network"
-        name="gateway"
         hint="For outbound connections and floating IPs."
-        defaultValue={router ? current : externalNetworks(topology)[0]?.id}
+        value={network_id}
+        onChange={(event) => setNetwork(event.target.value)}
         options={[
           ...topology.networks.filter((network) => network["router:external"]).map(optionOf),
           { value: "", label: "None" },
         ]}
       />
+      {topology.subnets
+        .filter((subnet) => subnet.network_id === network_id)
+        .map(({ id, cidr }) => (
+          <Checkbox
+            key={id}
+            name="subnets"
+            value={id}
+            label={`Gateway address in ${cidr}`}
+            defaultChecked={!!heldIn(id)}
+            hint={!isIpv6(cidr) && "Outbound connections leave from it instead of from each VM's host."}
+          />
+        ))}
     </FormDialog>
   );
 }
@@ -64,7 +101,7 @@ export function Routers(): ReactNode {
   const networking = useNetworking();
   const { query, topology } = networking;
   const networks = (router: Router): ReactNode => {
-    const ports = portsOf(topology, router.id);
+    const ports = portsOf(topology, router.id).filter(isRouterPort);
     return <Links page="networks" items={topology.networks.filter(({ id }) => portsIn(ports, id).length > 0)} />;
   };
   return (
@@ -86,6 +123,43 @@ export function Routers(): ReactNode {
         ]}
       />
     </Page>
+  );
+}
+
+function Routes({ router }: { router: Router }): ReactNode {
+  const [{ api, confirms }, can, show] = [useNetworking(), useCan(), useDialog()];
+  const text = (route: Router["routes"][number]): string => `${route.destination} via ${route.nexthop}`;
+  // Starts from the current routes, so that a change made elsewhere meanwhile stays.
+  const change = async (edit: (routes: Router["routes"]) => object[]): Promise<unknown> => {
+    const { routes } = (await api.get<{ router: Router }>(pathOf("router", router.id))).router;
+    return update(api, "router", router, { routes: edit(routes) });
+  };
+  const add = (values: Values): Promise<unknown> =>
+    change((routes) => [...routes, { destination: values.text("destination").trim(), nexthop: values.text("nexthop").trim() }]);
+  const form = (
+    <FormDialog title="Add route" submit="Add" onSubmit={add}>
+      <TextField label="Destination" name="destination" required hint="An address range." />
+      <TextField label="Next hop" name="nexthop" required hint="An address in one of the router's subnets." />
+    </FormDialog>
+  );
+  return (
+    <Section title="Extra routes" buttons={can("network:write") && <Button onClick={() => show(form)}>Add route</Button>}>
+      <Table
+        label="Extra routes"
+        rows={router.routes}
+        rowKey={text}
+        actions={(route) => [
+          confirms({ ...router, id: text(route) }, "Remove", text(route), "Connections over this route end.", () =>
+            change((routes) => routes.filter((other) => text(other) !== text(route))),
+          ),
+        ]}
+        empty={{ icon: RouterIcon, title: "No extra routes", text: "A route leads a range to a VM, such as a VPN gateway." }}
+        columns={[
+          { header: "Destination", cell: (route) => route.destination },
+          { header: "Next hop", cell: (route) => route.nexthop },
+        ]}
+      />
+    </Section>
   );
 }
 
@@ -114,6 +188,7 @@ export function RouterPage(): ReactNode {
       <Facts
         facts={{
           "External network": <Gateway topology={topology} router={router} />,
+          "Gateway address": router.external_gateway_info?.external_fixed_ips?.map((ip) => ip.ip_address).join(", ") ?? null,
           "Floating IPs": floatingIps,
           Created: <Time value={router.created_at} />,
           ID: router.id,
@@ -125,7 +200,7 @@ export function RouterPage(): ReactNode {
       >
         <Table
           label="Subnets"
-          {...tableOf(query, portsOf(topology, router.id))}
+          {...tableOf(query, portsOf(topology, router.id).filter(isRouterPort))}
           rowName={range}
           actions={(port) => [
             !isNeeded(port) &&
@@ -145,6 +220,7 @@ export function RouterPage(): ReactNode {
           ]}
         />
       </Section>
+      <Routes router={router} />
     </Page>
   );
 }

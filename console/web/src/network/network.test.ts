@@ -32,5 +32,5 @@ test.each([" ", "0", "65536", "9-8", "80,443", "ssh"])("'%s' is no port range", 
 
 test("the default range overlaps neither larger nor smaller subnets", () => {
   expect(freeRange(["10.0.0.0/15", "10.2.0.128/30"])).toBe("10.3.0.0/24");
-  expect(freeRange(["10.0.0.0/8"])).toBe("192.168.1.0/24");
+  expect(freeRange(["10.0.0.0/8", "fd00::/64"])).toBe("192.168.1.0/24");
 });

@@ -4,6 +4,7 @@ import { byId, completeOrDelete, listAll, sortedByName } from "../api/openstack"
 import {
   type FloatingIp,
   type Group,
+  ipv4Of,
   isInfrastructure,
   isRouterPort,
   type Network,
@@ -103,7 +104,7 @@ export function disconnect(api: Api, port: Port): Promise<unknown> {
 
 /** `router` is the id of a router, or that of an external network for a new router, or empty for none. */
 export async function createSubnet(api: Api, topology: Topology, fields: object, router: string): Promise<void> {
-  const subnet = await create(api, "subnet", { ...fields, ip_version: 4 });
+  const subnet = await create(api, "subnet", fields);
   if (!router) return;
   await completeOrDelete(api, pathOf("subnet", subnet.id), "subnet", async () => {
     if (byId(topology.routers, router)) return connect(api, router, subnet.id);
@@ -124,13 +125,13 @@ export async function deleteNetworkOrSubnet(api: Api, item: Network | Subnet): P
 export async function deleteRouter(api: Api, router: Router): Promise<void> {
   const [ip] = await list(api, "floatingip", { router_id: router.id });
   if (ip) throw new Error(`The floating IP ${ip.floating_ip_address} needs this router. Detach it first.`);
-  for (const port of await list(api, "port", { device_id: router.id })) await disconnect(api, port);
+  for (const port of (await list(api, "port", { device_id: router.id })).filter(isRouterPort)) await disconnect(api, port);
   await remove(api, "router", router);
 }
 
 /** `choice` is the id of a free floating IP, or that of an external network to allocate one from. */
 export async function attachFloatingIp(api: Api, topology: Topology, port: Port, choice: string): Promise<unknown> {
-  const target = { port_id: port.id, fixed_ip_address: port.fixed_ips[0]?.ip_address };
+  const target = { port_id: port.id, fixed_ip_address: ipv4Of(port)?.ip_address };
   if (byId(topology.networks, choice)) return create(api, "floatingip", { ...target, floating_network_id: choice });
   // The API would take the address away from a VM that got it since the page loaded.
   const [ip] = await list(api, "floatingip", { id: choice });

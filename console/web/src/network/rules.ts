@@ -1,7 +1,15 @@
 import type { Rule } from "./topology";
 
 export const ANYWHERE = "0.0.0.0/0";
-const PROTOCOL_NAMES: Record<string, string> = { 0: "All", 1: "ICMP", 6: "TCP", 17: "UDP" };
+const PROTOCOL_NAMES: Record<string, string> = {
+  0: "All",
+  1: "ICMP",
+  6: "TCP",
+  17: "UDP",
+  58: "ICMPv6",
+  "ipv6-icmp": "ICMPv6",
+  icmpv6: "ICMPv6",
+};
 
 function protocolOf(rule: Rule): string {
   const protocol = rule.protocol ?? "0";

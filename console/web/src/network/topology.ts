@@ -25,6 +25,7 @@ export interface Subnet extends Resource {
   gateway_ip: string | null;
   enable_dhcp: boolean;
   dns_nameservers: string[];
+  ipv6_address_mode: string | null;
 }
 
 export interface Port extends Resource {
@@ -39,7 +40,8 @@ export interface Port extends Resource {
 }
 
 export interface Router extends Resource {
-  external_gateway_info: { network_id: string } | null;
+  external_gateway_info: { network_id: string; enable_snat?: boolean; external_fixed_ips?: Port["fixed_ips"] } | null;
+  routes: { destination: string; nexthop: string }[];
 }
 
 export interface FloatingIp extends Resource {
@@ -79,6 +81,9 @@ export interface Topology {
 
 export const isVmPort = (port: Port): boolean => port.device_owner.startsWith("compute:");
 export const isRouterPort = (port: Port): boolean => port.device_owner === "network:router_interface";
+export const isBalancerPort = (port: Port): boolean => port.device_owner === "Octavia";
+export const isIpv6 = (addressOrRange: string): boolean => addressOrRange.includes(":");
+export const ipv4Of = (port: Port): Port["fixed_ips"][number] | undefined => port.fixed_ips.find((ip) => !isIpv6(ip.ip_address));
 export const isInfrastructure = (port: Port): boolean => port.device_owner.startsWith("network:");
 export const addressesOf = (port: Port): string => port.fixed_ips.map((ip) => ip.ip_address).join(", ");
 export const vmCount = (ports: Port[]): number => new Set(ports.filter(isVmPort).map((port) => port.device_id)).size;
@@ -120,7 +125,9 @@ export function vmNetworks(topology: Topology): Network[] {
 /** The external networks whose floating IPs can reach a port. */
 export function gatewaysOf(topology: Topology, port: Port): Network[] {
   const network = byId(topology.networks, port.network_id);
-  const routers = routersOf(topology, port.fixed_ips[0]?.subnet_id ?? "");
+  const fixed = ipv4Of(port);
+  if (!fixed) return [];
+  const routers = routersOf(topology, fixed.subnet_id);
   // The routers of another project's shared network are not visible, so the service decides.
   const unknown = network?.project_id !== topology.project && !network?.["router:external"];
   return externalNetworks(topology).filter(
@@ -157,10 +164,13 @@ export function isInUse(topology: Topology, id: string): boolean {
 
 export function deviceName(topology: Topology, port: Port): string {
   if (port.device_owner === "network:dhcp") return "DHCP and DNS";
+  if (isBalancerPort(port)) return "Load balancer";
   return nameOf(byId(topology.vms, port.device_id) ?? byId(topology.routers, port.device_id) ?? port);
 }
 
+/** One of the ranges must be IPv4. */
 function overlap(...ranges: [string, string]): boolean {
+  if (ranges.some(isIpv6)) return false;
   const parts = ranges.map((range) => range.split(/[./]/).map(Number));
   const size = 2 ** (32 - Math.min(...parts.map((numbers) => numbers[4] ?? 32)));
   const [one, other] = parts.map((numbers) => Math.floor(numbers.slice(0, 4).reduce((sum, byte) => sum * 256 + byte) / size));

@@ -4,7 +4,7 @@ import { loadQuota } from "../compute/requests";
 import { imageUsage } from "../images/transfer";
 import { Bar, formatBytes, formatMib, formatNumber, GIB, LoadError, Page, Section, Stat, Stats } from "../ui";
 import { volumeUsage } from "../volumes/quota";
-import { LABELS, networkUsage } from "./meters";
+import { balancerUsage, LABELS, networkUsage } from "./meters";
 
 /** Each service has its own word for the usage. A limit of -1 is none. */
 type Use = { limit: number; in_use?: number; usage?: number; used?: number };
@@ -49,6 +49,15 @@ const PARTS: Part[] = [
       ["floatingip", "security_group", "security_group_rule"],
     ],
     load: networkUsage,
+  },
+  {
+    service: "load-balancer",
+    title: "Load balancing",
+    rows: [
+      ["loadbalancer", "listener"],
+      ["pool", "member", "healthmonitor"],
+    ],
+    load: balancerUsage,
   },
 ];
 

@@ -1,6 +1,7 @@
 // What any project uses, read with an administrator's rights.
 import { type Api, path, type Service } from "../api";
 import type { QuotaLine } from "../api/admin.generated";
+import { listAll } from "../api/openstack";
 import { loadQuota } from "../compute/requests";
 import { GIB, MIB } from "../ui/format";
 import { volumeUsage } from "../volumes/quota";
@@ -26,6 +27,11 @@ export const LABELS = {
   floatingip: "Floating IPs",
   security_group: "Security groups",
   security_group_rule: "Security rules",
+  loadbalancer: "Load balancers",
+  listener: "Listeners",
+  pool: "Pools",
+  member: "Pool members",
+  healthmonitor: "Health monitors",
 };
 
 export interface Usage {
@@ -144,10 +150,40 @@ async function network(api: Api, project: string): Promise<Usage[]> {
   return NETWORK.map((row) => ({ ...row, ...own[row.resource], fallback: defaults.quota[row.resource] }));
 }
 
+/** Octavia reports no usage, so this counts. */
+async function balancers(api: Api, project_id: string): Promise<Usage[]> {
+  const all = <T>(kind: string): Promise<T[]> => listAll(api, `load-balancer/v2/lbaas/${kind}`, kind, { query: { project_id } });
+  const [{ quota }, roots, pools] = await Promise.all([
+    api.get<{ quota: Record<string, number | null> }>(path`load-balancer/v2/lbaas/quotas/${project_id}`),
+    all<{ listeners: unknown[] }>("loadbalancers"),
+    all<{ members: unknown[]; healthmonitor_id: string | null }>("pools"),
+  ]);
+  const row = (resource: keyof typeof LABELS, items: unknown[], limit = quota[resource]): Usage => ({
+    resource,
+    label: LABELS[resource],
+    used: items.length,
+    limit: limit ?? UNLIMITED,
+  });
+  const listeners = roots.flatMap((root) => root.listeners);
+  const [members, monitored] = [pools.flatMap((pool) => pool.members), pools.filter((pool) => pool.healthmonitor_id)];
+  return [
+    { ...row("loadbalancer", roots, quota.load_balancer), noun: "load balancer" },
+    row("listener", listeners),
+    row("pool", pools),
+    row("member", members),
+    row("healthmonitor", monitored, quota.health_monitor),
+  ];
+}
+
+export async function balancerUsage(api: Api, project: string): Promise<Record<string, Usage>> {
+  return Object.fromEntries((await balancers(api, project)).map((row) => [row.resource, row]));
+}
+
 export const METERS: Meter[] = [
   { service: "admin", title: "Storage", load: storage },
   { service: "image", title: "Image", load: images },
   { service: "compute", title: "Compute", load: compute },
   { service: "volume", title: "Volume", load: volumes },
   { service: "network", title: "Network", load: network },
+  { service: "load-balancer", title: "Load balancer", load: balancers },
 ];

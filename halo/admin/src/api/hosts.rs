@@ -318,7 +318,7 @@ impl From<HostError> for ApiError {
         let status = match &error {
             HostError::BadName | HostError::BadHash | HostError::BadToken => StatusCode::BAD_REQUEST,
             HostError::NotFound(_) => StatusCode::NOT_FOUND,
-            HostError::Exists(_) | HostError::HasVms(_) => StatusCode::CONFLICT,
+            HostError::Exists(_) | HostError::HasVms(_) | HostError::HasPorts(_) => StatusCode::CONFLICT,
             HostError::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
         };
         Self::new(status, error.to_string())

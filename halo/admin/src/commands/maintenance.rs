@@ -108,6 +108,14 @@ impl Drain {
         }
         shown.show(&status, || {
             table(&status.servers);
+            for one in &status.hosted {
+                let state = if one.stays {
+                    "stays: no other host can take it"
+                } else {
+                    "has yet to move"
+                };
+                terminal::line(format!("{} {state}", one.resource));
+            }
             if status.servers.is_empty() && (self.dry_run || self.status) {
                 terminal::line(format!("{host} has no servers"));
             } else if status.servers.is_empty() {
@@ -126,6 +134,13 @@ impl Drain {
         ensure!(
             left == 0,
             "servers that stay on {host}: {left}; fix any causes above, then run: halo admin compute drain {host}"
+        );
+        ensure!(
+            status
+                .hosted
+                .iter()
+                .all(|one| !one.stays && (status.draining || self.dry_run)),
+            "load balancers or gateways stay on {host}; enable a host that has haproxy and their networks, then repeat the drain"
         );
         Ok(())
     }

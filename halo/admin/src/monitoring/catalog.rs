@@ -164,8 +164,8 @@ catalog! {
 
     Counter "halo_compute_actions_total" (action result) "Server actions that ended, by their name in the action log; result is success or error";
     Summary "halo_compute_action_seconds" (action) "Time from the request for a server action to its end, as percentiles for one process";
-    Counter "halo_compute_maintenance_total" (action) "Moves that the service began (drain, balance, restart), and its decisions about hosts (host_lost, host_returned)";
-    Gauge "halo_compute_hosts_lost" () "VM hosts that were silent for a whole lease and are not forced down; absent until automatic restarts are set";
+    Counter "halo_compute_maintenance_total" (action) "Moves that the service began (drain, balance, restart, failover), and its decisions about hosts (host_lost, host_returned)";
+    Gauge "halo_compute_hosts_lost" () "VM hosts that were silent for a whole lease and are not forced down; 0 without automatic restarts, load balancers and gateway addresses";
     Counter "halo_compute_queue_messages_total" (transport kind) "Messages to agents (call, cast, fanout) and replies that completed a call (reply), by long_poll or rabbitmq";
     Gauge "halo_compute_broker_connected" () "1 while this process is connected to RabbitMQ; absent if none is configured";
     Gauge "halo_host_info" (host zone version) "Always 1; a VM host's availability zone and agent version. Every compute process exports all hosts";
@@ -179,6 +179,8 @@ catalog! {
     Counter "halo_compute_history_expired_total" () "Deleted servers and past sizes that this process removed after `history_days`";
     Gauge "halo_network_resources" (kind) "Networks, subnets, ports and other resources of the Network API in the cluster";
     Counter "halo_purged_resources_total" (kind) "Resources of deleted projects that were purged";
+    Gauge "halo_network_balancers_inactive" () "Load balancers that are pending or in ERROR";
+    Gauge "halo_network_members_down" () "Members of load balancers that fail their health checks";
     Gauge "halo_network_host_errors" () "VM hosts that report an error in applying their networks";
     Counter "halo_network_plans_sent_total" () "Network plans that this process sent to VM hosts";
     Gauge "halo_encryption_key_file_wrong" () "1 while this proxy's key file is unusable or lacks one of the cluster's root keys";

@@ -160,6 +160,21 @@ fn a_plan_without_volumes_gets_their_port_and_then_their_catalog_entry() {
 }
 
 #[test]
+fn a_plan_of_0_3_gets_the_load_balancer_port_and_then_its_catalog_entry() {
+    let mut old = PlannedFolder::first();
+    old.plan.later_apis.remove("load_balancer_api");
+    let new = old.next(&["a 10.0.0.1 /d1", "b 10.0.0.2 /d1", "c 10.0.0.3 /d1"], NOW_MS);
+    assert!(String::from_utf8_lossy(&new.files["machines/b/node.toml"]).contains("10.0.0.2:9876"));
+    assert_order(
+        &new.commands(&old.plan),
+        &["systemctl restart halo", "halo cluster init"],
+    );
+    let saved = serde_json::to_string(&new.plan.hosts).expect("JSON");
+    assert!(!saved.contains("load_balancer"), "release 0.3 refuses unknown keys");
+    assert!(generated("ports.console = 9876")("machines/a/first-admin.json").contains(":9877\""));
+}
+
+#[test]
 fn a_plan_without_ec2_gets_its_port_by_a_restart_and_no_catalog_entry() {
     let mut old = PlannedFolder::first();
     old.plan.later_apis.remove("ec2_api");

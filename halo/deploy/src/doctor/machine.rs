@@ -7,7 +7,7 @@ use std::process::Command;
 use halo_cli::terminal;
 
 use super::Finding;
-use crate::up::plan::{FromBase, Layout, PlannedProcess, Shape, plan};
+use crate::up::plan::{FromBase, Layout, MOVABLE_API, PlannedProcess, Shape, plan};
 
 const CLOCK: &str = "clock";
 /// Files and sockets a node may need: segments, RocksDB's tables, connections.
@@ -153,7 +153,7 @@ pub(super) fn ports(base: u16, cluster_exists: bool) -> Finding {
     let taken: Vec<String> = addresses
         .collect::<BTreeSet<_>>()
         .into_iter()
-        .filter(|(_, address)| TcpListener::bind(address).is_err())
+        .filter(|(purpose, address)| *purpose != MOVABLE_API.title && TcpListener::bind(address).is_err())
         .map(|(purpose, address)| format!("{} ({purpose})", address.port()))
         .collect();
     let console = base.saturating_add(crate::up::console::ABOVE_S3);

@@ -375,13 +375,15 @@ fn find_or_create(folder: &Folder, args: &UpArgs, fixed: &FixedCredentials) -> a
             plan.with_context(|| format!("--port-base {base} is too high: there are not enough ports above it"))?
         }
     };
-    let plan = plan::ClusterFile {
+    let mut plan = plan::ClusterFile {
         compute_host: args.compute,
         ..args.address.apply(plan)
     };
+    services::give_up_taken_port(&mut plan);
     let mut processes = plan.processes.iter();
     processes.try_for_each(|process| check_free(process, false, &BTreeSet::new()))?;
     create::create(folder, &plan, &fixed.or_generated(&SystemRng), &SystemClock, &SystemRng)?;
+    services::add_apis(folder, &mut plan, &mut FreePorts::new(&SystemRng))?;
     Ok(Cluster {
         folder: folder.clone(),
         plan,

@@ -213,6 +213,9 @@ pub const BLOBS_PORT: u16 = 9200;
 pub const ADMIN_PORT: u16 = 9300;
 pub const AGENTS_PORT: u16 = 9400;
 
+/// It gets any free port if its usual one is taken or too high, so that a `--port-base` for release 0.3 still works.
+pub const MOVABLE_API: &Api = Api::LOAD_BALANCER;
+
 /// The default ports, all moved so that S3's is this one.
 #[derive(Clone, Copy, Debug)]
 pub struct FromBase(pub u16);
@@ -230,9 +233,15 @@ const VM_ROLES: [Role; 2] = [Role::Image, Role::Compute];
 
 impl Addresses {
     fn of(roles: &[Role], slot: u16, ports: &mut dyn PortSource) -> Option<Self> {
-        let apis = Api::all().filter(|api| roles.contains(&api.role));
-        let addresses = apis.map(|api| Some((api.key, loopback(ports.port(api.port, slot)?))));
-        addresses.collect::<Option<_>>().map(Self)
+        let mut addresses = BTreeMap::new();
+        for api in Api::all().filter(|api| roles.contains(&api.role)) {
+            if let Some(port) = ports.port(api.port, slot) {
+                addresses.insert(api.key, loopback(port));
+            } else if api != MOVABLE_API {
+                return None;
+            }
+        }
+        Some(Self(addresses))
     }
 
     /// A process that does nothing else.
@@ -488,11 +497,12 @@ mod tests {
         assert_eq!(file.endpoints(Api::NETWORK), ["http://127.0.0.1:9696"]);
         assert_eq!(file.endpoints(Api::VOLUME), ["http://127.0.0.1:8776"]);
         assert_eq!(file.endpoints(Api::EC2), ["http://127.0.0.1:8788"]);
+        assert_eq!(file.endpoints(Api::LOAD_BALANCER), ["http://127.0.0.1:9876"]);
         assert_eq!(file.agent_endpoints().len(), 3, "each process hears of every host");
         let mut own: Vec<_> = file.processes.iter().flat_map(PlannedProcess::addresses).collect();
         own.sort_by_key(|(_, address)| *address);
         own.dedup_by_key(|(_, address)| *address);
-        assert_eq!(own.len(), 8 + 3 * 4, "all else is each process's own");
+        assert_eq!(own.len(), 9 + 3 * 4, "all else is each process's own");
     }
 
     #[test]

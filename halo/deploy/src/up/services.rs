@@ -54,6 +54,16 @@ fn usual_ports(cluster: &ClusterFile) -> FromBase {
     )
 }
 
+/// Removes the port of [`plan::MOVABLE_API`] from a new plan if it is taken. [`add_apis`] then finds another.
+pub fn give_up_taken_port(cluster: &mut ClusterFile) {
+    let address = cluster.address(plan::MOVABLE_API);
+    if address.is_some_and(|address| TcpListener::bind(address).is_err()) {
+        for process in &mut cluster.processes {
+            process.apis.0.remove(plan::MOVABLE_API.key);
+        }
+    }
+}
+
 /// Gives the compute processes a port for each API that they lack. That waits until one of them is about to start, because
 /// clients use every endpoint in the catalog.
 ///
@@ -153,6 +163,27 @@ mod tests {
             assert_eq!(section.apis["network"].listen, [process.address(Api::NETWORK).unwrap()]);
             assert_eq!(section.volume.unwrap().listen, [new.address(Api::VOLUME).unwrap()]);
             assert_eq!(section.apis["ec2"].listen, [new.address(Api::EC2).unwrap()]);
+        }
+    }
+
+    #[test]
+    fn the_load_balancer_port_moves_if_it_is_taken_or_too_high() {
+        let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+        let layout = Layout {
+            nodes: 1,
+            devices_per_node: 1,
+            shape: Shape::Peers,
+            tls: false,
+            region: "r".into(),
+        };
+        for base in [taken.local_addr().unwrap().port() - 876, 64_700] {
+            let dir = tempfile::tempdir().unwrap();
+            let folder = Folder::at(dir.path()).unwrap();
+            let mut cluster = plan::plan("0f".repeat(16), &layout, &mut FromBase(base)).unwrap();
+            give_up_taken_port(&mut cluster);
+            create_for_test(&folder, &cluster);
+            add_apis(&folder, &mut cluster, &mut FromBase(10_000)).unwrap();
+            assert_eq!(cluster.endpoints(Api::LOAD_BALANCER), ["http://127.0.0.1:10876"]);
         }
     }
 

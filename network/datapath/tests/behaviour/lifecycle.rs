@@ -75,7 +75,10 @@ fn a_tap_without_a_port_reaches_only_its_namespace() {
         open.has_ended();
         host.namespace(1).connect(&b, "10.0.0.12", 0);
         lease(&b, &plan.ports[1]);
-        assert!(host.call(|datapath| datapath.attach(id(12))).is_err());
+        assert!(
+            host.call(|datapath| datapath.attach(id(12), Default::default()))
+                .is_err()
+        );
         host.apply(&plan);
     }
     host.call(|datapath| datapath.detach(id(12))).unwrap();

@@ -166,7 +166,9 @@ fn blocked_destinations_get_only_replies() {
         guest.connect(&OUTSIDE, "203.0.113.1", 0);
     }
     guests[1].connect(&host.place, "192.0.2.1", 0);
-    host.settings.blocked_destinations = vec![cidr("192.0.2.0/24"), cidr("203.0.113.1/32"), cidr("10.0.0.0/8")];
+    host.settings.blocked_destinations = ["192.0.2.0/24", "203.0.113.1/32", "10.0.0.0/8"]
+        .map(|text| cidr(text).widen())
+        .into();
     host.restarted().apply(&routed());
     for guest in &guests {
         guest.connect(&OUTSIDE, FAR, 0);
@@ -193,4 +195,39 @@ fn newer_filters_take_effect_while_an_older_plan_is_applied() {
     b.connect(&OUTSIDE, FAR, 0);
     host.call(datapath::Datapath::repair).unwrap();
     a.cannot_connect(&b, "10.0.0.12", 0);
+}
+
+#[test]
+fn a_limited_nic_is_throttled_in_both_directions_and_still_filtered() {
+    if !isolated() {
+        return;
+    }
+    let (host, mut plan) = (Host::new(1), cluster(&[(1, 1, "10.0.0.11"), (1, 1, "10.0.0.12")]));
+    let [a, b] = host.start(&plan);
+    let limits = [(1000, 0), (2000, 4000)].map(|(average, peak)| compute_protocol::NicLimit {
+        average,
+        peak,
+        burst: 200,
+    });
+    for _ in 0..2 {
+        host.call(|datapath| datapath.attach(id(11), limits)).unwrap();
+    }
+    a.connect(&b, "10.0.0.12", 0).carries(1 << 20);
+    let queues: Vec<serde_json::Value> = serde_json::from_str(&host.namespace(1).sh("tc -s -json qdisc")).unwrap();
+    for (link, rate) in [("halo0b0b0b0b0b0", 1_000_000), ("ifb-0b0b0b0b0b0", 2_000_000)] {
+        let queue = queues
+            .iter()
+            .find(|queue| queue["dev"] == link && queue["kind"] == "tbf")
+            .unwrap();
+        assert!(
+            queue["options"]["rate"] == rate && queue["bytes"].as_u64() > Some(1 << 20),
+            "{queue}"
+        );
+    }
+    plan.ports[0].filter = in_groups(&[]);
+    host.apply(&plan);
+    a.cannot_connect(&b, "10.0.0.12", 0);
+    host.call(|datapath| datapath.detach(id(11)).and_then(|()| datapath.repair()))
+        .unwrap();
+    assert_eq!(host.namespace(1).sh("ip link show type ifb"), "");
 }

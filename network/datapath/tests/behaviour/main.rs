@@ -3,8 +3,11 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
+mod balancers;
 mod faults;
 mod filtering;
+mod gateways;
+mod ipv6;
 mod lifecycle;
 mod limits;
 mod plans;

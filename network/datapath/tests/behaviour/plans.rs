@@ -74,6 +74,7 @@ pub(crate) fn cluster(ports: &[(u8, u8, &str)]) -> Plan {
             addresses: vec![ip(address)],
             up: true,
             filter: in_groups(&[OPEN]),
+            ipv6: Vec::new(),
         });
     }
     plan
@@ -83,6 +84,7 @@ pub(crate) fn in_groups(groups: &[u8]) -> Option<Filter> {
     Some(Filter {
         groups: groups.iter().copied().map(id).collect(),
         pairs: Vec::new(),
+        ipv6_pairs: Vec::new(),
     })
 }
 
@@ -103,6 +105,7 @@ pub(crate) fn add_subnet<'a>(plan: &'a mut Plan, number: u8, address: &str) -> &
             segment,
             subnets: Vec::new(),
             peers: Vec::new(),
+            ipv6_subnets: Vec::new(),
         });
     }
     let network = plan
@@ -133,11 +136,15 @@ pub(crate) fn add_router(plan: &mut Plan, physical: &str) {
         network: id(EXTERNAL),
         snat: true,
         floating_ips: Vec::new(),
+        port: None,
+        virtual_ips: Vec::new(),
     });
     plan.routers.push(Router {
         id: plan.networks[0].id,
         interfaces: interfaces.collect(),
         gateway,
+        ipv6_interfaces: Vec::new(),
+        routes: Vec::new(),
     });
     let external = add_subnet(
         plan,
@@ -164,10 +171,24 @@ pub(crate) fn set_floating_ips(plan: &mut Plan, ips: &[(&str, usize)]) {
     plan.routers[0].gateway.as_mut().unwrap().floating_ips = ips.iter().map(floating).collect();
 }
 
+pub(crate) fn set_gateway_port(plan: &mut Plan, host: u8, address: &str) {
+    plan.routers[0].gateway.as_mut().unwrap().port = Some(GatewayPort {
+        version: Applied {
+            id: id(host),
+            generation: 1,
+        },
+        mac: Mac([6; 6]),
+        is_here: false,
+        address: address.parse().ok(),
+        ipv6: address.parse().ok(),
+    });
+}
+
 pub(crate) fn for_host(cluster: &Plan, host: u8) -> Plan {
     let mut plan = cluster.clone();
     let localize = |id: &mut Uuid| *id = local_id(*id, host);
     let remote: Vec<Port> = plan.ports.extract_if(.., |port| port.machine != id(host)).collect();
+    plan.balancers.retain(|balancer| balancer.id == id(host));
     for network in &mut plan.networks {
         let tunnelled = matches!(network.segment, Segment::Vxlan { .. });
         network.peers.extend(
@@ -179,20 +200,45 @@ pub(crate) fn for_host(cluster: &Plan, host: u8) -> Plan {
                     hostname: port.hostname.clone(),
                     mac: port.mac,
                     addresses: port.addresses.clone(),
+                    ipv6: port.ipv6.clone(),
                     pairs: port.filter.clone().unwrap_or_default().pairs,
                 }),
         );
+        let elsewhere = cluster
+            .routers
+            .iter()
+            .filter_map(|router| router.gateway.as_ref()?.port)
+            .filter(|port| tunnelled && port.version.id != id(host));
+        network.peers.extend(elsewhere.map(|port| Peer {
+            host: [192, 0, 2, port.version.id.as_bytes()[0]].into(),
+            hostname: String::new(),
+            mac: port.mac,
+            addresses: Vec::new(),
+            pairs: Vec::new(),
+            ipv6: Vec::new(),
+        }));
         localize(&mut network.id);
     }
     plan.ports.iter_mut().for_each(|port| localize(&mut port.network));
     for router in &mut plan.routers {
         localize(&mut router.id);
         router
+            .ipv6_interfaces
+            .iter_mut()
+            .for_each(|interface| localize(&mut interface.network));
+        router
             .interfaces
             .iter_mut()
             .for_each(|interface| localize(&mut interface.network));
         if let Some(gateway) = &mut router.gateway {
             localize(&mut gateway.network);
+            gateway
+                .port
+                .iter_mut()
+                .for_each(|port| port.is_here = port.version.id == id(host));
+            gateway
+                .virtual_ips
+                .retain(|ip| remote.iter().all(|port| port.id != ip.port));
             gateway
                 .floating_ips
                 .retain(|ip| remote.iter().all(|port| port.id != ip.port));

@@ -21,12 +21,14 @@ pub(crate) struct Connection {
 
 impl Place {
     pub(crate) fn dial(&self, address: &str, port: u16, wait: Duration) -> Option<TcpStream> {
-        self.enter(|| TcpStream::connect_timeout(&(ip(address), port).into(), wait))
+        self.enter(|| TcpStream::connect_timeout(&(address.parse::<std::net::IpAddr>().unwrap(), port).into(), wait))
             .ok()
     }
 
     fn try_connect(&self, to: &Place, address: &str, port: u16, wait: Duration) -> Option<Connection> {
-        let listener = to.enter(|| TcpListener::bind(("0.0.0.0", port))).unwrap();
+        let listener = to
+            .enter(|| TcpListener::bind((if address.contains(':') { "::" } else { "0.0.0.0" }, port)))
+            .unwrap();
         socket2::SockRef::from(&listener).set_read_timeout(Some(wait)).unwrap();
         let client = self.dial(address, listener.local_addr().unwrap().port(), wait)?;
         Some(Connection {

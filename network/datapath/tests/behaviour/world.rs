@@ -148,6 +148,16 @@ impl Host {
         self.try_apply(cluster).unwrap();
     }
 
+    /// Without a lease, the held timer does not exist.
+    pub(crate) fn set_lease(&self, is_granted: bool) {
+        for timers in datapath::Timers::all(&self.settings.folder).unwrap() {
+            timers
+                .start(1, 600)
+                .and_then(|()| timers.hold(is_granted.into()))
+                .unwrap();
+        }
+    }
+
     /// Applies the plan, and starts a guest for each of the host's first ports.
     #[track_caller]
     pub(crate) fn start<const N: usize>(&self, cluster: &Plan) -> [Place; N] {
@@ -158,7 +168,8 @@ impl Host {
 
     pub(crate) fn guest(&self, port: &Port) -> Place {
         let guest = self.unattached_guest(port);
-        self.call(|datapath| datapath.attach(port.id)).unwrap();
+        self.call(|datapath| datapath.attach(port.id, Default::default()))
+            .unwrap();
         guest
     }
 
@@ -191,4 +202,13 @@ pub(crate) fn skip(why: impl std::fmt::Display) {
         "the test cannot run: {why}"
     );
     println!("skipped: {why}");
+}
+
+#[track_caller]
+pub(crate) fn until(mut condition: impl FnMut() -> bool) {
+    let begun = std::time::Instant::now();
+    while !condition() {
+        assert!(begun.elapsed() < 6 * crate::traffic::LONG);
+        std::thread::sleep(crate::traffic::SHORT);
+    }
 }

@@ -245,6 +245,15 @@ groups:
           summary: "VM hosts that cannot apply their networks: {{ $value }}"
           description: Run halo admin compute list, which shows each host's error. See docs/troubleshooting.md#vm-hosts
 
+      - alert: HaloBalancerInactive
+        expr: max by (job) (halo_network_balancers_inactive) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Load balancers that are pending or in ERROR: {{ $value }}"
+          description: Check with halo admin compute list that an enabled host has haproxy and no error. See docs/load-balancers.md#hosts-and-failures
+
       - alert: HaloHostLost
         expr: max by (job) (halo_compute_hosts_lost) > 0
         for: 1m

@@ -212,7 +212,7 @@ impl Worker {
         blocking(move || {
             for nic in host.driver.nics(wish.id)? {
                 match wish.ports.iter().find(|port| nics::serves(&nic, port)) {
-                    Some(port) => host.networks.attach(wish.id, port.id)?,
+                    Some(port) => host.networks.attach(&wish, port.id)?,
                     None => ensure!(!nic.up, "a port of the VM was just removed; try again"),
                 }
             }

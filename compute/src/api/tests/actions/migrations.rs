@@ -45,7 +45,7 @@ impl Cloud {
     }
 
     /// Lets time pass while these hosts work.
-    async fn pass(&mut self, seconds: u64, hosts: &[usize]) {
+    pub(super) async fn pass(&mut self, seconds: u64, hosts: &[usize]) {
         for _ in 0..seconds / 2 {
             tokio::time::sleep(Duration::from_secs(2)).await;
             for &host in hosts {
@@ -423,7 +423,12 @@ async fn a_host_keeps_the_disk_of_a_shelved_server_for_a_week() {
     assert!(row.is_offloaded());
     let earlier = row.shelf.unwrap().generation - 1;
     assert!(!compute.drop_copy("a", id, earlier).await.unwrap());
-    for (days, wanted) in [(6, Wanted::Evacuated), (1, Wanted::Deleted)] {
+    for (days, is_active, wanted) in [
+        (6, true, Wanted::Evacuated),
+        (1, false, Wanted::Evacuated),
+        (0, true, Wanted::Deleted),
+    ] {
+        cloud.world.images.active.lock().get_mut(&image).unwrap().active = is_active;
         cloud.world.cluster.clock.advance_ms(days * 86_400_000);
         compute.expire_shelved_copies().await.unwrap();
         assert_eq!(cloud.desired(0, id).await.wanted, wanted);

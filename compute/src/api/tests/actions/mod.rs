@@ -2,6 +2,7 @@
 
 mod ec2;
 mod evacuate;
+mod hosted;
 mod migrations;
 mod random;
 mod rebuild;

@@ -49,7 +49,7 @@ function DrainProgress({ host }: { host: string }): ReactNode {
     api,
     refetchInterval: ({ state }) => (state.data?.draining ? 2000 : 15_000),
   });
-  const { draining, total = 0, servers } = query.data ?? {};
+  const { draining, total = 0, servers, hosted = [] } = query.data ?? {};
   return (
     <Section
       title={`Drain of ${host}`}
@@ -63,7 +63,17 @@ function DrainProgress({ host }: { host: string }): ReactNode {
         can("compute:write_host") && <Button onClick={() => run(() => api.send("DELETE", drainPath(host)))}>Cancel drain</Button>
       }
     >
-      <Moves label={`VMs of ${host}`} query={query} rows={servers} empty="The host is empty" />
+      <Moves
+        label={`VMs of ${host}`}
+        query={query}
+        rows={servers}
+        empty={hosted.length ? "The host has no VMs" : "The host is empty"}
+      />
+      {hosted.map(({ resource, stays }) => (
+        <p key={resource}>
+          {resource} {stays ? "stays: no other host can take it." : "has yet to move."}
+        </p>
+      ))}
     </Section>
   );
 }

@@ -28,6 +28,8 @@ pub(crate) enum LeftoverKind {
     Volume,
     #[serde(rename = "floatingip")]
     FloatingIp,
+    #[serde(rename = "loadbalancer")]
+    LoadBalancer,
     Port,
     Network,
     Router,
@@ -44,6 +46,7 @@ impl LeftoverKind {
             Self::Snapshot => "snapshot",
             Self::Volume => "volume",
             Self::FloatingIp => "floating IP",
+            Self::LoadBalancer => "load balancer",
             Self::Port => "port",
             Self::Network => "network",
             Self::Router => "router",
