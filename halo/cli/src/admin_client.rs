@@ -17,6 +17,9 @@ use crate::secret::Secret;
 const ANSWER_MAX: Duration = Duration::from_secs(30);
 /// How long an endpoint may take to show that it runs, where there is another one to ask.
 const ALIVE_MAX: Duration = Duration::from_secs(3);
+/// How often a patient client repeats a read, and the pause before each time.
+const REPEATS_MAX: u32 = 30;
+const REPEAT_PAUSE: Duration = Duration::from_secs(1);
 
 /// A client of the admin API.
 #[derive(Clone, Debug)]
@@ -25,6 +28,7 @@ pub struct AdminClient {
     token: Secret,
     /// What to do when nobody answers.
     advice: &'static str,
+    repeats: u32,
 }
 
 /// Where a process takes administration.
@@ -90,6 +94,7 @@ impl AdminClient {
             endpoints: endpoints.collect(),
             token,
             advice: "`halo up --detach` starts the local cluster",
+            repeats: 0,
         }
     }
 
@@ -97,6 +102,15 @@ impl AdminClient {
     #[must_use]
     pub fn with_advice(self, advice: &'static str) -> Self {
         Self { advice, ..self }
+    }
+
+    /// The same, but a read is repeated while a shard is unavailable. For commands that wait while leaders move.
+    #[must_use]
+    pub fn patient(&self) -> Self {
+        Self {
+            repeats: REPEATS_MAX,
+            ..self.clone()
+        }
     }
 
     /// Reads something.
@@ -112,7 +126,17 @@ impl AdminClient {
     /// # Errors
     /// [`AdminError`].
     pub async fn get_within<T: DeserializeOwned>(&self, path: &str, longest: Duration) -> Result<T, AdminError> {
-        decode(&self.call(Method::GET, path, Bytes::new(), longest).await?)
+        let mut repeats = self.repeats;
+        loop {
+            match self.call(Method::GET, path, Bytes::new(), longest).await {
+                Err(AdminError::Refused {
+                    status: StatusCode::SERVICE_UNAVAILABLE,
+                    ..
+                }) if repeats > 0 => repeats -= 1,
+                response => return decode(&response?),
+            }
+            tokio::time::sleep(REPEAT_PAUSE).await;
+        }
     }
 
     /// Makes or does something.
@@ -221,6 +245,25 @@ fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, AdminError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn only_a_patient_client_outlasts_an_unavailable_shard() {
+        use std::io::{BufRead, BufReader, Write};
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let endpoint = Url::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
+        std::thread::spawn(move || {
+            for status in [503, 503, 200] {
+                let mut socket = listener.accept().unwrap().0;
+                BufReader::new(&socket)
+                    .lines()
+                    .find(|line| line.as_ref().unwrap().is_empty());
+                write!(socket, "HTTP/1.1 {status} -\r\ncontent-length: 1\r\n\r\n7").unwrap();
+            }
+        });
+        let client = AdminClient::new(vec![endpoint], Secret::new("token".to_owned()));
+        assert!(client.get::<u8>("/v1/ring").await.is_err());
+        assert_eq!(client.patient().get::<u8>("/v1/ring").await.unwrap(), 7);
+    }
 
     #[tokio::test]
     async fn a_file_of_several_lines_is_no_token_and_nobody_is_asked() {

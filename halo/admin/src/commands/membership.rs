@@ -159,6 +159,7 @@ fn by_status(node: u64, state: &Status) -> Option<MayStop> {
 /// The devices of a lost node leave the rings at once, as failed ones do: nobody reads the copies that they had, so nothing is
 /// gained by letting these rest.
 async fn drain_node(client: &AdminClient, data: Option<&Path>, node: u64, how: &How) -> anyhow::Result<String> {
+    let client = &client.patient();
     let of_node = |device: &Device| device.node == node;
     let source = how.source(client, data);
     let mut rings = RingBuilders::open_undrained(&source, of_node).await?;
@@ -181,6 +182,7 @@ async fn drain_node(client: &AdminClient, data: Option<&Path>, node: u64, how: &
 
 /// One ring change moves one copy of each partition, so a drain may take several.
 async fn drain_to_the_end(client: &AdminClient, data: Option<&Path>, node: u64, how: &How) -> anyhow::Result<String> {
+    let client = &client.patient();
     for _ in 0..DRAINS_MAX {
         wait_for_rings(client).await?;
         let source = how.source(client, data);

@@ -30,6 +30,7 @@ pub(super) async fn remove(
     wait: bool,
     how: &How,
 ) -> anyhow::Result<DoneLine> {
+    let client = &client.patient();
     let of_node = |device: &Device| device.node == node;
     if wait {
         wait_for_rings(client).await?;
@@ -91,6 +92,11 @@ async fn end_when_free(
         let before = seats().await?;
         let refused = match end().await {
             Ok(done) => return Ok(done),
+            Err(AdminError::Refused { status, .. })
+                if status == 503 && patience.bears("waiting for the cluster to respond".into()).await =>
+            {
+                continue;
+            }
             Err(refused) => refused,
         };
         let waits = match before.or(seats().await?) {
