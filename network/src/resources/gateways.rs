@@ -17,9 +17,14 @@ fn port_id(router: Uuid) -> Uuid {
     derived_id("gateway", router)
 }
 
-fn is_for_projects(cidr: IpCidr, external: IpCidr) -> bool {
-    let ranges = [IpCidr::around(external.network(), 32), "fc00::/7".parse().ok()];
-    cidr.prefix() >= 64 && ranges.into_iter().flatten().any(|range| range.overlaps(cidr))
+/// Whether the prefix lies in a range that the external subnet offers with a tag `route=RANGE`.
+fn is_for_projects(cidr: IpCidr, external: &Subnet) -> bool {
+    let mut ranges = external
+        .base
+        .tags
+        .iter()
+        .filter_map(|tag| tag.strip_prefix("route=")?.parse::<IpCidr>().ok());
+    ranges.any(|range| cidr.prefix() >= range.prefix().max(64) && range.overlaps(cidr))
 }
 
 impl State {
@@ -94,9 +99,9 @@ impl Router {
                 |subnet: &Subnet| earlier.is_some() && draft.before.routed_subnets(router).any(|old| old == subnet);
             if draft
                 .routed_subnets(router)
-                .any(|subnet| subnet.is_ipv6() && !is_for_projects(subnet.cidr, outside.cidr) && !was_routed(subnet))
+                .any(|subnet| subnet.is_ipv6() && !is_for_projects(subnet.cidr, outside) && !was_routed(subnet))
             {
-                caller.require_admin("route an IPv6 prefix to the outside that is larger than /64, or neither unique local nor in the external subnet's /32")?;
+                caller.require_admin("route an IPv6 prefix to the outside that is larger than /64, or not within a route= tag of the external subnet")?;
             }
             if !port.has_ipv6() {
                 port.fixed_ips.push(earlier.map_or_else(

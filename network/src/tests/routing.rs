@@ -25,6 +25,10 @@ async fn new_routing_is_validated_and_needs_a_new_agent() {
     client.run(&mut ids, new).await;
     let outside = r#"201 $far POST subnets {"network_id": "$public", "cidr": "2001:db8:9::/64", "ip_version": 6, "enable_dhcp": false}"#;
     client.admin().run(&mut ids, outside).await;
+    let unapproved = r#"403 PolicyNotAuthorized PUT routers/$router/add_router_interface {"subnet_id": "$six"}"#;
+    client.run(&mut ids, unapproved).await;
+    let approval = r#"200 - PUT subnets/$far/tags {"tags": ["route=2001:db8:1::/48", "route=3fff::/80"]}"#;
+    client.admin().run(&mut ids, approval).await;
     let table = r#"
         400 InvalidRoutes PUT routers/$router {"routes": [{"destination": "10.9.0.0/24", "nexthop": "10.0.1.5"}]}
         400 InvalidRoutes PUT routers/$router {"routes": [{"destination": "10.9.0.0/24", "nexthop": "10.0.0.1"}]}
