@@ -41,7 +41,7 @@ CASES += ("volumes", "volume_two_hosts", "volume_evacuation", "volume_actions", 
 CASES += ("deleted_project", "device_names", "volume_hot_plug", "upgrade_volumes", "restore_postgres", "restore_moved")
 CASES += ("ec2", "ec2_requests", "ec2_commands", "ec2_kills", "ec2_opentofu", "ec2_speed")
 CASES += ("live_migration.volumes", "live_migration.local", "live_migration.system", "drain", "host_loss", "upgrade_migration")
-CASES += ("migration_kills.preparing", "migration_kills.copying", "migration_kills.switching", "migration_speed")
+CASES += ("migration_kills.preparing", "migration_kills.copying", "migration_kills.switching", "migration_speed", "lease_speed")
 CASES += ("virtual_ip", "load_balancer", "kubernetes", "ipv6", "vlan", "upgrade_balancers", "balancer_speed")
 # It must leave nothing of what the cases had made.
 LAST = "halo down"

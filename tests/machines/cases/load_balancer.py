@@ -1,4 +1,4 @@
-"""The `openstack` client and OpenTofu build balancers over two hosts. One outlives changes, its agent, a partition, its host and a drain."""
+"""The `openstack` client and OpenTofu build balancers over two hosts. One outlives changes, failures, a drain and a restore."""
 
 import json
 import time
@@ -20,7 +20,7 @@ def run(world) -> dict:
     with moving.hosts(world) as (cloud, hosts):
         world.say("two guests")
         job, figures = Job(world, cloud, hosts), {}
-        for step in (job.client, job.health, job.opentofu, job.keep_connection, job.cut_off, job.power_off, job.drain, job.destroy):
+        for step in (job.client, job.health, job.opentofu, job.keep_connection, job.cut_off, job.power_off, job.restore, job.destroy):
             world.say(step.__name__)
             figures |= step() or {}
         return figures
@@ -137,6 +137,19 @@ class Job:
         restart_agent(self.cluster, old)
         self.wait_clean(old)
         return {"power-off to response": f"{took:.0f} s with a lease of {LEASE_SECONDS} s"}
+
+    def restore(self) -> None:
+        """The balancer moves after the backup, so the restored record names a host that no longer runs it."""
+        old = self.host
+        self.cluster.admin("metadata", "backup", "--to", old.folder / "backups")
+        (backup,) = (old.folder / "backups").iterdir()
+        self.drain()
+        new = self.host
+        self.cluster.destroy_metadata()
+        self.cluster.restore(backup)
+        self.wait_clean(new)
+        wait_pages(self.target, *self.vms)
+        assert self.host is old and len(responders(self.target)) == 1
 
     def drain(self) -> None:
         old = self.host

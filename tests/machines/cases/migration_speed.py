@@ -1,4 +1,4 @@
-"""A live migration against `virsh migrate --live` of the same guest, large against small disks, and the cost of the lease."""
+"""A live migration against `virsh migrate --live` of the same guest, and large against small disks."""
 
 import itertools
 import socket
@@ -28,7 +28,6 @@ def run(world) -> dict:
         vm.guest.wait()
         own = medians(vm.guest.address, vm.migrate, vm.wait_clean)
         figures = {name: f"{a:.2f} s, virsh {b:.2f} s" for name, a, b in zip(("migration", "longest silence"), own, plain, strict=True)}
-        figures |= lease(vm)
         world.say(str(figures))
         cloud.openstack("server delete --wait first")
         for gib in (2, 20):
@@ -97,24 +96,3 @@ def with_virsh(world, hosts: list[rack.Host]) -> list[float]:
     for each in hosts:
         each.run("ip link delete plain; ip link delete eth2")
     return figures
-
-
-def lease(vm: Vm) -> dict:
-    def seconds(mode: str) -> tuple[float, float]:
-        vm.cluster.admin("compute", "ha", mode)
-        rules = "ip -all netns exec nft list ruleset"
-        until(lambda: all((part in vm.host.run(rules)) == (mode == "all") for part in ("goto leased", "@timers accept")), "the rules")
-        with socket.create_server((rack.PROVIDER_GATEWAY, 0)) as server:
-            send = f"nc {rack.PROVIDER_GATEWAY} {server.getsockname()[1]} -e /bin/dd if=/dev/zero bs=1M count=200"
-            with subprocess.Popen([*vm.guest.words(), send], stderr=subprocess.DEVNULL), server.accept()[0] as connection:
-                begun = time.monotonic()
-                while connection.recv(1 << 20):
-                    pass
-                sent = time.monotonic()
-        vm.guest.run("dd if=/tmp/d of=/dev/vda bs=64k seek=2048 oflag=direct")
-        return sent - begun, time.monotonic() - sent
-
-    vm.guest.run("head -c 16m /dev/urandom > /tmp/d")
-    rounds = [(seconds("all"), seconds("off")) for _ in range(ROUNDS)]
-    names = enumerate(("network", "volume"))
-    return {f"{name} rate with the lease": f"{statistics.median(off[at] / on[at] for on, off in rounds):.2f} x" for at, name in names}
