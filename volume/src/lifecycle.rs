@@ -8,11 +8,12 @@ use store::{PolicyId, RecordCondition};
 use uuid::Uuid;
 use volume_disk::{DISK_BYTES_MAX, DiskId};
 
+use crate::backups::Restore;
 use crate::jobs::Job;
 use crate::records::GIB;
 use crate::table::{Row, not_found, replace};
 use crate::types::DEFAULT_TYPE;
-use crate::{Metadata, Snapshot, Source, State, Volume, Volumes, names};
+use crate::{Backup, Metadata, Snapshot, Source, State, Volume, Volumes, names};
 
 /// The zone of volumes that name none. A zone is only a label: every host reaches every volume.
 pub(crate) const DEFAULT_ZONE: &str = "nova";
@@ -43,7 +44,7 @@ pub struct NewVolume {
 pub struct Deletion {
     /// With its snapshots.
     pub cascade: bool,
-    /// Also while it is being created or extended.
+    /// Also while it is being created, extended, restored or backed up. A backup is still completed.
     pub force: bool,
 }
 
@@ -77,7 +78,7 @@ impl Volumes {
     /// The volume that a new one inherits from; for a snapshot, its volume as it was then.
     async fn parent(&self, caller: &TokenContext, source: Source) -> Result<Option<Volume>, Refusal> {
         Ok(match source {
-            Source::Blank | Source::Image(_) => None,
+            Source::Blank | Source::Image(_) | Source::Backup(_) => None,
             Source::Volume(id) => Some(self.authorized(caller, Action::VolumeWrite, id).await?),
             Source::Snapshot(id) => {
                 let snapshot: Snapshot = self.authorized(caller, Action::VolumeWrite, id).await?;
@@ -115,6 +116,19 @@ impl Volumes {
         }
         let parent = self.parent(caller, new.source).await?;
         let parent = parent.as_ref();
+        let mut backup = None;
+        if let Source::Backup(id) = new.source {
+            let source = &*backup.insert(
+                self.authorized::<Backup>(caller, Action::VolumeWrite, id)
+                    .await?
+                    .manifest
+                    .volume,
+            );
+            let types = self.types().await?.row;
+            let is_usable = |name: &String| types.iter().any(|kind| kind.name == *name && kind.is_open_to(project));
+            new.volume_type = new.volume_type.or(source.volume_type.clone().filter(is_usable));
+            new.size_gib = new.size_gib.or(Some(source.size_gib));
+        }
         let size_gib = new.size_gib.or(parent.map(|parent| parent.size_gib));
         let size_gib = size_gib.ok_or_else(|| Refusal::invalid("size", "it is required"))?;
         check_size(size_gib)?;
@@ -134,7 +148,9 @@ impl Volumes {
         let (bootable, image_metadata) = match (new.source, parent) {
             (Source::Image(image), _) => (true, self.images.check_source(image, caller, size_gib).await?),
             (_, Some(parent)) => (parent.bootable, parent.image_metadata.clone()),
-            (_, None) => (false, Metadata::new()),
+            (_, None) => backup
+                .map(|source| (source.bootable, source.image_metadata))
+                .unwrap_or_default(),
         };
         let now_ms = self.ledger.now_ms();
         let volume = Volume {
@@ -160,6 +176,12 @@ impl Volumes {
             damaged: false,
             attachment: None,
             pending_fence: None,
+            restore: if let Source::Backup(id) = new.source {
+                Some(Restore::of(id))
+            } else {
+                None
+            },
+            discarded: Vec::new(),
             transfer: None,
             set_status: None,
             created_ms: now_ms,
@@ -182,7 +204,7 @@ impl Volumes {
         };
         let mut conditions = vec![(names::TYPES.to_vec(), types.unchanged())];
         let source = match volume.source {
-            Source::Blank | Source::Image(_) => None,
+            Source::Blank | Source::Image(_) | Source::Backup(_) => None,
             Source::Volume(id) => {
                 let source = self.get::<Volume>(id).await?;
                 source.row.require_available(true, "be cloned")?;
@@ -220,6 +242,9 @@ impl Volumes {
             volume.disk = disk.child(volume.disk.id);
         }
         let mut changes = self.within_quota(None, &volume).await?;
+        if let Source::Backup(id) = volume.source {
+            self.check_restore(&mut changes, id, &volume).await?;
+        }
         for (name, expect) in conditions {
             changes.check(name, expect);
         }
@@ -250,7 +275,7 @@ impl Volumes {
             }
             if self.commit(changes).await? {
                 match volume.source {
-                    Source::Image(_) => self.jobs.start(Job::Volume(volume.id)),
+                    Source::Image(_) | Source::Backup(_) => self.jobs.start(Job::Volume(volume.id)),
                     _ => self.run_now(Job::Volume(volume.id)).await,
                 }
                 if digest.is_some() {
@@ -347,10 +372,18 @@ impl Volumes {
                 State::Deleting => return Ok(Some(())),
                 State::Ready | State::Error
                     if volume.status() == "available" || volume.status().starts_with("error") => {}
-                State::Ready | State::Error | State::Creating | State::Extending { .. } if how.force => {}
+                State::Ready | State::Error | State::Creating | State::Restoring | State::Extending { .. }
+                    if how.force => {}
                 _ => return Err(volume.wrong_status("available or error", "be deleted")),
             }
-            let mut changes = replace(Some(&before), Some(&self.with_state(volume, State::Deleting)));
+            let mut after = self.with_state(volume, State::Deleting);
+            after
+                .discarded
+                .extend(after.restore.take().and_then(|restore| restore.disk));
+            let mut changes = replace(Some(&before), Some(&after));
+            if !how.force && self.ledger.count(&names::backing_up(id)).await? > 0 {
+                return Err(volume.invalid("is being backed up. Try again when its backup is available"));
+            }
             if !how.cascade {
                 if self.ledger.count(&names::snapshot_count(id)).await? > 0 {
                     return Err(volume.invalid("has snapshots. Delete them first, or delete it with cascade"));

@@ -13,17 +13,19 @@ pub(crate) const SERVICE: &str = "volumev3";
 pub(crate) const VOLUMES: &str = "volumes";
 pub(crate) const SNAPSHOTS: &str = "snapshots";
 pub(crate) const GIGABYTES: &str = "gigabytes";
+pub(crate) const BACKUPS: &str = "backups";
+pub(crate) const BACKUP_GIGABYTES: &str = "backup_gigabytes";
 const PER_VOLUME: &str = "per_volume_gigabytes";
 
-/// Each resource and its default; -1 is unlimited. The last three cannot be created. Their limits are stored because
-/// configurations written for other clouds set them.
+/// Each resource and its default; -1 is unlimited. Groups cannot be created. Their limit is stored because
+/// configurations written for other clouds set it.
 pub(crate) const DEFAULTS: [(&str, i64); 7] = [
     (VOLUMES, 10),
     (SNAPSHOTS, 10),
     (GIGABYTES, 1000),
     (PER_VOLUME, -1),
-    ("backups", 0),
-    ("backup_gigabytes", 0),
+    (BACKUPS, 10),
+    (BACKUP_GIGABYTES, 1000),
     ("groups", 0),
 ];
 
@@ -82,6 +84,8 @@ impl Volumes {
             let error = match resource {
                 VOLUMES => "VolumeLimitExceeded",
                 SNAPSHOTS => "SnapshotLimitExceeded",
+                BACKUPS => "BackupLimitExceeded",
+                BACKUP_GIGABYTES => "VolumeBackupSizeExceedsAvailableQuota",
                 _ => "VolumeSizeExceedsAvailableQuota",
             };
             return Err(Refusal::TooLarge(format!(

@@ -8,6 +8,7 @@ use store::PolicyId;
 use uuid::Uuid;
 use volume_disk::DiskId;
 
+use crate::backups::Restore;
 use crate::names;
 use crate::quota::{GIGABYTES, SNAPSHOTS, VOLUMES};
 use crate::table::{Row, not_found};
@@ -36,6 +37,8 @@ pub enum State {
         /// The new image.
         image: Uuid,
     },
+    /// A backup is about to replace its data.
+    Restoring,
     /// Its disk may be gone already.
     Deleting,
     /// It could not be created.
@@ -49,6 +52,7 @@ impl State {
             Self::Ready => "available",
             Self::Extending { .. } => "extending",
             Self::Uploading { .. } => "uploading",
+            Self::Restoring => "restoring-backup",
             Self::Deleting => "deleting",
             Self::Error => "error",
         }
@@ -72,6 +76,8 @@ pub enum Source {
     Snapshot(Uuid),
     /// Another volume's data.
     Volume(Uuid),
+    /// A backup's data.
+    Backup(Uuid),
 }
 
 /// How far an attachment is.
@@ -177,6 +183,11 @@ pub struct Volume {
     pub(crate) pending_fence: Option<Uuid>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) transfer: Option<Transfer>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) restore: Option<Restore>,
+    /// Disks that its job has yet to delete.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) discarded: Vec<DiskId>,
     /// See [`status`](crate::status).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) set_status: Option<String>,
@@ -244,6 +255,7 @@ impl Volume {
     pub(crate) fn wrong_status(&self, expected: &str, purpose: &str) -> Refusal {
         let status = self.status();
         let remedy = match status {
+            "error_restoring" => "Its data is unchanged. Restore it again, or ask an administrator to reset its status",
             _ if self.status_override().is_some() => "An administrator has set this status",
             "awaiting-transfer" => "Delete its transfer first",
             "in-use" => "Detach it first",
@@ -282,7 +294,7 @@ impl Row for Volume {
     }
 
     fn has_job(&self) -> bool {
-        !self.state.is_settled() || self.pending_fence.is_some()
+        !self.state.is_settled() || self.pending_fence.is_some() || !self.discarded.is_empty()
     }
 
     fn indexes(&self) -> Vec<Vec<u8>> {
@@ -297,14 +309,15 @@ impl Row for Volume {
 
     fn counters(&self) -> Vec<Vec<u8>> {
         let mut counters = vec![names::of_type(self.volume_type)];
+        counters.extend(self.restore.map(|restore| names::restoring(restore.backup)));
         if let (State::Creating, Source::Snapshot(source) | Source::Volume(source)) = (self.state, self.source) {
             counters.push(names::copies(source));
         }
         counters
     }
 
-    fn state_and_gib(&self) -> (State, u64) {
-        (self.state, self.size_gib)
+    fn state_and_gib(&self) -> Option<(State, u64)> {
+        Some((self.state, self.size_gib))
     }
 
     fn usage(&self) -> [(&'static str, u64); 2] {
@@ -386,8 +399,8 @@ impl Row for Snapshot {
         counters
     }
 
-    fn state_and_gib(&self) -> (State, u64) {
-        (self.state, self.size_gib)
+    fn state_and_gib(&self) -> Option<(State, u64)> {
+        Some((self.state, self.size_gib))
     }
 
     fn usage(&self) -> [(&'static str, u64); 2] {

@@ -13,6 +13,7 @@ use store::Store;
 use uuid::Uuid;
 use volume_disk::{DiskError, Disks};
 
+use crate::backups::Backups;
 use crate::images::ImageCopier;
 use crate::jobs::JobQueue;
 use crate::{Snapshot, Volume};
@@ -30,6 +31,7 @@ pub struct Volumes {
     pub(crate) identity: Arc<Identity>,
     pub(crate) images: ImageCopier,
     pub(crate) jobs: JobQueue,
+    pub(crate) backups: Backups,
 }
 
 /// A volume as operators see it.
@@ -77,6 +79,7 @@ impl Volumes {
             disks,
             identity,
             jobs: JobQueue::default(),
+            backups: Backups::default(),
         }
     }
 
@@ -89,8 +92,19 @@ impl Volumes {
             self.clone().run_jobs(),
             self.disks.clone().maintain(),
             self.images.run(),
-            self.watch_damage()
+            self.watch_damage(),
+            self.watch_backups()
         );
+    }
+
+    /// Guards the records that release 0.3 cannot read.
+    pub(crate) async fn require_0_4(&self) -> Result<(), Refusal> {
+        match self.ledger.is_upgraded(true).await? && self.ledger.has_left_0_3().await? {
+            true => Ok(()),
+            false => Err(Refusal::Conflict(
+                "This needs a finished upgrade. An operator runs `halo admin upgrade finish`.".into(),
+            )),
+        }
     }
 
     /// Whether a volume or a type was ever created.

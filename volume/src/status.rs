@@ -5,14 +5,20 @@
 
 use openstack::Refusal;
 
-use crate::{Snapshot, State, Volume};
+use crate::{Backup, Snapshot, State, Volume};
 
-const OF_VOLUMES: &str =
-    "error error_deleting error_extending maintenance creating deleting extending attaching detaching reserved";
+const OF_VOLUMES: &str = "error error_deleting error_extending error_restoring maintenance creating deleting extending attaching detaching reserved";
 const OF_SNAPSHOTS: &str = "error error_deleting creating deleting";
+const OF_BACKUPS: &str = "error error_deleting";
 
 fn find(among: &'static str, status: &str) -> Option<&'static str> {
     among.split(' ').find(|known| *known == status)
+}
+
+fn shown(among: &'static str, set: Option<&str>, state: State) -> &'static str {
+    set.filter(|_| state.is_settled())
+        .and_then(|status| find(among, status))
+        .unwrap_or(state.status())
 }
 
 /// What to store so that `wanted` is shown.
@@ -51,13 +57,22 @@ impl Volume {
 impl Snapshot {
     /// Its status in the API.
     pub(crate) fn status(&self) -> &'static str {
-        let set = self.set_status.as_deref().filter(|_| self.state.is_settled());
-        set.and_then(|status| find(OF_SNAPSHOTS, status))
-            .unwrap_or(self.state.status())
+        shown(OF_SNAPSHOTS, self.set_status.as_deref(), self.state)
     }
 
     pub(crate) fn reset_status(&mut self, wanted: &str) -> Result<(), Refusal> {
         self.set_status = to_set(OF_SNAPSHOTS, wanted, self.state.status(), self.state)?;
+        Ok(())
+    }
+}
+
+impl Backup {
+    pub(crate) fn status(&self) -> &'static str {
+        shown(OF_BACKUPS, self.set_status.as_deref(), self.state)
+    }
+
+    pub(crate) fn reset_status(&mut self, wanted: &str) -> Result<(), Refusal> {
+        self.set_status = to_set(OF_BACKUPS, wanted, self.state.status(), self.state)?;
         Ok(())
     }
 }

@@ -17,7 +17,7 @@ use crate::{Volumes, names};
 /// Rows read at once.
 const PAGE: usize = 128;
 
-/// A volume or a snapshot.
+/// A volume, snapshot, backup or schedule.
 pub(crate) trait Row: Clone + PartialEq + Serialize + DeserializeOwned + Send + Sync + 'static {
     const KIND: &'static str;
     const TITLE: &'static str;
@@ -33,15 +33,24 @@ pub(crate) trait Row: Clone + PartialEq + Serialize + DeserializeOwned + Send + 
     fn counters(&self) -> Vec<Vec<u8>>;
     /// What it takes of its project's quota.
     fn usage(&self) -> [(&'static str, u64); 2];
-    fn state_and_gib(&self) -> (State, u64);
+
+    /// `None` for what is not billed.
+    fn state_and_gib(&self) -> Option<(State, u64)> {
+        None
+    }
 
     /// It counts while it can be used.
-    fn holding(&self) -> Holding {
-        let gib = match self.state_and_gib() {
+    fn holding(&self) -> Option<Holding> {
+        let gib = match self.state_and_gib()? {
             (State::Creating | State::Deleting | State::Error, _) => 0,
             (_, gib) => gib,
         };
-        Holding::new(self.id(), self.project(), self.created_ms(), &[(Self::KIND, gib)])
+        Some(Holding::new(
+            self.id(),
+            self.project(),
+            self.created_ms(),
+            &[(Self::KIND, gib)],
+        ))
     }
 
     fn project_entry(&self) -> Vec<u8> {
@@ -77,7 +86,7 @@ pub(crate) fn add_replacement<T: Row>(changes: &mut Changes, before: Option<&Sto
         Some(row) => changes.put(names::row(T::KIND, id), expect, row),
         None => changes.remove(names::row(T::KIND, id), expect),
     }
-    changes.track(before.map(Row::holding), after.map(Row::holding));
+    changes.track(before.and_then(Row::holding), after.and_then(Row::holding));
     let [old, new] = [before, after].map(|row| row.map(all_indexes).unwrap_or_default());
     changes.reindex(&old, &new, &ledger::encode(&id));
     for (row, sign) in before.map(|row| (row, -1)).into_iter().chain(after.map(|row| (row, 1))) {
@@ -99,8 +108,8 @@ impl Volumes {
     /// All volumes and snapshots.
     pub async fn holdings(&self) -> Result<Vec<Holding>, LedgerError> {
         let mut all = Vec::new();
-        let mut add = |holding| {
-            all.push(holding);
+        let mut add = |holding: Option<Holding>| {
+            all.extend(holding);
             ControlFlow::Continue(())
         };
         self.scan(None, None, |row: Volume| add(row.holding())).await?;

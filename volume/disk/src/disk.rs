@@ -7,6 +7,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use store::PolicyId;
 
+use crate::changes::{Changes, between};
 use crate::map::Map;
 use crate::page::{PAGE_BLOCKS, Slot};
 use crate::queue::Queue;
@@ -68,9 +69,42 @@ impl Disk {
     /// Missing data is [`DiskError::Damaged`], never zeros.
     pub async fn read(&self, offset: u64, length: u64) -> Result<Bytes, DiskError> {
         let blocks = self.blocks(offset, length, REQUEST_BYTES_MAX)?;
-        let output = Mutex::new(vec![0; length as usize]);
-        let all = (0..(length / BLOCK_BYTES) as usize).collect();
-        let unwritten = read(&self.0.map, blocks.clone(), all, &output).await?;
+        self.read_blocks(&Vec::from_iter(blocks)).await
+    }
+
+    /// The blocks in which this snapshot may differ from `base`, or from zeros. The search begins at the block `from`.
+    pub async fn changes(&self, base: Option<&Self>, from: u64) -> Result<Changes, DiskError> {
+        let end = self.size() / BLOCK_BYTES;
+        let (mut ranges, mut next) = (Vec::new(), from);
+        if let Some(base) = base {
+            (ranges, next) = between([&self.0.map, &base.0.map], from).await?;
+            ranges.retain_mut(|range| {
+                range.end = range.end.min(end);
+                range.start < range.end
+            });
+        } else if from < end {
+            for extent in self.extents_of(from..end).await? {
+                let range = next..next + extent.length / BLOCK_BYTES;
+                next = range.end;
+                ranges.extend(extent.data.then_some(range));
+            }
+        }
+        Ok((ranges, next.min(end)))
+    }
+
+    /// The blocks with these ascending numbers, one after the other.
+    pub async fn read_blocks(&self, blocks: &[u64]) -> Result<Bytes, DiskError> {
+        self.blocks(
+            blocks.last().map_or(0, |last| last * BLOCK_BYTES),
+            BLOCK_BYTES,
+            BLOCK_BYTES,
+        )?;
+        if !blocks.is_sorted_by(|a, b| a < b) {
+            return Err(DiskError::Invalid("the blocks are not ascending"));
+        }
+        let output = Mutex::new(vec![0; blocks.len() * crate::BLOCK]);
+        let all = (0..blocks.len()).collect();
+        let unwritten = read(&self.0.map, blocks, all, &output).await?;
         if let Some(base) = &self.0.base {
             read(base, blocks, unwritten, &output).await?;
         }
@@ -128,9 +162,10 @@ impl Disk {
             }
             blocks.end = blocks.start + EXTENT_BLOCKS_MAX;
         }
-        let mut slots = map.slots(blocks.clone()).await?;
+        let blocks = Vec::from_iter(blocks);
+        let mut slots = map.slots(&blocks).await?;
         if let Some(base) = base {
-            let below = base.slots(blocks).await?;
+            let below = base.slots(&blocks).await?;
             for (slot, below) in slots.iter_mut().zip(below) {
                 if *slot == Slot::Unwritten {
                     *slot = below;

@@ -5,6 +5,7 @@
 
 mod batch;
 mod cache;
+mod changes;
 mod disk;
 mod disks;
 mod error;

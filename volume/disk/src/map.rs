@@ -31,6 +31,15 @@ pub(crate) fn pages_of(blocks: &Range<u64>) -> Range<u64> {
     blocks.start / PAGE_BLOCKS..blocks.end.div_ceil(PAGE_BLOCKS)
 }
 
+/// The pages of ascending blocks.
+pub(crate) fn pages_with(blocks: &[u64]) -> Vec<u64> {
+    by_page(blocks).map(|run| run[0] / PAGE_BLOCKS).collect()
+}
+
+fn by_page(blocks: &[u64]) -> impl Iterator<Item = &[u64]> {
+    blocks.chunk_by(|a, b| a / PAGE_BLOCKS == b / PAGE_BLOCKS)
+}
+
 fn page_version(layer: Layer, record: &Record) -> PageVersion {
     PageVersion {
         layer,
@@ -86,13 +95,13 @@ impl Map {
         Ok(records)
     }
 
-    pub(crate) async fn slots(&self, blocks: Range<u64>) -> Result<Vec<Slot>, DiskError> {
-        let mut slots = Vec::new();
-        for page in self.pages(pages_of(&blocks).collect()).await?.values() {
-            slots.extend(contents(page)?.slots);
+    /// The slots of ascending blocks.
+    pub(crate) async fn slots(&self, blocks: &[u64]) -> Result<Vec<Slot>, DiskError> {
+        let (pages, mut slots) = (self.pages(pages_with(blocks)).await?, Vec::with_capacity(blocks.len()));
+        for (page, blocks) in pages.values().zip(by_page(blocks)) {
+            let page = contents(page)?;
+            slots.extend(blocks.iter().map(|block| page.slots[(block % PAGE_BLOCKS) as usize]));
         }
-        slots.drain(..(blocks.start % PAGE_BLOCKS) as usize);
-        slots.truncate((blocks.end - blocks.start) as usize);
         Ok(slots)
     }
 

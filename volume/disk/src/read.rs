@@ -1,14 +1,13 @@
 //! Reads blocks from the objects that the map refers to.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use futures::{StreamExt, TryStreamExt};
 use ledger::{ATTEMPTS_MAX, Contended};
 use parking_lot::Mutex;
 use store::ObjectReader;
 
-use crate::map::{Map, pages_of};
+use crate::map::{Map, pages_with};
 use crate::page::Slot;
 use crate::{BLOCK, BLOCK_BYTES, DiskError, names};
 
@@ -26,7 +25,7 @@ struct Wanted {
 /// Fills the blocks of `output` at the positions `pending`, and returns those that the map leaves to a base.
 pub(crate) async fn read(
     map: &Map,
-    blocks: Range<u64>,
+    blocks: &[u64],
     mut pending: Vec<usize>,
     output: &Mutex<Vec<u8>>,
 ) -> Result<Vec<usize>, DiskError> {
@@ -36,7 +35,7 @@ pub(crate) async fn read(
         if pending.is_empty() {
             return Ok(unwritten);
         }
-        let slots = map.slots(blocks.clone()).await?;
+        let slots = map.slots(blocks).await?;
         let mut objects = BTreeMap::<u64, Vec<Wanted>>::new();
         for position in std::mem::take(&mut pending) {
             match slots[position] {
@@ -70,7 +69,7 @@ pub(crate) async fn read(
             }
         }
         if !pending.is_empty() {
-            map.cache.forget(pages_of(&blocks));
+            map.cache.forget(pages_with(blocks));
         }
     }
     Err(Contended.into())

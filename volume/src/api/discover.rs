@@ -4,11 +4,13 @@ use http::StatusCode;
 use openstack::{Answer, Refusal};
 use serde_json::{Value, json};
 
-use super::{Call, MINOR_MAX, Reply, attachments, messages, snapshots, volumes};
+use super::{Call, MINOR_MAX, Reply, attachments, backups, messages, snapshots, volumes};
 use crate::lifecycle::DEFAULT_ZONE;
 
 const UPDATED: &str = "2018-07-17T00:00:00Z";
-const EXTENSIONS: [(&str, &str); 13] = [
+const EXTENSIONS: [(&str, &str); 15] = [
+    ("backups", "Volume backups"),
+    ("halo-server-backups", "Backups of servers, schedules and locations"),
     ("os-admin-actions", "Status resets, and forced deletes and detaches"),
     ("os-availability-zone", "Availability zones"),
     ("os-extended-snapshot-attributes", "Project and progress of snapshots"),
@@ -59,6 +61,7 @@ pub(super) async fn resource_filters(call: &Call) -> Reply {
     let all = [
         volumes::LISTING,
         snapshots::LISTING,
+        backups::LISTING,
         attachments::LISTING,
         messages::LISTING,
     ]
@@ -79,10 +82,4 @@ pub(super) async fn empty_list(call: &Call) -> Reply {
         .next()
         .unwrap_or_default();
     Ok(Answer::ok(json!({ name: [] })))
-}
-
-pub(super) async fn refuse_backup(_: &Call) -> Reply {
-    Err(Refusal::NotImplemented(
-        "Volume backups are not supported. Upload the volume to an image instead.".into(),
-    ))
 }

@@ -2,6 +2,7 @@
 
 mod actions;
 mod attachments;
+mod backups;
 mod discover;
 mod fields;
 mod filters;
@@ -9,6 +10,7 @@ mod labels;
 mod listing;
 mod messages;
 mod quotas;
+mod schedules;
 mod snapshots;
 mod transfers;
 mod types;
@@ -38,8 +40,7 @@ const MINOR_MAX: u16 = 59;
 const SNAPSHOT_ACTIONS_MAX: u16 = 65;
 
 /// Path segments of the parts of Cinder that this service does not have.
-const UNSUPPORTED: [(&str, &[&str]); 6] = [
-    ("Volume backups", &["backups"]),
+const UNSUPPORTED: [(&str, &[&str]); 5] = [
     (
         "Volume groups",
         &[
@@ -149,13 +150,10 @@ pub const ROUTES: &[Route<Volumes>] = routes! {
     GET "/extensions" VolumeDiscover 0 => discover::extensions,
     GET "/os-availability-zone" VolumeDiscover 0 => discover::zones,
     GET "/resource_filters" VolumeDiscover 33 => discover::resource_filters,
-    GET "/backups" VolumeDiscover 0 => discover::empty_list,
-    GET "/backups/detail" VolumeDiscover 0 => discover::empty_list,
     GET "/groups" VolumeDiscover 13 => discover::empty_list,
     GET "/groups/detail" VolumeDiscover 13 => discover::empty_list,
     GET "/group_snapshots" VolumeDiscover 14 => discover::empty_list,
     GET "/group_snapshots/detail" VolumeDiscover 14 => discover::empty_list,
-    POST "/backups" VolumeDiscover 0 => discover::refuse_backup,
 
     GET "/volumes" VolumeRead 0 => volumes::list,
     GET "/volumes/detail" VolumeRead 0 => volumes::list,
@@ -185,6 +183,23 @@ pub const ROUTES: &[Route<Volumes>] = routes! {
     GET "/snapshots/{id}/metadata/{key}" VolumeRead 0 => labels::show::<Snapshot>,
     PUT "/snapshots/{id}/metadata/{key}" VolumeWrite 0 => labels::set::<Snapshot>,
     DELETE "/snapshots/{id}/metadata/{key}" VolumeWrite 0 => labels::remove::<Snapshot>,
+
+    GET "/backups" VolumeRead 0 => backups::list,
+    GET "/backups/detail" VolumeRead 0 => backups::list,
+    POST "/backups" VolumeWrite 0 => backups::create,
+    POST "/backups/import_record" VolumeAdminister 0 => backups::import_record,
+    GET "/backups/{id}" VolumeRead 0 => backups::show,
+    PUT "/backups/{id}" VolumeWrite 9 => backups::update,
+    DELETE "/backups/{id}" VolumeWrite 0 => backups::delete,
+    POST "/backups/{id}/restore" VolumeWrite 0 => backups::restore,
+    POST "/backups/{id}/action" VolumeAdminister 0 => backups::act,
+    GET "/backups/{id}/export_record" VolumeAdminister 0 => backups::export_record,
+    POST "/server-backups" VolumeWrite 0 => backups::create_of_server,
+    GET "/backup-locations" VolumeDiscover 0 => backups::locations,
+    GET "/backup-schedules" VolumeRead 0 => schedules::list,
+    POST "/backup-schedules" VolumeWrite 0 => schedules::set,
+    GET "/backup-schedules/{id}" VolumeRead 0 => schedules::show,
+    DELETE "/backup-schedules/{id}" VolumeWrite 0 => schedules::delete,
 
     GET "/attachments" VolumeRead 27 => attachments::list,
     GET "/attachments/detail" VolumeRead 27 => attachments::list,

@@ -100,6 +100,7 @@ pub(super) fn document(call: &Call, volume: &Volume, types: &[VolumeType]) -> Va
     match volume.source {
         Source::Snapshot(id) => document["snapshot_id"] = json!(id),
         Source::Volume(id) => document["source_volid"] = json!(id),
+        Source::Backup(id) => document["metadata"]["src_backup_id"] = json!(id),
         Source::Blank | Source::Image(_) => {}
     }
     if since(call, 48) {
@@ -125,27 +126,26 @@ fn new_volume(body: &Value) -> Result<NewVolume, Refusal> {
         "image_id",
         "snapshot_id",
         "source_volid",
+        "backup_id",
     ];
     // Older clients send these constants with every request.
     let constants = ["status", "attach_status"];
     let given = fields::object(body, "volume", &[&LABELS[..], &own, &constants].concat())?;
     let source = |name| given.read_nonempty(name, fields::id);
-    let source = match (
-        source("imageRef")?.or(source("image_id")?),
-        source("snapshot_id")?,
-        source("source_volid")?,
-    ) {
-        (None, None, None) => Source::Blank,
-        (Some(id), None, None) => Source::Image(id),
-        (None, Some(id), None) => Source::Snapshot(id),
-        (None, None, Some(id)) => Source::Volume(id),
-        _ => {
-            return Err(Refusal::invalid(
-                "volume",
-                "give only one of imageRef, snapshot_id and source_volid",
-            ));
-        }
-    };
+    let sources = [
+        source("imageRef")?.or(source("image_id")?).map(Source::Image),
+        source("snapshot_id")?.map(Source::Snapshot),
+        source("source_volid")?.map(Source::Volume),
+        source("backup_id")?.map(Source::Backup),
+    ];
+    let mut sources = sources.into_iter().flatten();
+    let source = sources.next().unwrap_or_default();
+    if sources.next().is_some() {
+        return Err(Refusal::invalid(
+            "volume",
+            "give only one of imageRef, snapshot_id, source_volid and backup_id",
+        ));
+    }
     Ok(NewVolume {
         size_gib: given.read_nonnull("size", fields::number)?,
         source,

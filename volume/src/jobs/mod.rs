@@ -20,13 +20,14 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
+pub(crate) use self::steps::JobError;
 use crate::table::Row;
-use crate::{Snapshot, Volume, Volumes, names};
+use crate::{Backup, Snapshot, Volume, Volumes, names};
 
 const POLL: Duration = Duration::from_secs(2);
 const RENEWAL: Duration = Duration::from_secs(4);
 const LEASE: Duration = Duration::from_secs(12);
-/// Jobs that one process runs in the background at once.
+/// Jobs that one process runs in the background at once. Backups take long, so they have as many of their own.
 const RUNNING_MAX: usize = 64;
 /// Jobs that one process watches. Others wait in their records.
 const WATCHED_MAX: usize = 4096;
@@ -35,11 +36,12 @@ const WATCHED_MAX: usize = 4096;
 pub(crate) enum Job {
     Volume(Uuid),
     Snapshot(Uuid),
+    Backup(Uuid),
 }
 
 impl Job {
     fn id(self) -> Uuid {
-        let (Self::Volume(id) | Self::Snapshot(id)) = self;
+        let (Self::Volume(id) | Self::Snapshot(id) | Self::Backup(id)) = self;
         id
     }
 
@@ -47,6 +49,7 @@ impl Job {
         match self {
             Self::Volume(id) => names::job(Volume::KIND, id),
             Self::Snapshot(id) => names::job(Snapshot::KIND, id),
+            Self::Backup(id) => names::job(Backup::KIND, id),
         }
     }
 }
@@ -75,10 +78,16 @@ impl JobQueue {
 
     fn take(&self, running: &BTreeSet<Job>) -> Option<Job> {
         let mut waiting = self.waiting.lock();
-        let job = *waiting
-            .difference(running)
-            .next()
-            .filter(|_| running.len() < RUNNING_MAX)?;
+        let backups = running.range(Job::Backup(Uuid::nil())..).count();
+        let has_room = |job: &&Job| {
+            RUNNING_MAX
+                > if let Job::Backup(_) = job {
+                    backups
+                } else {
+                    running.len() - backups
+                }
+        };
+        let job = *waiting.difference(running).find(has_room)?;
         waiting.take(&job)
     }
 }
@@ -104,20 +113,21 @@ impl Volumes {
         let outcome = match job {
             Job::Volume(id) => Box::pin(self.advance_volume(id)).await,
             Job::Snapshot(id) => Box::pin(self.advance_snapshot(id)).await,
+            Job::Backup(id) => Box::pin(self.advance_backup(id)).await,
         };
         let label = match &outcome {
             Ok(()) => "ok",
-            Err(steps::JobError::Failed(why)) => {
+            Err(JobError::Failed(why)) => {
                 tracing::warn!(?job, why, "a volume job failed");
                 "failed"
             }
-            Err(steps::JobError::Retry(why)) => {
+            Err(JobError::Retry(why)) => {
                 tracing::info!(?job, why, "a volume job will be retried");
                 "retried"
             }
         };
         metrics::counter!("halo_volume_jobs_total", "outcome" => label).increment(1);
-        !matches!(outcome, Err(steps::JobError::Retry(_)))
+        !matches!(outcome, Err(JobError::Retry(_)))
     }
 
     pub(crate) async fn run_jobs(self: Arc<Self>) {
@@ -191,7 +201,7 @@ impl Volumes {
         let records = self.ledger.all(names::JOBS, WATCHED_MAX).await?;
         let jobs = records.iter().filter_map(|(name, record)| {
             let id = ledger::decode(&record.value).ok()?;
-            let job = [Job::Volume(id), Job::Snapshot(id)]
+            let job = [Job::Volume(id), Job::Snapshot(id), Job::Backup(id)]
                 .into_iter()
                 .find(|job| job.record() == *name)?;
             Some((job, record.version))

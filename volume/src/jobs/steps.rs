@@ -16,10 +16,16 @@ use crate::{Snapshot, Source, State, Volume, Volumes, names};
 const CASCADE_MAX: usize = 256;
 const DELETION_POLL: Duration = Duration::from_secs(4);
 
-pub(super) enum JobError {
+pub(crate) enum JobError {
     Retry(String),
     /// The job has ended, with a sentence for the user.
     Failed(String),
+}
+
+impl JobError {
+    pub(crate) fn failed(cause: impl std::fmt::Display) -> Self {
+        Self::Failed(format!("The operation failed because {cause}."))
+    }
 }
 
 impl From<Refusal> for JobError {
@@ -37,9 +43,7 @@ impl From<LedgerError> for JobError {
 impl From<DiskError> for JobError {
     fn from(error: DiskError) -> Self {
         match error {
-            DiskError::NotFound | DiskError::Invalid(_) | DiskError::Damaged(_) => {
-                Self::Failed(format!("The operation failed because {error}."))
-            }
+            DiskError::NotFound | DiskError::Invalid(_) | DiskError::Damaged(_) => Self::failed(error),
             _ => Self::Retry(error.to_string()),
         }
     }
@@ -84,8 +88,12 @@ impl Volumes {
         };
         let volume = &stored.row;
         self.finish_fence(volume).await?;
+        self.delete_discarded(volume).await?;
+        if let Some(restore) = volume.restore {
+            return Box::pin(self.advance_restore(volume, restore)).await;
+        }
         let outcome = match volume.state {
-            State::Ready | State::Error => return Ok(()),
+            State::Ready | State::Error | State::Restoring => return Ok(()),
             State::Deleting => {
                 for snapshot in self
                     .first_rows::<Snapshot>(&names::snapshots_of(id), CASCADE_MAX)
@@ -94,6 +102,7 @@ impl Volumes {
                     self.mark_snapshot_deleting(snapshot.id).await?;
                     self.advance_snapshot(snapshot.id).await?;
                 }
+                self.release_bases(id).await?;
                 return self.remove(&stored, volume.disk).await;
             }
             State::Creating => self.create_disk(volume).await,
@@ -116,11 +125,24 @@ impl Volumes {
         outcome
     }
 
+    pub(crate) async fn delete_discarded(&self, volume: &Volume) -> Result<(), JobError> {
+        for disk in &volume.discarded {
+            self.disks.delete(*disk).await?;
+            let forget = |row: &mut Volume| {
+                row.discarded.retain(|other| other != disk);
+                Ok(())
+            };
+            self.edit_if_present(volume.id, forget).await?;
+        }
+        Ok(())
+    }
+
     async fn create_disk(&self, volume: &Volume) -> Result<(), JobError> {
         let (disk, size) = (volume.disk, volume.size_bytes());
         let source = match volume.source {
             Source::Blank => return Ok(self.disks.create(disk, size, volume.policy).await?),
             Source::Image(image) => return self.copy_image(image, volume).await,
+            Source::Backup(_) => return Err(JobError::failed("the volume has no record of its restore")),
             Source::Snapshot(id) => self.get::<Snapshot>(id).await?.row.disk,
             Source::Volume(id) => self.get::<Volume>(id).await?.row.disk,
         };

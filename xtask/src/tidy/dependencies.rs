@@ -284,6 +284,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     ("datapath", &["compute-protocol"]),
     ("nbd", &[]),
+    ("volume-backup", &["clock"]),
     ("volume-disk", &["clock", "store", "ledger"]),
     (
         "volume",
@@ -298,6 +299,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "ledger",
             "nbd",
             "volume-disk",
+            "volume-backup",
         ],
     ),
     (
