@@ -58,9 +58,17 @@ def median_ms(job: Callable[[], object], times: int) -> float:
     return median(durations) * 1000
 
 
+def nbd_engine(relay: Relay) -> list[str]:
+    return ["--ioengine=nbd", f"--uri={relay.uri}"]
+
+
 def fio(relay: Relay, pattern: str, block: int, depth: int, size: int, *more: str) -> Any:
-    job = [f"--uri={relay.uri}", f"--rw={pattern}", f"--bs={block}", f"--iodepth={depth}", f"--size={size}", *more]
-    command = ["fio", "--output-format=json", "--name=volume", "--ioengine=nbd", "--norandommap", "--lat_percentiles=1", *job]
+    return fio_on(nbd_engine(relay), pattern, block, depth, size, *more)
+
+
+def fio_on(engine: list[str], pattern: str, block: int, depth: int, size: int, *more: str) -> Any:
+    job = [*engine, f"--rw={pattern}", f"--bs={block}", f"--iodepth={depth}", f"--size={size}", *more]
+    command = ["fio", "--output-format=json", "--name=volume", "--norandommap", "--lat_percentiles=1", *job]
     output = subprocess.run(command, stdout=subprocess.PIPE, text=True, timeout=SECONDS_MAX, check=True).stdout
     return json.loads(output[output.index("{") :])["jobs"][0]["read" if "read" in pattern else "write"]
 
