@@ -20,6 +20,7 @@ mod jobs;
 mod lifecycle;
 mod names;
 mod project;
+mod qos;
 mod quota;
 mod receipts;
 mod records;

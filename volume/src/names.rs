@@ -4,6 +4,7 @@
 //! ```text
 //! KIND/ID                       Volume, Snapshot, Backup, Schedule
 //! types                         all volume types
+//! qos-specs                     all QoS specs
 //! in/PROJECT/KIND/!CREATED/ID   index -> ID, newest first
 //! snapshot-of/VOLUME/ID         index -> ID
 //! attachment/ID                 index -> volume
@@ -32,6 +33,7 @@
 use uuid::Uuid;
 
 pub(crate) const TYPES: &[u8] = b"types";
+pub(crate) const QOS_SPECS: &[u8] = b"qos-specs";
 pub(crate) const RESIZED: &[u8] = b"resized/";
 pub(crate) const DAMAGED: &[u8] = b"damaged/";
 pub(crate) const JOBS: &[u8] = b"job/";

@@ -4,7 +4,7 @@
 //! flight. Must not know: sockets, TLS, who the client is, where data is stored; our other crates.
 //!
 //! ```text
-//! handshake -> read a request, reserve its memory -> Device, many at once -> send replies in the order of completion
+//! handshake -> read a request, wait for its turn, reserve its memory -> Device, many at once -> send replies in the order of completion
 //! ```
 //! A [`Device`] has no write cache, so a flush and the FUA flag need no work. All numbers on the wire are big-endian.
 
@@ -38,6 +38,10 @@ pub trait Device: Sync {
     fn size(&self) -> u64;
     /// Whether changes are refused.
     fn is_read_only(&self) -> bool;
+    /// Counts a request that moves `bytes` against the device's rate limits, and returns how long it must wait.
+    fn throttle(&self, _access: Access, _bytes: u32) -> Duration {
+        Duration::ZERO
+    }
     /// Returns exactly `length` bytes.
     fn read(&self, offset: u64, length: u32) -> impl Future<Output = Result<Bytes, DeviceError>> + Send;
     /// Stores data.
@@ -46,6 +50,15 @@ pub trait Device: Sync {
     fn zero(&self, offset: u64, length: u32) -> impl Future<Output = Result<(), DeviceError>> + Send;
     /// Describes the range, or a non-empty start of it.
     fn extents(&self, offset: u64, length: u32) -> impl Future<Output = Result<Vec<Extent>, DeviceError>> + Send;
+}
+
+/// What a request counts as.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// A read, or a request for extents.
+    Read,
+    /// A write, also of zeros, or a trim.
+    Write,
 }
 
 /// A run of bytes that are all stored, or all unallocated zeros.

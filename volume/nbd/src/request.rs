@@ -7,7 +7,7 @@
 use bytes::Buf;
 
 use crate::reply::Errno;
-use crate::{BLOCK_BYTES, Error, PAYLOAD_BYTES_MAX, Terms};
+use crate::{Access, BLOCK_BYTES, Error, PAYLOAD_BYTES_MAX, Terms};
 
 pub(crate) const HEADER_BYTES: usize = 28;
 /// Clients that ignore block sizes may send writes of this size. The data of a larger one is not worth skipping.
@@ -95,6 +95,15 @@ impl Request {
         match self.command {
             Command::Read | Command::Write => self.length,
             _ => 0,
+        }
+    }
+
+    /// `None` if the device has no work with it.
+    pub(crate) fn access(&self) -> Option<Access> {
+        match self.command {
+            Command::Read | Command::BlockStatus => Some(Access::Read),
+            Command::Write | Command::Trim | Command::WriteZeroes => Some(Access::Write),
+            Command::Flush | Command::Disconnect | Command::Unknown => None,
         }
     }
 

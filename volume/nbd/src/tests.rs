@@ -23,6 +23,8 @@ const GREETING_BYTES: usize = 18;
 struct Recorder {
     read_only: bool,
     failure: Option<DeviceError>,
+    wait: Duration,
+    counted: Mutex<Vec<(Access, u32)>>,
     bytes_read: AtomicUsize,
     changes: Mutex<Vec<(u64, Bytes)>>,
 }
@@ -34,6 +36,11 @@ impl Device for Recorder {
 
     fn is_read_only(&self) -> bool {
         self.read_only
+    }
+
+    fn throttle(&self, access: Access, bytes: u32) -> Duration {
+        self.counted.lock().unwrap().push((access, bytes));
+        self.wait
     }
 
     async fn read(&self, _: u64, length: u32) -> Result<Bytes, DeviceError> {
@@ -236,4 +243,29 @@ async fn a_client_may_be_idle_only_between_requests() {
         let served = tokio::time::timeout(CLIENT_TIMEOUT * 100, serve(socket, &device, &memory));
         assert_eq!(served.await.is_err(), stays);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn mem_1_a_throttled_request_holds_no_memory_and_does_not_time_out() {
+    let device = Recorder {
+        wait: CLIENT_TIMEOUT * 2,
+        ..Recorder::default()
+    };
+    let input = [
+        vec![0, 0, 0, 3],
+        option(1, b""),
+        [WRITE, READ, TRIM].map(|command| request(command, 0, 4096)).concat(),
+        request(READ, 0, u32::MAX),
+        request(FLUSH, 0, 0),
+        request(DISCONNECT, 0, 0),
+    ];
+    let (input, memory) = (input.concat(), Memory::new(0));
+    let mut serving = std::pin::pin!(serve(tokio::io::join(&input[..], tokio::io::sink()), &device, &memory));
+    tokio::time::timeout(CLIENT_TIMEOUT, &mut serving).await.unwrap_err();
+    assert!(device.changes.lock().unwrap().is_empty());
+    let all = memory.reserve(CONNECTION_BYTES as u32);
+    drop(tokio::time::timeout(CLIENT_TIMEOUT, all).await.unwrap());
+    serving.await.unwrap();
+    let expected = [(Access::Write, 4096), (Access::Read, 4096), (Access::Write, 0)];
+    assert_eq!(*device.counted.lock().unwrap(), expected);
 }

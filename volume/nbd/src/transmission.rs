@@ -31,7 +31,7 @@ pub(crate) async fn run(
 ) -> Result<(), Error> {
     let (replies, queue) = mpsc::channel(QUEUED_REPLIES_MAX);
     let requests = stream::try_unfold(input, |mut input| async move {
-        let received = receive(&mut input, terms, memory).await;
+        let received = receive(&mut input, terms, device, memory).await;
         received.map(|received| received.map(|received| (received, input)))
     });
     // The block drops the sender after the last request, which ends `send`.
@@ -56,6 +56,7 @@ pub(crate) async fn run(
 async fn receive<'a>(
     input: &mut (impl AsyncRead + Unpin),
     terms: Terms,
+    device: &impl Device,
     memory: &'a Memory,
 ) -> Result<Option<Received<'a>>, Error> {
     let mut header = [0; HEADER_BYTES];
@@ -65,6 +66,13 @@ async fn receive<'a>(
         return Ok(None);
     }
     let checked = request.check(terms);
+    if let (Ok(()), Some(access)) = (checked, request.access()) {
+        // Here the request holds no memory that other connections need, and none of its timeouts has started.
+        let wait = device.throttle(access, request.payload_bytes());
+        if !wait.is_zero() {
+            tokio::time::sleep(wait).await;
+        }
+    }
     let reservation = memory.reserve(checked.map_or(0, |()| request.payload_bytes())).await;
     let data = match request.command {
         Command::Write => in_time(read_data(input, request.length, checked.is_ok())).await?,

@@ -8,7 +8,7 @@ use super::{Call, MINOR_MAX, Reply, attachments, backups, messages, snapshots, v
 use crate::lifecycle::DEFAULT_ZONE;
 
 const UPDATED: &str = "2018-07-17T00:00:00Z";
-const EXTENSIONS: [(&str, &str); 15] = [
+const EXTENSIONS: [(&str, &str); 16] = [
     ("backups", "Volume backups"),
     ("halo-server-backups", "Backups of servers, schedules and locations"),
     ("os-admin-actions", "Status resets, and forced deletes and detaches"),
@@ -24,6 +24,7 @@ const EXTENSIONS: [(&str, &str); 15] = [
     ("os-volume-actions", "Volume actions"),
     ("os-volume-transfer", "Transfers to other projects"),
     ("os-volume-type-access", "Private volume types"),
+    ("qos-specs", "Limits on IOPS and bytes per second"),
 ];
 
 fn version_list(call: &Call) -> Value {

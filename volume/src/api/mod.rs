@@ -9,6 +9,7 @@ mod filters;
 mod labels;
 mod listing;
 mod messages;
+mod qos;
 mod quotas;
 mod schedules;
 mod snapshots;
@@ -40,7 +41,7 @@ const MINOR_MAX: u16 = 59;
 const SNAPSHOT_ACTIONS_MAX: u16 = 65;
 
 /// Path segments of the parts of Cinder that this service does not have.
-const UNSUPPORTED: [(&str, &[&str]); 5] = [
+const UNSUPPORTED: [(&str, &[&str]); 4] = [
     (
         "Volume groups",
         &[
@@ -52,7 +53,6 @@ const UNSUPPORTED: [(&str, &[&str]); 5] = [
         ],
     ),
     ("Encrypted volumes", &["encryption"]),
-    ("QoS specs", &["qos-specs"]),
     (
         "Unmanaged volumes",
         &[
@@ -239,6 +239,17 @@ pub const ROUTES: &[Route<Volumes>] = routes! {
     GET "/types/{id}/encryption" VolumeDiscover 0 => types::show_encryption,
     GET "/types/{id}/os-volume-type-access" VolumeAdminister 0 => types::show_access,
     POST "/types/{id}/action" VolumeAdminister 0 => types::change_access,
+
+    GET "/qos-specs" VolumeAdminister 0 => qos::list,
+    POST "/qos-specs" VolumeAdminister 0 => qos::create,
+    GET "/qos-specs/{id}" VolumeAdminister 0 => qos::show,
+    PUT "/qos-specs/{id}" VolumeAdminister 0 => qos::update,
+    DELETE "/qos-specs/{id}" VolumeAdminister 0 => qos::delete,
+    PUT "/qos-specs/{id}/delete_keys" VolumeAdminister 0 => qos::delete_keys,
+    GET "/qos-specs/{id}/associations" VolumeAdminister 0 => qos::associations,
+    GET "/qos-specs/{id}/associate" VolumeAdminister 0 => qos::associate,
+    GET "/qos-specs/{id}/disassociate" VolumeAdminister 0 => qos::disassociate,
+    GET "/qos-specs/{id}/disassociate_all" VolumeAdminister 0 => qos::disassociate_all,
 
     GET "/limits" VolumeRead 0 => quotas::limits,
     GET "/os-quota-sets/{id}" VolumeRead 0 => quotas::show,

@@ -10,6 +10,7 @@ use super::filters::{Filters, Order};
 use super::listing::{Listing, check_project_id, unknown_marker, window};
 use super::{Call, Reply, accepted, is_operator, path_id, without};
 use crate::Metadata;
+use crate::qos::{QosSpec, spec_of};
 use crate::table::not_found;
 use crate::types::{DEFAULT_TYPE, VolumeType};
 
@@ -46,7 +47,7 @@ fn specs(call: &Call, kind: &VolumeType) -> Metadata {
     specs
 }
 
-fn document(call: &Call, kind: &VolumeType) -> Value {
+fn document(call: &Call, kind: &VolumeType, qos: &[QosSpec]) -> Value {
     json!({
         "id": kind.id,
         "name": kind.name,
@@ -54,13 +55,13 @@ fn document(call: &Call, kind: &VolumeType) -> Value {
         "is_public": !kind.private,
         IS_PUBLIC: !kind.private,
         "extra_specs": specs(call, kind),
-        "qos_specs_id": null,
+        "qos_specs_id": spec_of(qos, kind.id).map(|spec| spec.id),
     })
 }
 
 fn respond(call: &Call, kind: &VolumeType, left_out: &[&str]) -> Reply {
     Ok(Answer::ok(
-        json!({ "volume_type": without(document(call, kind), left_out) }),
+        json!({ "volume_type": without(document(call, kind, &[]), left_out) }),
     ))
 }
 
@@ -105,6 +106,9 @@ fn apply_specs(call: &Call, kind: &mut VolumeType, specs: &Metadata) -> Result<(
             continue;
         }
         let name = key.to_ascii_lowercase();
+        if name.contains("iops_sec") || name.contains("bytes_sec") {
+            return Err(Refusal::invalid(key, "set limits with `openstack volume qos create`"));
+        }
         let has_effect = WITH_EFFECT
             .iter()
             .any(|start| name.trim_start_matches("capabilities:").starts_with(start));
@@ -151,14 +155,20 @@ fn apply_body(call: &Call, kind: &mut VolumeType) -> Result<(), Refusal> {
 }
 
 pub(super) async fn list(call: &Call) -> Reply {
-    let (filters, order) = (Filters::of(call, LISTING.filters)?, Order::of(call, LISTING.filters)?);
     let mut types = call.service.types().await?.row;
     match call.filter("is_public").filter(|_| is_operator(call)) {
         Some(value) if value.eq_ignore_ascii_case("none") => {}
         Some(_) if !flag(call, "is_public")? => types.retain(|kind| kind.private),
         _ => types.retain(|kind| is_usable(call, kind)),
     }
-    let mut documents: Vec<_> = types.iter().map(|kind| document(call, kind)).collect();
+    let qos = call.service.qos_specs().await?.row;
+    let documents = types.iter().map(|kind| document(call, kind, &qos));
+    list_documents(call, &LISTING, documents.collect())
+}
+
+/// One page of a listing that is all in memory.
+pub(super) fn list_documents(call: &Call, listing: &Listing, mut documents: Vec<Value>) -> Reply {
+    let (filters, order) = (Filters::of(call, listing.filters)?, Order::of(call, listing.filters)?);
     documents.retain(|one| filters.accept(one));
     documents.sort_by_cached_key(|one| order.position(one));
     let (mut start, limit) = window(call)?;
@@ -169,7 +179,7 @@ pub(super) async fn list(call: &Call) -> Reply {
             .ok_or_else(unknown_marker)?;
     }
     let more = documents.len() > start + limit;
-    Ok(Answer::ok(LISTING.page(
+    Ok(Answer::ok(listing.page(
         call,
         documents.into_iter().skip(start).take(limit).collect(),
         more,
@@ -177,7 +187,8 @@ pub(super) async fn list(call: &Call) -> Reply {
 }
 
 pub(super) async fn show(call: &Call) -> Reply {
-    respond(call, &named(call).await?, &[])
+    let (kind, qos) = (named(call).await?, call.service.qos_specs().await?.row);
+    Ok(Answer::ok(json!({ "volume_type": document(call, &kind, &qos) })))
 }
 
 pub(super) async fn create(call: &Call) -> Reply {

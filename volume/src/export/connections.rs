@@ -41,8 +41,8 @@ impl Connections {
         }
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = &Connection> {
-        self.open.values().map(|connection| &**connection)
+    pub(super) fn all(&self) -> impl Iterator<Item = &Arc<Connection>> {
+        self.open.values()
     }
 
     pub(super) fn check_room(&self, volume: Uuid) -> Result<(), Refused> {

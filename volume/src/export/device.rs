@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use nbd::{Device, DeviceError, Extent};
+use nbd::{Access, Device, DeviceError, Extent};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
@@ -15,8 +15,10 @@ use volume_disk::{Disk, DiskError};
 
 use super::Statistics;
 use super::lease::Lease;
+use super::throttle::Throttle;
 use super::ticket::Ticket;
 use crate::Volume;
+use crate::qos::Rates;
 
 /// Long enough for an election. After that a paused guest is better, because its own timeouts stop.
 const RETRY_FOR: Duration = Duration::from_secs(10);
@@ -45,6 +47,7 @@ pub(super) struct Connection {
     pub(super) epoch: u64,
     pub(super) replaced: Notify,
     pub(super) statistics: Mutex<Statistics>,
+    pub(super) throttle: Mutex<Throttle>,
     disk: Disk,
     lease: Lease,
     read_only: bool,
@@ -54,13 +57,21 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(ticket: Ticket, disk: Disk, lease: Lease, volume: &Volume, retry_from: Instant) -> Self {
+    pub(super) fn new(
+        ticket: Ticket,
+        disk: Disk,
+        lease: Lease,
+        volume: &Volume,
+        rates: Rates,
+        retry_from: Instant,
+    ) -> Self {
         Self {
             ticket,
             size: disk.size(),
             epoch: disk.epoch(),
             replaced: Notify::new(),
             statistics: Mutex::default(),
+            throttle: Mutex::new(Throttle::new(rates, Instant::now())),
             disk,
             lease,
             read_only: volume.read_only,
@@ -177,6 +188,16 @@ impl Device for Connection {
 
     fn is_read_only(&self) -> bool {
         self.read_only
+    }
+
+    fn throttle(&self, access: Access, bytes: u32) -> Duration {
+        let mut throttle = self.throttle.lock();
+        if throttle.is_unlimited() {
+            return Duration::ZERO;
+        }
+        let wait = throttle.take(access, bytes, Instant::now());
+        metrics::counter!("halo_volume_throttled_microseconds_total").increment(wait.as_micros() as u64);
+        wait
     }
 
     async fn read(&self, offset: u64, length: u32) -> Result<Bytes, DeviceError> {

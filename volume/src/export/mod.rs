@@ -18,6 +18,7 @@ mod standby;
 mod statistics;
 #[cfg(test)]
 mod tests;
+mod throttle;
 mod ticket;
 
 use std::sync::Arc;
@@ -37,6 +38,7 @@ use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 use volume_disk::DiskError;
 
+use crate::qos::rates_of;
 use crate::timeline::combined;
 use crate::{Volume, Volumes};
 use connections::Connections;
@@ -192,14 +194,16 @@ impl Exports {
         // Ending an attachment changes its record and then raises the epoch. So if the record is unchanged after the epoch
         // was read, this open either fails or is fenced in time, however late it arrives.
         let volume = self.attached(&ticket).await?;
-        let lease = Lease::new(disks.clone(), volume.disk, self.timeline(&ticket, &volume).await?);
+        let (timeline, specs) = tokio::join!(self.timeline(&ticket, &volume), self.volumes.qos_specs());
+        let lease = Lease::new(disks.clone(), volume.disk, timeline?);
+        let rates = rates_of(&specs.map_err(|_| Refused::Unavailable)?.row, &volume);
         let disk = disks.open(volume.disk, epoch).await.inspect_err(|error| {
             if error.is_full() {
                 self.connections.lock().note_failure(ticket.volume, Instant::now());
             }
         })?;
         let retry_from = self.connections.lock().retry_from(ticket.volume, Instant::now());
-        Ok(Connection::new(ticket, disk, lease, &volume, retry_from))
+        Ok(Connection::new(ticket, disk, lease, &volume, rates, retry_from))
     }
 
     async fn serve(&self, connection: Connection, socket: impl AsyncRead + AsyncWrite) {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use nbd::{Device, DeviceError, Extent};
+use nbd::{Access, Device, DeviceError, Extent};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
@@ -98,6 +98,12 @@ impl Device for Standby {
 
     fn is_read_only(&self) -> bool {
         self.read_only
+    }
+
+    fn throttle(&self, access: Access, bytes: u32) -> Duration {
+        self.open
+            .get()
+            .map_or(Duration::ZERO, |open| open.throttle(access, bytes))
     }
 
     async fn read(&self, offset: u64, length: u32) -> Result<Bytes, DeviceError> {

@@ -93,11 +93,14 @@ impl Volumes {
 }
 
 impl Exports {
-    /// Publishes statistics until the future is dropped.
+    /// Refreshes limits and publishes statistics until the future is dropped.
     pub async fn run(self: Arc<Self>) {
         let mut parts = 0;
         loop {
             tokio::time::sleep(PUBLISH_INTERVAL).await;
+            if let Err(error) = self.refresh_limits().await {
+                tracing::debug!(%error, "cannot refresh the limits of volumes");
+            }
             match self.publish(parts).await {
                 Ok(published) => parts = published,
                 Err(error) => tracing::debug!(%error, "cannot publish the statistics of volumes"),

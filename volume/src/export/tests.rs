@@ -3,7 +3,7 @@
 use std::future::ready;
 
 use axum::body::Body;
-use nbd::{Device, DeviceError};
+use nbd::{Access, Device, DeviceError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tower::ServiceExt;
 
@@ -249,4 +249,44 @@ async fn a_standby_writes_only_after_the_move_and_never_after_a_newer_connection
     assert_eq!(first.read(0, 4096).await.unwrap(), block(1));
     assert!(stalled.write(0, block(9)).await.is_err());
     first.write(0, block(2)).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn limits_apply_from_the_open_and_follow_the_spec_and_the_type() {
+    let (world, exports, ticket) = attached().await;
+    let in_use = crate::AttachStatus::Attached;
+    world
+        .service
+        .describe_attachment(ticket.volume, ATTACHMENT, in_use, None)
+        .await
+        .unwrap();
+    let script = r#"
+        200 admin POST /types {"volume_type": {"name": "other"}} -> $t
+        200 admin POST /qos-specs {"qos_specs": {"name": "q", "read_bytes_sec": 1048576}}"#;
+    world.run(script).await;
+    let spec = format!("/qos-specs/{}", world.service.qos_specs().await.unwrap().row[0].id);
+    world
+        .run(&format!("202 admin GET {spec}/associate?vol_type_id=__DEFAULT__"))
+        .await;
+    let connection = Arc::new(exports.open(ticket).await.unwrap());
+    exports.connections.lock().insert(&connection).unwrap();
+    assert_eq!(connection.throttle(Access::Read, 8 << 20).as_secs(), 8);
+    tokio::spawn(exports.run());
+    for (change, seconds) in [
+        (r#"200 admin PUT SPEC {"qos_specs": {"read_bytes_sec": 2097152}}"#, 3),
+        (
+            r#"202 admin POST /volumes/$v/action {"os-retype": {"new_type": "other"}}"#,
+            0,
+        ),
+        ("202 admin GET SPEC/associate?vol_type_id=$t", 3),
+        ("202 admin DELETE SPEC?force=True", 0),
+    ] {
+        world.run(&change.replace("SPEC", &spec)).await;
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        assert_eq!(
+            connection.throttle(Access::Read, 8 << 20).as_secs(),
+            seconds,
+            "{change}"
+        );
+    }
 }

@@ -10,7 +10,7 @@ async fn reads_and_refused_requests_store_nothing() {
     let script = r#"
         200 owner GET /$project/volumes/detail -> "volumes":[]
         200 owner GET /types/default -> __DEFAULT__
-        200 owner GET /limits -> "maxTotalVolumes":10
+        200 owner GET /limits -> "maxTotalVolumes":10 -> "maxTotalBackups":10
         403 owner GET /other/volumes
         404 owner GET /volumes/a-name -> itemNotFound
         406 owner@3.60 GET /volumes
@@ -31,9 +31,13 @@ async fn reads_and_refused_requests_store_nothing() {
         200 owner GET /backups/detail?limit=1 -> {"backups":[]}
         200 owner GET /$project/os-volume-transfer -> {"transfers":[]}
         200 owner GET /groups/detail -> {"groups":[]}
-        501 owner POST /backups {}
+        400 owner POST /backups {}
+        200 owner GET /backup-schedules -> {"backup_schedules":[]}
+        200 owner GET /backup-locations -> {"backup_locations":[]}
         400 owner POST /$project/os-volume-transfer {}
-        501 admin POST /qos-specs {}
+        200 admin GET /qos-specs -> {"qos_specs":[]}
+        400 admin POST /qos-specs {"qos_specs": {}}
+        400 admin POST /qos-specs {"qos_specs": {"name": "q", "maxIOPS": "100"}} -> not enforced
         501 admin POST /types/default/encryption {}"#;
     world.run(script).await;
     assert_eq!(world.service.inventory().await.unwrap(), []);
@@ -194,4 +198,43 @@ async fn a_failed_creation_says_why() {
         202 owner DELETE /volumes/$clone"#;
     world.run(script).await;
     world.assert_no_records().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn qos_specs_have_only_enforced_limits_and_a_type_has_one_spec() {
+    let world = World::new().await;
+    let script = r#"
+        200 admin POST /types {"volume_type": {"name": "slow"}} -> $t
+        400 admin POST /types/$t/extra_specs {"extra_specs": {"total_iops_sec": "100"}} -> volume qos create
+        200 admin POST /qos-specs {"qos_specs": {"name": "a", "read_iops_sec": 20}} -> "specs":{"read_iops_sec":"20"}
+        409 admin POST /qos-specs {"qos_specs": {"name": "a"}}
+        200 admin POST /qos-specs {"qos_specs": {"name": "b", "consumer": "both"}} -> "specs":{}"#;
+    world.run(script).await;
+    for spec in world.service.qos_specs().await.unwrap().row {
+        world.ids.lock().insert(format!("${}", spec.name), spec.id.to_string());
+    }
+    let script = r#"
+        400 admin PUT /qos-specs/$a {"qos_specs": {"consumer": "guest"}}
+        400 admin PUT /qos-specs/$a {"qos_specs": {"total_iops_sec_max": "100"}} -> not enforced
+        400 admin PUT /qos-specs/$a {"qos_specs": {"total_iops_sec": "-1"}} -> whole number
+        400 admin PUT /qos-specs/$a {"qos_specs": {"total_bytes_sec": "100"}} -> at least 1048576
+        400 admin PUT /qos-specs/$a {"qos_specs": {"total_iops_sec_per_gb_min": "100"}} -> it needs
+        200 admin PUT /qos-specs/$a {"qos_specs": {"tier": "2"}} -> {"qos_specs":{"tier":"2"}}
+        404 admin PUT /qos-specs/$a/delete_keys {"keys": ["tier", "other"]}
+        202 admin PUT /qos-specs/$a/delete_keys {"keys": ["read_iops_sec"]}
+        200 admin GET /qos-specs?name=a -> "specs":{"tier":"2"}
+        404 admin GET /qos-specs/$a/associate?vol_type_id=$b
+        202 admin GET /qos-specs/$a/associate?vol_type_id=$t
+        400 admin GET /qos-specs/$b/associate?vol_type_id=$t -> another QoS spec
+        200 admin GET /qos-specs/$a/associations -> slow
+        200 admin GET /types/$t -> "qos_specs_id":"$a"
+        202 admin GET /qos-specs/$a/disassociate?vol_type_id=$t
+        202 admin GET /qos-specs/$b/associate?vol_type_id=$t
+        202 admin GET /qos-specs/$b/disassociate_all
+        202 admin GET /qos-specs/$a/associate?vol_type_id=$t
+        400 admin DELETE /qos-specs/$a?force=False -> in use
+        202 admin DELETE /types/$t
+        202 admin DELETE /qos-specs/$a
+        404 admin GET /qos-specs/$a"#;
+    world.run(script).await;
 }

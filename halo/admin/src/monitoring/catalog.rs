@@ -199,6 +199,7 @@ catalog! {
     Counter "halo_volume_bytes_total" (operation) "Bytes of NBD requests";
     Histogram "halo_volume_request_duration_seconds" (operation) "Latency of NBD requests";
     Counter "halo_volume_waits_total" () "NBD requests that were retried because the cluster was unavailable or full";
+    Counter "halo_volume_throttled_microseconds_total" () "Time that volumes waited for the limits of their QoS specs";
     Counter "halo_volume_batch_bytes_total" () "Bytes that writes to volumes stored in objects";
     Counter "halo_volume_repacked_bytes_total" () "Bytes that repacking copied into new objects";
     Counter "halo_volume_freed_bytes_total" () "Bytes of deleted objects that no volume or snapshot needed any more";
