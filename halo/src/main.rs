@@ -13,6 +13,7 @@ mod reference;
 #[cfg(test)]
 mod released_tests;
 mod serve;
+mod volumes;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -40,6 +41,7 @@ enum HaloCommand {
     Server(serve::ServerArgs),
     Cluster(cluster::ClusterArgs),
     Admin(halo_admin::commands::AdminArgs),
+    Volume(volumes::VolumeArgs),
     /// Build and rebalance rings, like `ring-builder`. For a running cluster, use `apply`, `status`, `pause`, `resume`,
     /// `throttle` and `abort`.
     Ring(ring::command::Args),
@@ -71,6 +73,7 @@ fn run(command: HaloCommand) -> anyhow::Result<ExitCode> {
         HaloCommand::Server(args) => serve::run(&args).map(|()| true)?,
         HaloCommand::Cluster(args) => cluster::run(&args)?,
         HaloCommand::Admin(args) => small_runtime()?.block_on(halo_admin::commands::run(args))?,
+        HaloCommand::Volume(args) => small_runtime()?.block_on(volumes::run(args)).map(|()| true)?,
         HaloCommand::Ring(args) => return Ok(ring(&args)),
         HaloCommand::Bench(args) => halo_bench::run(&args).map(|()| true)?,
         HaloCommand::Doctor(args) if args.vm => {

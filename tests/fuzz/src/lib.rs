@@ -13,6 +13,7 @@
 //! Every input must finish within [`SLOW`], cause no panic, and pass the target's own assertions. Most targets assert that a
 //! parsed value survives a round trip.
 
+mod backups;
 mod campaign;
 mod images;
 mod mutator;

@@ -23,7 +23,7 @@ pub fn targets() -> Vec<Target> {
     let mut all = edge();
     all.extend(cluster());
     all.extend([crate::images::TARGET, crate::images::VHDX, crate::policies::TARGET]);
-    all.push(crate::volumes::TARGET);
+    all.extend([crate::volumes::TARGET, crate::backups::TARGET]);
     all
 }
 

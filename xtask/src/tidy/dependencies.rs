@@ -96,6 +96,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "transfer",
         &[
+            "volume-backup",
             "ledger",
             "http-client",
             "amqp",
@@ -187,6 +188,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "halo-admin",
         &[
+            "volume-backup",
             "transfer",
             "usage",
             "http-client",
@@ -223,6 +225,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         PROGRAM,
         &[
+            "http-client",
+            "volume-backup",
             "transfer",
             "ledger",
             "usage",
@@ -335,6 +339,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "fuzz",
         &[
+            "volume-backup",
             "nbd",
             "metadata",
             "ring-builder",
