@@ -165,6 +165,22 @@ tests:
           - { labels: '{alertname="HaloVolumesWait"}', value: 1 }
           - { labels: '{alertname="HaloVolumeMaintenanceFails"}', value: 1 }
 
+  # An overdue backup is named, also across a change of the leader, until one succeeds.
+  - interval: 1m
+    input_series:
+      - { series: 'halo_volume_backup_overdue{job="halo", instance="a", kind="server", id="s", project="p"}', values: "1x9 stale" }
+      - { series: 'halo_volume_backup_overdue{job="halo", instance="b", kind="server", id="s", project="p"}', values: "_x10 1x9 stale" }
+    alert_rule_test:
+      - { eval_time: 3m, alertname: HaloVolumeBackupOverdue, exp_alerts: [] }
+      - eval_time: 12m
+        alertname: HaloVolumeBackupOverdue
+        exp_alerts:
+          - exp_labels: { severity: warning, job: halo, kind: server, id: s, project: p }
+            exp_annotations:
+              summary: The backup of server s is overdue
+              description: Run halo admin status for the reason. See docs/volume-operations.md#overdue-backups
+      - { eval_time: 22m, alertname: HaloVolumeBackupOverdue, exp_alerts: [] }
+
   # Usage: an hour is written after its end, so the time is always behind.
   - interval: 1m
     input_series:

@@ -59,6 +59,11 @@ impl Error {
         }
     }
 
+    /// The other server's error code, or an empty one.
+    pub(crate) fn code(&self) -> &str {
+        if let Self::Refused(_, code, _) = self { code } else { "" }
+    }
+
     /// For records and terminals: it may quote another server.
     #[must_use]
     pub fn sentence(&self) -> String {

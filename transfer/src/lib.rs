@@ -1,8 +1,10 @@
-//! Moves data between this cluster and other servers: imports from an S3 store, replicas to a remote, and events to a target.
+//! Moves data between this cluster and other servers: imports from an S3 store, replicas to a remote, events to a target, and
+//! the objects of volume backups.
 //!
 //! Knows: S3 as a client, webhooks and AMQP; the endpoints that the operator has defined, and no other address. Must not know:
 //! listeners, users' tokens, disks, Raft. The bucket's shard decides what may be written, and what is queued.
 
+mod backups;
 mod client;
 mod delivery;
 mod error;
@@ -18,6 +20,7 @@ use ledger::Ledger;
 use proxy::rules::endpoints::{Endpoint, Endpoints};
 use store::{RequestContext, RequestId, Store};
 
+pub use backups::{backup_remote, remote_bucket};
 pub use client::check_endpoint;
 pub use error::Error;
 
@@ -29,6 +32,7 @@ pub struct Transfer {
     store: Store,
     directory: Arc<Directory>,
     ledger: Arc<Ledger>,
+    clock: Arc<dyn WallClock>,
     region: Arc<str>,
 }
 
@@ -36,11 +40,13 @@ impl Transfer {
     /// It reads and writes nothing yet.
     #[must_use]
     pub fn new(store: Store, directory: Arc<Directory>, clock: Arc<dyn WallClock>, rng: Arc<dyn Rng>) -> Self {
-        let ledger = Arc::new(Ledger::new(store.clone(), clock, rng, (":imports", "imports")).created_by_commit());
+        let ledger =
+            Arc::new(Ledger::new(store.clone(), clock.clone(), rng, (":imports", "imports")).created_by_commit());
         Self {
             store,
             directory,
             ledger,
+            clock,
             region: Arc::default(),
         }
     }

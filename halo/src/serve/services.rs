@@ -14,6 +14,7 @@ use identity::token::TokenContext;
 use openstack::Kit;
 use store::Store;
 use tokio_util::task::TaskTracker;
+use transfer::Transfer;
 use uuid::Uuid;
 use volume::Volumes;
 use volume::export::{self, Exports};
@@ -101,13 +102,17 @@ impl Foundation<'_> {
 
     /// The volume service. Every process has it, to list volumes; those with the compute role serve it.
     pub(super) fn volumes(&self) -> anyhow::Result<Arc<Volumes>> {
-        Ok(Arc::new(Volumes::new(
+        let ClockAndRng { clock, rng } = self.clock_and_rng.clone();
+        let transfer = Transfer::new(
             self.store.clone(),
-            self.images(TaskTracker::new())?,
-            self.identity.clone(),
-            self.clock_and_rng.clock.clone(),
-            self.clock_and_rng.rng.clone(),
-        )))
+            self.identity.directory(),
+            clock.clone(),
+            rng.clone(),
+        );
+        let images = self.images(TaskTracker::new())?;
+        let volumes = Volumes::new(self.store.clone(), images, self.identity.clone(), clock, rng);
+        volumes.set_connector(Arc::new(transfer));
+        Ok(Arc::new(volumes))
     }
 
     /// The compute service. Every process has it, to report on hosts; only those with the role serve it.
@@ -126,9 +131,9 @@ impl Foundation<'_> {
             self.clock_and_rng.rng.clone(),
             section.map(|section| section.options.clone()).unwrap_or_default(),
         );
-        Ok(Arc::new(
-            compute.with_volumes(volumes.clone()).with_audit(self.audit.clone()),
-        ))
+        let compute = Arc::new(compute.with_volumes(volumes.clone()).with_audit(self.audit.clone()));
+        volumes.set_servers(Arc::<Compute>::downgrade(&compute));
+        Ok(compute)
     }
 
     /// The listeners of the compute role's APIs; none without that role.

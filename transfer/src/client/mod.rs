@@ -19,7 +19,7 @@ use store::{BodyError, BodyStream, StoreError};
 use tokio::time::{Instant, timeout, timeout_at};
 use url::Url;
 
-pub(crate) use self::s3::{Call, S3};
+pub(crate) use self::s3::{Call, S3, check_bucket_name};
 use crate::Error;
 
 /// Many servers close an idle connection after 5 s.

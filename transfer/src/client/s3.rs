@@ -1,8 +1,11 @@
 //! Signed, path-style requests to a remote.
 
+use std::sync::Arc;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
+use clock::WallClock;
 use http::{HeaderMap, HeaderValue, Method, Request};
 use http_client::sigv4::{Signer, Slash, UNSIGNED, Unsigned, amz_time, encode, query_text};
 use md5::{Digest, Md5};
@@ -17,24 +20,39 @@ use crate::{Error, Transfer};
 const DOCUMENT_BYTES_MAX: usize = 16 << 20;
 const ERROR_BYTES_MAX: usize = 64 << 10;
 
+pub(crate) fn check_bucket_name(bucket: &str) -> Result<(), Error> {
+    if bucket.is_empty()
+        || !bucket
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
+    {
+        return Err(Error::Invalid(format!("{bucket:?} is no bucket name")));
+    }
+    Ok(())
+}
+
 pub(crate) struct S3 {
     http: Http,
     signer: Mutex<Signer>,
-    transfer: Transfer,
+    clock: Arc<dyn WallClock>,
 }
 
 impl S3 {
     pub(crate) fn new(transfer: &Transfer, name: &str, endpoint: &Endpoint) -> Result<Self, Error> {
+        Self::with_secret(endpoint, transfer.secret(name, endpoint)?, transfer.clock.clone())
+    }
+
+    pub(crate) fn with_secret(
+        endpoint: &Endpoint,
+        secret: Option<String>,
+        clock: Arc<dyn WallClock>,
+    ) -> Result<Self, Error> {
         let region = endpoint.region.as_deref().unwrap_or("us-east-1").to_owned();
-        let signer = Signer::new(
-            endpoint.user.clone(),
-            transfer.secret(name, endpoint)?.unwrap_or_default(),
-            region,
-        );
+        let signer = Signer::new(endpoint.user.clone(), secret.unwrap_or_default(), region);
         Ok(Self {
             http: Http::new(endpoint)?,
             signer: signer.into(),
-            transfer: transfer.clone(),
+            clock,
         })
     }
 
@@ -106,7 +124,7 @@ impl Call<'_> {
     }
 
     fn signed(self) -> Option<Request<BodyStream>> {
-        let (s3, time) = (self.s3, amz_time(self.s3.transfer.ledger.now_ms()));
+        let (s3, time) = (self.s3, amz_time(self.s3.clock.now_ms()));
         let call = self
             .header("x-amz-date", &time)
             .header("x-amz-content-sha256", UNSIGNED);

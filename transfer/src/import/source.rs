@@ -6,7 +6,7 @@ use store::foreign_versions::Details;
 use store::{PARTS_MAX, Versioning};
 
 use super::listing::{Listed, Listing};
-use crate::client::{Call, S3, header};
+use crate::client::{Call, S3, check_bucket_name, header};
 use crate::{Error, Transfer};
 
 /// MinIO encrypts a part in packages of this many bytes, and reports its size with their overhead.
@@ -61,13 +61,7 @@ impl Transfer {
 
 impl Source {
     pub(super) async fn open(transfer: &Transfer, remote: &str, bucket: &str) -> Result<Self, Error> {
-        if bucket.is_empty()
-            || !bucket
-                .bytes()
-                .all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
-        {
-            return Err(Error::Invalid(format!("{bucket:?} is no bucket name")));
-        }
+        check_bucket_name(bucket)?;
         let (s3, bucket) = (transfer.remote(remote).await?, bucket.to_owned());
         let mut source = Self {
             s3,

@@ -243,7 +243,7 @@ export type Leftover = {
   bytes: number | null;
 };
 
-export type LeftoverKind = "server" | "server_group" | "image" | "snapshot" | "volume" | "floatingip" | "loadbalancer" | "port" | "network" | "router" | "security_group" | "bucket";
+export type LeftoverKind = "server" | "server_group" | "image" | "volume_backup" | "snapshot" | "volume" | "floatingip" | "loadbalancer" | "port" | "network" | "router" | "security_group" | "bucket";
 
 export type Leftovers = {
   leftovers: Array<Leftover>;

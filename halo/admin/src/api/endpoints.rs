@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use store::StoreError;
 use ts_rs::TS;
 
+use super::backup_locations::{self, remote_of};
 use super::handlers::{Answer, Parts, context};
 use super::model::DoneLine;
 use super::refusal::{ApiError, Document};
@@ -96,13 +97,21 @@ pub(super) async fn add(
     for project in std::mem::take(&mut endpoint.projects) {
         endpoint.projects.insert(parts.directory.project_meant(&project).await?);
     }
+    let locations = match endpoint.kind.is_remote() {
+        true => backup_locations::all(&parts).await?,
+        false => Vec::new(),
+    };
     Endpoints::change(&parts.store, &context(&parts, ""), |all| {
         let why = match all.insert(name.clone(), endpoint.clone()) {
             Some(old) if old.kind.is_remote() != endpoint.kind.is_remote() => {
                 "a remote and a target cannot have the same name"
             }
             Some(_) if !wanted.replace => "the name exists: pass --replace to change it",
-            _ => return Ok(()),
+            _ => {
+                let mut used = locations.iter().filter_map(remote_of);
+                let checked = used.try_for_each(|remote| transfer::backup_remote(all, remote).map(drop));
+                return checked.map_err(|error| StoreError::InvalidState(error.sentence()));
+            }
         };
         Err(StoreError::InvalidState(why.to_owned()))
     })
@@ -118,6 +127,7 @@ pub(super) async fn remove(State(parts): Parts, Path(name): Path<String>) -> Res
             format!("there is no remote or target {name:?}"),
         ));
     }
+    backup_locations::require_unused(&parts, |location| remote_of(location) == Some(name.as_str())).await?;
     let queues = super::deliveries::queues(&parts).await?.into_iter();
     let with_rules = queues.filter(|(_, queue)| {
         queue.destination.name() == name && !queue.state.is_bucket_deleted && !queue.state.is_cancelled

@@ -31,8 +31,9 @@ pub(super) async fn status_and_answers(parts: &AdminParts) -> (FullStatus, Answe
     let keys = tokio::time::timeout(ANSWER_MAX, encryption::problems(parts));
     let hosts = tokio::time::timeout(ANSWER_MAX, hosts::problems(parts));
     let transfers = tokio::time::timeout(ANSWER_MAX, Box::pin(super::deliveries::warnings(parts)));
-    let ((answers, lifecycle_moves), keys, hosts, transfers) =
-        tokio::join!(answers_and_moves(parts), keys, hosts, transfers);
+    let backups = Box::pin(super::volumes::warnings(parts));
+    let ((answers, lifecycle_moves), keys, hosts, transfers, backups) =
+        tokio::join!(answers_and_moves(parts), keys, hosts, transfers, backups);
     let mut status = health::status(&answers);
     status
         .problems
@@ -40,6 +41,7 @@ pub(super) async fn status_and_answers(parts: &AdminParts) -> (FullStatus, Answe
     let (host_problems, mut warnings) = hosts.unwrap_or_default();
     warnings.extend(super::apply::warning(parts));
     warnings.extend(transfers.ok().and_then(Result::ok).unwrap_or_default());
+    warnings.extend(backups);
     status.problems.extend(host_problems);
     // The one problem that needs no action stays last.
     status.problems.sort_by_key(|problem| problem.kind == "not_compared");

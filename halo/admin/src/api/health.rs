@@ -50,7 +50,7 @@ pub(super) async fn metrics(State(parts): State<Arc<AdminParts>>) -> impl IntoRe
     let has_leaders = !node.as_ref().is_some_and(lacks_leader);
     let volumes = async {
         let volumes = parts.volumes.as_ref().filter(|_| has_leaders)?;
-        volumes.for_metrics(SUMMARY_MAX).await
+        Some(tokio::join!(volumes.for_metrics(SUMMARY_MAX), volumes.overdue()))
     };
     let (volumes, backups, passes) = match parts.operator.cluster().filter(|_| leads_system) {
         Some(cluster) => tokio::join!(volumes, backups(cluster, now_ms), async {
@@ -58,9 +58,11 @@ pub(super) async fn metrics(State(parts): State<Arc<AdminParts>>) -> impl IntoRe
         }),
         None => (None, None, None),
     };
+    let (volumes, overdue) = volumes.unwrap_or_default();
     let asked = Asked {
         hosts: hosts.unwrap_or_default(),
         volumes: volumes.unwrap_or_default(),
+        overdue,
         node,
         led,
         backups,

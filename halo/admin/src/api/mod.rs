@@ -14,6 +14,7 @@ pub mod access;
 mod apply;
 mod auditing;
 mod authorize;
+pub(crate) mod backup_locations;
 pub(crate) mod billing;
 mod cache;
 mod certificates;

@@ -366,7 +366,7 @@ pub struct FullStatus {
     pub status: Status,
     /// Versions that wait to move to another storage class. Null when a shard could not be asked.
     pub lifecycle_moves: Option<u64>,
-    /// Problems that do not affect `healthy`: VM hosts that are down.
+    /// Problems that do not affect `healthy`, such as a VM host that is down or an overdue volume backup.
     #[serde(default)]
     pub warnings: Vec<ProblemLine>,
     /// Settings that the cluster has outgrown.

@@ -61,7 +61,7 @@ impl<'a> Apis<'a> {
             service: service.clone(),
             caller: self.caller.clone(),
             request_id,
-            headers: &[("openstack-api-version", "compute 2.96")],
+            headers: &[("openstack-api-version", "compute 2.96, volume 3.18")],
         };
         local.send(request).await
     }

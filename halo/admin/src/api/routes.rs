@@ -12,9 +12,9 @@ use identity::policy::Action;
 use super::authorize::{Guard, authorize};
 use super::refusal::ApiError;
 use super::{
-    AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, access, apply, auditing, billing, certificates, classes, copies,
-    deliveries, disks, doctor_vm, encryption, endpoints, handlers, health, hosts, identity_admin, import_users,
-    imports, invitations, leftovers, lifecycle, maintenance, metadata_copies, nodes, overview, policies,
+    AdminParts, BODY_BYTES_MAX, RING_BYTES_MAX, access, apply, auditing, backup_locations, billing, certificates,
+    classes, copies, deliveries, disks, doctor_vm, encryption, endpoints, handlers, health, hosts, identity_admin,
+    import_users, imports, invitations, leftovers, lifecycle, maintenance, metadata_copies, nodes, overview, policies,
     public_network, quota, recovery, repairs, rings, shard_count, sso, stopping, upgrade, uploads, volumes,
 };
 
@@ -174,6 +174,10 @@ routes! {
     get "/v1/compute/test-vms/{id}" ClusterRead => doctor_vm::show;
     get "/v1/volumes" ClusterRead => volumes::list;
     get "/v1/volumes/damaged" ClusterRead => volumes::damaged; // volumes and snapshots
+    get "/v1/backup-locations" ClusterRead => backup_locations::list;
+    post "/v1/backup-locations/{name}" ClusterWrite => backup_locations::add;
+    delete "/v1/backup-locations/{name}" ClusterWrite => backup_locations::remove;
+    post "/v1/backup-locations/{name}/import" ClusterWrite => backup_locations::import; // one page
     get "/v1/repair" ClusterRead => repairs::status; // what lacks copies, from the log (HEAL-1)
     post "/v1/verify" ClusterWrite => repairs::verify; // one page of a count of everything
 }

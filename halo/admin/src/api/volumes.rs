@@ -1,10 +1,12 @@
-//! The volumes of all projects, with what the volume servers report about their connections.
+//! The volumes of all projects, with what the volume servers report about their connections, and their overdue backups.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
+use halo_cli::terminal;
+use node::health::ProblemLine;
 use openstack::Refusal;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -12,14 +14,21 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 use volume::export::Statistics;
-use volume::{Damaged, Volumes};
+use volume::{Damaged, Schedule, Volumes};
 
+use super::AdminParts;
 use super::handlers::{Answer, Parts};
 
 /// Metrics leave out a list that is older than this.
 const AGE_MAX: Duration = Duration::from_secs(300);
 /// Between two lists for metrics. A scrape needs no token, and a list reads every volume.
 const LIST_PAUSE: Duration = Duration::from_secs(60);
+/// Likewise between two lists of overdue backups, which read every schedule.
+const OVERDUE_PAUSE: Duration = Duration::from_secs(10);
+/// After this, the status and metrics show the previous list.
+const OVERDUE_WAIT: Duration = Duration::from_secs(2);
+const OVERDUE_NAMED_MAX: usize = 5;
+const REASON_CHARS_MAX: usize = 200;
 
 /// An item of `GET /v1/volumes`.
 #[derive(Serialize, Deserialize)]
@@ -38,15 +47,51 @@ pub struct VolumeView {
     pub(crate) connection: Option<Statistics>,
 }
 
-/// The volume service, and the last list that was read for metrics.
-pub struct VolumeParts {
-    pub(super) service: Arc<Volumes>,
-    cache: Arc<Cache>,
+/// A volume or server whose scheduled backup is overdue.
+pub struct Overdue {
+    pub(crate) kind: &'static str,
+    pub(crate) id: Uuid,
+    pub(crate) project: String,
+    succeeded_ms: Option<u64>,
+    error: Option<String>,
 }
 
-struct Cache {
+impl Overdue {
+    fn of(schedule: Schedule) -> Self {
+        let (kind, id) = schedule.subject();
+        Self {
+            kind,
+            id,
+            project: schedule.project,
+            succeeded_ms: schedule.succeeded_ms,
+            error: schedule.error,
+        }
+    }
+
+    fn sentence(&self) -> String {
+        let Self { kind, id, project, .. } = self;
+        let last = self.succeeded_ms.map_or_else(|| "never".to_owned(), terminal::date);
+        let why = self
+            .error
+            .as_deref()
+            .unwrap_or("its run has not started, or not finished");
+        // The reason may quote a name that a user chose.
+        let why = String::from_iter(why.replace(char::is_control, " ").chars().take(REASON_CHARS_MAX));
+        format!("the backup of {kind} {id} in project {project} is overdue (last success: {last}): {why}")
+    }
+}
+
+/// The volume service, and the last lists that were read for metrics and the status.
+pub struct VolumeParts {
+    pub(super) service: Arc<Volumes>,
+    cache: Arc<Cache<VolumeView>>,
+    overdue: Arc<Cache<Overdue>>,
+}
+
+struct Cache<T> {
+    pause: Duration,
     reading: Arc<Semaphore>,
-    latest: Mutex<Option<(Instant, Arc<[VolumeView]>)>>,
+    latest: Mutex<Option<(Instant, Arc<[T]>)>>,
 }
 
 impl VolumeParts {
@@ -54,7 +99,8 @@ impl VolumeParts {
     pub fn new(service: Arc<Volumes>) -> Arc<Self> {
         Arc::new(Self {
             service,
-            cache: Cache::new(),
+            cache: Cache::new(LIST_PAUSE),
+            overdue: Cache::new(OVERDUE_PAUSE),
         })
     }
 
@@ -86,11 +132,23 @@ impl VolumeParts {
         let parts = self.clone();
         self.cache.get(wait, async move { parts.list().await }).await
     }
+
+    /// Those with the oldest backup come first.
+    pub(super) async fn overdue(&self) -> Arc<[Overdue]> {
+        let service = self.service.clone();
+        let list = async move {
+            let mut all = service.overdue_backups().await?;
+            all.sort_by_key(|schedule| schedule.succeeded_ms);
+            Ok(Vec::from_iter(all.into_iter().map(Overdue::of)))
+        };
+        self.overdue.get(OVERDUE_WAIT, list).await.unwrap_or_default()
+    }
 }
 
-impl Cache {
-    fn new() -> Arc<Self> {
+impl<T: Send + Sync + 'static> Cache<T> {
+    fn new(pause: Duration) -> Arc<Self> {
         Arc::new(Self {
+            pause,
             reading: Arc::new(Semaphore::new(1)),
             latest: Mutex::default(),
         })
@@ -100,17 +158,17 @@ impl Cache {
     async fn get(
         self: &Arc<Self>,
         wait: Duration,
-        list: impl Future<Output = Result<Vec<VolumeView>, Refusal>> + Send + 'static,
-    ) -> Option<Arc<[VolumeView]>> {
+        list: impl Future<Output = Result<Vec<T>, Refusal>> + Send + 'static,
+    ) -> Option<Arc<[T]>> {
         if let Ok(permit) = self.reading.clone().try_acquire_owned() {
             let (cache, (done, reading)) = (self.clone(), oneshot::channel::<()>());
             tokio::spawn(async move {
                 match list.await {
                     Ok(list) => *cache.latest.lock() = Some((Instant::now(), list.into())),
-                    Err(error) => tracing::warn!(%error, "cannot list the volumes for metrics"),
+                    Err(error) => tracing::warn!(%error, "cannot list the volumes or their backup schedules"),
                 }
                 drop(done);
-                sleep(LIST_PAUSE).await;
+                sleep(cache.pause).await;
                 drop(permit);
             });
             let _ = timeout(wait, reading).await;
@@ -118,6 +176,30 @@ impl Cache {
         let (read_at, list) = self.latest.lock().clone()?;
         (read_at.elapsed() < AGE_MAX).then_some(list)
     }
+}
+
+/// For the status. They are no problems, or any user could hold up an upgrade that waits for a healthy cluster.
+pub(super) async fn warnings(parts: &AdminParts) -> Vec<ProblemLine> {
+    match &parts.volumes {
+        Some(volumes) => overdue_lines(&volumes.overdue().await),
+        None => Vec::new(),
+    }
+}
+
+fn overdue_lines(all: &[Overdue]) -> Vec<ProblemLine> {
+    let more = all.len().saturating_sub(OVERDUE_NAMED_MAX);
+    let rest =
+        (more > 0).then(|| format!("further overdue backups: {more}; see the metric halo_volume_backup_overdue"));
+    let line = |sentence| ProblemLine {
+        kind: "volume_backup_overdue".to_owned(),
+        sentence,
+    };
+    all.iter()
+        .take(OVERDUE_NAMED_MAX)
+        .map(Overdue::sentence)
+        .chain(rest)
+        .map(line)
+        .collect()
 }
 
 pub(super) async fn list(State(parts): Parts) -> Answer<Vec<VolumeView>> {
@@ -149,12 +231,34 @@ pub(crate) fn sample() -> VolumeView {
 }
 
 #[cfg(test)]
+pub(crate) fn overdue_samples(count: u128) -> Arc<[Overdue]> {
+    let sample = |id| Overdue {
+        kind: "server",
+        id: Uuid::from_u128(id),
+        project: "p".into(),
+        succeeded_ms: None,
+        error: Some("full\u{1b}".repeat(1000)),
+    };
+    (0..count).map(sample).collect()
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
 
+    #[test]
+    fn the_status_names_a_few_overdue_backups_in_short_printable_lines() {
+        assert!(overdue_lines(&[]).is_empty());
+        let lines = overdue_lines(&overdue_samples(12));
+        let first = &lines[0].sentence;
+        assert!(first.contains(&format!("server {}", Uuid::nil())), "{first}");
+        assert!(first.contains("full full") && first.len() < 400, "{first}");
+        assert!(lines.len() == 6 && lines[5].sentence.contains(": 7;"));
+    }
+
     #[tokio::test(start_paused = true)]
     async fn scrapes_list_the_volumes_once_a_minute() {
-        let cache = Cache::new();
+        let cache = Cache::<VolumeView>::new(LIST_PAUSE);
         for (seconds_later, volumes, exported) in [(0, 1, 1), (59, 2, 1), (2, 3, 3)] {
             sleep(Duration::from_secs(seconds_later)).await;
             let list = async move { Ok((0..volumes).map(|_| sample()).collect()) };

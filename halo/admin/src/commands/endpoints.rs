@@ -66,7 +66,7 @@ pub(super) enum RemoteAction {
     },
     /// List the remotes.
     List,
-    /// Remove a remote that no rule or import uses.
+    /// Remove a remote that no rule, import or backup location uses.
     Remove {
         /// Its name.
         name: String,

@@ -6,6 +6,7 @@ mod access;
 mod access_keys;
 mod apply;
 mod audit_search;
+mod backup_locations;
 mod billing;
 mod check;
 mod class;
@@ -102,7 +103,7 @@ enum Action {
     /// Explain access decisions, list public data, and remove bucket policies.
     #[command(subcommand)]
     Access(access::AccessAction),
-    /// Define the S3 stores to import from and to replicate to.
+    /// Define the S3 stores for imports, replication and volume backups.
     #[command(subcommand)]
     Remote(endpoints::RemoteAction),
     /// Import buckets with their history from MinIO or another S3 store, and MinIO's users.
@@ -177,6 +178,9 @@ enum Action {
     /// Inspect volumes. Use the openstack client to manage them.
     #[command(subcommand)]
     Volume(volumes::VolumeAction),
+    /// Define the buckets for volume backups, and import the backups in them.
+    #[command(subcommand)]
+    BackupLocation(backup_locations::LocationAction),
     /// Search the audit log for changes and deletions. Reads only the log files on this computer.
     Audit(crate::audit_search::filter::Filter),
 }
@@ -193,10 +197,10 @@ enum ProjectAction {
     },
     /// List all projects.
     List,
-    /// List the buckets, servers, volumes, images and networks that deleted projects have left.
+    /// List the buckets, servers, volumes, backups, images and networks that deleted projects have left.
     Leftovers,
-    /// Delete what a deleted project has left. Locked object versions stay, and so do images and networks that other
-    /// projects can use. Exits with 1 if anything stays.
+    /// Delete what a deleted project has left. Locked object versions and backups stay, and so do images and networks
+    /// that other projects can use. Exits with 1 if anything stays.
     Purge {
         /// Id of the deleted project.
         project: String,
@@ -422,6 +426,7 @@ pub async fn run(args: AdminArgs) -> anyhow::Result<bool> {
             shown.show(&done, || terminal::line(&done.done))?;
         }
         Action::Volume(volumes::VolumeAction::List) => volumes::list(&client, &shown).await?,
+        Action::BackupLocation(action) => return backup_locations::run(&client, action, &shown).await,
         Action::Compute(action) => {
             hosts::run(&client, args.reach.folder(), &action, &shown).await?;
         }

@@ -34,7 +34,7 @@ use wire::status::NodeStatus;
 pub use self::certificates::CertificateEnds;
 pub(crate) use self::node_metrics::lacks_leader;
 pub(crate) use self::recorder::LATENCY_LIMITS;
-use crate::api::volumes::VolumeView;
+use crate::api::volumes::{Overdue, VolumeView};
 
 /// All that is told.
 #[derive(Clone)]
@@ -57,6 +57,8 @@ pub struct Asked {
     pub passes: Option<Passes>,
     /// The volumes, likewise.
     pub volumes: Arc<[VolumeView]>,
+    /// Their overdue backups, likewise.
+    pub overdue: Arc<[Overdue]>,
     /// The VM hosts, if it has the compute role.
     pub hosts: Vec<HostView>,
     /// The time, in milliseconds since the Unix epoch.
@@ -106,6 +108,7 @@ impl Monitoring {
             }
             asked.hosts.iter().for_each(host_metrics::record);
             asked.volumes.iter().for_each(volume_metrics::record);
+            volume_metrics::record_overdue(&asked.overdue);
             if let Some(backups) = &asked.backups {
                 node_metrics::record_backups(backups, asked.now_ms);
             }
@@ -170,6 +173,15 @@ pub(crate) mod tests {
         assert!(text.contains(&format!("halo_volume_damaged{{{volume}}} 1")), "{text}");
         assert!(text.contains(&format!("io_requests_total{{{volume},operation=\"write\"}} 4")));
         assert!(!text.contains("[2J"));
+    }
+
+    #[test]
+    fn overdue_backups_have_a_limited_number_of_series() {
+        let text = silent().render(&Asked {
+            overdue: crate::api::volumes::overdue_samples(101),
+            ..Asked::default()
+        });
+        assert_eq!(text.matches("halo_volume_backup_overdue{").count(), 100);
     }
 
     #[test]

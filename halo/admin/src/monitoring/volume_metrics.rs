@@ -2,7 +2,17 @@
 
 use metrics::{counter, gauge};
 
-use crate::api::volumes::VolumeView;
+use crate::api::volumes::{Overdue, VolumeView};
+
+/// Each is an alert, and a location that is down makes every backup overdue.
+const OVERDUE_SERIES_MAX: usize = 100;
+
+pub(super) fn record_overdue(all: &[Overdue]) {
+    for one in all.iter().take(OVERDUE_SERIES_MAX) {
+        let (kind, id, project) = (one.kind, one.id.to_string(), one.project.clone());
+        gauge!("halo_volume_backup_overdue", "kind" => kind, "id" => id, "project" => project).set(1.0);
+    }
+}
 
 pub(super) fn record(volume: &VolumeView) {
     let id = || volume.id.to_string();

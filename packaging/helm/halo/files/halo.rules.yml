@@ -335,6 +335,15 @@ groups:
           summary: "{{ $labels.instance }} cannot free the space of volumes"
           description: Read the process's log. See docs/volume-operations.md#metrics-and-alerts
 
+      - alert: HaloVolumeBackupOverdue
+        expr: max by (job, kind, id, project) (halo_volume_backup_overdue) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup of {{ $labels.kind }} {{ $labels.id }} is overdue
+          description: Run halo admin status for the reason. See docs/volume-operations.md#overdue-backups
+
       - alert: HaloUsageIsNotMetered
         expr: time() - max by (job) (halo_usage_metered_until_seconds) > 3 * 3600
         for: 15m

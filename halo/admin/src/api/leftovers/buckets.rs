@@ -5,11 +5,12 @@ use metadata::query::{ListUploads, ListVersions, VersionFound};
 
 use serde::{Deserialize, Serialize};
 use store::{Bucket, Condition, Key, StoreError};
+use volume_backup::Address;
 
 use super::{Leftover, LeftoverKind, Purged};
-use crate::api::AdminParts;
 use crate::api::handlers::{bucket_page, context, parse_version, version_text};
 use crate::api::refusal::ApiError;
+use crate::api::{AdminParts, backup_locations};
 
 /// Versions or uploads that one request removes.
 const PAGE: usize = 200;
@@ -58,6 +59,12 @@ pub(super) async fn purge(
     if bucket.info.project != project {
         return Err(StoreError::NoSuchBucket.into());
     }
+    // It would hold the backups of other projects.
+    let address = Address::Local {
+        project: project.to_owned(),
+        bucket: name.to_owned(),
+    };
+    backup_locations::require_unused(parts, |location| location.address == address).await?;
     let mut purged = Purged {
         removed: abort_uploads(parts, &bucket).await?,
         ..Purged::default()

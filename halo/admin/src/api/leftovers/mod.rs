@@ -24,6 +24,7 @@ pub(crate) enum LeftoverKind {
     Server,
     ServerGroup,
     Image,
+    VolumeBackup,
     Snapshot,
     Volume,
     #[serde(rename = "floatingip")]
@@ -43,6 +44,7 @@ impl LeftoverKind {
             Self::Server => "server",
             Self::ServerGroup => "server group",
             Self::Image => "image",
+            Self::VolumeBackup => "volume backup",
             Self::Snapshot => "snapshot",
             Self::Volume => "volume",
             Self::FloatingIp => "floating IP",

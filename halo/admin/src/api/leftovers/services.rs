@@ -1,4 +1,4 @@
-//! The servers, images, volumes and networks of deleted projects. Their services are called with administrator rights.
+//! The servers, images, volumes, backups and networks of deleted projects. Their services are called with administrator rights.
 
 use http::StatusCode;
 use openstack::Refusal;
@@ -38,7 +38,7 @@ const IMAGES: Collection = Collection {
     owner: "owner",
     unit: 1,
 };
-const COLLECTIONS: [Collection; 6] = [
+const COLLECTIONS: [Collection; 7] = [
     Collection {
         kind: LeftoverKind::Server,
         list: ("/v2.1/servers/detail", "servers"),
@@ -61,6 +61,15 @@ const COLLECTIONS: [Collection; 6] = [
     Collection {
         query: &[("visibility", "all"), ("os_hidden", "true")],
         ..IMAGES
+    },
+    Collection {
+        kind: LeftoverKind::VolumeBackup,
+        list: ("/v3/backups/detail", "backups"),
+        query: ALL_TENANTS,
+        filter: Some("project_id"),
+        item: ("/v3/backups/{id}", Some("backup")),
+        owner: "os-backup-project-attr:project_id",
+        unit: 1 << 30,
     },
     Collection {
         kind: LeftoverKind::Snapshot,
