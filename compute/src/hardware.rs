@@ -7,6 +7,7 @@ use compute_protocol::bounds::beginning;
 use compute_protocol::{Bus, CDROM_BUS, Choice, Firmware, Hardware, MachineType, NicModel, ScsiModel, VideoModel};
 use serde::{Deserialize, Serialize};
 
+pub(crate) const GUEST_AGENT: &str = "hw_qemu_guest_agent";
 /// How much of a property a refusal repeats.
 const SHOWN_BYTES_MAX: usize = 80;
 /// How the names of other architectures begin. x86 has too many spellings to list.
@@ -120,6 +121,7 @@ pub(crate) fn of(properties: &BTreeMap<String, String>, layout: DiskLayout) -> R
         nic: properties.choice(NicModel::PROPERTY)?.unwrap_or_default(),
         video: properties.hint(VideoModel::PROPERTY),
         windows,
+        guest_agent: properties.is(GUEST_AGENT, &TRUE),
     };
     if disk_bus == Bus::Scsi {
         hardware.scsi = properties.choice(ScsiModel::PROPERTY)?.unwrap_or_default();
@@ -246,7 +248,7 @@ mod tests {
             "architecture=amd64 vm_mode=hvm hypervisor_type=qemu os_distro=debian os_type=linux",
             "hw_architecture=i686 architecture=aarch64",
             "os_secure_boot=optional hw_mem_encryption=false hw_tpm_model=tpm-crb trait:HW_CPU_X86_AVX=required",
-            "hw_qemu_guest_agent=yes hw_rng_model=virtio hw_cpu_policy=dedicated hw_vif_multiqueue_enabled=true",
+            "hw_qemu_guest_agent=no hw_rng_model=virtio hw_cpu_policy=dedicated hw_vif_multiqueue_enabled=true",
             "hw_scsi_model=buslogic hw_video_model=gop hw_cdrom_bus=xen",
             "hw_machine_type=q35 hw_cdrom_bus=ide",
             "hw_cdrom_bus=ide",
@@ -280,6 +282,7 @@ mod tests {
                 "hw_disk_bus=scsi hw_scsi_model=paraVirtual",
                 "hw_disk_bus=scsi hw_scsi_model=vmpvscsi",
             ),
+            ("hw_qemu_guest_agent=Yes", ""),
             ("hw_video_model=none os_type=Windows", ""),
         ] {
             let hardware = read(properties).expect(properties);

@@ -18,6 +18,7 @@
 
 mod api;
 mod authorized_keys;
+mod backups;
 mod desired_state;
 mod entry;
 mod flavor;

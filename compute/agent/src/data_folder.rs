@@ -13,6 +13,7 @@
 //!              nvram.fd          the UEFI variables, which libvirt creates; rescue-nvram.fd during a rescue
 //!              console.log       the guest's serial console output; console.old has the older output
 //!              metadata.json     see the module metadata
+//!              held, frozen      see the module holds
 //!   plan.json                    see the module networks
 //!   processes.json               the compute processes that the service listed: {"version": 1, "urls": [URL]}
 //!   networks/                    see the crate datapath
@@ -178,6 +179,14 @@ impl MachineFolder {
     #[must_use]
     pub fn config_drive(&self) -> PathBuf {
         self.0.join("config.iso")
+    }
+
+    pub(crate) fn held(&self) -> PathBuf {
+        self.0.join("held")
+    }
+
+    pub(crate) fn frozen(&self) -> PathBuf {
+        self.0.join("frozen")
     }
 
     pub(crate) fn metadata(&self) -> PathBuf {

@@ -68,6 +68,9 @@ pub fn end_all(
 ) -> Result<Ended, EndError> {
     let all: BTreeSet<Uuid> = driver.list()?.iter().map(|domain| domain.id).collect();
     for id in &all {
+        if let Err(error) = crate::holds::undo(driver, &folder.machine(*id), *id) {
+            tracing::warn!(machine = %id, cause = error.to_string(), "cannot resume or thaw the guest; stopping it anyway");
+        }
         // A paused guest cannot shut down. If this fails, it is powered off later.
         if matches!(folder.machine(*id).record(), Ok(Some(record)) if record.phase == Phase::Paused) {
             let _ = driver.resume(*id);

@@ -31,6 +31,7 @@ pub mod driver;
 pub mod ending;
 pub mod folder_mark;
 mod free_space;
+mod holds;
 pub mod images;
 pub mod join;
 pub mod lease;

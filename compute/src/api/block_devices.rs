@@ -218,6 +218,13 @@ impl Disks {
         Ok(disks)
     }
 
+    pub(super) fn restoring(mut self, backups: &[volume::Backup]) -> Self {
+        for (volume, backup) in self.volumes.iter_mut().zip(backups) {
+            (volume.source, volume.size_gib) = (Source::Backup(backup.id), None);
+        }
+        self
+    }
+
     fn check_volumes(&self) -> Result<(), Refusal> {
         check_volumes(self.volumes.iter().map(|volume| (volume.boot, volume.tag.as_deref())))
     }
@@ -304,7 +311,7 @@ impl Disks {
         for volume in &inherited.volumes {
             let is_allowed = match volume.source {
                 Source::Blank => true,
-                Source::Image(_) | Source::Volume(_) => false,
+                Source::Image(_) | Source::Volume(_) | Source::Backup(_) => false,
                 Source::Snapshot(snapshot) => {
                     let found = call.service.volumes()?.snapshot(snapshot).await?;
                     found.is_some_and(|found| found.project == project)
@@ -357,6 +364,12 @@ impl Disks {
                     hardware,
                     ..bootable_volume(&root, &order.flavor, call.service.disk_layout())?
                 }
+            }
+            // A server has booted from it, whatever its flag says.
+            (Some((requested, root)), None) if matches!(requested.source, Source::Backup(_)) => {
+                let mut root = root.clone();
+                root.bootable = true;
+                bootable_volume(&root, &order.flavor, call.service.disk_layout())?
             }
             (Some((_, root)), image) if image.is_none() || image == crate::image::source_image(root) => {
                 bootable_volume(root, &order.flavor, call.service.disk_layout())?

@@ -26,6 +26,7 @@ mod placement;
 mod proxies;
 mod quotas;
 mod remote_consoles;
+mod restores;
 mod server_groups;
 mod server_migrations;
 mod server_parts;
@@ -48,6 +49,7 @@ use serde_json::{Value, json};
 
 use crate::Compute;
 use differences::Older;
+pub(crate) use flavors::is_visible as is_flavor_visible;
 use hosts::{aggregates, hypervisors, services, zones};
 use version::{HEADER, OLD_HEADER, Version};
 
@@ -164,6 +166,7 @@ openstack::routes! {
     GET "/v2.1/servers" ComputeReadServer => servers::list,
     GET "/v2.1/servers/detail" ComputeReadServer => servers::list_in_detail,
     POST "/v2.1/servers" ComputeWriteServer => servers::create,
+    POST "/v2.1/os-server-restores" ComputeWriteServer => restores::create,
     GET "/v2.1/servers/{server_id}" ComputeReadServer => servers::show,
     PUT "/v2.1/servers/{server_id}" ComputeWriteServer => edit::update,
     DELETE "/v2.1/servers/{server_id}" ComputeWriteServer => servers::delete,

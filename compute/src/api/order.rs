@@ -111,6 +111,7 @@ pub(crate) fn read(body: &Value, version: Version, quota: &Quota, flavor: Flavor
         auto_disk_config: given.auto_disk_config == Some(true),
         flavor,
         key: server.read("key_name", name)?,
+        restored_key: None,
         metadata: attributes::metadata(server, quota)?,
         tags: server
             .get("tags")

@@ -14,6 +14,19 @@ use crate::servers::Order;
 /// Servers that one hint can name.
 const SERVERS_MAX: usize = 100;
 
+impl crate::Compute {
+    pub(crate) async fn has_zone(&self, zone: &str) -> Result<bool, Refusal> {
+        if zone == DEFAULT_ZONE {
+            return Ok(true);
+        }
+        let inventory = self.inventory().await?;
+        Ok(inventory
+            .aggregates
+            .iter()
+            .any(|aggregate| aggregate.zone() == Some(zone) && !aggregate.hosts.is_empty()))
+    }
+}
+
 pub(super) async fn read(call: &Call, order: &mut Order) -> Result<(), Refusal> {
     let server = &call.body["server"];
     let text = |field| server.get(field).map(|value| name(field, value)).transpose();
@@ -33,17 +46,12 @@ pub(super) async fn read(call: &Call, order: &mut Order) -> Result<(), Refusal> 
     }
     order.scheduling.even_if_disabled = !forced.is_empty();
     order.scheduling.host = host(call, &[forced, requested].concat()).await?;
-    if let Some(zone) = order.zone.as_deref().filter(|zone| *zone != DEFAULT_ZONE) {
-        let inventory = call.service.inventory().await?;
-        if !inventory
-            .aggregates
-            .iter()
-            .any(|aggregate| aggregate.zone() == Some(zone) && !aggregate.hosts.is_empty())
-        {
-            return Err(Refusal::BadRequest(format!(
-                "The requested availability zone is not available: no host is in {zone}."
-            )));
-        }
+    if let Some(zone) = &order.zone
+        && !call.service.has_zone(zone).await?
+    {
+        return Err(Refusal::BadRequest(format!(
+            "The requested availability zone is not available: no host is in {zone}."
+        )));
     }
     for field in ["os:scheduler_hints", "OS-SCH-HNT:scheduler_hints"] {
         hints(call, field, &mut order.scheduling).await?;

@@ -159,8 +159,11 @@ async fn page(call: &Call, show: impl Fn(&Server, &State) -> Value) -> Result<An
     Ok(Answer::ok(answer))
 }
 
-/// Authorizes and checks a request for new servers. Nothing is stored.
-pub(super) async fn prepare(call: &Call) -> Result<(order::Read, Image, Origin, Quota), Refusal> {
+/// Authorizes and checks a request for new servers. Nothing is stored. `backups` replace the sources of its volumes.
+pub(super) async fn prepare(
+    call: &Call,
+    backups: &[volume::Backup],
+) -> Result<(order::Read, Image, Origin, Quota), Refusal> {
     let project = call.project()?.id.clone();
     call.allow(&Target::project(&project))?;
     let origin = origin(call, &project)?;
@@ -175,13 +178,13 @@ pub(super) async fn prepare(call: &Call) -> Result<(order::Read, Image, Origin, 
         call.service.require_upgraded().await?;
     }
     read.order.by_admin = networks::is_admin(call);
-    let disks = std::mem::take(&mut read.disks);
+    let disks = std::mem::take(&mut read.disks).restoring(backups);
     let image = disks.resolve(call, &project, &mut read.order).await?;
     Ok((read, image, origin, quota))
 }
 
 pub(super) async fn create(call: Arc<Call>) -> Result<Answer, Refusal> {
-    let (read, image, origin, quota) = prepare(&call).await?;
+    let (read, image, origin, quota) = prepare(&call, &[]).await?;
     let servers = call.service.create(&read.order, &image, &origin, &quota).await?;
     let Some(first) = servers.first() else {
         return Err(Refusal::Unavailable);

@@ -81,6 +81,7 @@ pub(super) async fn available(call: &Call, project: &str, id: Uuid) -> Result<Vo
     let why = match volume.status() {
         _ if volume.project != project => "belongs to another project than the server".to_owned(),
         "available" => return Ok(volume),
+        "retyping" if volume.attachment.is_none() => return Ok(volume),
         status => format!("must be available, but its status is {status}"),
     };
     Err(Refusal::BadRequest(format!("Invalid volume: volume {id} {why}.")))

@@ -15,6 +15,7 @@ use uuid::Uuid;
 
 pub(crate) use self::bootable::reader_of;
 pub use self::snapshot::SnapshotImage;
+pub(crate) use self::snapshot::hardware_properties;
 pub(crate) use self::volume_backed::{MAPPINGS_PROPERTY, bootable_volume, source_image};
 
 /// The image service. Whoever starts the processes connects it.

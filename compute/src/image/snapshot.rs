@@ -267,7 +267,9 @@ impl Compute {
 fn inherited(server: &Server, mut properties: BTreeMap<String, String>) -> BTreeMap<String, String> {
     properties.retain(|name, value| {
         let alone = hardware::of(&[(name.clone(), value.clone())].into(), DiskLayout::default());
-        alone.is_ok_and(|hardware| hardware.is_default()) && !NOT_INHERITED.iter().any(|start| name.starts_with(start))
+        // A server of release 0.3 has no channel for the guest agent that its disk contains.
+        (name == hardware::GUEST_AGENT || alone.is_ok_and(|hardware| hardware.is_default()))
+            && !NOT_INHERITED.iter().any(|start| name.starts_with(start))
     });
     let image = &server.image;
     let own = [
@@ -286,7 +288,7 @@ fn inherited(server: &Server, mut properties: BTreeMap<String, String>) -> BTree
     properties
 }
 
-fn hardware_properties(hardware: Hardware) -> impl Iterator<Item = (&'static str, &'static str)> {
+pub(crate) fn hardware_properties(hardware: Hardware) -> impl Iterator<Item = (&'static str, &'static str)> {
     fn named<T: Choice>(value: T) -> Option<(&'static str, &'static str)> {
         Some((T::PROPERTY, value.name()))
     }
@@ -302,6 +304,7 @@ fn hardware_properties(hardware: Hardware) -> impl Iterator<Item = (&'static str
             .then_some(DiskLayout::Nova)
             .and_then(named),
         hardware.windows.then_some(("os_type", "windows")),
+        hardware.guest_agent.then_some((hardware::GUEST_AGENT, "yes")),
     ];
     all.into_iter().flatten().filter(move |_| !hardware.is_default())
 }

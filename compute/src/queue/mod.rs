@@ -121,6 +121,16 @@ fn count(transport: &dyn Transport, kind: &'static str) {
 impl Compute {
     /// Asks a host about a server. The caller handles [`Reply::Refused`].
     pub(crate) async fn call(&self, host: &str, server: Uuid, ask: QuestionKind) -> Result<Reply, Refusal> {
+        self.call_within(REPLY_WITHIN, host, server, ask).await
+    }
+
+    pub(crate) async fn call_within(
+        &self,
+        longest: Duration,
+        host: &str,
+        server: Uuid,
+        ask: QuestionKind,
+    ) -> Result<Reply, Refusal> {
         let silent = || Refusal::Conflict(format!("The host of instance {server} is not responding; try again."));
         if !self.contacts.lives(host) {
             return Err(silent());
@@ -130,7 +140,7 @@ impl Compute {
             machine: server,
             ask,
         };
-        match timeout(REPLY_WITHIN, self.queue.call(host, question)).await {
+        match timeout(longest, self.queue.call(host, question)).await {
             Ok(Ok(Reply::Other)) | Err(_) => Err(silent()),
             Ok(Ok(reply)) => Ok(reply),
             Ok(Err(Busy)) => Err(Refusal::Unavailable),

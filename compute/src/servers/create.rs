@@ -49,6 +49,8 @@ pub(crate) struct Order {
     pub(crate) auto_disk_config: bool,
     pub(crate) flavor: Flavor,
     pub(crate) key: Option<String>,
+    /// From a backup. Its key pair need not exist.
+    pub(crate) restored_key: Option<Key>,
     pub(crate) metadata: BTreeMap<String, String>,
     pub(crate) tags: Vec<String>,
     pub(crate) user_data: Option<String>,
@@ -104,7 +106,10 @@ impl Compute {
             order,
             quota,
             image,
-            key: self.key(order.key.as_deref(), origin).await?,
+            key: self
+                .key(order.key.as_deref(), origin)
+                .await?
+                .or_else(|| order.restored_key.clone()),
             reservation: format!("r-{:08x}", self.ledger.rng.u64() & 0xFFFF_FFFF),
             origin,
             count: order.count.1,

@@ -163,7 +163,9 @@ impl Compute {
         let volumes = self.volumes()?;
         for mapping in server.volumes.iter().filter(|one| one.state == MappingState::Attached) {
             let volume = volumes.volume(mapping.volume).await?;
-            if volume.is_some_and(|volume| volume.status() == "available") {
+            if volume.is_some_and(|volume| {
+                volume.attachment.is_none() && matches!(volume.status(), "available" | "retyping")
+            }) {
                 volumes
                     .reserve(mapping.volume, mapping.attachment, server.id, Some(&mapping.device))
                     .await?;

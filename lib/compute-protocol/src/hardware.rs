@@ -110,6 +110,9 @@ pub struct Hardware {
     pub video: Option<VideoModel>,
     /// The guest is Windows, which keeps local time in the hardware clock.
     pub windows: bool,
+    /// It has a channel for the QEMU guest agent. This is a hint, which release 0.3 ignores.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub guest_agent: bool,
 }
 
 impl Hardware {

@@ -6,6 +6,11 @@ use uuid::Uuid;
 use crate::bounds::{self, CONSOLE_BYTES_MAX, REASON_BYTES_MAX};
 use crate::{SAMPLES_MAX, Sample};
 
+/// The feature of an agent that knows [`QuestionKind::Hold`].
+pub const HOLD_FEATURE: &str = "holds";
+/// After this time a host resumes a held VM by itself.
+pub const HOLD_SECONDS_MAX: u64 = 20;
+
 /// A question about one machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Question {
@@ -45,6 +50,16 @@ pub enum QuestionKind {
     History,
     /// How far its live migration is.
     Migration,
+    /// Freezes the guest's file systems if its guest agent is connected, and pauses the VM.
+    Hold {
+        /// A new id.
+        hold: Uuid,
+    },
+    /// Ends a hold. The reply equals that to [`Self::Hold`] only if the VM has been paused ever since.
+    Release {
+        /// Its id.
+        hold: Uuid,
+    },
     /// Something newer: the agent refuses it.
     #[serde(other)]
     Other,
@@ -89,6 +104,13 @@ pub enum Reply {
     Migration(crate::migration::Progress),
     /// The VM has the screen or serial port.
     Vnc,
+    /// The guest cannot write.
+    Held {
+        /// Its guest agent has frozen at least one file system.
+        frozen: bool,
+        /// By the host's clock. It differs if a repeated question began the hold again.
+        since_ms: u64,
+    },
     /// There is no answer.
     Refused {
         /// Why.

@@ -61,6 +61,7 @@ pub struct Host {
     pub(crate) statistics: tokio::sync::watch::Sender<HostStatistics>,
     pub(crate) vm_history: crate::vm_history::VmHistory,
     pub(crate) lease: crate::lease::Lease,
+    pub(crate) holds: crate::holds::Holds,
     turns: Arc<Semaphore>,
     /// Somebody needs a state with new tickets.
     pub(crate) poll_anew: Notify,
@@ -102,6 +103,7 @@ impl Host {
     #[must_use]
     pub fn new(mut parts: Parts) -> Arc<Self> {
         parts.features.push(compute_protocol::ACTIONS_FEATURE.into());
+        parts.features.push(compute_protocol::HOLD_FEATURE.into());
         if parts.relays.is_usable() {
             parts.features.push(compute_protocol::VOLUMES_FEATURE.into());
             parts.features.push(compute_protocol::DEVICES_FEATURE.into());
@@ -126,6 +128,7 @@ impl Host {
             statistics: tokio::sync::watch::Sender::default(),
             vm_history: crate::vm_history::VmHistory::default(),
             lease: crate::lease::Lease::default(),
+            holds: crate::holds::Holds::new(),
             turns: Arc::new(Semaphore::new(TURNS)),
             poll_anew: Notify::new(),
         })
@@ -188,6 +191,7 @@ impl Agent {
         tasks.spawn(upkeep::watch_domains(Arc::clone(&self)));
         tasks.spawn(crate::vm_history::keep_sampling(Arc::clone(&self.host)));
         tasks.spawn(crate::statistics::keep_sampling(Arc::clone(&self.host)));
+        tasks.spawn(crate::holds::keep_undoing(Arc::clone(&self.host)));
         tasks.spawn(upkeep::tidy(Arc::clone(&self)));
         // A restart is better than an agent that no longer applies rules.
         if let Some(ended) = tasks.join_next().await {
@@ -324,4 +328,4 @@ fn strangers(host: &Host) -> io::Result<BTreeMap<Uuid, Observed>> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

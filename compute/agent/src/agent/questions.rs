@@ -41,6 +41,8 @@ pub(super) async fn reply(agent: &Agent, question: Question) -> Reply {
                 .flatten()
                 .map_or_else(|| refused("the VM is not being copied"), Reply::Migration)
         }
+        QuestionKind::Hold { hold } => crate::holds::begin(&agent.host, question.machine, hold).await,
+        QuestionKind::Release { hold } => agent.host.holds.release(question.machine, hold).await,
         QuestionKind::Other => refused("the host's agent is too old for this request"),
     }
 }

@@ -10,13 +10,19 @@ use crate::wishes::machine;
 
 /// An agent that asks nobody, and does nothing with its machines.
 async fn agent(place: &Path) -> Arc<Agent> {
+    Agent::new(host(place, Arc::default()))
+        .await
+        .expect("the host can be asked")
+}
+
+pub(crate) fn host(place: &Path, driver: Arc<Memory>) -> Arc<Host> {
     let transport = Transport::new(None).expect("it needs no authority");
     let folder = DataFolder::open(place).expect("it can be made");
     let clock = Arc::new(SystemClock);
     let images = Images::open(folder.clone(), transport.clone(), clock.clone(), None, 0).expect("it can be read");
-    let host = Host::new(Parts {
+    Host::new(Parts {
         folder,
-        driver: Arc::<Memory>::default(),
+        driver,
         networks: Networks::new(Arc::new(memory::Memory::new(Arc::default())), Support::default()),
         images,
         relays: Relays::new(place.into(), "false".into(), None),
@@ -31,8 +37,7 @@ async fn agent(place: &Path) -> Arc<Agent> {
         },
         features: Vec::new(),
         qemu_user: None,
-    });
-    Agent::new(host).await.expect("the host can be asked")
+    })
 }
 
 fn told(revision: u64, number: u8, name: &str) -> State {

@@ -19,6 +19,10 @@ const MARK: &str = "https://halo.invalid/machine/1";
 /// On q35 libvirt would put the video device into slot 1, and move the root ports of NICs and disks away from there.
 const VIDEO_ADDRESS: &str = "<address type='pci' domain='0' bus='0' slot='0x10' function='0'/>";
 const USB_ADDRESS: &str = "<address type='pci' domain='0' bus='0' slot='0x11' function='0'/>";
+/// libvirt chooses the socket's path, also on the destination of a migration.
+const GUEST_AGENT: &str = "<controller type='virtio-serial' index='0'>\
+                           <address type='pci' domain='0' bus='0' slot='0x1a' function='0'/></controller>\
+                           <channel type='unix'><source mode='bind'/><target type='virtio' name='org.qemu.guest_agent.0'/></channel>";
 /// Holds the volumes on `pc`, whose first bus has too few slots.
 const VOLUME_BRIDGE: &str = "<controller type='pci' model='pci-root'/><controller type='pci' index='1' model='pci-bridge'>\
                              <address type='pci' domain='0' bus='0' slot='0x1e' function='0'/></controller>";
@@ -59,6 +63,9 @@ pub(super) fn render(plan: &Plan, name: &str, virt: VirtType, host: &Capabilitie
         xml.push_str(&nic_xml::render(card, plan.hardware.nic));
     }
     screen(&mut xml, host.video(plan.hardware.video), plan.hardware.machine);
+    if plan.hardware.guest_agent {
+        xml.push_str(GUEST_AGENT);
+    }
     let (rng, watchdog) = (tuning_xml::rng(&plan.tuning), tuning_xml::watchdog(&plan.tuning));
     let console = path(&plan.console);
     let _ = write!(
@@ -235,7 +242,7 @@ pub(super) mod tests {
         vec![root, config]
     }
 
-    pub(in crate::driver) fn plan() -> Plan {
+    pub(crate) fn plan() -> Plan {
         Plan {
             id: Uuid::from_u128(0x1111),
             name: "vm".into(),
@@ -290,6 +297,7 @@ pub(super) mod tests {
             "<suspend-to-mem enabled='no'/><suspend-to-disk enabled='no'/>",
         ];
         assert_has(Hardware::default(), VirtType::Qemu, &parts);
+        assert!(!render(&plan(), "halo-x", VirtType::Qemu).contains("virtio-serial"));
     }
 
     #[test]
@@ -300,6 +308,7 @@ pub(super) mod tests {
             config_drive_bus: Bus::Usb,
             nic: NicModel::E1000,
             windows: true,
+            guest_agent: true,
             ..Hardware::default()
         };
         let parts = [
@@ -312,6 +321,7 @@ pub(super) mod tests {
             "<model type='e1000'/>",
             "<clock offset='localtime'>",
             "<hyperv>",
+            "org.qemu.guest_agent.0",
         ];
         assert_has(hardware, VirtType::Kvm, &parts);
     }

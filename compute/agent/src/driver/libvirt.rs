@@ -5,6 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
+use compute_protocol::bounds::{REASON_BYTES_MAX, beginning};
 use compute_protocol::vnc::Device;
 use compute_protocol::{Diagnostics, MachineType, NicModel, Power, VirtType};
 use uuid::Uuid;
@@ -23,6 +24,10 @@ use super::{
 use crate::data_folder::there;
 use crate::libvirtd::Libvirtd;
 use crate::reconcile::OffCause;
+
+/// How long the guest agent may take. A freeze first writes out the guest's cache.
+const FREEZE_SECONDS: i32 = 20;
+const THAW_SECONDS: i32 = 5;
 
 /// Machines run by the libvirtd behind one address.
 pub struct Libvirt {
@@ -120,6 +125,17 @@ impl Libvirt {
         self.connection.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Uses a connection of its own: libvirtd serves five requests of each at once, and the guest decides how long this takes.
+    fn ask_guest(&self, id: Uuid, command: &str, seconds: i32) -> Result<String, DriverError> {
+        let connection = Connect::open(Some(self.libvirtd.uri().as_str()))
+            .map_err(|error| DriverError::Away(error.message().to_owned()))?;
+        let request = serde_json::json!({ "execute": command }).to_string();
+        connection
+            .lookup_domain_by_uuid(id)
+            .and_then(|domain| domain.qemu_agent_command(&request, seconds, 0))
+            .map_err(|error| DriverError::Refused(beginning(error.message(), REASON_BYTES_MAX).to_owned()))
+    }
+
     /// Does something to a domain that must be there.
     pub(super) fn with<T>(&self, id: Uuid, work: impl FnOnce(&Handle) -> Result<T, Error>) -> Result<T, DriverError> {
         self.call(|connection| work(&lookup(connection, id)?.ok_or_else(Error::last_error)?))
@@ -151,6 +167,27 @@ impl Driver for Libvirt {
 
     fn pause(&self, id: Uuid) -> Result<(), DriverError> {
         self.with(id, Handle::suspend)
+    }
+
+    fn has_guest_agent(&self, id: Uuid) -> Result<bool, DriverError> {
+        let xml = self.with(id, |domain| domain.xml_desc(0))?;
+        Ok(xml.contains("<target type='virtio' name='org.qemu.guest_agent.0' state='connected'"))
+    }
+
+    fn freeze(&self, id: Uuid) -> Result<bool, DriverError> {
+        let reply = self.ask_guest(id, "guest-fsfreeze-freeze", FREEZE_SECONDS)?;
+        let count = between(&reply, "\"return\":", "}").and_then(|count| count.trim().parse::<u32>().ok());
+        count
+            .map(|count| count > 0)
+            .ok_or_else(|| DriverError::Refused("the guest agent's reply is not a number".into()))
+    }
+
+    fn thaw(&self, id: Uuid) -> Result<(), DriverError> {
+        match self.ask_guest(id, "guest-fsfreeze-thaw", THAW_SECONDS) {
+            // The guest's settings forbid the command, so no retry would succeed.
+            Err(DriverError::Refused(why)) if why.contains("has been disabled") => Ok(()),
+            thawed => thawed.map(drop),
+        }
     }
 
     fn save(&self, id: Uuid) -> Result<(), DriverError> {

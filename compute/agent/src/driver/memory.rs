@@ -22,6 +22,7 @@ struct Inside {
     refuses_starts: bool,
     refuses_plugs: bool,
     refuses_saves: bool,
+    guest_agents_hang: bool,
     calls_left: Option<u32>,
     next_mirror: Mirror,
     mirrors: BTreeMap<Uuid, Mirror>,
@@ -33,6 +34,7 @@ struct Machine {
     off: Option<OffCause>,
     io_error: bool,
     deaf: bool,
+    frozen: bool,
     saved: bool,
     boots: u32,
     nics: Vec<Nic>,
@@ -110,6 +112,23 @@ impl Memory {
         }
     }
 
+    /// While set, a freeze takes effect but times out, and no thaw arrives.
+    pub fn hang_guest_agents(&self, hang: bool) {
+        self.inside().guest_agents_hang = hang;
+    }
+
+    /// Whether a guest's file systems are frozen.
+    pub fn is_frozen(&self, id: Uuid) -> bool {
+        self.inside().machines.get(&id).is_some_and(|machine| machine.frozen)
+    }
+
+    fn guest_reply(&self) -> Result<(), DriverError> {
+        match self.inside().guest_agents_hang {
+            true => Err(DriverError::Refused("the guest agent is not responding".into())),
+            false => Ok(()),
+        }
+    }
+
     /// How often a machine was started.
     pub fn starts(&self, id: Uuid) -> u32 {
         self.inside().machines.get(&id).map_or(0, |machine| machine.starts)
@@ -168,6 +187,7 @@ impl Driver for Memory {
             off: None,
             io_error: false,
             deaf: false,
+            frozen: false,
             saved: false,
             boots: 0,
             nics: Vec::new(),
@@ -211,6 +231,20 @@ impl Driver for Memory {
 
     fn pause(&self, id: Uuid) -> Result<(), DriverError> {
         self.with(id, |machine| machine.power = Power::Paused)
+    }
+
+    fn has_guest_agent(&self, id: Uuid) -> Result<bool, DriverError> {
+        self.with(id, |machine| machine.plan.hardware.guest_agent)
+    }
+
+    fn freeze(&self, id: Uuid) -> Result<bool, DriverError> {
+        self.with(id, |machine| machine.frozen = true)?;
+        self.guest_reply().map(|()| true)
+    }
+
+    fn thaw(&self, id: Uuid) -> Result<(), DriverError> {
+        self.guest_reply()?;
+        self.with(id, |machine| machine.frozen = false)
     }
 
     fn save(&self, id: Uuid) -> Result<(), DriverError> {

@@ -23,6 +23,8 @@ use uuid::Uuid;
 
 pub use capabilities::Capabilities;
 pub(crate) use domain_xml::drive_prefix;
+#[cfg(test)]
+pub(crate) use domain_xml::tests::plan;
 pub use libvirt::Libvirt;
 pub(crate) use migration::Route;
 pub use mirror::Mirror;
@@ -55,6 +57,12 @@ pub trait Driver: Send + Sync + 'static {
     fn resume(&self, id: Uuid) -> Result<(), DriverError>;
     /// Stops its vCPUs. Does nothing to a paused VM.
     fn pause(&self, id: Uuid) -> Result<(), DriverError>;
+    /// Whether the QEMU guest agent has opened its channel.
+    fn has_guest_agent(&self, id: Uuid) -> Result<bool, DriverError>;
+    /// Freezes the guest's file systems, and returns whether it has any. After an error the guest may still do so.
+    fn freeze(&self, id: Uuid) -> Result<bool, DriverError>;
+    /// Thaws them, if they are frozen.
+    fn thaw(&self, id: Uuid) -> Result<(), DriverError>;
     /// Saves its memory and ends it. The next start continues from there, with the devices that it had.
     fn save(&self, id: Uuid) -> Result<(), DriverError>;
     /// Whether it has saved memory.

@@ -32,7 +32,7 @@ use std::time::Duration;
 use clock::WallClock;
 use compute_protocol::bounds::{REASON_BYTES_MAX, STEPS_MAX, beginning};
 use compute_protocol::{Event, Machine, Observed, Power, Step, StepKind, Wanted};
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, OwnedSemaphorePermit, watch};
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
@@ -40,7 +40,7 @@ use crate::agent::Host;
 use crate::data_folder::MachineFolder;
 use crate::driver::{Domain, Driver, DriverError};
 use crate::reconcile::{Found, Next, Record, next};
-use crate::{blocking, metadata};
+use crate::{blocking, holds, metadata};
 
 /// How long to wait after something did not work, the first time and at most.
 const AGAIN_AFTER: Duration = Duration::from_millis(500);
@@ -186,13 +186,14 @@ impl Worker {
     async fn run(mut self) {
         let mut pause = AGAIN_AFTER;
         loop {
+            let turn = self.host.holds.turn(self.id).await;
             let wish = Arc::clone(&self.wish.borrow_and_update());
             if wish.revision < self.revision {
                 (self.revision_min, self.reported_for) = (0, None);
                 self.volumes = volumes::Progress::default();
             }
             self.revision = wish.revision;
-            let wait = match self.step(&wish).await {
+            let wait = match self.step(&wish, turn).await {
                 Ok(Done::Changed) => {
                     pause = AGAIN_AFTER;
                     continue;
@@ -241,9 +242,13 @@ impl Worker {
         }
     }
 
-    async fn step(&mut self, wish: &Arc<Machine>) -> Result<Done, Trouble> {
+    async fn step(&mut self, wish: &Arc<Machine>, turn: OwnedSemaphorePermit) -> Result<Done, Trouble> {
         if let Some((generation, failure)) = self.failure.clone() {
             return self.report_failure(wish, generation, failure).await;
+        }
+        if !is_leaving(wish) {
+            let resumed = holds::on_vm(&self.host, self.id, holds::resume).await;
+            resumed.map_err(|error| Trouble::Later(format!("cannot resume the VM after a backup: {error}")))?;
         }
         let was_on = is_on(self.observed.borrow().power);
         let found = self.look(wish).await?;
@@ -259,6 +264,9 @@ impl Worker {
             self.set_leased(wish.lease.is_some()).await;
         }
         let step = next(wish, &found);
+        if matches!(step, Next::Rest | Next::Wait) {
+            drop(turn);
+        }
         if step != Next::Rest {
             tracing::debug!(machine = %self.id, ?step, "next step");
         }

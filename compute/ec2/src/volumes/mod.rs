@@ -177,9 +177,10 @@ async fn items(call: &Call<'_>, volumes: &[Volume]) -> Result<Vec<Item>> {
             "encrypted": false,
             "multiAttachEnabled": false,
             "status": match volume.state {
-                State::Creating => "creating",
+                State::Creating | State::Restoring => "creating",
                 State::Deleting => "deleting",
                 State::Error => "error",
+                _ if volume.status() == "error_restoring" => "error",
                 _ if volume.attachment.is_some() => "in-use",
                 _ => "available",
             },

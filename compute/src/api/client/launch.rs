@@ -85,7 +85,7 @@ impl Client {
         launch.server["name"] = "-".into();
         let call = self.call("POST /v2.1/servers", serde_json::json!({ "server": launch.server }))?;
         call.service.require_upgraded().await?;
-        let (read, image, origin, quota) = servers::prepare(&call).await?;
+        let (read, image, origin, quota) = servers::prepare(&call, &[]).await?;
         let mut order = Order {
             name: name.transpose()?.unwrap_or_default(),
             ec2: Some(launch.settings),

@@ -47,7 +47,7 @@ fn is_offered(call: &Call, row: &FlavorRow) -> bool {
     row.is_public || call.project().is_ok_and(|project| row.projects.contains(&project.id))
 }
 
-fn is_visible(call: &Call, row: &FlavorRow) -> bool {
+pub(crate) fn is_visible(call: &Call, row: &FlavorRow) -> bool {
     is_offered(call, row) || sees_all(call)
 }
 

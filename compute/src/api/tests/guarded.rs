@@ -245,6 +245,9 @@ async fn sec_1_every_endpoint_is_guarded() {
                 ("POST", "/v2.1/servers") => case
                     .document(&order("vm", (1, 1)))
                     .header("openstack-api-version", "compute 2.96"),
+                ("POST", "/v2.1/os-server-restores") => {
+                    case.document(&json!({ "restore": { "backup_id": uuid::Uuid::nil() } }))
+                }
                 ("POST", "/v2.1/os-keypairs") => case.document(&json!({ "keypair": { "name": "another" } })),
                 ("PUT", "/v2.1/images/{id}/metadata/{key}") => case.document(&json!({ "meta": { "k": "v" } })),
                 ("PUT", "/v2.1/os-security-groups/{id}") => {

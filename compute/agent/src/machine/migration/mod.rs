@@ -50,6 +50,9 @@ struct Manifest {
     /// 0 for a volume.
     root_bytes: u64,
     passed_cpu: Option<String>,
+    /// The guest has not confirmed the thaw after a backup.
+    #[serde(default)]
+    needs_thaw: bool,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -88,6 +88,7 @@ impl Worker {
             config_drive,
             root_bytes,
             passed_cpu,
+            needs_thaw,
         } = link::read(control).await?;
         ensure!(
             layout.images().all(|name| Kept::from_file_name(name).is_some()),
@@ -109,6 +110,10 @@ impl Worker {
             (record.layout, record.devices, record.config_drive) = (layout.clone(), devices, config_drive)
         })
         .await?;
+        if needs_thaw {
+            let frozen = self.folder.frozen();
+            blocking(move || std::fs::write(frozen, "")).await?;
+        }
         self.publish(wish).await;
         let (images, cache) = (Arc::clone(&self.host.images), self.host.folder.images());
         for image in [

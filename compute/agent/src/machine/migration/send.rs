@@ -93,6 +93,7 @@ impl Worker {
             );
             passed_cpu = self.libvirt(Libvirt::passed_cpu).await?;
         }
+        let frozen = self.folder.frozen();
         Ok(Manifest {
             version: super::VERSION,
             root_bytes: if record.layout.root_is_volume {
@@ -104,6 +105,7 @@ impl Worker {
             devices: record.devices,
             config_drive: record.config_drive.clone(),
             passed_cpu,
+            needs_thaw: migration.is_live && blocking(move || frozen.exists()).await,
         })
     }
 

@@ -1,5 +1,6 @@
 //! Server actions through the API, with simulated agents.
 
+mod backups;
 mod ec2;
 mod evacuate;
 mod hosted;
