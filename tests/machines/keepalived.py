@@ -1,16 +1,10 @@
 """Debian's keepalived in a tiny guest."""
 
-import io
-import re
 import subprocess
-import tarfile
-import tempfile
 import threading
 import time
-from pathlib import Path
 
-from kit import real_images
-from kit.apart import command
+from guest_programs import archive
 from moving import until
 from ssh import Guest
 
@@ -30,23 +24,9 @@ SETTINGS = """vrrp_instance web {{
 """
 
 
-def archive() -> bytes:
-    """The program and its libraries."""
-    packed = io.BytesIO()
-    with tempfile.TemporaryDirectory() as root, tarfile.open(fileobj=packed, mode="w", dereference=True) as tar:
-        for package in PACKAGES:
-            command("dpkg-deb", "-x", real_images.fetched(package), root)
-        program = f"{root}/usr/sbin/keepalived"
-        needed = command("env", f"LD_LIBRARY_PATH={root}/lib/x86_64-linux-gnu:{root}/usr/lib/x86_64-linux-gnu", "ldd", program)
-        assert "not found" not in needed, needed
-        for file in (program, *re.findall(r"(/\S+) \(0x", needed)):
-            tar.add(file, f"vrrp/{Path(file).name}")
-    return packed.getvalue()
-
-
 class Keepalived:
     def __init__(self, guest: Guest, address: str) -> None:
-        guest.run("tar x -C /", archive())
+        guest.run("tar x -C /", archive(PACKAGES, "keepalived", "vrrp"))
         guest.run("cat > /vrrp/conf", SETTINGS.format(address=address).encode())
         self.process = subprocess.Popen([*guest.words(), START], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True)
         self.log: list[tuple[float, str]] = []

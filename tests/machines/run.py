@@ -21,6 +21,7 @@ import host  # noqa: E402
 import keepalived  # noqa: E402
 import ssh  # noqa: E402
 from computing import ComputingCluster  # noqa: E402
+from guest_programs import GUEST_AGENT  # noqa: E402
 from kit import apart, enclosure, real_images, runner, tiny_image  # noqa: E402
 
 SMALL = ("traces", "ordinary_user", "no_libvirt", "main_job", "volumes", "ec2_requests")
@@ -43,6 +44,7 @@ CASES += ("ec2", "ec2_requests", "ec2_commands", "ec2_kills", "ec2_opentofu", "e
 CASES += ("live_migration.volumes", "live_migration.local", "live_migration.system", "drain", "host_loss", "upgrade_migration")
 CASES += ("migration_kills.preparing", "migration_kills.copying", "migration_kills.switching", "migration_speed", "lease_speed")
 CASES += ("virtual_ip", "load_balancer", "kubernetes", "ipv6", "vlan", "upgrade_balancers", "balancer_speed")
+CASES += ("server_backup", "backup_freeze")
 # It must leave nothing of what the cases had made.
 LAST = "halo down"
 DEBIAN_IMAGE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "halo/debian-12-networkd.qcow2")
@@ -126,6 +128,8 @@ def main() -> int:
         if "virtual_ip" in options.only:
             for package in keepalived.PACKAGES:
                 real_images.fetched(package)
+        if "backup_freeze" in options.only:
+            real_images.fetched(GUEST_AGENT)
         return enclosure.run([sys.executable, *sys.argv, "--folder", folder])
 
 

@@ -18,12 +18,12 @@ from kit.real_images import MEMORY_TEST, fetched  # noqa: E402
 from kit.runner import Runner, Skipped, module  # noqa: E402
 
 SMALL = ("clients", "keys", "holes", "bad_input", "images", "image_processes", "zeros", "header_case")
+CASES = (*SMALL, "image_files", "image_kills", "image_stop", "judging", "large_image", "logins", "metadefs")
+CASES += ("volumes", "volume_types", "volume_backups", "volume_backup_faults", "volume_backup_full_disk")
 
 
 def main() -> int:
-    runner = Runner(
-        "openstack", __doc__, (*SMALL, "image_files", "image_kills", "image_stop", "judging", "large_image", "logins", "metadefs", "volumes"), SMALL
-    )
+    runner = Runner("openstack", __doc__, CASES, SMALL)
     options = runner.options()
     # That case installs Debian, so a run with it keeps the machine's network.
     if "image_files" not in options.only:
@@ -32,6 +32,8 @@ def main() -> int:
                 fetched(MEMORY_TEST)
         if apart.enter():
             apart.close()
+    else:
+        apart.enter_mounts()
     with runner.folder(options) as folder, Cluster(options.halo, folder / "cluster", all_roles=True) as cluster:
         return runner.run(options, folder, lambda name, _: module(name)(cluster))
 

@@ -15,7 +15,7 @@ use crate::expected::{Expected, Outcome, judge};
 const API_TESTS: &str = r"^api\.(compute|network|volume)\.|^serial_tests\.api\.";
 /// The others need a second host, IPv6, or a service that is switched off for this run.
 const SCENARIO_TESTS: &str =
-    r"^scenario\.test_(minimum_basic|server_|snapshot_pattern|stamp_pattern|volume_boot_pattern)";
+    r"^scenario\.test_(minimum_basic|server_|snapshot_pattern|stamp_pattern|volume_boot_pattern|volume_backup)";
 
 const MOVE_TESTS: &str =
     r"^api\.compute\..*(migrat|shelve)|^scenario\.test_(shelve_instance|network_advanced_server_ops.*migrat)";

@@ -23,6 +23,7 @@ from cases.evacuation import two_hosts  # noqa: E402
 from kit import apart, enclosure, tiny_image  # noqa: E402
 from kit.cluster import Cluster, own_environment  # noqa: E402
 from kit.keystone import Keystone, Service  # noqa: E402
+from kit.volume_backups import Backups  # noqa: E402
 
 # Enough for the VMs of all jobs. Their disks take only what is written.
 HOST = "disk_gib = 400\nvcpus = 32\n"
@@ -38,7 +39,7 @@ FEATURES = {
         "vnc_console": True,
     },
     "network-feature-enabled": {"ipv6": True, "ipv6_subnet_attributes": True, "port_security": True},
-    "volume-feature-enabled": {"backup": False, "extend_attached_volume": True},
+    "volume-feature-enabled": {"backup": True, "extend_attached_volume": True},
 }
 MOVES = ("cold_migration", "live_migration", "shelve", "shelve_migrate", "live_migrate_back_and_forth")
 MOVES += ("block_migration_for_live_migration", "block_migrate_cinder_iscsi", "volume_backed_live_migration")
@@ -127,6 +128,7 @@ def inside(options: argparse.Namespace) -> int:
     (data / "agent/agent.toml").write_text(HOST)
     try:
         with with_two_hosts(options) if options.moves else Cluster(options.halo, data, options.nodes, extra=("--compute",)) as cluster:
+            Backups(cluster).add_local_location()
             with (options.folder / "tempest.conf").open("w") as file:
                 configuration(cluster, options).write(file)
             environment = own_environment() | {"TEMPEST_CONFIG_DIR": str(options.folder), "PYTHONPATH": str(options.checkout)}

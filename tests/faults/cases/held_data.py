@@ -5,8 +5,8 @@ import re
 import shutil
 
 import mounts
-from block_checker import MIB, Blocks
 from cases.backups import backup, metrics, restore
+from kit.block_checker import MIB, Blocks
 from kit.cluster import variables
 from kit.volumes import SECONDS_MAX, Volumes
 from kit.waiting import wait_for

@@ -5,6 +5,7 @@ import json
 import os
 import ssl
 import urllib.request
+from pathlib import Path
 
 import rack
 from computing import ComputingCluster
@@ -35,7 +36,8 @@ class TlsCluster(ComputingCluster):
     OPTIONS = ("--tls", "--listen", rack.CLUSTER)
 
     def connect(self) -> None:
-        context = ssl.create_default_context(cafile=self.s3["ca_file"])
+        self.ca = Path(self.s3["ca_file"])
+        context = ssl.create_default_context(cafile=self.ca)
         urllib.request.install_opener(urllib.request.build_opener(urllib.request.HTTPSHandler(context=context)))
         super().connect()
 

@@ -95,7 +95,7 @@ def file_system(programs: Path, folder: Path) -> Path:
         (root / library[1:]).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(library, root / library[1:])
     command("chmod", "-R", "a+rX", root)
-    command("mkfs.ext4", "-q", "-b", "4096", "-d", root, raw, "1G")
+    command("mkfs.ext4", "-q", "-b", "4096", "-L", "data", "-d", root, raw, "1G")
     command("qemu-img", "convert", "-f", "raw", "-O", "qcow2", raw, image)
     return image
 

@@ -46,7 +46,7 @@ def with_openstack(openstack, api, project):
     volume(f"attachment delete {attachment['id']}", plain=True)
     assert volume("summary")["Total Size"] == 9
     assert volume("message list --os-volume-api-version 3.59") == []
-    assert "not supported" in volume("backup create data", fails=True)
+    assert "backup-location add" in volume("backup create data", fails=True)
     assert "has snapshots" in volume("delete data", plain=True, fails=True)
     volume("delete --purge data restored clone", plain=True)
     volume("type delete fast", plain=True)
