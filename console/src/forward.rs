@@ -93,6 +93,14 @@ fn is_allowed(service: &str, method: &str, path: &str, parameters: Option<&str>)
                 ..,
             ],
         ) => true,
+        (
+            "volume",
+            [
+                "v3",
+                "backups" | "backup-locations" | "backup-schedules" | "server-backups",
+                ..,
+            ],
+        ) => true,
         ("admin", ["v1", route @ ..]) => is_admin_route(method, route),
         _ => false,
     }

@@ -1,20 +1,13 @@
 import type { Page } from "playwright-core";
 import { beforeAll, describe, expect, test } from "vitest";
 import { allowErrors, type Cluster, canRunVms, checkPage, openConsole, startCluster } from "../harness";
-import { addImage, openAs } from "../harness/compute";
+import { addImage, openAs, rowShows } from "../harness/compute";
 import { buttonsOf, choose, click, fill, follow, menuOf, navigate, shows, submit, submitFails } from "../harness/steps";
 
 const SLOW = { timeout: 240_000 };
 const CONFIRM = "Type the name to confirm";
 
 type Listed = { name: string; project: string; used_bytes: number; connection: { reads: { count: number } } | null };
-
-function rowShows(page: Page, name: string, text: string | RegExp): Promise<void> {
-  return page
-    .getByRole("row")
-    .filter({ has: page.getByText(name, { exact: true }), hasText: text })
-    .waitFor(SLOW);
-}
 
 async function createVolume(page: Page, Name: string): Promise<void> {
   await click(page, "Create volume");
@@ -94,7 +87,15 @@ describe("volumes", () => {
     await boot({ "Root disk": "A new volume", "Size in GiB": "1" });
     await choose(page, await page.getByRole("table", { name: "Volumes" }).getByRole("link").innerText(), "Edit");
     await submit(page, { Name: "root" });
-    expect(await menuOf(page, "root")).toEqual(["Snapshot", "Clone", "Extend", "Save as image", "Edit"]);
+    expect(await menuOf(page, "root")).toEqual([
+      "Snapshot",
+      "Back up",
+      "Schedule backups",
+      "Clone",
+      "Extend",
+      "Save as image",
+      "Edit",
+    ]);
     await expect.poll(async () => (await listed(user.project))[1]?.connection?.reads.count).toBeGreaterThan(0);
     expect(await (await fetch(`${cluster.info.admin.endpoint}/metrics`)).text()).toMatch(
       /^halo_volume_io_requests_total\S+ [1-9]/m,

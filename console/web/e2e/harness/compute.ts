@@ -13,6 +13,13 @@ export async function openAs(cluster: Cluster, user: Omit<User, "id">, below: st
   return page;
 }
 
+export function rowShows(page: Page, name: string, text: string | RegExp): Promise<void> {
+  return page
+    .getByRole("row")
+    .filter({ has: page.getByText(name, { exact: true }), hasText: text })
+    .waitFor({ timeout: 240_000 });
+}
+
 /** A member gets a new project, an administrator the cluster's first. */
 export function userWith(cluster: Cluster, role: string): Promise<User> {
   return role === "admin" ? cluster.createUser("operator", role, cluster.project) : cluster.createUser("deploy");
@@ -46,7 +53,7 @@ export async function addVm(cluster: Cluster, fields: object, as?: User): Promis
   return id;
 }
 
-/** Returns once the volume or snapshot is available. */
+/** Returns once the volume, snapshot or backup is available. */
 export async function addVolume(cluster: Cluster, fields: object, kind = "volume"): Promise<string> {
   type Shown = Record<string, { id: string; status: string }>;
   const id = (await cluster.api<Shown>("volume", "POST", `/v3/${kind}s`, { [kind]: fields }))[kind]?.id;
@@ -54,6 +61,11 @@ export async function addVolume(cluster: Cluster, fields: object, kind = "volume
     .poll(async () => (await cluster.api<Shown>("volume", "GET", `/v3/${kind}s/${id}`))[kind]?.status)
     .toBe("available");
   return String(id);
+}
+
+export async function addBackupLocation(cluster: Cluster, name: string): Promise<void> {
+  await cluster.createBucket(name);
+  await cluster.halo("admin", "backup-location", "add", name, "--bucket", name);
 }
 
 type Item = Record<string, unknown> & { id: string };

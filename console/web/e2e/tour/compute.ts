@@ -1,7 +1,7 @@
 import type { Page } from "playwright-core";
 import { expect } from "vitest";
 import { type Cluster, canRunVms, full, type Stop, type Tour } from "../harness";
-import { addImage, addResource, addVm, addVolume, logInAtTerminal, resources } from "../harness/compute";
+import { addBackupLocation, addImage, addResource, addVm, addVolume, logInAtTerminal, resources } from "../harness/compute";
 import { settings } from "../harness/settings";
 import { choose, click } from "../harness/steps";
 
@@ -30,6 +30,12 @@ async function fill(cluster: Cluster): Promise<void> {
   );
   await addImage(cluster, { name: "firewall-appliance", visibility: "private" }, Buffer.alloc(1 << 20));
   ids.volume = await addVolume(cluster, { name: "orders", description: "PostgreSQL data", size: 100 });
+  await addBackupLocation(cluster, "volume-backups");
+  ids.backup = await addVolume(cluster, { name: "before-migration", volume_id: ids.volume }, "backup");
+  const volume_id = await addVolume(cluster, { name: "uploads", size: 10 });
+  await cluster.api("volume", "POST", "/v3/backup-schedules", {
+    backup_schedule: { volume_id, interval_minutes: 1440, keep: 7 },
+  });
   if (!canRunVms) return;
   const imageRef = await addImage(cluster, { name: "tiny-linux", visibility: "public" });
   const floating_network_id = (await resources(cluster, "networks?name=public"))[0]?.id;
@@ -62,7 +68,7 @@ function stop(name: string, path = name, open?: string | ((page: Page) => Promis
     path: () => (path.startsWith("/") ? "" : "/projects/:project/") + path.replace(/\{(\w+)\}/, (_, key) => String(ids[key])),
     open: typeof open === "string" ? (page) => click(page, open) : open,
     empty: !open && !path.includes("{"),
-    vms: !/^(images|volumes|usage$)/.test(path),
+    vms: !/^(images|volumes|backups|usage$)/.test(path),
   };
 }
 
@@ -83,9 +89,12 @@ const further = [
   stop("volume", "volumes/{volume}"),
   stop("volume-snapshots", "volumes/snapshots"),
   stop("create-volume", "volumes", "Create volume"),
-  ...["Edit", "Extend"].map((verb) =>
-    stop(`volume-${verb.toLowerCase()}`, "volumes/{volume}", (page) => choose(page, null, verb)),
+  ...["Edit", "Extend", "Back up", "Schedule backups"].map((verb) =>
+    stop(`volume-${verb.toLowerCase().replace(" ", "-")}`, "volumes/{volume}", (page) => choose(page, null, verb)),
   ),
+  stop("backup", "backups/{backup}"),
+  stop("restore-backup", "backups/{backup}", (page) => choose(page, null, "Restore to an existing volume")),
+  stop("backup-schedules", "backups/schedules"),
   stop("attach-volume", "vms/{vm}", "Attach volume"),
   stop("create-vm-on-volume", "vms/new?source=image"),
   stop("upload-image", "images", "Upload image"),
@@ -117,6 +126,7 @@ export const tour: Tour = {
     stop("load-balancers"),
     stop("server-groups"),
     stop("volumes"),
+    stop("backups"),
     stop("hosts", "/cluster/hosts"),
     stop("flavors", "/cluster/flavors"),
     ...(thorough ? further : []),

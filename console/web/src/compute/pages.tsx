@@ -1,4 +1,5 @@
 import { AllHours, ProjectHours } from "../usage/Hours";
+import { BackupPage, Backups, Schedules } from "../volumes/backups/pages";
 import { VolumePage } from "../volumes/VolumePage";
 import { Snapshots, Volumes } from "../volumes/Volumes";
 import { CreateVm } from "./CreateVm";
@@ -34,4 +35,7 @@ export const PAGES = {
   volumes: <Volumes />,
   snapshots: <Snapshots />,
   volume: <VolumePage />,
+  backups: <Backups />,
+  schedules: <Schedules />,
+  backup: <BackupPage />,
 };

@@ -15,6 +15,7 @@ export const TOPICS: [RegExp, string][] = [
   [/^(vms|key-pairs|server-groups)/, "vms"],
   [/^images/, "images"],
   [/^volumes/, "volumes"],
+  [/^backups/, "volume-backups"],
   [/^(networks|routers|floating-ips|security-groups)/, "networks"],
   [/^transfers/, "from-minio"],
   [/^cluster\/audit/, "audit"],

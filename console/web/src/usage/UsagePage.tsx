@@ -30,11 +30,20 @@ const FORMATS: Record<string, typeof formatBytes> = {
   ram: formatMib,
   image_size_total: formatMib,
   gigabytes: (gib) => formatBytes(gib * GIB),
+  backup_gigabytes: (gib) => formatBytes(gib * GIB),
 };
 const PARTS: Part[] = [
   { service: "swift", title: "Storage, all versions", rows: [["objects", "bytes"]], load: storageUsage },
   { service: "compute", title: "Compute", rows: [["instances", "cores", "ram", "server_groups"]], load: loadQuota },
-  { service: "volume", title: "Volumes", rows: [["volumes", "snapshots", "gigabytes"]], load: volumeUsage },
+  {
+    service: "volume",
+    title: "Volumes",
+    rows: [
+      ["volumes", "snapshots", "gigabytes"],
+      ["backups", "backup_gigabytes"],
+    ],
+    load: volumeUsage,
+  },
   {
     service: "image",
     title: "Images",

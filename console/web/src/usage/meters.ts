@@ -20,6 +20,8 @@ export const LABELS = {
   volumes: "Volumes",
   snapshots: "Volume snapshots",
   gigabytes: "Volume storage",
+  backups: "Volume backups",
+  backup_gigabytes: "Backup storage",
   network: "Networks",
   subnet: "Subnets",
   port: "Ports",
@@ -118,6 +120,8 @@ const VOLUME = [
   { resource: "volumes", label: LABELS.volumes, noun: "volume" },
   { resource: "snapshots", label: LABELS.snapshots, noun: "volume snapshot" },
   { resource: "gigabytes", label: LABELS.gigabytes, unit: GIB },
+  { resource: "backups", label: LABELS.backups, noun: "volume backup" },
+  { resource: "backup_gigabytes", label: LABELS.backup_gigabytes, unit: GIB },
 ] as const;
 
 async function volumes(api: Api, project: string): Promise<Usage[]> {

@@ -10,7 +10,7 @@ import { useVolumeActions } from "./actions";
 import { State } from "./parts";
 import { useFailure, useVolume } from "./requests";
 import { SnapshotTable } from "./Snapshots";
-import { isDamaged, isReadOnly, OWN_METADATA, type Volume } from "./volume";
+import { isDamaged, isReadOnly, OWN_METADATA, typeLabel, type Volume } from "./volume";
 
 /** A virtio disk's serial number holds only the start of the ID. */
 const SERIAL_CHARS = 20;
@@ -46,7 +46,7 @@ export function VolumePage(): ReactNode {
         facts={{
           Size: <Bytes value={volume.size * GIB} />,
           "Attached to": vms.isPending ? undefined : <Links page="vms" items={[vm]} />,
-          Type: volume.volume_type === "__DEFAULT__" ? "Default" : volume.volume_type,
+          Type: typeLabel(volume.volume_type),
           Image: volume.volume_image_metadata?.image_name ?? null,
           Bootable: volume.bootable === "true" ? "Yes" : "No",
           "Read-only": isReadOnly(volume) ? "Yes" : "No",

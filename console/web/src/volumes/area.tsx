@@ -1,4 +1,4 @@
-import { HardDrive } from "lucide-react";
+import { Archive, HardDrive } from "lucide-react";
 import type { Area } from "../frame/area";
 import { Lazy } from "../frame/Lazy";
 
@@ -15,4 +15,12 @@ export const area: Area = [
   },
   { ...read, path: "volumes/snapshots", element: <Lazy script={script} page="snapshots" /> },
   { ...read, path: "volumes/:volume", element: <Lazy script={script} page="volume" /> },
+  {
+    ...read,
+    path: "backups",
+    element: <Lazy script={script} page="backups" />,
+    nav: { group: "Compute", label: "Backups", icon: Archive },
+  },
+  { ...read, path: "backups/schedules", element: <Lazy script={script} page="schedules" /> },
+  { ...read, path: "backups/:backup", element: <Lazy script={script} page="backup" /> },
 ];

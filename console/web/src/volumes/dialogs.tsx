@@ -5,8 +5,8 @@ import { byId, nameOf, optionOf } from "../api/openstack";
 import { isBootable, useImages } from "../images/image";
 import { Checkbox, Confirm, FormDialog, plural, SelectField, TextField, type Values } from "../ui";
 import { NameFields, namesOf, SizeField, TypeField } from "./parts";
-import { act, SNAPSHOTS, send, useSnapshots, VOLUMES, volumePath } from "./requests";
-import { gibFor, isAvailable, isReadOnly, type Snapshot, type Volume } from "./volume";
+import { act, SNAPSHOTS, send, useSnapshots, useTypes, VOLUMES, volumePath } from "./requests";
+import { gibFor, isAvailable, isReadOnly, type Snapshot, typeLabel, type Volume } from "./volume";
 
 const CRASH_CONSISTENT = "The VM keeps running, so the copy lacks what it has not written to disk yet.";
 
@@ -79,6 +79,24 @@ export function Extend({ volume }: { volume: Volume }): ReactNode {
       onSubmit={(values) => act(api, volume, { "os-extend": { new_size: values.number("size") } })}
     >
       <SizeField min={volume.size + 1} />
+    </FormDialog>
+  );
+}
+
+export function Retype({ volume }: { volume: Volume }): ReactNode {
+  const [api, others] = [useApi(), useTypes().filter(({ name }) => name !== volume.volume_type)];
+  return (
+    <FormDialog
+      title={`Change the type of ${nameOf(volume)}`}
+      description={`Its type is ${typeLabel(volume.volume_type)} now. If the new type has another storage policy, the data moves in the background. An attached volume stays in use.`}
+      submit="Change type"
+      onSubmit={(values) => act(api, volume, { "os-retype": { new_type: values.text("type"), migration_policy: "on-demand" } })}
+    >
+      <SelectField
+        label="Volume type"
+        name="type"
+        options={others.map(({ id, name }) => ({ value: id, label: typeLabel(name) }))}
+      />
     </FormDialog>
   );
 }

@@ -11,7 +11,7 @@ export function State({ item }: { item: Item }): ReactNode {
 }
 
 export const STATE_AND_SIZE: Column<Item>[] = [
-  { header: "State", width: 30, cell: (item) => <State item={item} /> },
+  { header: "State", width: 34, cell: (item) => <State item={item} /> },
   { header: "Size", width: 28, numeric: true, cell: (item) => <Bytes value={item.size * GIB} /> },
 ];
 export const CREATED: Column<Item> = { header: "Created", width: 44, cell: (item) => <Time value={item.created_at} /> };

@@ -6,7 +6,7 @@ import { type Item, isDamaged, type Snapshot, stateOf, type Volume } from "./vol
 export const WRITE = "volume:write";
 export const VOLUMES = "volume/v3/volumes";
 export const SNAPSHOTS = "volume/v3/snapshots";
-const headers = { "OpenStack-API-Version": "volume 3.59" };
+export const headers = { "OpenStack-API-Version": "volume 3.59" };
 
 export const volumePath = (id: string): string => VOLUMES + path`/${id}`;
 export const snapshotPath = (id: string): string => SNAPSHOTS + path`/${id}`;

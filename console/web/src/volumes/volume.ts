@@ -2,7 +2,7 @@
 import type { Image } from "../images/image";
 import { GIB, type Tone } from "../ui";
 
-/** What volumes and snapshots have in common. */
+/** What volumes, snapshots and backups have in common. */
 export interface Item {
   id: string;
   name: string | null;
@@ -30,6 +30,8 @@ const STATES: Record<string, [string, Tone]> = {
   available: ["Available", "neutral"],
   "in-use": ["In use", "good"],
   error: ["Failed", "bad"],
+  error_restoring: ["Restore failed", "bad"],
+  error_deleting: ["Delete failed", "bad"],
   creating: ["Creating", "busy"],
   downloading: ["Creating", "busy"],
   reserved: ["Reserved", "busy"],
@@ -37,6 +39,9 @@ const STATES: Record<string, [string, Tone]> = {
   detaching: ["Detaching", "busy"],
   extending: ["Extending", "busy"],
   uploading: ["Uploading", "busy"],
+  retyping: ["Retyping", "busy"],
+  restoring: ["Restoring", "busy"],
+  "restoring-backup": ["Restoring", "busy"],
   deleting: ["Deleting", "busy"],
 };
 
@@ -54,6 +59,8 @@ export function stateOf(item: Item): [word: string, tone: Tone] {
 export const isAvailable = ({ status }: Item): boolean => status === "available";
 export const isDeletable = (item: Item): boolean => isAvailable(item) || item.status.startsWith("error");
 export const isReadOnly = (volume: Volume): boolean => volume.metadata.readonly === "True";
+
+export const typeLabel = (name: string): string => (name === "__DEFAULT__" ? "Default" : name);
 
 /** The smallest volume that holds the image. */
 export function gibFor(image?: Image): number {

@@ -2,6 +2,7 @@ import type { ReactNode } from "react";
 import { useNavigate } from "react-router";
 import { useApi, useCan, useProject } from "../../api";
 import { Confirm, type MenuItem, plural, run, useDialog } from "../../ui";
+import { useNewBackupActions } from "../../volumes/backups/create";
 import { act, vmPath } from "../requests";
 import { taskOf, type Verb, type Vm, verbsOf, volumesOf } from "../vm";
 import { useAdminActions } from "./admin";
@@ -52,7 +53,7 @@ const ACTIONS: Record<Verb, Action> = {
 };
 
 export function useVmActions(): (vm: Vm) => MenuItem[] {
-  const [api, can, show, adminActions] = [useApi(), useCan(), useDialog(), useAdminActions()];
+  const [api, can, show, adminActions, backUp] = [useApi(), useCan(), useDialog(), useAdminActions(), useNewBackupActions()];
   return (vm) => {
     if (!can("compute:write_server") || taskOf(vm) === "deleting") return [];
     const select = (verb: Verb): unknown => {
@@ -68,6 +69,7 @@ export function useVmActions(): (vm: Vm) => MenuItem[] {
     };
     return [
       ...verbsOf(vm).map((verb) => ({ label: verb, onSelect: () => select(verb) })),
+      ...(vm.image || vm.status === "BUILD" ? [] : backUp({ kind: "server", id: vm.id, name: vm.name })),
       ...adminActions(vm),
       ...(vm.locked ? [] : [{ label: "Delete", danger: true, onSelect: () => show(<Delete vm={vm} />) }]),
     ];
