@@ -44,7 +44,9 @@ def wait_clean() -> None:
 
 def network_state(*enter: str) -> set[str]:
     """Namespaces, links, routes, rules and sysctls, line by line: here, or where the command `enter` leads."""
-    return set(command(*enter, "sh", "-ec", NETWORK_STATE).splitlines())
+    lines = command(*enter, "sh", "-ec", NETWORK_STATE).splitlines()
+    # These appear, turned off, once the agent has loaded br_netfilter.
+    return {line for line in lines if not (line.startswith("/proc/sys/net/bridge/") and line.endswith(":0"))}
 
 
 def wait_network_state(before: set[str], *enter: str) -> None:
