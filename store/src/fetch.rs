@@ -22,7 +22,6 @@ use blobs::{BlobKey, BlobSlice};
 use bytes::Bytes;
 use client::{BlobError, DataPlane};
 use futures::StreamExt;
-use futures::future::OptionFuture;
 use futures::stream::FuturesUnordered;
 use ids::DeviceId;
 use metadata::query::{Found, Life, Query};
@@ -34,7 +33,6 @@ use crate::error::StoreError;
 use crate::findings::Finding;
 use crate::metrics::{ABSENT_COPIES, CORRUPT_COPIES, HEDGED_READS, LOST_READS, READ_BYTES, UNREADABLE_COPIES};
 use crate::placement::Placement;
-use crate::read_order::Turn;
 use crate::short::known_holders;
 use crate::store::Store;
 
@@ -77,20 +75,16 @@ impl Store {
         cx: &RequestContext,
         bucket: &Bucket,
         slice: &Slice,
-        turn: Turn,
     ) -> Result<Vec<Bytes>, StoreError> {
-        let (mut turn, mut search) = (Some(turn), Search::First);
+        let mut search = Search::First;
         let mut placement = self.placement_since(slice.policy, slice.ring_version).await?;
         loop {
             let outcome = match placement.code() {
                 None => self
-                    .fetch_placed(cx, bucket, slice, &placement, turn.take(), search)
+                    .fetch_placed(cx, bucket, slice, &placement, search)
                     .await
                     .map(|bytes| vec![bytes]),
-                Some(code) => {
-                    drop(turn.take());
-                    self.fetch_fragments(cx, bucket, slice, &placement, code, search).await
-                }
+                Some(code) => self.fetch_fragments(cx, bucket, slice, &placement, code, search).await,
             };
             let now = self.inner.placement(slice.policy)?;
             // A ring that came meanwhile may have moved what was looked for.
@@ -108,23 +102,14 @@ impl Store {
         bucket: &Bucket,
         slice: &Slice,
         placement: &Arc<Placement>,
-        turn: Option<Turn>,
         search: Search,
     ) -> Result<Bytes, StoreError> {
         let data = &self.inner.planes.data;
         let mut sources = Sources::new(placement, &**data, slice.key);
         let mut learned = Learned::new(search);
         let mut asked = FuturesUnordered::new();
-        // The wait for a turn counts towards the hedge delay, so slices behind a hung disk do not wait one after another.
-        let ask = |device, turn: Option<Turn>| async move {
-            let _reading = OptionFuture::from(turn.map(|turn| turn.wait(device))).await;
-            self.ask(device, slice).await
-        };
-        asked.extend(
-            sources
-                .next()
-                .map(|device| ask(device, turn.filter(|_| data.local(device)))),
-        );
+        let ask = |device| self.ask(device, slice);
+        asked.extend(sources.next().map(ask));
         let hedge_delay = self.inner.options.hedge_delay;
         let mut hedge = pin!(tokio::time::sleep(hedge_delay));
         loop {
@@ -145,7 +130,7 @@ impl Store {
                     Err(error) => {
                         learned.note(device, error, placement, slice.key);
                         if let Some(device) = sources.next() {
-                            asked.push(ask(device, None));
+                            asked.push(ask(device));
                         }
                     }
                 },
@@ -153,7 +138,7 @@ impl Store {
                     hedge.as_mut().reset(Instant::now() + hedge_delay);
                     if let Some(device) = sources.next() {
                         metrics::counter!(HEDGED_READS).increment(1);
-                        asked.push(ask(device, None));
+                        asked.push(ask(device));
                     }
                 }
             }

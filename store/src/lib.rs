@@ -54,7 +54,6 @@ mod quorum;
 mod quota;
 mod read;
 mod read_buffer;
-mod read_order;
 mod recent;
 mod records;
 mod request;

@@ -130,12 +130,21 @@ impl Store {
         let destination = self.destination(cx, bucket, storage, extensions).await?;
         let bucket = &destination.bucket;
         let body_bytes_max = self.inner.options.body_bytes_max;
+        let mut inline_max = self.inline_bytes_max(bucket);
+        if cx.project == metadata::VOLUME_PROJECT
+            && inline_max == metadata::INLINE_BYTES_MAX
+            && length
+                .is_some_and(|length| (inline_max + 1..=metadata::VOLUME_INLINE_BYTES_MAX).contains(&(length as usize)))
+            && Box::pin(self.applies(cx, bucket.info.shard, metadata::RELEASE_0_4_SINCE)).await?
+        {
+            inline_max = metadata::VOLUME_INLINE_BYTES_MAX;
+        }
         let spec = BodySpec {
             room: self.room(cx, bucket, &key, &condition, length).await?,
             length,
             bytes_max: bytes_max.map_or(body_bytes_max, |most| most.min(STREAM_BYTES_MAX)),
             digests,
-            inline_max: Some(self.inline_bytes_max(bucket)),
+            inline_max: Some(inline_max),
             taps,
             noted,
             frees_space,

@@ -26,7 +26,6 @@ use crate::fetch::Slice;
 use crate::object::ObjectReader;
 use crate::pool::Share;
 use crate::read_buffer::{ReadBuffer, SHORT_BYTES};
-use crate::read_order::ReadOrder;
 use crate::request::BodyStream;
 use crate::store::Store;
 use crate::wanted_parts::WantedParts;
@@ -81,7 +80,6 @@ struct Reading {
     /// Slices that come after those in `buffer` and before `current`.
     unread: VecDeque<Slice>,
     buffer: ReadBuffer,
-    order: ReadOrder,
     /// Bytes to send in short slices and without read-ahead: as many as were released, so that a client that stalls again and
     /// again at most doubles its reads.
     short_bytes_due: usize,
@@ -194,7 +192,6 @@ impl Reading {
             current: None,
             unread: VecDeque::new(),
             buffer: ReadBuffer::default(),
-            order: ReadOrder::default(),
             short_bytes_due: 0,
             decryptors: VecDeque::new(),
             encrypted: Bytes::new(),
@@ -299,9 +296,9 @@ impl Reading {
                 }
             };
             let (store, cx, bucket) = (self.store.clone(), self.cx.clone(), self.bucket.clone());
-            let (wanted, turn) = (slice.clone(), self.order.next_turn());
+            let wanted = slice.clone();
             let fetch = tokio::spawn(async move {
-                let pieces = store.fetch(&cx, &bucket, &wanted, turn).await?;
+                let pieces = store.fetch(&cx, &bucket, &wanted).await?;
                 // Only the first and last piece can hold part of a frame that is not sent. The rest of the share was for decoding.
                 let count = pieces.len();
                 let counted = |(number, piece): (usize, Bytes)| {

@@ -1,4 +1,4 @@
-//! Direct I/O: large appends and large maintenance reads bypass the page cache.
+//! Direct I/O: large appends, large maintenance reads and a client's first large read bypass the page cache.
 //!
 //! A chunk is rarely read right after it is written, so caching it only adds cost: a fresh page for every 4 KiB and, in a VM, a
 //! page fault on the host for each. On two cores, PUTs of 64 MiB reach 277 MiB/s with direct I/O, for a third of the CPU, and

@@ -17,6 +17,8 @@ use rustix::io::ReadWriteFlags;
 
 use super::direct::{AlignedBuffer, Cut, Direct, SLICES_MAX, part};
 
+/// Shorter reads gain more from the kernel's read-ahead than from bypassing its cache.
+const SERVED_DIRECT_BYTES_MIN: usize = 512 * 1024;
 /// What `stat` counts blocks in, whatever the file system's are.
 const STAT_BLOCK_BYTES: u64 = 512;
 
@@ -59,6 +61,10 @@ pub trait DiskFile: Send + Sync {
     fn read_at(&self, offset: u64, len: usize) -> io::Result<Vec<u8>>;
     /// The same for bytes that nobody is expected to want again soon: where that can be, they take no place in a cache.
     fn read_once(&self, offset: u64, len: usize) -> io::Result<Bytes> {
+        self.read_at(offset, len).map(Bytes::from)
+    }
+    /// The same for a client. A large range enters the cache only when it is read a second time.
+    fn read_to_serve(&self, offset: u64, len: usize) -> io::Result<Bytes> {
         self.read_at(offset, len).map(Bytes::from)
     }
     /// Exactly `len` bytes at `offset`, if they are to be had without waiting for the disk.
@@ -200,6 +206,29 @@ impl DiskFile for RealFile {
             Some(bytes) => Ok(bytes),
             None => self.read_at(offset, len).map(Bytes::from),
         }
+    }
+
+    fn read_to_serve(&self, offset: u64, len: usize) -> io::Result<Bytes> {
+        // One cached page marks a range that was read before, so the kernel decides how long that is remembered.
+        let mark = offset + len as u64 / 2;
+        let probe = || {
+            rustix::io::preadv2(
+                &self.file,
+                &mut [IoSliceMut::new(&mut [0])],
+                mark,
+                ReadWriteFlags::NOWAIT,
+            )
+        };
+        if len < SERVED_DIRECT_BYTES_MIN || probe() != Err(rustix::io::Errno::AGAIN) {
+            return self.read_at(offset, len).map(Bytes::from);
+        }
+        let _only_a_hint = rustix::fs::fadvise(
+            &self.file,
+            mark,
+            std::num::NonZero::new(1),
+            rustix::fs::Advice::WillNeed,
+        );
+        self.read_once(offset, len)
     }
 
     fn read_cached(&self, offset: u64, len: usize) -> Option<Bytes> {

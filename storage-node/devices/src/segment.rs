@@ -67,7 +67,7 @@ impl SegmentFile {
         purpose: Purpose,
     ) -> Result<BlobSlice, DeviceError> {
         self.read_by(key, entry, span, &|offset, len| match purpose {
-            Purpose::Serve => self.file.read_at(offset, len).map(Bytes::from),
+            Purpose::Serve => self.file.read_to_serve(offset, len),
             Purpose::Upkeep => self.file.read_once(offset, len),
         })
     }

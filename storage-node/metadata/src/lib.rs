@@ -51,7 +51,7 @@ pub use skip_ids::skip_lost_ids;
 /// | 1 | what ends and has many rows is taken apart by several entries; parts can be read until their blobs are gone |
 /// | 2 | a bucket's quota holds |
 /// | 3 | object lock, lifecycle rules, encryption, storage classes and [access] settings; rows may have [extensions]; jumps of shard time are recorded |
-/// | 4 | new buckets are placed by the [weights](shard_weights) of the shards; shards may have five voters, which release 0.3 would reduce to three; [foreign] versions, and [queues](outbox) of replicas and events |
+/// | 4 | new buckets are placed by the [weights](shard_weights) of the shards; shards may have five voters, which release 0.3 would reduce to three; [foreign] versions, and [queues](outbox) of replicas and events; larger inline objects of volumes |
 pub const APPLY_VERSION: u32 = 4;
 /// The apply version of release 0.4, from which shards may have five voters, be added, and be backed up continuously.
 pub const RELEASE_0_4_SINCE: u32 = 4;
@@ -65,6 +65,8 @@ pub const DAY_MS: u64 = 86_400_000;
 pub const QUOTAS_HOLD_SINCE: u32 = 2;
 /// An inline object's largest size in bytes; anything longer goes to blobs.
 pub const INLINE_BYTES_MAX: usize = 4096;
+/// The same for the objects of [`VOLUME_PROJECT`], from [`RELEASE_0_4_SINCE`] on: a database's page then waits for one sync.
+pub const VOLUME_INLINE_BYTES_MAX: usize = 16 << 10;
 /// The longest stream in bytes: what one body may have, whoever sends it.
 pub const STREAM_BYTES_MAX: u64 = 1 << 40;
 /// A key's largest size in bytes (AWS: 1024 bytes of UTF-8; Swift's limit is configured to the same).

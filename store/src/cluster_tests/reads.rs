@@ -219,8 +219,8 @@ async fn download_ms(is_local: bool, health: Health) -> u128 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_slices_on_a_local_device_are_read_one_after_another() {
-    assert_eq!(download_ms(true, SLOW).await, 16 * 10);
+async fn slices_are_read_at_once() {
+    assert_eq!(download_ms(true, SLOW).await, 4 * 10);
     assert_eq!(download_ms(false, SLOW).await, 4 * 10);
 }
 

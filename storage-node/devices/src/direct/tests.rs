@@ -156,6 +156,9 @@ proptest! {
             expected.extend_from_slice(&payload);
             prop_assert!(file.read_at(0, expected.len() + 1).unwrap() == expected);
             let from = expected.len() / 3;
+            for _ in 0..2 {
+                prop_assert!(file.read_to_serve(from as u64, expected.len()).unwrap() == expected[from..]);
+            }
             prop_assert!(file.read_once(from as u64, expected.len()).unwrap() == expected[from..]);
         }
         file.sync().unwrap();

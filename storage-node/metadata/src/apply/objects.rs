@@ -14,7 +14,7 @@ use crate::model::{Attributes, Body, MarkerRow, ObjectRow, VersionRow, VersionSe
 use crate::outbox::EventKind;
 use crate::reply::{DeleteDone, Done, PutDone, Refusal};
 use crate::rows::RowsError;
-use crate::{INLINE_BYTES_MAX, read};
+use crate::{INLINE_BYTES_MAX, RELEASE_0_4_SINCE, VOLUME_INLINE_BYTES_MAX, VOLUME_PROJECT, read};
 
 pub(crate) fn put(
     shard: &mut Shard<'_>,
@@ -31,8 +31,14 @@ pub(crate) fn put(
     let modified_ms = changes::time_of(shard, bucket, key, current.as_ref(), condition)?;
     foreign::admit(shard, bucket, key, condition, false)?;
     buckets::check_encrypted(shard, bucket, &new.extensions)?;
+    let is_of_volume = new.owner == VOLUME_PROJECT && shard.applies(RELEASE_0_4_SINCE);
+    let inline_max = if is_of_volume {
+        VOLUME_INLINE_BYTES_MAX
+    } else {
+        INLINE_BYTES_MAX
+    };
     let (body, stored_bytes) = match &new.body {
-        NewBody::Inline(bytes) if new.extensions.size_of(bytes.len() as u64) > INLINE_BYTES_MAX as u64 => {
+        NewBody::Inline(bytes) if new.extensions.size_of(bytes.len() as u64) > inline_max as u64 => {
             return Err(Fault::invalid("the bytes are too many to be kept inline"));
         }
         NewBody::Inline(bytes) => (Body::Inline, bytes.len() as u64),
