@@ -331,8 +331,9 @@ fn annotate<B>(request: &mut Request<B>, info: ConnectionInfo, options: &ServerO
         let forwarded = options.proxies.read(request.headers());
         request.extensions_mut().insert(forwarded);
     }
-    // AWS's query protocol also makes changes with `GET /?Action=`.
-    if !request.method().is_safe() || request.uri().path() == "/" {
+    // AWS's query protocol also makes changes with `GET /?Action=`, and Cinder associates QoS specs with GET.
+    let path = request.uri().path();
+    if !request.method().is_safe() || path == "/" || (path.starts_with("/v3/") && path.contains("/qos-specs/")) {
         request.extensions_mut().insert(options.audit.clone());
     }
 }

@@ -70,7 +70,13 @@ fn names<S: Service>(route: &Route<S>, path: &str) -> (String, String) {
 
 /// Whether a request to a routine endpoint deletes something, or changes who can access it.
 fn is_important(action: Action, body: &Value) -> bool {
-    const VOLUME_ACTIONS: [&str; 3] = ["os-force_delete", "os-force_detach", "os-volume_upload_image"];
+    const VOLUME_ACTIONS: [&str; 5] = [
+        "restore",
+        "backup_schedule",
+        "os-force_delete",
+        "os-force_detach",
+        "os-volume_upload_image",
+    ];
     match action {
         Action::ImageCreate => sets_access(body),
         Action::VolumeWrite => VOLUME_ACTIONS.iter().any(|name| body.get(name).is_some()),
