@@ -16,7 +16,7 @@ use crate::{State, Volumes, names};
 const BASES_MAX: usize = 256;
 const CLEANUPS_AT_ONCE: usize = 16;
 /// The bucket's clock may be behind.
-const LOCK_MARGIN_MS: u64 = 15 * MINUTE_MS;
+pub(super) const LOCK_MARGIN_MS: u64 = 15 * MINUTE_MS;
 
 impl Backup {
     fn deletable_ms(&self) -> u64 {

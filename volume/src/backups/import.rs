@@ -48,10 +48,14 @@ pub struct Imported {
 impl Volumes {
     /// Imports some backups of a location. Quotas count them, but refuse none.
     pub async fn import_backups(&self, location: &str, import: &Import) -> Result<Imported, Refusal> {
-        let archive = self
-            .archive_of(&self.location(location).await?)
-            .await
-            .map_err(unusable)?;
+        let found = self.location(location).await?;
+        if import.own && found.read_only {
+            return Err(Refusal::invalid(
+                "own",
+                "nothing can be deleted in a read-only location",
+            ));
+        }
+        let archive = self.archive_of(&found).await.map_err(unusable)?;
         let mut all = archive.list(None).await.map_err(unusable)?;
         all.retain(|ids| Some(*ids) > import.after);
         let (mut page, begun) = (Imported::default(), Instant::now());

@@ -95,6 +95,9 @@ impl Volumes {
             after.require_owner(project)?;
             after.set_status.take_if(|status| status == "error_restoring");
             after.require_available(false, "be restored")?;
+            if after.read_only {
+                return Err(after.invalid("is read-only. Restore into a new volume, or make it writable"));
+            }
             if self.ledger.count(&names::copies(id)).await? > 0 {
                 return Err(after.invalid("cannot be restored while a snapshot or clone of it is being created"));
             }

@@ -10,11 +10,12 @@ use openstack::Refusal;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::delete::LOCK_MARGIN_MS;
 use super::locations::choose;
 use super::{Backup, HOUR_MS, MINUTE_MS, NewBackup, Subject};
 use crate::quota::{BACKUP_GIGABYTES, BACKUPS};
 use crate::table::{Row, replace};
-use crate::{State, Volumes, names};
+use crate::{State, Volume, Volumes, names};
 
 const POLL: Duration = Duration::from_secs(10);
 const RETRY_MS: u64 = 10 * MINUTE_MS;
@@ -155,10 +156,9 @@ fn expired(runs: &[Run], keep: u64) -> Vec<Uuid> {
 impl Volumes {
     /// Creates a schedule, or changes the settings of the subject's schedule.
     pub(crate) async fn set_schedule(&self, new: Schedule) -> Result<Schedule, Refusal> {
-        choose(&self.backup_locations().await?.row, new.location.as_deref())?;
-        if let Subject::Server(id) = new.subject {
-            self.server_to_back_up(id, &new.project).await?;
-        }
+        let (_, lock_ms) = choose(&self.backup_locations().await?.row, new.location.as_deref())?.locks(0);
+        self.check_quota_fits(&new, lock_ms.map_or(0, |ms| ms + LOCK_MARGIN_MS))
+            .await?;
         retry(|| async {
             let (before, mut after) = (self.find::<Schedule>(new.id()).await?, new.clone());
             if let Some(Stored { row: old, .. }) = before.as_ref().filter(|old| old.row.project == new.project) {
@@ -172,6 +172,31 @@ impl Volumes {
                 .then_some(after))
         })
         .await
+    }
+
+    /// Refuses a schedule that would stop at the quota even if the project had no other backups.
+    async fn check_quota_fits(&self, new: &Schedule, lock_ms: u64) -> Result<(), Refusal> {
+        let volumes = match new.subject {
+            Subject::Volume(id) => vec![id],
+            Subject::Server(id) => self.server_to_back_up(id, &new.project).await?.volumes,
+        };
+        let mut gib = 0;
+        for id in &volumes {
+            gib += self.get::<Volume>(*id).await?.row.size_gib;
+        }
+        let (quota, runs) = (
+            self.quota(&new.project).await?,
+            new.keep.max(lock_ms.div_ceil(new.interval_ms())) + 1,
+        );
+        for (resource, needed) in [(BACKUPS, runs * volumes.len() as u64), (BACKUP_GIGABYTES, runs * gib)] {
+            if u64::try_from(quota[resource]).is_ok_and(|limit| limit < needed) {
+                return Err(Refusal::TooLarge(format!(
+                    "The schedule holds up to {runs} runs, and needs a quota of {needed} {resource}. The project has {}: ask an administrator to raise it.",
+                    quota[resource]
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Its backups stay.

@@ -1,6 +1,7 @@
 //! The service over a cluster in memory.
 
 mod api;
+mod backups;
 mod damage;
 mod lists;
 mod races;
@@ -32,6 +33,7 @@ pub(crate) struct World {
     pub(crate) cluster: Cluster,
     pub(crate) service: Arc<Volumes>,
     router: axum::Router,
+    guest: Arc<backups::Guest>,
     /// What `$name` stands for in requests.
     ids: Mutex<BTreeMap<String, String>>,
 }
@@ -83,7 +85,14 @@ impl World {
             cluster,
             router: crate::router(service.clone(), kit),
             service,
-            ids: Mutex::new([("$project".into(), PROJECT.into())].into()),
+            guest: Arc::default(),
+            ids: Mutex::new(
+                [
+                    ("$project".into(), PROJECT.into()),
+                    ("$server".into(), backups::SERVER.to_string()),
+                ]
+                .into(),
+            ),
         }
     }
 
