@@ -60,7 +60,7 @@ impl Volume {
 }
 
 impl Volumes {
-    /// Reserves a volume for a VM, also while the volume is being created.
+    /// Reserves a volume for a VM, also while the volume is being created or retyped.
     pub async fn reserve(
         &self,
         volume: Uuid,
@@ -81,7 +81,7 @@ impl Volumes {
             match &volume.attachment {
                 Some(current) if current.id == new.id => return Ok(()),
                 Some(_) => return Err(volume.invalid("is already attached, and can have only one attachment")),
-                None if new.by_compute && volume.state == State::Creating => {}
+                None if new.by_compute && matches!(volume.state, State::Creating | State::Retyping { .. }) => {}
                 None => volume.require_available(false, "be attached")?,
             }
             volume.attachment = Some(new.clone());

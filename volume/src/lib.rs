@@ -24,6 +24,7 @@ mod qos;
 mod quota;
 mod receipts;
 mod records;
+mod retype;
 mod service;
 mod snapshots;
 mod status;

@@ -117,12 +117,11 @@ impl Volumes {
         let parent = self.parent(caller, new.source).await?;
         let parent = parent.as_ref();
         let mut backup = None;
-        if let Source::Backup(id) = new.source {
+        if let Source::Backup(id) = new.source { let found: Backup = self.authorized(caller, Action::VolumeWrite, id).await?;
+// An administrator would otherwise run a tenant's server in the administrator's networks.
+if found.project != project { return Err(found.invalid(&format!("belongs to the project {}. Log in to that project", found.project))); }
             let source = &*backup.insert(
-                self.authorized::<Backup>(caller, Action::VolumeWrite, id)
-                    .await?
-                    .manifest
-                    .volume,
+                found.manifest.volume,
             );
             let types = self.types().await?.row;
             let is_usable = |name: &String| types.iter().any(|kind| kind.name == *name && kind.is_open_to(project));
@@ -209,7 +208,7 @@ impl Volumes {
                 let source = self.get::<Volume>(id).await?;
                 source.row.require_available(true, "be cloned")?;
                 conditions.push((names::row(Volume::KIND, id), source.unchanged()));
-                Some((source.row.disk, source.row.size_gib))
+                Some((source.row.disk, source.row.size_gib, source.row.policy))
             }
             Source::Snapshot(id) => {
                 let source = self.get::<Snapshot>(id).await?;
@@ -220,10 +219,15 @@ impl Volumes {
                     )));
                 }
                 conditions.push((names::row(Snapshot::KIND, id), source.unchanged()));
-                Some((source.row.disk, source.row.size_gib))
+                let parent = self.get::<Volume>(source.row.volume).await?;
+                if let State::Retyping { .. } = parent.row.state {
+                    return Err(parent.row.invalid("is retyping. Use its snapshots when that has ended"));
+                }
+                conditions.push((names::row(Volume::KIND, parent.row.id), parent.unchanged()));
+                Some((source.row.disk, source.row.size_gib, parent.row.policy))
             }
         };
-        if let Some((disk, size_gib)) = source {
+        if let Some((disk, size_gib, policy)) = source {
             if disk.family != prepared.disk.family {
                 return Err(Refusal::NotFound("The volume's source was deleted.".into()));
             }
@@ -233,7 +237,7 @@ impl Volumes {
                     &format!("it must be at least the source's {size_gib} GiB"),
                 ));
             }
-            if volume.policy != prepared.policy {
+            if volume.policy != policy {
                 return Err(Refusal::invalid(
                     "volume_type",
                     "it must have the storage policy of the source, whose data is shared",
@@ -288,7 +292,7 @@ impl Volumes {
         .await
     }
 
-    fn with_state(&self, volume: &Volume, state: State) -> Volume {
+    pub(crate) fn with_state(&self, volume: &Volume, state: State) -> Volume {
         Volume {
             state,
             error: None,
@@ -330,34 +334,6 @@ impl Volumes {
         .await
     }
 
-    /// Gives a volume another type of the same storage policy.
-    pub(crate) async fn retype(&self, id: Uuid, name: &str, is_admin: bool) -> Result<(), Refusal> {
-        retry(|| async {
-            let (before, types) = (self.get::<Volume>(id).await?, self.types().await?);
-            let volume = &before.row;
-            volume.require_available(true, "get another type")?;
-            let mut usable = types
-                .row
-                .iter()
-                .filter(|kind| is_admin || kind.is_open_to(&volume.project));
-            let kind = usable
-                .find(|kind| kind.is_named(name))
-                .ok_or_else(|| not_found("Volume type", name))?;
-            if self.policy_id(kind.policy.as_deref())? != volume.policy {
-                let why = "it has another storage policy. Upload the volume to an image, and create a volume from that";
-                return Err(Refusal::invalid("new_type", why));
-            }
-            let after = Volume {
-                volume_type: kind.id,
-                ..self.with_state(volume, volume.state)
-            };
-            let mut changes = replace(Some(&before), Some(&after));
-            changes.check(names::TYPES.to_vec(), types.unchanged());
-            Ok(self.commit(changes).await?.then_some(()))
-        })
-        .await
-    }
-
     /// Deletes a volume, if it exists. Volumes made from it are not affected.
     pub async fn delete_volume(&self, id: Uuid, how: Deletion) -> Result<(), Refusal> {
         retry(|| async {
@@ -370,6 +346,7 @@ impl Volumes {
             }
             match volume.state {
                 State::Deleting => return Ok(Some(())),
+                State::Retyping { .. } => {}
                 State::Ready | State::Error
                     if volume.status() == "available" || volume.status().starts_with("error") => {}
                 State::Ready | State::Error | State::Creating | State::Restoring | State::Extending { .. }

@@ -37,6 +37,15 @@ pub enum State {
         /// The new image.
         image: Uuid,
     },
+    /// Its data is moving to another storage policy.
+    Retyping {
+        /// Random, so that the job of an earlier request cannot end this one.
+        request: Uuid,
+        /// The new type.
+        volume_type: Uuid,
+        /// That type's policy.
+        policy: PolicyId,
+    },
     /// A backup is about to replace its data.
     Restoring,
     /// Its disk may be gone already.
@@ -52,6 +61,7 @@ impl State {
             Self::Ready => "available",
             Self::Extending { .. } => "extending",
             Self::Uploading { .. } => "uploading",
+            Self::Retyping { .. } => "retyping",
             Self::Restoring => "restoring-backup",
             Self::Deleting => "deleting",
             Self::Error => "error",
@@ -309,6 +319,9 @@ impl Row for Volume {
 
     fn counters(&self) -> Vec<Vec<u8>> {
         let mut counters = vec![names::of_type(self.volume_type)];
+        if let State::Retyping { volume_type, .. } = self.state {
+            counters.push(names::of_type(volume_type));
+        }
         counters.extend(self.restore.map(|restore| names::restoring(restore.backup)));
         if let (State::Creating, Source::Snapshot(source) | Source::Volume(source)) = (self.state, self.source) {
             counters.push(names::copies(source));

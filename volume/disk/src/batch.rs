@@ -12,6 +12,11 @@ use crate::queue::Write;
 use crate::records::{DiskRecord, Layer, ObjectRecord, check, count, encode, mark, put};
 use crate::{BLOCK, DiskError, DiskId, names};
 
+/// A page in this many objects is queued for defragmenting.
+const FRAGMENTED_OBJECTS: usize = 16;
+/// One batch in this many also queues pages that are past that number, such as those written by release 0.3.
+const REQUEUE_BATCHES: u64 = 32;
+
 static ZEROS: [u8; BLOCK] = [0; BLOCK];
 
 pub(crate) struct Batch {
@@ -100,6 +105,13 @@ impl Batch {
                 changes.push(mark(names::copied(family, number)));
             }
             if changed {
+                // A batch adds at most one object to a page.
+                let objects = page.objects();
+                if objects == FRAGMENTED_OBJECTS
+                    || (objects > FRAGMENTED_OBJECTS && object.is_multiple_of(REQUEUE_BATCHES))
+                {
+                    changes.push(mark(names::marker(names::FRAGMENTED, family, number)));
+                }
                 let encoded = page.encode();
                 changes.extend(write_page(family, number, head, source, encoded.clone()));
                 pages.push((number, encoded));
@@ -115,6 +127,7 @@ impl Batch {
                 pages: with_data.map(|(page, _)| *page).collect(),
             };
             changes.extend(add_object(family, object, &record));
+            changes.push(count(names::live(family, object), record.blocks.cast_signed()));
         }
         for (object, blocks) in freed {
             changes.extend([
@@ -149,11 +162,10 @@ pub(crate) fn write_page(family: u128, page: u64, layer: Layer, source: &Resolve
     changes
 }
 
-/// The records of a new object whose blocks are all live.
-pub(crate) fn add_object(family: u128, object: u64, record: &ObjectRecord) -> [RecordChange; 4] {
+/// The records of a new object, without its count of live blocks.
+pub(crate) fn add_object(family: u128, object: u64, record: &ObjectRecord) -> [RecordChange; 3] {
     [
         put(names::object(family, object), RecordCondition::Absent, encode(record)),
-        count(names::live(family, object), record.blocks.cast_signed()),
         count(names::stored(family), record.blocks.cast_signed()),
         mark(names::changed(family, object)),
     ]

@@ -1,4 +1,4 @@
-//! The process's cache of map pages, and the state that its open handles of one family share.
+//! The process's cache of map pages and opened objects, and the state that its open handles of one family share.
 //!
 //! Each entry belongs to one handle. Only that handle changes the disk's contents, so only an entry's block locations can be
 //! stale. In that case a commit is rejected or an object is missing, and the page is reloaded.
@@ -10,15 +10,17 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quick_cache::Weighter;
-use tokio::sync::{OwnedRwLockWriteGuard, RwLock, RwLockReadGuard};
 
 use crate::DiskError;
+use crate::holds::{Hold, Holds};
 use crate::page::Page;
 use crate::records::Layer;
 
 /// Holds the map of 8 GiB of randomly written data, or of 75 GiB of sequentially written data (MEM-1).
 const CACHE_BYTES: u64 = 32 << 20;
 const ENTRY_BYTES: u64 = 200;
+/// At under 1 KiB each. They cover 30 GiB or more of sequentially written data.
+const OBJECTS_MAX: usize = 30_000;
 const STRIPES: usize = 512;
 
 /// The version of a page that a disk resolves to.
@@ -52,6 +54,8 @@ impl Weighter<(u64, u64), Resolved> for BySize {
 type Pages = quick_cache::sync::Cache<(u64, u64), Resolved, BySize>;
 
 pub(crate) struct Cache {
+    /// Opened objects by handle and number. They save a read its query to the shard.
+    pub(crate) objects: quick_cache::sync::Cache<(u64, u64), Box<store::ObjectReader>>,
     pages: Arc<Pages>,
     families: Mutex<BTreeMap<u128, Weak<Family>>>,
     next_handle: AtomicU64,
@@ -59,8 +63,7 @@ pub(crate) struct Cache {
 
 struct Family {
     pages: Arc<Pages>,
-    /// Batches share it, and maintenance takes it alone. It only avoids refused uploads; correctness does not need it.
-    commits: Arc<RwLock<()>>,
+    holds: Arc<Holds>,
     state: Mutex<FamilyState>,
 }
 
@@ -79,6 +82,7 @@ impl Cache {
     pub(crate) fn new() -> Self {
         Self {
             pages: Arc::new(Pages::with_weighter(CACHE_BYTES as usize >> 10, CACHE_BYTES, BySize)),
+            objects: quick_cache::sync::Cache::new(OBJECTS_MAX),
             families: Mutex::default(),
             next_handle: AtomicU64::new(0),
         }
@@ -92,7 +96,7 @@ impl Cache {
         families.retain(|_, family| family.strong_count() > 0);
         let family = Arc::new(Family {
             pages: self.pages.clone(),
-            commits: Arc::default(),
+            holds: Arc::default(),
             state: Mutex::new(FamilyState {
                 handles: BTreeMap::new(),
                 changes: [0; STRIPES],
@@ -113,10 +117,10 @@ impl Cache {
         family.is_some_and(|family| family.state.lock().handles.values().any(|writable| *writable))
     }
 
-    pub(crate) async fn pause(&self, family: u128) -> Pause {
+    pub(crate) async fn pause(&self, family: u128, pages: &[u64]) -> Pause {
         let family = self.family(family);
-        let _commits = family.commits.clone().write_owned().await;
-        Pause { family, _commits }
+        let _hold = family.holds.edit(pages).await;
+        Pause { family, _hold }
     }
 }
 
@@ -132,13 +136,25 @@ impl Family {
     }
 }
 
-/// While it exists, this process commits no writes to the family.
+/// While it exists, this process commits no writes to some pages.
 pub(crate) struct Pause {
     family: Arc<Family>,
-    _commits: OwnedRwLockWriteGuard<()>,
+    _hold: Hold,
 }
 
 impl Pause {
+    /// Replaces the version `before` of a page with one that has the same data, so that the next write need not load it.
+    pub(crate) fn moved(&self, page: u64, before: u64, after: &PageVersion) {
+        let mut state = self.family.state.lock();
+        state.changes[stripe(page)] += 1;
+        for handle in state.handles.keys() {
+            let cached = self.family.pages.peek(&(*handle, page)).flatten();
+            if cached.is_some_and(|cached| (cached.layer, cached.version) == (after.layer, before)) {
+                self.family.pages.insert((*handle, page), Some(after.clone()));
+            }
+        }
+    }
+
     /// Call it after changing versions of these pages.
     pub(crate) fn forget(&self, pages: impl IntoIterator<Item = u64>) {
         self.family.forget(pages);
@@ -148,7 +164,7 @@ impl Pause {
 /// One open disk's part of the cache.
 pub(crate) struct CacheHandle {
     family: Arc<Family>,
-    id: u64,
+    pub(crate) id: u64,
 }
 
 /// Taken before a page is loaded.
@@ -183,9 +199,8 @@ impl CacheHandle {
         self.family.forget(pages);
     }
 
-    /// Waits while the family is paused.
-    pub(crate) async fn commit_permit(&self) -> RwLockReadGuard<'_, ()> {
-        self.family.commits.read().await
+    pub(crate) fn holds(&self) -> &Arc<Holds> {
+        &self.family.holds
     }
 }
 

@@ -14,7 +14,7 @@ use crate::{DiskError, DiskId, Disks, names};
 const SCAN: usize = 1024;
 
 /// Ascending ranges of blocks, and the block at which the search goes on.
-pub type Changes = (Vec<Range<u64>>, u64);
+pub(crate) type Changes = (Vec<Range<u64>>, u64);
 
 pub(crate) async fn between(maps: [&Map; 2], from: u64) -> Result<Changes, DiskError> {
     let (pool, family) = (&maps[0].pool, maps[0].id.family);

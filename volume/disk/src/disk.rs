@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ledger::{ATTEMPTS_MAX, Contended};
 use parking_lot::Mutex;
 use store::PolicyId;
 
@@ -23,8 +24,9 @@ pub struct Disk(Arc<OpenDisk>);
 
 pub(crate) struct OpenDisk {
     pub(crate) map: Map,
-    pub(crate) base: Option<Map>,
-    pub(crate) policy: PolicyId,
+    pub(crate) base: Mutex<Option<Arc<Map>>>,
+    /// As of a version of the disk's record.
+    pub(crate) policy: Mutex<(u64, PolicyId)>,
     pub(crate) queue: Mutex<Queue>,
 }
 
@@ -38,8 +40,9 @@ pub struct Extent {
 }
 
 impl Disk {
-    pub(crate) fn new(map: Map, base: Option<Map>, policy: PolicyId) -> Self {
-        let queue = Mutex::default();
+    pub(crate) fn new(map: Map, base: Option<Arc<Map>>, policy: PolicyId) -> Self {
+        let (base, queue) = (Mutex::new(base), Mutex::default());
+        let policy = Mutex::new((map.record().version, policy));
         Self(Arc::new(OpenDisk {
             map,
             base,
@@ -105,9 +108,9 @@ impl Disk {
         let output = Mutex::new(vec![0; blocks.len() * crate::BLOCK]);
         let all = (0..blocks.len()).collect();
         let unwritten = read(&self.0.map, blocks, all, &output).await?;
-        if let Some(base) = &self.0.base {
-            read(base, blocks, unwritten, &output).await?;
-        }
+        let (unwritten, buffer) = (&unwritten, &output);
+        self.with_base(|base| async move { read(&base, blocks, unwritten.clone(), buffer).await })
+            .await?;
         Ok(output.into_inner().into())
     }
 
@@ -150,11 +153,14 @@ impl Disk {
     }
 
     async fn extents_of(&self, mut blocks: Range<u64>) -> Result<Vec<Extent>, DiskError> {
-        let OpenDisk { map, base, .. } = &*self.0;
+        let (map, start) = (&self.0.map, blocks.start);
         if blocks.end - blocks.start > EXTENT_BLOCKS_MAX {
             let mut hole_end = blocks.end.min(map.next_written(blocks.start).await?);
-            if let Some(base) = base {
-                hole_end = hole_end.min(base.next_written(blocks.start).await?);
+            if let Some(written) = self
+                .with_base(|base| async move { base.next_written(start).await })
+                .await?
+            {
+                hole_end = hole_end.min(written);
             }
             if hole_end > blocks.start {
                 let length = (hole_end - blocks.start) * BLOCK_BYTES;
@@ -162,10 +168,9 @@ impl Disk {
             }
             blocks.end = blocks.start + EXTENT_BLOCKS_MAX;
         }
-        let blocks = Vec::from_iter(blocks);
-        let mut slots = map.slots(&blocks).await?;
-        if let Some(base) = base {
-            let below = base.slots(&blocks).await?;
+        let blocks = &Vec::from_iter(blocks);
+        let mut slots = map.slots(blocks).await?;
+        if let Some(below) = self.with_base(|base| async move { base.slots(blocks).await }).await? {
             for (slot, below) in slots.iter_mut().zip(below) {
                 if *slot == Slot::Unwritten {
                     *slot = below;
@@ -177,6 +182,25 @@ impl Disk {
             data: run[0].is_data(),
         });
         Ok(extents.collect())
+    }
+
+    /// `None` without a base. A change of the storage policy replaces the base with a copy, and the handle follows.
+    async fn with_base<T, F>(&self, read: impl Fn(Arc<Map>) -> F) -> Result<Option<T>, DiskError>
+    where
+        F: Future<Output = Result<T, DiskError>>,
+    {
+        for _ in 0..ATTEMPTS_MAX {
+            let Some(base) = self.0.base.lock().clone() else {
+                return Ok(None);
+            };
+            match read(base.clone()).await {
+                Err(DiskError::Fenced) => {}
+                result => return result.map(Some),
+            }
+            let copy = Box::pin(self.0.map.open_base(base.id)).await?;
+            *self.0.base.lock() = Some(copy);
+        }
+        Err(Contended.into())
     }
 
     fn check_writable(&self) -> Result<(), DiskError> {

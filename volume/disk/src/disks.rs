@@ -1,5 +1,5 @@
 //! Creating, opening, snapshotting, cloning and extending disks. Each takes a constant number of queries and commits, and
-//! is safe to repeat.
+//! is safe to repeat. Every creation checks for a tombstone, so one that comes after the deletion fails.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,9 +8,9 @@ use clock::{Rng, WallClock};
 use ledger::{LeaseWatch, Stored, retry};
 use parking_lot::Mutex;
 use store::RecordCondition::{Absent, Any, Version};
-use store::{PolicyId, Record, RecordChange, RequestContext, RequestId, Store};
+use store::{PolicyId, Record, RecordChange, RecordCondition, RequestContext, RequestId, Store};
 
-use crate::cache::{Cache, Pause};
+use crate::cache::Cache;
 use crate::map::Map;
 use crate::pool::{Commit, Pool};
 use crate::records::{DiskRecord, FamilyRecord, Layer, WorkRecord, check, decode, encode, put, stored};
@@ -57,6 +57,8 @@ pub struct DiskInfo {
 struct State {
     disk: Stored<DiskRecord>,
     family: FamilyRecord,
+    /// While this holds for the record of its move, `family` is current.
+    not_moved: RecordCondition,
     used_blocks: u64,
     family_blocks: u64,
 }
@@ -83,13 +85,19 @@ impl Disks {
             Absent,
             encode(&FamilyRecord { policy, base: None }),
         );
-        // A conflict means that it exists.
-        commit(&self.pool(id.family).await?, vec![family, disk]).await.map(drop)
+        let pool = self.pool(id.family).await?;
+        // Any other conflict means that it exists.
+        if commit(&pool, vec![family, disk, check_not_deleted(id)]).await? == Commit::Conflict
+            && let [Some(_)] = pool.get([names::tombstone(id)]).await?
+        {
+            return Err(DiskError::NotFound);
+        }
+        Ok(())
     }
 
     /// Creates a disk that starts with the current contents of `base` and shares its data, although it has its own shard
     /// and policy. `base` may be deleted afterwards. After an error, repeat the call or delete `id`. If `base` was deleted
-    /// meanwhile, the next call may name another with the same contents.
+    /// meanwhile, the next call may name another with the same contents. [`DiskError::NotFound`] is always about `base`.
     pub async fn create_on_base(&self, id: DiskId, size: u64, policy: PolicyId, base: DiskId) -> Result<(), DiskError> {
         let disk = first_disk(id, size)?;
         let (pool, name) = (self.pool(id.family).await?, names::family(id.family));
@@ -100,13 +108,20 @@ impl Disks {
             base: Some(snapshot),
         });
         retry(|| async {
-            let [found, None] = pool.get([name.clone(), names::disk(id)]).await? else {
-                return Ok(Some(()));
+            let found = match pool.get([name.clone(), names::disk(id), names::tombstone(id)]).await? {
+                [_, _, Some(_)] => return Err(DiskError::Invalid("the disk was deleted")),
+                [_, Some(_), _] => return Ok(Some(())),
+                [found, ..] => found,
             };
             let unchanged = found.as_ref().map_or(Absent, |found| Version(found.version));
-            let changes = match found {
+            let mut changes = match found {
                 Some(found) if found.value == family => {
-                    self.snapshot(base, snapshot).await?;
+                    match self.snapshot(base, snapshot).await {
+                        Err(DiskError::NotFound) if pool.get([names::tombstone(id)]).await? != [None] => {
+                            return Ok(None);
+                        }
+                        taken => taken?,
+                    }
                     vec![put(name.clone(), unchanged, found.value), disk.clone()]
                 }
                 Some(found) if self.has_base(&found).await? => {
@@ -122,6 +137,7 @@ impl Disks {
                     vec![put(name.clone(), unchanged, family.clone())]
                 }
             };
+            changes.push(check_not_deleted(id));
             let _ = commit(&pool, changes).await?;
             Ok(None)
         })
@@ -154,8 +170,10 @@ impl Disks {
         }
         let pool = self.pool(id.family).await?;
         retry(|| async {
-            if let [Some(_)] = pool.get([names::disk(id)]).await? {
-                return Ok(Some(()));
+            match pool.get([names::disk(id), names::tombstone(id)]).await? {
+                [_, Some(_)] => return Err(DiskError::NotFound),
+                [Some(_), _] => return Ok(Some(())),
+                [None, None] => {}
             }
             let mut changes = plan_copy(source, state(&pool, source).await?, id, clone_size)?;
             if clone_size.is_some() {
@@ -214,13 +232,7 @@ impl Disks {
         let map = Map::new(pool, id, state.disk);
         let mut base = None;
         if let Some(id) = state.family.base {
-            let pool = self.pool(id.family).await?;
-            let [record] = pool.get([names::disk(id)]).await?;
-            if record.is_none() {
-                map.refresh().await?;
-                return Err(DiskError::Damaged("its base image does not exist".into()));
-            }
-            base = Some(Map::new(pool, id, stored(record)?));
+            base = Some(map.open_base(id).await?);
         }
         Ok(Disk::new(map, base, state.family.policy))
     }
@@ -270,11 +282,6 @@ impl Disks {
     pub(crate) fn is_open(&self, family: u128) -> bool {
         self.cache.is_open(family)
     }
-
-    /// Waits for this process's batches to the family, and holds back new ones.
-    pub(crate) async fn pause(&self, family: u128) -> Pause {
-        self.cache.pause(family).await
-    }
 }
 
 pub(crate) fn pool_name(family: u128) -> String {
@@ -289,6 +296,10 @@ fn check_size(size: u64, source_size: u64) -> Result<(), DiskError> {
         return Err(DiskError::Invalid("the disk must not be smaller than its source"));
     }
     Ok(())
+}
+
+fn check_not_deleted(id: DiskId) -> RecordChange {
+    check(names::tombstone(id), Absent)
 }
 
 fn first_disk(id: DiskId, size: u64) -> Result<RecordChange, DiskError> {
@@ -339,6 +350,9 @@ fn plan_copy(
     Ok(vec![
         freeze,
         put(names::disk(id), Absent, encode(&copy)),
+        check_not_deleted(id),
+        // A condition on the family's own version would make the clones of one snapshot conflict.
+        check(names::policy_move(id.family), state.not_moved),
         put(names::family(id.family), Any, encode(&state.family)),
     ])
 }
@@ -347,16 +361,18 @@ async fn state(pool: &Pool, id: DiskId) -> Result<State, DiskError> {
     let wanted = [
         names::disk(id),
         names::family(id.family),
+        names::policy_move(id.family),
         names::mapped(id),
         names::unmapped(id),
         names::stored(id.family),
     ];
-    let [disk, family, counters @ ..] = pool.get(wanted).await?;
+    let [disk, family, moved, counters @ ..] = pool.get(wanted).await?;
     let [mapped, unmapped, family_blocks] = counters.map(|counter| counter.as_ref().map_or(0, Record::count));
     let disk = stored::<DiskRecord>(disk)?;
     Ok(State {
         used_blocks: (disk.row.inherited_blocks + mapped).saturating_sub(unmapped),
         family: stored(family)?.row,
+        not_moved: moved.map_or(Absent, |record| Version(record.version)),
         disk,
         family_blocks,
     })

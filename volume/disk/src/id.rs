@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Identifies a disk or snapshot. Callers choose it, so they can record it before the disk exists. It must not be used
+/// Identifies a disk or snapshot. Callers choose it, so they can record it before the disk exists. It cannot be used
 /// again after a deletion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]

@@ -9,6 +9,7 @@ mod changes;
 mod disk;
 mod disks;
 mod error;
+mod holds;
 mod id;
 mod maintenance;
 mod map;
@@ -30,6 +31,7 @@ pub use crate::disks::{DiskInfo, Disks};
 pub use crate::error::DiskError;
 pub use crate::id::DiskId;
 pub use crate::maintenance::damage::Damage;
+pub use crate::maintenance::policy::{MoveStatus, PolicyChange};
 
 /// The unit of offsets, lengths and sizes. A write of one block is atomic.
 pub const BLOCK_BYTES: u64 = 4096;

@@ -14,7 +14,7 @@ use store::Record;
 use crate::cache::{CacheHandle, PageVersion, Resolved, contents};
 use crate::page::{PAGE_BLOCKS, Slot};
 use crate::pool::Pool;
-use crate::records::{DiskRecord, Layer, malformed, stored};
+use crate::records::{DiskRecord, FamilyRecord, Layer, malformed, stored};
 use crate::{DiskError, DiskId, names};
 
 const LOOKUPS_IN_FLIGHT: usize = 16;
@@ -75,6 +75,25 @@ impl Map {
 
     pub(crate) async fn refresh(&self) -> Result<(), DiskError> {
         self.get_checked(Vec::new()).await.map(drop)
+    }
+
+    pub(crate) async fn family(&self) -> Result<FamilyRecord, DiskError> {
+        let mut records = self.get_checked(vec![names::family(self.id.family)]).await?;
+        Ok(stored(records.pop().flatten())?.row)
+    }
+
+    /// Opens the family's base: `known`, or the copy that has replaced it.
+    pub(crate) async fn open_base(&self, known: DiskId) -> Result<Arc<Self>, DiskError> {
+        let attempt = |id: DiskId| async move {
+            let pool = self.pool.disks.pool(id.family).await?;
+            if let [record @ Some(_)] = pool.get([names::disk(id)]).await? {
+                return Ok(Break(Arc::new(Self::new(pool, id, stored(record)?))));
+            }
+            let copy = self.family().await?.base.filter(|base| *base != id);
+            copy.map(Continue)
+                .ok_or_else(|| DiskError::Damaged("its base image does not exist".into()))
+        };
+        retry_from(known, || Contended.into(), attempt).await
     }
 
     /// Reads records and then the disk's own, so that the missing pages of a deleted disk are never taken for zeros.

@@ -18,7 +18,12 @@
 //! e family object             empty: the object is repacked once the family is idle
 //! x family disk               DiskRecord: the disk is deleted, and its pages are not yet queued
 //! m family                    WorkRecord: the lease of the process that maintains the family
+//! g family page               empty: the page is defragmented once the family is idle
+//! t family disk               the time of its deletion in milliseconds: the disk must not be created
+//! y family                    MoveRecord: the last change of the family's storage policy
 //! ```
+//!
+//! Release 0.3 never reads the last three.
 //!
 //! A pool also has a [fence](store::Store::timeline_fence), which belongs to no family.
 //!
@@ -43,6 +48,9 @@ pub(crate) const REVIEW: u8 = b'r';
 pub(crate) const DEFERRED: u8 = b'e';
 pub(crate) const DELETED: u8 = b'x';
 pub(crate) const LEASE: u8 = b'm';
+pub(crate) const FRAGMENTED: u8 = b'g';
+pub(crate) const TOMBSTONE: u8 = b't';
+pub(crate) const POLICY_MOVE: u8 = b'y';
 
 /// The length of kind and family.
 pub(crate) const PREFIX_BYTES: usize = 17;
@@ -129,6 +137,14 @@ pub(crate) fn marker(kind: u8, family: u128, number: u64) -> Vec<u8> {
 
 pub(crate) fn deleted(disk: DiskId) -> Vec<u8> {
     name(DELETED, disk.family, &[&disk.id.to_be_bytes()])
+}
+
+pub(crate) fn tombstone(disk: DiskId) -> Vec<u8> {
+    name(TOMBSTONE, disk.family, &[&disk.id.to_be_bytes()])
+}
+
+pub(crate) fn policy_move(family: u128) -> Vec<u8> {
+    prefix(POLICY_MOVE, family)
 }
 
 pub(crate) fn lease(family: u128) -> Vec<u8> {

@@ -82,6 +82,19 @@ impl Page {
         Ok(Self { slots })
     }
 
+    /// How many objects a read of the whole page opens.
+    pub(crate) fn objects(&self) -> usize {
+        let mut objects = Vec::with_capacity(self.slots.len());
+        for slot in &self.slots {
+            if let Slot::Data { object, .. } = slot {
+                objects.push(*object);
+            }
+        }
+        objects.sort_unstable();
+        objects.dedup();
+        objects.len()
+    }
+
     /// Prepares a copy for another layer: its source refers to the same blocks.
     pub(crate) fn share(&mut self) {
         for slot in &mut self.slots {

@@ -5,11 +5,13 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use crate::DiskError;
+use crate::holds::Hold;
 use crate::page::PAGE_BLOCKS;
 
 const WORKERS_MAX: usize = 4;
@@ -19,8 +21,8 @@ const PARALLEL_BLOCKS_MIN: u64 = 128;
 const BATCH_BLOCKS_MAX: u64 = 1024;
 const BATCH_PAGES_MAX: usize = 256;
 
-// Each block can change two records of the object that it replaces, and each page five records.
-const _: () = assert!(2 * BATCH_BLOCKS_MAX as usize + 5 * BATCH_PAGES_MAX + 16 <= store::RECORD_CHANGES_MAX);
+// Each block can change two records of the object that it replaces, and each page six records.
+const _: () = assert!(2 * BATCH_BLOCKS_MAX as usize + 6 * BATCH_PAGES_MAX + 16 <= store::RECORD_CHANGES_MAX);
 
 /// The part of a request that lies in one page.
 pub(crate) struct Write {
@@ -28,6 +30,7 @@ pub(crate) struct Write {
     /// `None` writes zeros.
     pub(crate) data: Option<Bytes>,
     pub(crate) done: oneshot::Sender<Result<(), DiskError>>,
+    pub(crate) _hold: Arc<Hold>,
 }
 
 impl Write {

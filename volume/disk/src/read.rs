@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures::{StreamExt, TryStreamExt};
 use ledger::{ATTEMPTS_MAX, Contended};
 use parking_lot::Mutex;
-use store::ObjectReader;
+use store::{BodyPlace, ObjectReader};
 
 use crate::map::{Map, pages_with};
 use crate::page::Slot;
@@ -76,7 +76,23 @@ pub(crate) async fn read(
 }
 
 async fn read_object(map: &Map, object: u64, wanted: &[Wanted], output: &Mutex<Vec<u8>>) -> Result<(), DiskError> {
+    let (opened, key) = (&map.pool.disks.cache.objects, (map.cache.id, object));
+    // An object never changes, so a cached one can only have been deleted. Then the shard has to say so.
+    if let Some(reader) = opened.get(&key) {
+        if read_runs(&reader, wanted, output).await.is_ok() {
+            return Ok(());
+        }
+        opened.remove(&key);
+    }
     let reader = map.pool.open_object(&names::object_key(map.id.family, object)).await?;
+    // An inline object would keep a whole response in memory.
+    if reader.head.object.body != BodyPlace::Inline {
+        opened.insert(key, Box::new(reader.clone()));
+    }
+    read_runs(&reader, wanted, output).await
+}
+
+async fn read_runs(reader: &ObjectReader, wanted: &[Wanted], output: &Mutex<Vec<u8>>) -> Result<(), DiskError> {
     let runs: Vec<_> = wanted.chunk_by(|a, b| b.index - a.index <= GAP_BLOCKS_MAX).collect();
     for run in runs {
         read_run(reader.clone(), run, output).await?;

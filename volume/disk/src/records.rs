@@ -59,6 +59,38 @@ pub(crate) struct WorkRecord {
     pub(crate) at_ms: u64,
 }
 
+/// Rewritten whenever the family's policy or base changes, and kept until the family is removed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct MoveRecord {
+    pub(crate) step: MoveStep,
+    /// Disks of other families that the next step deletes.
+    pub(crate) discarded: Vec<DiskId>,
+    /// Some blocks could not be moved.
+    pub(crate) incomplete: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum MoveStep {
+    Objects { after: Option<u64> },
+    CheckBase,
+    CopyBase(BaseCopy),
+    Ended,
+}
+
+impl Default for MoveStep {
+    fn default() -> Self {
+        Self::Objects { after: None }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BaseCopy {
+    pub(crate) disk: DiskId,
+    /// A restore of the disk's shard may lose what was copied.
+    pub(crate) timeline: u64,
+    pub(crate) next_block: u64,
+}
+
 /// [`DiskError::NotFound`] if there is no record.
 pub(crate) fn stored<T: DeserializeOwned>(record: Option<Record>) -> Result<Stored<T>, DiskError> {
     let Record { version, value } = record.ok_or(DiskError::NotFound)?;

@@ -162,7 +162,7 @@ async fn a_commit_of_unknown_outcome_closes_the_handle() {
 async fn a_cancelled_write_does_not_overtake_the_next() {
     let f = Fixture::new().await;
     f.set_health(Health::Slow(Duration::from_millis(100)));
-    let slow = tokio::time::timeout(Duration::from_millis(10), write(&f.disk, 0, &[1, 1]));
+    let slow = tokio::time::timeout(Duration::from_millis(10), write(&f.disk, 0, &[1; 8]));
     assert!(slow.await.is_err());
     write(&f.disk, 0, &[2]).await.unwrap();
     assert_eq!(read(&f.disk, 0, 2).await, [2, 1]);
@@ -172,10 +172,10 @@ async fn a_cancelled_write_does_not_overtake_the_next() {
 async fn a_full_or_unreachable_cluster_is_no_damage() {
     let f = Fixture::new().await;
     f.set_health(Health::Full);
-    let error = write(&f.disk, 0, &[1, 1]).await.unwrap_err();
+    let error = write(&f.disk, 0, &[1; 8]).await.unwrap_err();
     assert!(matches!(error, DiskError::Unavailable(_)) && error.is_full(), "{error}");
     f.set_health(Health::Good);
-    write(&f.disk, 0, &[1, 1]).await.unwrap();
+    write(&f.disk, 0, &[1; 8]).await.unwrap();
     f.set_health(Health::Down);
     assert!(matches!(
         f.disk.read(0, BLOCK_BYTES).await,

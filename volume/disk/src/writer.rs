@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ledger::retry;
+use store::PolicyId;
 use tokio::sync::oneshot;
 
 use crate::batch::{Batch, Plan};
@@ -25,6 +26,8 @@ impl OpenDisk {
         ranges: &[Range<u64>],
         mut data: Option<Bytes>,
     ) -> Result<(), DiskError> {
+        let pages = Vec::from_iter(ranges.iter().flat_map(pages_of));
+        let hold = Arc::new(self.map.cache.holds().write(&pages).await);
         let (mut writes, mut outcomes) = (Vec::new(), Vec::new());
         for range in ranges.iter().filter(|range| !range.is_empty()) {
             for page in pages_of(range) {
@@ -32,10 +35,16 @@ impl OpenDisk {
                 let length = (blocks.end - blocks.start) as usize * BLOCK;
                 let data = data.as_mut().map(|data| data.split_to(length));
                 let (done, outcome) = oneshot::channel();
-                writes.push(Write { blocks, data, done });
+                writes.push(Write {
+                    blocks,
+                    data,
+                    done,
+                    _hold: hold.clone(),
+                });
                 outcomes.push(outcome);
             }
         }
+        drop(hold);
         if self.queue.lock().push(writes) {
             self.start_worker();
         }
@@ -53,7 +62,6 @@ impl OpenDisk {
 
     async fn work(self: Arc<Self>) {
         loop {
-            let _permit = self.map.cache.commit_permit().await;
             let Some(writes) = self.queue.lock().take() else {
                 return;
             };
@@ -71,9 +79,19 @@ impl OpenDisk {
         }
     }
 
+    /// The policy for a commit that is conditional on this version of the disk's record.
+    async fn policy_at(&self, version: u64) -> Result<PolicyId, DiskError> {
+        let (known, mut policy) = *self.policy.lock();
+        if known != version {
+            policy = self.map.family().await?.policy;
+            *self.policy.lock() = (version, policy);
+        }
+        Ok(policy)
+    }
+
     async fn commit(&self, batch: Batch) -> Result<(), DiskError> {
         let (map, pool) = (&self.map, &self.map.pool);
-        let zero = if self.base.is_some() {
+        let zero = if self.base.lock().is_some() {
             Slot::Zero
         } else {
             Slot::Unwritten
@@ -87,9 +105,10 @@ impl OpenDisk {
             let outcome = if batch.body.is_empty() {
                 pool.commit(changes, None).await?
             } else {
+                let policy = self.policy_at(record.version).await?;
                 let key = names::object_key(map.id.family, object);
                 let outcome = pool
-                    .commit_object(self.policy, key, batch.body.clone(), changes, false)
+                    .commit_object(policy, key, batch.body.clone(), changes, false)
                     .await?;
                 metrics::counter!("halo_volume_batch_bytes_total").increment(batch.body.len() as u64);
                 outcome

@@ -71,10 +71,16 @@ pub(super) async fn dispatch(call: &Call) -> Reply {
             accepted()
         }
         "os-retype" => {
-            // Either policy is met: a volume that would have to move is refused.
             let given = fields::object(&call.body, action, &["new_type", "migration_policy"])?;
             let name = given.read_required("new_type", fields::text)?;
-            service.retype(volume.id, &name, call.caller()?.is_admin()).await?;
+            let may_move = match given.read_nonnull("migration_policy", fields::text)?.as_deref() {
+                None | Some("never") => false,
+                Some("on-demand") => true,
+                Some(_) => return Err(Refusal::invalid("migration_policy", "it must be never or on-demand")),
+            };
+            service
+                .retype(volume.id, &name, may_move, call.caller()?.is_admin())
+                .await?;
             accepted()
         }
         "revert" => Err(Refusal::BadRequest(

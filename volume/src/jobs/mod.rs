@@ -6,6 +6,7 @@
 mod steps;
 
 use std::collections::BTreeSet;
+use std::mem::discriminant;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,9 +28,9 @@ use crate::{Backup, Snapshot, Volume, Volumes, names};
 const POLL: Duration = Duration::from_secs(2);
 const RENEWAL: Duration = Duration::from_secs(4);
 const LEASE: Duration = Duration::from_secs(12);
-/// Jobs that one process runs in the background at once. Backups take long, so they have as many of their own.
+/// Jobs of each kind that one process runs in the background at once.
 const RUNNING_MAX: usize = 64;
-/// Jobs that one process watches. Others wait in their records.
+/// Jobs of each kind that one process watches. Others wait in their records.
 const WATCHED_MAX: usize = 4096;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,8 +59,11 @@ impl Job {
 #[derive(Default)]
 pub(crate) struct JobQueue {
     waiting: Mutex<BTreeSet<Job>>,
+    running: Mutex<BTreeSet<Job>>,
     added: Notify,
 }
+
+fn has_room(running: &BTreeSet<Job>, job: Job) -> bool { running.iter().filter(|other| discriminant(*other) == discriminant(&job)).count() < RUNNING_MAX }
 
 impl JobQueue {
     /// Runs a job in the background.
@@ -76,18 +80,12 @@ impl JobQueue {
         timeout(most, self.added.notified()).await.unwrap_or_default();
     }
 
-    fn take(&self, running: &BTreeSet<Job>) -> Option<Job> {
-        let mut waiting = self.waiting.lock();
-        let backups = running.range(Job::Backup(Uuid::nil())..).count();
-        let has_room = |job: &&Job| {
-            RUNNING_MAX
-                > if let Job::Backup(_) = job {
-                    backups
-                } else {
-                    running.len() - backups
-                }
-        };
-        let job = *waiting.difference(running).find(has_room)?;
+    /// A job for which there is no room is left to its lease. If it waited here, another process would run it too.
+    fn take(&self) -> Option<Job> {
+        let (mut waiting, mut running) = (self.waiting.lock(), self.running.lock());
+        waiting.retain(|job| running.contains(job) || has_room(&running, *job));
+        let job = *waiting.difference(&running).next()?;
+        running.insert(job);
         waiting.take(&job)
     }
 }
@@ -132,17 +130,18 @@ impl Volumes {
 
     pub(crate) async fn run_jobs(self: Arc<Self>) {
         let dispatch = async {
-            let (mut running, mut tasks) = (BTreeSet::new(), FuturesUnordered::new());
+            // A panic of the previous call has aborted its jobs.
+self.jobs.running.lock().clear();
+let mut tasks = FuturesUnordered::new();
             loop {
-                while let Some(job) = self.jobs.take(&running) {
-                    running.insert(job);
+                while let Some(job) = self.jobs.take() {
                     // After a panic the job's lease expires, and a process takes it over.
                     let task = tasks::attempt("volume job".into(), self.clone().run_with_lease(job));
                     let task = AbortOnDropHandle::new(tokio::spawn(task));
                     tasks.push(async move { (job, task.await) });
                 }
                 tokio::select! {
-                    Some((job, _)) = tasks.next() => { running.remove(&job); }
+                    Some((job, _)) = tasks.next() => { self.jobs.running.lock().remove(&job); }
                     () = self.jobs.added.notified() => {}
                 }
             }
@@ -189,7 +188,8 @@ impl Volumes {
 
     async fn take_over_expired(&self, leases: &mut LeaseWatch<Job>) -> Result<(), Refusal> {
         for (job, version) in leases.expired(self.recorded_jobs().await?, Instant::now()) {
-            if self.take_lease(job, version).await {
+            let has_room = has_room(&self.jobs.running.lock(), job);
+if has_room && self.take_lease(job, version).await {
                 self.jobs.start(job);
             }
         }
@@ -198,7 +198,9 @@ impl Volumes {
 
     /// Each job with the version of its record.
     async fn recorded_jobs(&self) -> Result<BTreeSet<(Job, u64)>, Refusal> {
-        let records = self.ledger.all(names::JOBS, WATCHED_MAX).await?;
+        let mut records = self.ledger.all(names::JOBS, WATCHED_MAX).await?;
+// Backups sort first, and must not hide the others.
+if records.len() >= WATCHED_MAX { for kind in [Snapshot::KIND, Volume::KIND] { records.extend(self.ledger.all(&[names::JOBS, &names::rows(kind)].concat(), WATCHED_MAX).await?); } }
         let jobs = records.iter().filter_map(|(name, record)| {
             let id = ledger::decode(&record.value).ok()?;
             let job = [Job::Volume(id), Job::Snapshot(id), Job::Backup(id)]

@@ -105,6 +105,9 @@ impl Volumes {
                 self.release_bases(id).await?;
                 return self.remove(&stored, volume.disk).await;
             }
+            State::Retyping {
+                volume_type, policy, ..
+            } => return Box::pin(self.advance_retype(volume, volume_type, policy)).await,
             State::Creating => self.create_disk(volume).await,
             State::Extending { size_gib } => self.disks.extend(volume.disk, size_gib * GIB).await.map_err(Into::into),
             State::Uploading { image } => self
@@ -201,7 +204,8 @@ impl Volumes {
         outcome
     }
 
-    /// A step may create a disk after another process has deleted it. `current` is the row's disk and state after the step.
+    /// A step may create a disk after release 0.3, which leaves no tombstone, has deleted it.
+    /// `current` is the row's disk and state after the step.
     async fn undo_late_creation(
         &self,
         disk: DiskId,

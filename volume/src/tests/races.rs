@@ -220,3 +220,73 @@ async fn growth_is_reported_until_the_latest_size_is_acknowledged() {
     }
     assert_eq!(service.resized().await.unwrap(), []);
 }
+
+const RETYPE: &str =
+    r#"owner POST /volumes/$v/action {"os-retype": {"new_type": "pair", "migration_policy": "on-demand"}}"#;
+
+async fn add_type(world: &World) -> store::PolicyId {
+    let policy = world
+        .cluster
+        .data
+        .add_policy("two", store::PolicyKind::Replicated { copies: 2 });
+    let script =
+        r#"200 admin POST /types {"volume_type": {"name": "pair", "extra_specs": {"storage_policy": "two"}}} -> $t"#;
+    world.run(script).await;
+    policy
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_changes_hosts_and_is_deleted_while_it_moves_to_another_policy() {
+    let (world, id) = world_with_volume().await;
+    let (service, policy) = (&world.service, add_type(&world).await);
+    let script = r#"
+        202 owner POST /snapshots {"snapshot": {"volume_id": "$v"}} -> $s
+        400 owner POST /volumes/$v/action {"os-retype": {"new_type": "pair"}} -> must be on-demand
+        202 RETYPE
+        400 owner POST /volumes {"volume": {"snapshot_id": "$s"}} -> retyping
+        400 admin DELETE /types/$t"#;
+    world.run(&script.replace("RETYPE", RETYPE)).await;
+    service.settle().await.unwrap();
+    service.reserve(id, NEW, SERVER, None).await.unwrap();
+    service.connect(id, NEW, "first", 1).await.unwrap();
+    service.connect(id, NEW, "second", 2).await.unwrap();
+    service.release(id, NEW).await.unwrap();
+    world.run("200 owner GET /volumes/$v -> retyping -> __DEFAULT__").await;
+    service.disks.settle().await.unwrap();
+    service.settle().await.unwrap();
+    world.run("200 owner GET /volumes/$v -> available -> pair").await;
+    assert_eq!(
+        service.disks.info(world.volume("$v").await.disk).await.unwrap().policy,
+        policy
+    );
+    let back = RETYPE.replace("pair", "__DEFAULT__");
+    world
+        .run(&format!(
+            "202 {back}\n202 {RETYPE}\n202 owner DELETE /volumes/$v?cascade=1"
+        ))
+        .await;
+    world.assert_no_records().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_keeps_its_policy_even_if_its_disk_is_created_after_a_retype_began() {
+    let (world, id) = world_with_volume().await;
+    let (service, policy) = (&world.service, add_type(&world).await);
+    run_until(&world, 1, service.create_volume(&prepare_clone(&world, id).await)).await;
+    world.run(&format!("202 {RETYPE}")).await;
+    let_another_process_take_over(&world).await;
+    world
+        .run(&format!(
+            "200 owner GET /messages/$v -> keeps its type\n400 {RETYPE} -> shares its data"
+        ))
+        .await;
+    assert_ne!(
+        service
+            .disks
+            .info(world.volume("$new").await.disk)
+            .await
+            .unwrap()
+            .policy,
+        policy
+    );
+}

@@ -4,27 +4,29 @@
 use std::ops::RangeInclusive;
 
 use ledger::retry;
-use store::RecordCondition::Any;
+use store::RecordCondition::{Absent, Any};
 
 use super::family::{LayerPages, rewrite};
 use super::pass::Pass;
 use super::{remove, remove_version, scan_all};
 use crate::disks::commit;
 use crate::pool::Commit;
-use crate::records::{DiskRecord, Layer, decode, mark, put, stored};
+use crate::records::{DiskRecord, Layer, check, decode, encode, mark, put, stored};
 use crate::{DiskError, DiskId, Disks, names};
 
 impl Disks {
     /// Deletes a disk or snapshot, if it exists, and fences its handles. Its snapshots and clones keep their data. The space is
-    /// freed by [`Self::maintain`].
+    /// freed by [`Self::maintain`]. The id cannot be created afterwards, even if it never was.
     pub async fn delete(&self, id: DiskId) -> Result<(), DiskError> {
         let pool = self.pool(id.family).await?;
         retry(|| async {
-            let [family @ Some(_), disk] = pool.get([names::family(id.family), names::disk(id)]).await? else {
-                return Ok(Some(()));
+            let [family, disk] = pool.get([names::family(id.family), names::disk(id)]).await?;
+            let mut changes = match family {
+                // An interrupted creation may have left a family without the disk.
+                Some(_) => vec![rewrite(id.family, &stored(family)?), self.queue_work(id.family)],
+                None => vec![check(names::family(id.family), Absent)],
             };
-            // An interrupted creation may have left a family without the disk.
-            let mut changes = vec![rewrite(id.family, &stored(family)?), self.queue_work(id.family)];
+            changes.push(put(names::tombstone(id), Any, encode(&self.clock.now_ms())));
             if let Some(disk) = disk {
                 changes.extend([
                     remove_version(names::disk(id), disk.version),

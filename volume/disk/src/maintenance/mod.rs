@@ -1,4 +1,5 @@
-//! Background work: freeing what deleted disks and overwritten blocks leave behind, and keeping chains short.
+//! Background work: freeing what deleted disks and overwritten blocks leave behind, keeping chains short and pages in order,
+//! and moving data to another storage policy.
 //!
 //! A commit that creates work also queues it, so the cost follows the changes and a crash loses nothing:
 //!
@@ -9,14 +10,17 @@
 //! No step changes the contents of a disk, and each is conditional on what it has read.
 
 pub(crate) mod damage;
+mod defragment;
 mod delete;
 mod family;
 mod flatten;
 mod objects;
 mod pace;
 mod pass;
+pub(crate) mod policy;
 mod prune;
 mod repack;
+mod sweep;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,12 +45,18 @@ const PASSES_MAX: usize = 3;
 const IDLE_MS: u64 = 8_000;
 /// After this long, other processes take over from the one that queued the work or holds the lease.
 pub(crate) const TAKEOVER: Duration = Duration::from_secs(20);
+/// A pass defragments, or moves data to another policy, for this long. Then other work has its turn.
+const COPY_TIME_MAX: Duration = Duration::from_secs(10);
 /// Records read, or markers changed, at once.
 const SCAN: usize = 1024;
 
 impl Disks {
     /// Runs the background work, and never returns. Every process that opens disks must run it.
     pub async fn maintain(self) {
+        tokio::join!(self.run_passes(), self.sweep_periodically());
+    }
+
+    async fn run_passes(&self) {
         let (mut running, mut passes) = (BTreeSet::new(), FuturesUnordered::new());
         let (mut waiting, mut early) = (Vec::new(), EarlyPasses::default());
         let poll = || async {
@@ -103,9 +113,12 @@ impl Disks {
         };
         pass.queue_pages_of_deleted().await?;
         let pruned = pass.prune().await?;
-        let reviewed = pass.review_objects(idle).await?;
+        let ordered = Box::pin(pass.defragment(idle)).await?;
+        // Packing tightly would copy blocks that are about to be defragmented.
+        let reviewed = Box::pin(pass.review_objects(idle && ordered == Progress::Done)).await?;
         let flattened = pass.flatten().await?;
-        let done = [pruned, reviewed, flattened] == [Progress::Done; 3];
+        let moved = Box::pin(pass.move_to_policy()).await?;
+        let done = [pruned, ordered, reviewed, flattened, moved] == [Progress::Done; 5];
         let freed = pass.freed().await?;
         pass.end(done, idle).await.map(|()| freed)
     }

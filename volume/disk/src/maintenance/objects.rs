@@ -21,11 +21,12 @@ use crate::{BLOCK_BYTES, DiskError, names};
 const BUSY_LIVE_PERCENT: u64 = 50;
 const IDLE_LIVE_PERCENT: u64 = 70;
 /// Smaller objects are merged: their records exceed 1 % of their size, and a single block lies on the metadata disks.
-pub(super) const OBJECT_BLOCKS_MIN: u64 = 8;
+const OBJECT_BLOCKS_MIN: u64 = 8;
 /// Small objects wait until they have this many blocks together, so that they are merged only once.
 const MERGE_BLOCKS_MIN: u64 = 32;
-/// The objects of one repacking are in memory: 16 MiB and one more object (MEM-1).
-const REPACK_BLOCKS: u64 = 4096;
+/// The live blocks of one repacking are in memory: 16 MiB and one more object (MEM-1). The more there are, the more of them
+/// share the rewrite of a page.
+pub(super) const REPACK_BLOCKS: u64 = 4096;
 /// Scans of a queue in one pass.
 const SCANS_MAX: usize = 32;
 /// An entry deletes one object, but concurrent ones share a sync.
@@ -34,7 +35,7 @@ const DELETES_IN_FLIGHT: usize = 64;
 pub(super) struct Object {
     pub(super) id: u64,
     pub(super) record: Stored<ObjectRecord>,
-    live: u64,
+    pub(super) live: u64,
 }
 
 enum Verdict {
@@ -50,7 +51,7 @@ impl Object {
     }
 
     /// Whether repacking it frees enough to pay even without other objects.
-    pub(super) fn is_sparse(&self) -> bool {
+    fn is_sparse(&self) -> bool {
         self.is_below(IDLE_LIVE_PERCENT)
     }
 
@@ -83,7 +84,8 @@ impl Pass {
         loop {
             let (ids, continues) = self.queue(REVIEW, after).await?;
             for object in self.review(&ids, idle).await? {
-                blocks += object.record.row.blocks;
+                // The pages of dead blocks are visited too.
+                blocks += object.live.max(object.record.row.blocks / 8);
                 group.push(object);
                 if blocks >= REPACK_BLOCKS {
                     if repacked.is_ok() {
@@ -160,12 +162,7 @@ impl Pass {
         }
         let ids: Vec<u64> = group.iter().map(|object| object.id).collect();
         for ids in ids.chunks(super::SCAN) {
-            let (dead, left): (Vec<_>, Vec<_>) = self
-                .objects(ids)
-                .await?
-                .into_iter()
-                .partition(|object| object.live == 0);
-            self.delete_objects(&dead).await?;
+            let left = self.delete_dead(ids).await?;
             let family = self.family.id;
             let reviewed = left
                 .iter()
@@ -174,6 +171,17 @@ impl Pass {
             self.commit(reviewed).await?;
         }
         Ok(())
+    }
+
+    /// Returns the objects that have live blocks.
+    pub(super) async fn delete_dead(&mut self, ids: &[u64]) -> Result<Vec<Object>, DiskError> {
+        let (dead, left): (Vec<_>, _) = self
+            .objects(ids)
+            .await?
+            .into_iter()
+            .partition(|object| object.live == 0);
+        self.delete_objects(&dead).await?;
+        Ok(left)
     }
 
     async fn objects(&self, ids: &[u64]) -> Result<Vec<Object>, DiskError> {

@@ -15,12 +15,14 @@ use super::family::Family;
 use super::pace::Freed;
 use super::versions::{Versions, preload, refresh};
 use super::{SCAN, TAKEOVER, last_number, remove, remove_version};
+use crate::batch::add_object;
+use crate::cache::{PageVersion, Pause};
 use crate::pool::{Commit, Pool};
-use crate::records::{WorkRecord, check, count, encode, mark, put};
+use crate::records::{ObjectRecord, WorkRecord, check, count, encode, mark, put};
 use crate::{DiskError, names};
 
-/// Writers wait while this many pages are edited.
-const EDIT_PAGES_MAX: usize = 128;
+/// Writes to the pages of an edit wait for one query and its commit.
+pub(super) const EDIT_PAGES_MAX: usize = 128;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Progress {
@@ -52,9 +54,10 @@ pub(super) struct Edit {
     /// How many of the pages it completes.
     pub(super) pages: usize,
     pub(super) changes: Vec<RecordChange>,
-    /// By object: the blocks that no version refers to afterwards.
+    /// By object: the blocks that no version refers to afterwards. Negative for the object that blocks move to.
     pub(super) freed: BTreeMap<u64, i64>,
-    pub(super) object: Option<(u64, Bytes)>,
+    /// Every version keeps its data.
+    pub(super) only_moves: bool,
 }
 
 impl Edit {
@@ -113,6 +116,7 @@ impl Pass {
                     self.pool.disks.delete(base).await?;
                 }
                 changes.push(remove_version(names::family(id), self.family.record.version));
+                changes.push(remove(names::policy_move(id)));
             }
             if self.try_commit(changes, None).await? != Commit::Conflict {
                 return Ok(());
@@ -132,6 +136,12 @@ impl Pass {
         })
     }
 
+    /// Whether no work was queued since the pass began.
+    pub(super) async fn is_undisturbed(&self) -> Result<bool, DiskError> {
+        let [work] = self.pool.get([names::work(self.family.id)]).await?;
+        Ok(work.is_some_and(|work| work.version == self.work))
+    }
+
     fn check_lease(&self) -> RecordChange {
         check(names::lease(self.family.id), Version(self.lease.version))
     }
@@ -142,7 +152,7 @@ impl Pass {
         Ok(())
     }
 
-    async fn renew_if_due(&mut self) -> Result<(), DiskError> {
+    pub(super) async fn renew_if_due(&mut self) -> Result<(), DiskError> {
         if self.lease.written.elapsed() > TAKEOVER / 4 {
             self.renew().await?;
         }
@@ -193,12 +203,21 @@ impl Pass {
         while !pages.is_empty() {
             self.renew_if_due().await?;
             let mut loaded = preload(&self.pool, &self.family, &pages[..width.min(pages.len())]).await?;
-            let pause = self.pool.disks.pause(self.family.id).await;
+            let pause = self
+                .pool
+                .disks
+                .cache
+                .pause(self.family.id, &pages[..loaded.len()])
+                .await;
             refresh(&self.pool, &self.family, &mut loaded).await?;
             let edit = plan(&self.family, loaded);
             let completed = edit.pages;
+            let moves = edit.only_moves.then(|| edit.changes.clone());
             let outcome = self.commit_edit(edit).await;
-            pause.forget(pages.iter().copied().take(completed + 1));
+            match (&outcome, moves) {
+                (Ok(Commit::Applied(version)), Some(moves)) => cache_moves(&pause, moves, *version),
+                _ => pause.forget(pages.iter().copied().take(completed + 1)),
+            }
             drop(pause);
             if outcome? != Commit::Conflict {
                 (pages, conflicts) = (&pages[completed..], 0);
@@ -226,13 +245,49 @@ impl Pass {
                 mark(names::changed(id, object)),
             ]);
         }
-        let Some((object, body)) = edit.object else {
-            return self.pool.commit(changes, None).await;
-        };
-        metrics::counter!("halo_volume_repacked_bytes_total").increment(body.len() as u64);
-        let (policy, key) = (self.family.record.row.policy, names::object_key(id, object));
-        self.pool
-            .commit_object(policy, key, body, changes, self.uses_reserve)
-            .await
+        self.pool.commit(changes, None).await
+    }
+
+    /// Stores an object that no page refers to yet, under the family's current policy.
+    pub(super) async fn store_object(&mut self, record: &ObjectRecord, body: Bytes) -> Result<u64, DiskError> {
+        self.renew_if_due().await?;
+        for _ in 0..ATTEMPTS_MAX {
+            let (id, object) = (self.family.id, self.pool.disks.rng.u64());
+            let mut changes = vec![self.check_lease(), self.family.check_unchanged()];
+            changes.extend(add_object(id, object, record));
+            metrics::counter!("halo_volume_repacked_bytes_total").increment(body.len() as u64);
+            let (policy, key) = (self.family.record.row.policy, names::object_key(id, object));
+            let commit = self
+                .pool
+                .commit_object(policy, key, body.clone(), changes, self.uses_reserve);
+            if commit.await? != Commit::Conflict {
+                return Ok(object);
+            }
+            self.renew().await?;
+            self.reload().await?;
+        }
+        Err(Contended.into())
+    }
+}
+
+fn cache_moves(pause: &Pause, moves: Vec<RecordChange>, version: u64) {
+    for change in moves {
+        if let RecordChange::Put {
+            name,
+            expect: Version(before),
+            value: encoded,
+        } = change
+            && let Some((page, layer)) = names::number_of(&name).zip(names::layer_of(&name))
+        {
+            pause.moved(
+                page,
+                before,
+                &PageVersion {
+                    layer,
+                    version,
+                    encoded,
+                },
+            );
+        }
     }
 }

@@ -1,8 +1,11 @@
-//! A seeded simulation of disks against arrays of blocks. Guests write, trim, read, snapshot, clone and delete through two
-//! processes, which crash, take disks from each other and both run maintenance, over a network that loses and delays messages.
+//! A seeded simulation of disks against arrays of blocks. Guests write, trim, read, snapshot, clone, back up, change policies
+//! and delete through two processes, which crash, take disks from each other and both run maintenance,
+//! over a network that loses and delays messages.
 //!
 //! `VOLUME_SEEDS=100..200 cargo test -p volume-disk simulation` runs other seeds.
 
+mod backups;
+mod moves;
 mod network;
 mod scenarios;
 mod world;
@@ -16,10 +19,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use store::{Planes, PolicyId, Store};
 
+use self::backups::Backup;
 use self::network::{LATE_MS_MAX, Network};
-use self::world::{World, bytes_of, tags_of};
+use self::world::{POLICIES, World, bytes_of, tags_of};
 use crate::page::PAGE_BLOCKS;
-use crate::{BLOCK_BYTES, Disk, DiskError, DiskId, Disks};
+use crate::records::mark;
+use crate::{BLOCK_BYTES, Disk, DiskError, DiskId, Disks, names};
 
 /// Guests use few blocks, on both sides of a page boundary, so that operations collide.
 const BLOCKS: usize = 24;
@@ -40,6 +45,7 @@ struct Modelled {
     handle: Option<Disk>,
     /// Replaced by a later opening.
     fenced: Option<Disk>,
+    backup: Option<Backup>,
 }
 
 struct Simulation {
@@ -156,6 +162,7 @@ impl Simulation {
             contents: vec![vec![0]; BLOCKS],
             handle: None,
             fenced: None,
+            backup: None,
         }
     }
 
@@ -173,10 +180,6 @@ impl Simulation {
             _ => disks.clone_disk(source.id, id, SIZE).await,
         })
         .await;
-        if on_base {
-            // A late snapshot must not arrive after this disk's deletion, which nothing would repeat.
-            tokio::time::sleep(Duration::from_millis(LATE_MS_MAX)).await;
-        }
         Modelled {
             id,
             snapshot,
@@ -184,7 +187,34 @@ impl Simulation {
             contents: source.contents.clone(),
             handle: None,
             fenced: None,
+            backup: None,
         }
+    }
+
+    /// A job creates a disk while another process deletes it, and neither looks again.
+    async fn abandon_creation(&self, source: &Modelled) {
+        let (kind, number, disks) = (self.below(4), u128::from(self.unique()), self.process());
+        let id = [DiskId::new(number), source.id.child(number)][kind / 2];
+        let create = async {
+            self.world.random.wait(10).await;
+            match kind {
+                0 => disks.create(id, SIZE, POLICIES[0]).await,
+                1 => disks.create_on_base(id, SIZE, POLICIES[0], source.id).await,
+                2 => disks.snapshot(source.id, id).await,
+                _ => disks.clone_disk(source.id, id, SIZE).await,
+            }
+        };
+        let delete = async {
+            self.world.random.wait(30).await;
+            self.delete_id(id).await;
+            self.active.borrow_mut().push(id.family);
+        };
+        let _ = futures::join!(create, delete);
+    }
+
+    async fn delete_id(&self, id: DiskId) {
+        self.retry(async |disks| disks.delete(id).await).await;
+        self.deleted.borrow_mut().push(id);
     }
 
     /// Returns whether it was answered.
@@ -217,7 +247,7 @@ impl Simulation {
     /// Something that happens during writes. Returns the handle of a second writer.
     async fn interfere(&self, disk: &Modelled, handle: &Disk) -> Option<Disk> {
         self.world.random.wait(10).await;
-        match self.below(16) {
+        match self.below(20) {
             0 => {
                 let (_, network) = self.processes.borrow_mut().remove(self.below(2));
                 network.crashed.store(true, Ordering::Relaxed);
@@ -232,6 +262,19 @@ impl Simulation {
                 let copy = self.copy(disk).await;
                 self.free.borrow_mut().push(copy);
             }
+            16 | 17 => {
+                let policy = POLICIES[self.below(2)];
+                self.retry(async |disks| disks.prepare_policy_change(disk.id).await?.commit(policy).await)
+                    .await;
+            }
+            18 => self.abandon_creation(disk).await,
+            19 => {
+                // Guests use too few blocks of a page to queue it themselves.
+                let (disks, family) = (&self.world.disks, disk.id.family);
+                let marker = |page| mark(names::marker(names::FRAGMENTED, family, page));
+                let changes = vec![marker(0), marker(1), disks.queue_work(family)];
+                let _ = disks.pool(family).await.unwrap().commit(changes, None).await.unwrap();
+            }
             _ => drop(read_checked(handle, &disk.contents).await),
         }
         None
@@ -241,6 +284,9 @@ impl Simulation {
         let mut disk = self.take_disk().await;
         let handle = self.verify(&mut disk).await;
         self.active.borrow_mut().push(disk.id.family);
+        if self.below(if disk.backup.is_some() { 2 } else { 8 }) == 0 {
+            Box::pin(self.back_up(&mut disk)).await;
+        }
         let writes = if disk.snapshot {
             Vec::new()
         } else {
@@ -269,9 +315,10 @@ impl Simulation {
     async fn delete(&self, disk: Modelled) {
         let handle = self.open(disk.id, disk.snapshot).await;
         self.active.borrow_mut().push(disk.id.family);
-        let deleting = self.retry(async |disks| disks.delete(disk.id).await);
-        futures::join!(deleting, read_checked(&handle, &disk.contents));
-        self.deleted.borrow_mut().push(disk.id);
+        futures::join!(self.delete_id(disk.id), read_checked(&handle, &disk.contents));
+        if let Some(backup) = disk.backup {
+            self.delete_id(backup.snapshot).await;
+        }
     }
 
     /// Ignores leases, like a process with a wrong clock.
@@ -302,11 +349,12 @@ impl Simulation {
         }
         self.world.check_counters(false).await;
         tokio::time::sleep(Duration::from_millis(3 * LATE_MS_MAX)).await;
-        // A late creation may have brought a disk back.
         for id in self.deleted.take() {
-            if self.world.disks.info(id).await.is_ok() {
-                self.world.disks.delete(id).await.unwrap();
-            }
+            assert_eq!(
+                self.world.disks.info(id).await,
+                Err(DiskError::NotFound),
+                "{id} came back"
+            );
         }
         self.world.settle().await;
     }
@@ -330,7 +378,9 @@ async fn run(seed: u64) {
     for mut disk in simulation.free.take() {
         disk.handle = None;
         simulation.verify(&mut disk).await;
-        simulation.world.disks.delete(disk.id).await.unwrap();
+        for id in disk.backup.map(|backup| backup.snapshot).into_iter().chain([disk.id]) {
+            simulation.world.disks.delete(id).await.unwrap();
+        }
         simulation.world.settle().await;
     }
     simulation.world.check_empty().await;

@@ -12,19 +12,19 @@ use crate::page::PAGE_BLOCKS;
 use crate::records::{DiskRecord, decode};
 use crate::{BLOCK_BYTES, Disk, DiskError, DiskId, Disks, names};
 
-const SIZE: u64 = 1 << 40;
-const FIRST: DiskId = DiskId { family: 1, id: 1 };
+pub(super) const SIZE: u64 = 1 << 40;
+pub(super) const FIRST: DiskId = DiskId { family: 1, id: 1 };
 
-async fn write(disk: &Disk, block: u64, tags: &[u32]) {
+pub(super) async fn write(disk: &Disk, block: u64, tags: &[u32]) {
     disk.write(block * BLOCK_BYTES, bytes_of(tags)).await.unwrap();
 }
 
-async fn read(disk: &Disk, block: u64, blocks: u64) -> Result<Vec<u32>, DiskError> {
+pub(super) async fn read(disk: &Disk, block: u64, blocks: u64) -> Result<Vec<u32>, DiskError> {
     Ok(tags_of(&disk.read(block * BLOCK_BYTES, blocks * BLOCK_BYTES).await?))
 }
 
 impl World {
-    async fn with_disk() -> (Self, Disk) {
+    pub(super) async fn with_disk() -> (Self, Disk) {
         let world = Self::new(1);
         world.disks.create(FIRST, SIZE, PolicyId::default()).await.unwrap();
         let disk = world.disks.open(FIRST, 0).await.unwrap();
@@ -36,11 +36,11 @@ impl World {
         self.disks.open(source.child(id), 0).await.unwrap()
     }
 
-    async fn stored_blocks(&self) -> u64 {
+    pub(super) async fn stored_blocks(&self) -> u64 {
         self.disks.info(FIRST).await.unwrap().family_bytes / BLOCK_BYTES
     }
 
-    fn written_bytes(&self) -> u64 {
+    pub(super) fn written_bytes(&self) -> u64 {
         let size = |(_, command)| match command {
             Command::ChangeRecords {
                 object: Some(ObjectChange::Put { object, .. }),
@@ -88,7 +88,7 @@ async fn single_blocks_leave_the_metadata_disks() {
         write(&disk, page * PAGE_BLOCKS, &[page as u32 + 1]).await;
     }
     world.settle().await;
-    assert_eq!(world.objects().await, 2);
+    assert_eq!(world.objects().await, 1);
     assert_eq!(read(&disk, 139 * PAGE_BLOCKS, 2).await.unwrap(), [140, 0]);
 }
 
@@ -251,4 +251,30 @@ async fn the_readers_of_a_lost_object_are_damaged_until_they_overwrite_it() {
     assert_eq!(listed().await, [true, false, true, true]);
     write(&disk, 12, &[3; 4]).await;
     assert_eq!(listed().await, [false, false, true, true]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_disk_that_was_deleted_first_is_never_created() {
+    let (world, _) = World::with_disk().await;
+    let (disks, new, child, policy) = (&world.disks, DiskId::new(2), FIRST.child(3), PolicyId(0));
+    tokio::try_join!(disks.delete(new), disks.delete(child)).unwrap();
+    world.settle().await;
+    world.cluster.clock.advance_ms(6 * store::DAY_MS);
+    disks.sweep().await.unwrap();
+    assert_eq!(disks.create(new, SIZE, policy).await, Err(DiskError::NotFound));
+    assert_eq!(disks.snapshot(FIRST, child).await, Err(DiskError::NotFound));
+    assert_eq!(disks.clone_disk(FIRST, child, SIZE).await, Err(DiskError::NotFound));
+    let on_base = disks.create_on_base(new, SIZE, policy, FIRST).await;
+    assert!(matches!(on_base, Err(DiskError::Invalid(_))));
+    disks.delete(FIRST).await.unwrap();
+    world.settle().await;
+    let left_by_0_3 = crate::records::mark(names::marker(names::FRAGMENTED, 1, 0));
+    let _ = disks
+        .pool(1)
+        .await
+        .unwrap()
+        .commit(vec![left_by_0_3], None)
+        .await
+        .unwrap();
+    world.check_empty().await;
 }

@@ -10,14 +10,15 @@ use clock::{Rng, SeededRng};
 use metadata::command::Command;
 use metadata::query::{Found, Query};
 use store::testing::{Cluster, Shape};
-use store::{PAGE_MAX, Record, RequestId, ShardId};
+use store::{BodyPlace, ListObjects, PAGE_MAX, PolicyId, PolicyKind, Record, RequestId, ShardId};
 
 use super::network::Random;
 use crate::page::{Page, Slot};
-use crate::records::{DiskRecord, Layer, decode};
+use crate::records::{DiskRecord, FamilyRecord, Layer, decode};
 use crate::{BLOCK, Disks, names};
 
 pub(super) const SHARD: ShardId = ShardId(1);
+pub(super) const POLICIES: [PolicyId; 2] = [PolicyId(0), PolicyId(1)];
 
 pub(super) struct World {
     pub(super) cluster: Cluster,
@@ -59,6 +60,7 @@ impl World {
             key_shards: 1,
             ..Shape::default()
         });
+        cluster.data.add_policy("other", PolicyKind::Replicated { copies: 1 });
         let random = Random(Arc::new(SeededRng::new(seed << 8)));
         let disks = Disks::new(cluster.store.clone(), Arc::new(cluster.clock.clone()), random.0.clone());
         Self { cluster, disks, random }
@@ -163,9 +165,40 @@ impl World {
     pub(super) async fn settle(&self) {
         self.disks.settle().await.unwrap();
         self.check_counters(true).await;
+        let records = self.records().await;
+        for (family, policy) in self.policies().await {
+            let record: FamilyRecord = decode(&records[&names::family(family)].value).unwrap();
+            assert_eq!(policy, record.policy, "an object of family {family}");
+        }
+    }
+
+    /// The family and policy of each object on the data disks.
+    pub(super) async fn policies(&self) -> Vec<(u128, PolicyId)> {
+        let (mut found, cx) = (Vec::new(), self.disks.context());
+        for pool in self.disks.pools().await.unwrap() {
+            let list = ListObjects {
+                limit: PAGE_MAX,
+                ..ListObjects::default()
+            };
+            for (key, row) in self
+                .disks
+                .store
+                .list_objects(&cx, &pool.bucket, list)
+                .await
+                .unwrap()
+                .entries
+            {
+                if let BodyPlace::Stream(stream) = row.body {
+                    found.push((names::object_of_key(&key).unwrap().0, stream.policy));
+                }
+            }
+        }
+        found
     }
 
     pub(super) async fn check_empty(&self) {
+        self.cluster.clock.advance_ms(8 * store::DAY_MS);
+        self.disks.sweep().await.unwrap();
         let kinds: String = self.records().await.keys().map(|name| char::from(name[0])).collect();
         assert_eq!((kinds.as_str(), self.objects().await), ("", 0));
     }
