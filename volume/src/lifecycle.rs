@@ -117,12 +117,16 @@ impl Volumes {
         let parent = self.parent(caller, new.source).await?;
         let parent = parent.as_ref();
         let mut backup = None;
-        if let Source::Backup(id) = new.source { let found: Backup = self.authorized(caller, Action::VolumeWrite, id).await?;
-// An administrator would otherwise run a tenant's server in the administrator's networks.
-if found.project != project { return Err(found.invalid(&format!("belongs to the project {}. Log in to that project", found.project))); }
-            let source = &*backup.insert(
-                found.manifest.volume,
-            );
+        if let Source::Backup(id) = new.source {
+            let found: Backup = self.authorized(caller, Action::VolumeWrite, id).await?;
+            // An administrator would otherwise run a tenant's server in the administrator's networks.
+            if found.project != project {
+                return Err(found.invalid(&format!(
+                    "belongs to the project {}. Log in to that project",
+                    found.project
+                )));
+            }
+            let source = &*backup.insert(found.manifest.volume);
             let types = self.types().await?.row;
             let is_usable = |name: &String| types.iter().any(|kind| kind.name == *name && kind.is_open_to(project));
             new.volume_type = new.volume_type.or(source.volume_type.clone().filter(is_usable));
@@ -246,8 +250,8 @@ if found.project != project { return Err(found.invalid(&format!("belongs to the 
             volume.disk = disk.child(volume.disk.id);
         }
         let mut changes = self.within_quota(None, &volume).await?;
-        if let Source::Backup(id) = volume.source {
-            self.check_restore(&mut changes, id, &volume).await?;
+        if let Some(restore) = volume.restore {
+            self.check_restore(&mut changes, restore.backup, &volume).await?;
         }
         for (name, expect) in conditions {
             changes.check(name, expect);
@@ -278,8 +282,8 @@ if found.project != project { return Err(found.invalid(&format!("belongs to the 
                 self.add_receipt(&mut changes, volume.id, digest);
             }
             if self.commit(changes).await? {
-                match volume.source {
-                    Source::Image(_) | Source::Backup(_) => self.jobs.start(Job::Volume(volume.id)),
+                match (volume.source, volume.restore) {
+                    (Source::Image(_), _) | (_, Some(_)) => self.jobs.start(Job::Volume(volume.id)),
                     _ => self.run_now(Job::Volume(volume.id)).await,
                 }
                 if digest.is_some() {

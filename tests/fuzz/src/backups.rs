@@ -83,7 +83,7 @@ fn seeds() -> Vec<Vec<u8>> {
 
 fn run(input: &[u8]) -> String {
     let ([part, index, _, manifest], bucket) = (contents(input), MemoryBucket::default());
-    let data = [part, index].map(|content| (format!("data/{ID}/{}", digest(&content)), seal(&content)));
+    let data = [part, index].map(|content| (format!("data/{ID}/{ID}/{}", digest(&content)), seal(&content)));
     for (key, object) in data.into_iter().chain([(format!("backups/{ID}/{ID}"), manifest)]) {
         bucket
             .objects
@@ -110,7 +110,9 @@ fn run(input: &[u8]) -> String {
 
 async fn read(archive: Archive) -> Result<usize, Error> {
     let (backup, mut count) = (archive.manifest(Default::default(), Default::default()).await?, 0);
-    archive.check_presence(&backup).await?;
+    for layer in &backup.layers {
+        archive.check_presence(backup.volume.id, layer).await?;
+    }
     for layer in &backup.layers {
         for run in archive.read(&backup, layer).try_concat().await? {
             assert!(run.length > 0 && run.offset + run.length <= backup.size_bytes());

@@ -63,7 +63,7 @@ def wrong_requests(api):
 
 def damaged_objects(api, minio, volume, blocks):
     other, backup = api.back_up(volume), api.back_up(volume)
-    foreign, part = ({"Bucket": "remote", "Key": objects(minio.s3, "remote", f"data/{each}/")[0]} for each in (other, backup))
+    foreign, part = ({"Bucket": "remote", "Key": objects(minio.s3, "remote", f"data/{volume}/{each}/")[0]} for each in (other, backup))
     intact, file = minio.s3.get_object(**part)["Body"].read(), minio.folder / "exported"
     with api.attached(volume) as relay:
         blocks.fill(relay)

@@ -24,6 +24,7 @@ const SMALL_IN_FLIGHT: usize = 16;
 /// Enough for the parts of the largest volume.
 const PAGES_MAX: usize = 20_000;
 const RETRY_PAUSES_MS: [u64; 5] = [20, 300, 1500, 4000, 8000];
+const PATIENT_RETRIES: usize = 110;
 
 /// The backups under one prefix.
 #[derive(Clone)]
@@ -31,16 +32,7 @@ pub struct Archive {
     bucket: Arc<dyn Bucket>,
     prefix: String,
     key: Option<Key>,
-}
-
-async fn with_retries<T, F: Future<Output = Result<T, Error>>>(request: impl Fn() -> F) -> Result<T, Error> {
-    for pause_ms in RETRY_PAUSES_MS {
-        if let result @ (Ok(_) | Err(Error::Refused(_) | Error::Damaged(_))) = request().await {
-            return result;
-        }
-        tokio::time::sleep(Duration::from_millis(pause_ms)).await;
-    }
-    request().await
+    retries: usize,
 }
 
 async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Error> {
@@ -62,15 +54,40 @@ impl Archive {
             .filter(|name| !name.is_empty())
             .flat_map(|name| [name, "/"])
             .collect();
-        Self { bucket, prefix, key }
+        Self {
+            bucket,
+            prefix,
+            key,
+            retries: RETRY_PAUSES_MS.len(),
+        }
+    }
+
+    /// The same, but each request outlasts an outage of five minutes, instead of 15 s.
+    #[must_use]
+    pub fn patient(self) -> Self {
+        Self {
+            retries: PATIENT_RETRIES,
+            ..self
+        }
+    }
+
+    async fn with_retries<T, F: Future<Output = Result<T, Error>>>(&self, request: impl Fn() -> F) -> Result<T, Error> {
+        for pause_ms in RETRY_PAUSES_MS.into_iter().cycle().take(self.retries) {
+            match request().await {
+                Err(Error::Unavailable(_)) => {}
+                result => return result,
+            }
+            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+        }
+        request().await
     }
 
     fn manifest_key(&self, volume: Uuid, id: Uuid) -> String {
         format!("{}backups/{volume}/{id}", self.prefix)
     }
 
-    fn data_key(&self, layer: Uuid, digest: impl std::fmt::Display) -> String {
-        format!("{}data/{layer}/{digest}", self.prefix)
+    fn data_key(&self, (volume, layer): (Uuid, Uuid), digest: impl std::fmt::Display) -> String {
+        format!("{}data/{volume}/{layer}/{digest}", self.prefix)
     }
 
     /// Checks with one attempt that the bucket can be listed, and that a backup in it has this key.
@@ -119,7 +136,8 @@ impl Archive {
     pub async fn put_part(&self, backup: &Manifest, numbers: Vec<u64>, data: Bytes) -> Result<(Digest, u64), Error> {
         let envelope = Envelope::new(self.key.as_ref(), backup.id);
         let (digest, object) = compute(move || envelope.seal(&part::encode(&numbers, &data))).await?;
-        self.put(backup, &self.data_key(backup.id, digest), &object).await?;
+        self.put(backup, &self.data_key((backup.volume.id, backup.id), digest), &object)
+            .await?;
         Ok((digest, object.len() as u64))
     }
 
@@ -133,7 +151,8 @@ impl Archive {
             parts: parts.iter().map(|(digest, _)| *digest).collect(),
         };
         let (digest, object) = Envelope::new(self.key.as_ref(), backup.id).seal(&json(&index));
-        self.put(backup, &self.data_key(backup.id, digest), &object).await?;
+        self.put(backup, &self.data_key((backup.volume.id, backup.id), digest), &object)
+            .await?;
         Ok(Layer {
             id: backup.id,
             index: Some(digest),
@@ -153,7 +172,8 @@ impl Archive {
     }
 
     async fn put(&self, backup: &Manifest, key: &str, object: &Bytes) -> Result<(), Error> {
-        with_retries(|| self.bucket.put(key, object.clone(), backup.locked_until_ms)).await
+        self.with_retries(|| self.bucket.put(key, object.clone(), backup.locked_until_ms))
+            .await
     }
 
     /// The volume and id of each complete backup, of one volume or of all.
@@ -169,7 +189,9 @@ impl Archive {
     async fn scan(&self, prefix: &str, mut visit: impl FnMut(Listed)) -> Result<(), Error> {
         let mut next = None;
         for _ in 0..PAGES_MAX {
-            let page = with_retries(|| self.bucket.list(prefix, Option::<String>::as_deref(&next))).await?;
+            let page = self
+                .with_retries(|| self.bucket.list(prefix, Option::<String>::as_deref(&next)))
+                .await?;
             page.versions
                 .into_iter()
                 .filter(|listed| !listed.is_marker)
@@ -199,7 +221,7 @@ impl Archive {
         digest: Option<Digest>,
     ) -> Result<Bytes, Error> {
         let bytes_max = digest.map_or(MANIFEST_BYTES_MAX, |_| OBJECT_BYTES_MAX);
-        let object = with_retries(|| self.bucket.get(key, version, bytes_max)).await?;
+        let object = self.with_retries(|| self.bucket.get(key, version, bytes_max)).await?;
         let object = object.ok_or_else(|| Error::Missing(key.to_owned()))?;
         let (envelope, key) = (Envelope::new(self.key.as_ref(), id), key.to_owned());
         compute(move || envelope.open(&key, object, digest)).await?
@@ -221,8 +243,13 @@ impl Archive {
         Err(first_error.unwrap_or_else(|| Error::Missing(key.to_owned())))
     }
 
-    async fn data<T>(&self, layer: Uuid, digest: Digest, decode: impl Fn(Bytes) -> Option<T>) -> Result<T, Error> {
-        let key = self.data_key(layer, digest);
+    async fn data<T>(
+        &self,
+        (volume, layer): (Uuid, Uuid),
+        digest: Digest,
+        decode: impl Fn(Bytes) -> Option<T>,
+    ) -> Result<T, Error> {
+        let key = self.data_key((volume, layer), digest);
         let content = match self.version(&key, None, layer, Some(digest)).await {
             result @ (Ok(_) | Err(Error::Unavailable(_))) => result?,
             Err(_) => self.oldest_intact(&key, layer, Some(digest)).await?,
@@ -231,8 +258,8 @@ impl Archive {
     }
 
     /// The digests of a layer's parts.
-    fn parts(&self, layer: &Layer) -> BoxStream<'_, Result<Digest, Error>> {
-        let id = layer.id;
+    fn parts(&self, volume: Uuid, layer: &Layer) -> BoxStream<'_, Result<Digest, Error>> {
+        let id = (volume, layer.id);
         let next = move |digest: Option<Digest>| async move {
             let Some(digest) = digest else { return Ok(None) };
             let index: Index = self
@@ -246,26 +273,26 @@ impl Archive {
     /// The verified runs of each part in one of the backup's layers.
     #[must_use]
     pub fn read(&self, backup: &Manifest, layer: &Layer) -> BoxStream<'_, Result<Vec<Run>, Error>> {
-        let (id, size) = (layer.id, backup.size_bytes());
+        let (id, size) = ((backup.volume.id, layer.id), backup.size_bytes());
         let read = move |digest| self.data(id, digest, move |content| part::decode(content, size));
-        self.parts(layer).map_ok(read).try_buffered(PARTS_IN_FLIGHT).boxed()
+        self.parts(backup.volume.id, layer)
+            .map_ok(read)
+            .try_buffered(PARTS_IN_FLIGHT)
+            .boxed()
     }
 
-    /// Checks that the backup has all its objects, without reading its data.
-    pub async fn check_presence(&self, backup: &Manifest) -> Result<(), Error> {
-        self.manifest(backup.volume.id, backup.id).await?;
-        for layer in &backup.layers {
-            let (prefix, mut present) = (self.data_key(layer.id, ""), BTreeSet::new());
-            let start = |digest: &str| u64::from_str_radix(digest.get(..16)?, 16).ok();
-            self.scan(&prefix, |listed| {
-                present.extend(listed.key.strip_prefix(&prefix).and_then(start))
-            })
-            .await?;
-            let mut parts = self.parts(layer);
-            while let Some(digest) = parts.try_next().await? {
-                if !start(&digest.to_string()).is_some_and(|start| present.contains(&start)) {
-                    return Err(Error::Missing(self.data_key(layer.id, digest)));
-                }
+    /// Checks that a layer has all its objects, without reading its data.
+    pub async fn check_presence(&self, volume: Uuid, layer: &Layer) -> Result<(), Error> {
+        let (prefix, mut present) = (self.data_key((volume, layer.id), ""), BTreeSet::new());
+        let start = |digest: &str| u64::from_str_radix(digest.get(..16)?, 16).ok();
+        self.scan(&prefix, |listed| {
+            present.extend(listed.key.strip_prefix(&prefix).and_then(start))
+        })
+        .await?;
+        let mut parts = self.parts(volume, layer);
+        while let Some(digest) = parts.try_next().await? {
+            if !start(&digest.to_string()).is_some_and(|start| present.contains(&start)) {
+                return Err(Error::Missing(self.data_key((volume, layer.id), digest)));
             }
         }
         Ok(())
@@ -295,15 +322,15 @@ impl Archive {
             return Err(changed());
         }
         for layer in unused {
-            self.delete_all(&self.data_key(layer, "")).await?;
+            self.delete_all(&self.data_key((volume, layer), "")).await?;
         }
         Ok(())
     }
 
     async fn delete_all(&self, prefix: &str) -> Result<(), Error> {
         for _ in 0..PAGES_MAX {
-            let page = with_retries(|| self.bucket.list(prefix, None)).await?;
-            let delete = |listed: Listed| async move { with_retries(|| self.bucket.delete(&listed)).await };
+            let page = self.with_retries(|| self.bucket.list(prefix, None)).await?;
+            let delete = |listed: Listed| async move { self.with_retries(|| self.bucket.delete(&listed)).await };
             let own = Vec::from_iter(
                 page.versions
                     .into_iter()

@@ -4,8 +4,8 @@
 //! are stored.
 //!
 //! ```text
-//! backups/VOLUME/BACKUP    manifest: the volume's properties, and its layers
-//! data/BACKUP/DIGEST       the indexes and parts of the layer that this backup wrote
+//! backups/VOLUME/BACKUP       manifest: the volume's properties, and its layers
+//! data/VOLUME/BACKUP/DIGEST   the indexes and parts of the layer that this backup wrote
 //! ```
 
 mod archive;

@@ -17,6 +17,11 @@ pub struct Manifest {
     pub id: Uuid,
     /// Its name when it was made.
     pub name: Option<String>,
+    /// Its description then.
+    pub description: Option<String>,
+    /// Its properties then.
+    #[serde(default)]
+    pub metadata: BTreeMap<String, String>,
     /// The id of its project.
     pub project: String,
     /// When the volume had this data.
@@ -27,6 +32,8 @@ pub struct Manifest {
     pub volume: Description,
     /// Set if it is part of a server's backup.
     pub server: Option<ServerPart>,
+    /// The schedule that made it, and the time of that run.
+    pub run: Option<(Uuid, u64)>,
     /// Written over zeros in this order, they give the volume's data. The last one is this backup's own.
     pub layers: Vec<Layer>,
 }

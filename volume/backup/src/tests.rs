@@ -91,7 +91,11 @@ async fn int_1_a_changed_object_is_refused_unless_its_first_version_remains() {
             for bad in flipped.into_iter().chain(foreign).chain([None, Some(good.slice(..20))]) {
                 bucket.objects.lock().insert(name.clone(), [(1, bad.clone())].into());
                 let error = restore(&archive, backup.id).await.unwrap_err();
-                assert!(bad.is_some() || archive.check_presence(&backup).await == Err(error.clone()));
+                assert!(
+                    bad.is_some()
+                        || name.contains("backups/")
+                        || archive.check_presence(Uuid::nil(), &backup.layers[0]).await == Err(error.clone())
+                );
                 assert_eq!(error == Error::NewerFormat(3), bad.is_some_and(|bad| bad[7] == 3));
                 bucket.objects.lock().get_mut(name).unwrap().extend(versions.clone());
                 assert_eq!(restore(&archive, backup.id).await.unwrap(), [(0, 1), (9, 2)]);

@@ -47,6 +47,8 @@ pub(super) const LISTING: Listing = Listing {
 struct Exported {
     id: Uuid,
     volume_id: Uuid,
+    /// Under one of Cinder's names, which clients keep when they edit a record.
+    #[serde(rename = "service_metadata")]
     manifest_id: Uuid,
 }
 
@@ -179,10 +181,15 @@ pub(super) async fn create(call: &Call) -> Reply {
     ];
     let given = fields::object(&call.body, "backup", &[&LABELS[..], &own].concat())?;
     let volume = given.read_required("volume_id", fields::id)?;
-    let new = new_backup(call, Subject::Volume(volume), given).await?;
+    let mut new = new_backup(call, Subject::Volume(volume), given).await?;
+    // Velero names a new container after each backup.
+    let locations = call.service.backup_locations().await?.row;
+    new.location
+        .take_if(|name| new.name.as_ref() == Some(name) && locations.iter().all(|known| known.name != *name));
+    let own_zone = call.service.get::<Volume>(volume).await?.row.zone;
     if given
         .read_nonempty("availability_zone", fields::text)?
-        .is_some_and(|zone| zone != DEFAULT_ZONE)
+        .is_some_and(|zone| zone != DEFAULT_ZONE && zone != own_zone)
     {
         return Err(Refusal::invalid(
             "availability_zone",
@@ -285,6 +292,11 @@ pub(super) async fn restore(call: &Call) -> Reply {
             ..NewVolume::default()
         };
         let volume = service.prepare_volume(caller, service.ledger.new_id(), new).await?;
+        // Terraform needs the `backup_id` of a volume that it has created, but tempest refuses that field in this one.
+        let volume = Volume {
+            source: Source::Blank,
+            ..volume
+        };
         service.create_volume(&volume).await?;
         volume
     };

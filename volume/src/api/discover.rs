@@ -1,7 +1,7 @@
 //! Versions, extensions, zones and filters.
 
 use http::StatusCode;
-use openstack::{Answer, Refusal};
+use openstack::Answer;
 use serde_json::{Value, json};
 
 use super::{Call, MINOR_MAX, Reply, attachments, backups, messages, snapshots, volumes};

@@ -37,7 +37,7 @@ type Call = openstack::Call<Volumes>;
 type Reply = Result<Answer, Refusal>;
 
 const MINOR_MAX: u16 = 59;
-/// openstacksdk sends this with every action on a snapshot, without negotiating. Those actions are the same as in 3.59.
+/// openstacksdk sends up to this with actions on snapshots and backups, without negotiating. Those actions are the same as in 3.59.
 const SNAPSHOT_ACTIONS_MAX: u16 = 65;
 
 /// Path segments of the parts of Cinder that this service does not have.
@@ -96,7 +96,11 @@ impl Service for Volumes {
         // A client that is newer than this service must still be able to list the versions.
         if asked.path == "/" {
             Ok(())
-        } else if asked.path.contains("/snapshots/") && asked.path.ends_with("/action") {
+        } else if ["/snapshots/", "/backups/"]
+            .iter()
+            .any(|kind| asked.path.contains(kind))
+            && asked.path.ends_with("/action")
+        {
             minor_up_to(&asked.headers, SNAPSHOT_ACTIONS_MAX).map(drop)
         } else {
             minor(&asked.headers).map(drop)

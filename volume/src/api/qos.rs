@@ -38,6 +38,13 @@ async fn named(call: &Call) -> Result<QosSpec, Refusal> {
 }
 
 async fn edit(call: &Call, edit: impl Fn(&mut QosSpec) -> Result<(), Refusal>) -> Reply {
+    // A credential that is limited to `GET /v3/**` is meant to change nothing.
+    let rules = call.caller()?.access_rules.as_ref().filter(|_| call.method.is_safe());
+    if rules.is_some_and(|rules| rules.iter().all(|rule| !rule.path.contains("associate"))) {
+        return Err(Refusal::Forbidden(
+            "This request changes a QoS spec, so an access rule must name its path.".into(),
+        ));
+    }
     let id = path_id(call, TITLE)?;
     let edit = |specs: &mut Vec<QosSpec>| {
         let spec = specs.iter_mut().find(|spec| spec.id == id);
@@ -104,10 +111,10 @@ pub(super) async fn update(call: &Call) -> Reply {
 }
 
 pub(super) async fn delete_keys(call: &Call) -> Reply {
-    let keys: Vec<String> = serde_json::from_value(call.body["keys"].clone())
+    let keys: Option<Vec<String>> = serde_json::from_value(call.body["keys"].clone())
         .map_err(|_| Refusal::invalid("keys", "it must be a list of strings"))?;
     let remove = |spec: &mut QosSpec| {
-        for key in &keys {
+        for key in keys.iter().flatten() {
             spec.keys.remove(key).ok_or_else(|| not_found("QoS key", key))?;
         }
         Ok(())

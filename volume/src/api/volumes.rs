@@ -100,7 +100,7 @@ pub(super) fn document(call: &Call, volume: &Volume, types: &[VolumeType]) -> Va
     match volume.source {
         Source::Snapshot(id) => document["snapshot_id"] = json!(id),
         Source::Volume(id) => document["source_volid"] = json!(id),
-        Source::Backup(id) => document["metadata"]["src_backup_id"] = json!(id),
+        Source::Backup(id) => document["backup_id"] = json!(id),
         Source::Blank | Source::Image(_) => {}
     }
     if since(call, 48) {

@@ -36,8 +36,8 @@ pub(crate) struct NewBackup {
     /// Continues an earlier backup where that is possible.
     pub(crate) incremental: bool,
     pub(crate) force: bool,
-    /// Its run begins in the same entry, so that only one process starts it.
-    pub(crate) schedule: Option<Stored<Schedule>>,
+    /// With the time of its run, which begins in the same entry, so that only one process starts it.
+    pub(crate) schedule: Option<(Stored<Schedule>, u64)>,
 }
 
 impl Volumes {
@@ -135,15 +135,11 @@ impl Volumes {
         let (mut changes, locations) = (Changes::default(), self.backup_locations().await?);
         let location = choose(&locations.row, new.location.as_deref())?;
         changes.check(names::BACKUP_LOCATIONS.to_vec(), locations.unchanged());
-        if let Some(schedule) = &new.schedule {
+        if let Some((schedule, at_ms)) = &new.schedule {
             if self.get::<Schedule>(schedule.row.id()).await?.version != schedule.version {
                 return Ok(Some(Vec::new()));
             }
-            add_replacement(
-                &mut changes,
-                Some(schedule),
-                Some(&schedule.row.started(self.ledger.now_ms())),
-            );
+            add_replacement(&mut changes, Some(schedule), Some(&schedule.row.started(*at_ms)));
         }
         let mut backups = Vec::new();
         match subject {
@@ -227,8 +223,7 @@ impl Volumes {
     ) -> Result<Backup, Refusal> {
         let (volume, data_ms) = self.backup_source(changes, volume, new).await?;
         let (id, now_ms) = (self.ledger.new_id(), self.ledger.now_ms());
-        // A wrong clock of this process must not lock objects for years.
-        let (least_lock, full_lock) = location.locks(self.ledger.reached_ms().await?);
+        let (least_lock, full_lock) = location.locks(self.cluster_time_ms().await?);
         let can_continue = |base: &Backup| {
             (&base.location, &base.project, base.status()) == (&location.name, &new.project, "available")
                 && base.disk.is_some_and(|disk| disk.family == volume.disk.family)
@@ -256,6 +251,8 @@ impl Volumes {
         let manifest = Manifest {
             id,
             name: new.name.clone(),
+            description: new.description.clone(),
+            metadata: new.metadata.clone(),
             project: volume.project,
             data_ms,
             locked_until_ms: parent.as_ref().map_or(full_lock, |base| base.manifest.locked_until_ms),
@@ -270,18 +267,17 @@ impl Volumes {
                 image_metadata: volume.image_metadata,
             },
             server: None,
+            run: new
+                .schedule
+                .as_ref()
+                .map(|(schedule, at_ms)| (schedule.row.id(), *at_ms)),
             layers: parent.map(|base| base.manifest.layers).unwrap_or_default(),
         };
         Ok(Backup {
             user: new.user.clone(),
-            description: new.description.clone(),
-            metadata: new.metadata.clone(),
+
             state: State::Creating,
             snapshot: new.snapshot,
-            run: new
-                .schedule
-                .as_ref()
-                .map(|schedule| (schedule.row.id(), schedule.version)),
             disk: Some(volume.disk.child(self.ledger.rng.u128())),
             progress: Some(progress),
             created_ms: now_ms,

@@ -94,6 +94,7 @@ impl Volumes {
     }
 
     async fn delete_objects(&self, backup: &Backup) -> Result<(), JobError> {
+        self.require_no_copies(backup).await?;
         let mut locations = self.backup_locations().await?.row.into_iter();
         if let Some(location) = locations.find(|location| location.name == backup.location && !location.read_only)
             && backup.owns_objects
@@ -173,7 +174,7 @@ impl Volumes {
         let bases = self.bases(volume).await?;
         for (at, Stored { row: base, .. }) in bases.iter().enumerate() {
             let newer = Vec::from_iter(bases[..at].iter().filter(|other| other.row.location == base.location));
-            if !exists || newer.len() > 1 || newer.iter().any(|other| other.row.run.is_some()) {
+            if !exists || newer.len() > 1 || newer.iter().any(|other| other.row.manifest.run.is_some()) {
                 let release = |row: &mut Backup| {
                     row.is_base = false;
                     Ok(())

@@ -64,6 +64,11 @@ impl Volumes {
         self.backups.connector.get_or_init(|| connector);
     }
 
+    /// For locks and schedules: one wrong clock must neither lock objects for years nor repeat runs until the old ones expire.
+    async fn cluster_time_ms(&self) -> Result<u64, ledger::LedgerError> {
+        Ok(self.ledger.reached_ms().await?.max(self.store.records_time_ms().await?))
+    }
+
     /// Sets the compute service, once.
     pub fn set_servers(&self, servers: Weak<dyn Servers>) {
         self.backups.servers.get_or_init(|| servers);

@@ -29,8 +29,8 @@ pub struct Backup {
     pub(crate) set_status: Option<String>,
     /// The user's snapshot that it was made from.
     pub(crate) snapshot: Option<Uuid>,
-    /// Its schedule, and a number that grows with each run.
-    pub(crate) run: Option<(Uuid, u64)>,
+    /// When its job first failed since its last progress.
+    pub(crate) failing_ms: Option<u64>,
     /// A hidden snapshot with its data.
     pub(crate) disk: Option<DiskId>,
     /// Its disk is kept, to find the changes for an incremental backup.
@@ -65,14 +65,14 @@ impl Backup {
             project: manifest.project.clone(),
             user: String::new(),
             name: manifest.name.clone(),
-            description: None,
-            metadata: Metadata::new(),
+            description: manifest.description.clone(),
+            metadata: manifest.metadata.clone(),
             location: location.to_owned(),
             state: State::Ready,
             error: None,
             set_status: None,
             snapshot: None,
-            run: None,
+            failing_ms: None,
             disk: None,
             is_base: false,
             owns_objects: true,
@@ -139,7 +139,11 @@ impl Row for Backup {
 
     fn indexes(&self) -> Vec<Vec<u8>> {
         let base = self.is_base.then(|| names::backup_bases(self.manifest.volume.id));
-        let scheduled = self.run.map(|(schedule, _)| names::scheduled(&self.project, schedule));
+        let scheduled = self
+            .manifest
+            .run
+            .filter(|_| self.owns_objects)
+            .map(|(schedule, _)| names::scheduled(&self.project, schedule));
         base.into_iter()
             .chain(scheduled)
             .map(|prefix| names::under(&prefix, self.id))

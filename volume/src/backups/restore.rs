@@ -158,6 +158,10 @@ impl Volumes {
     async fn fill(&self, volume: &Volume, backup: &Backup, id: DiskId) -> Result<(), JobError> {
         let archive = self.archive_of(&self.location(&backup.location).await?).await?;
         let manifest = &backup.manifest;
+        for layer in &manifest.layers {
+            archive.check_presence(manifest.volume.id, layer).await?;
+        }
+        let archive = archive.patient();
         if volume.state == State::Creating {
             self.disks
                 .create(volume.disk, volume.size_bytes(), volume.policy)

@@ -127,6 +127,7 @@ impl Row for Schedule {
 struct Run {
     available: Vec<Uuid>,
     failed: Vec<Uuid>,
+    damaged: Vec<Uuid>,
     volumes: usize,
     begun_ms: u64,
     error: Option<String>,
@@ -149,6 +150,7 @@ fn expired(runs: &[Run], keep: u64) -> Vec<Uuid> {
         }
         has_data |= !run.available.is_empty();
         ids.extend(&run.failed);
+        ids.extend(run.damaged.iter().filter(|_| complete > 0));
     }
     ids
 }
@@ -253,7 +255,7 @@ impl Volumes {
 
     async fn advance_schedule(&self, id: Uuid) -> Result<(), Refusal> {
         let before = self.get::<Schedule>(id).await?;
-        let (mut after, now_ms) = (before.row.clone(), self.ledger.now_ms());
+        let (mut after, now_ms) = (before.row.clone(), self.cluster_time_ms().await?);
         if !(after.is_running || after.next_ms(now_ms) <= now_ms)
             || self.ledger.count(&names::backing_up(id)).await? > 0
         {
@@ -288,7 +290,7 @@ impl Volumes {
             location: after.location.clone(),
             incremental: true,
             force: true,
-            schedule: Some(before.clone()),
+            schedule: Some((before.clone(), now_ms)),
             ..NewBackup::default()
         };
         if let Err(refusal) = self.create_backups(after.subject, &new).await {
@@ -313,9 +315,11 @@ impl Volumes {
     async fn runs(&self, schedule: &Schedule) -> Result<Vec<Run>, Refusal> {
         let mut runs = BTreeMap::<_, Run>::new();
         let add = |backup: Backup| {
-            let run = runs.entry(backup.run).or_default();
+            let run = runs.entry(backup.manifest.run).or_default();
             run.volumes = backup.manifest.server.as_ref().map_or(1, |server| server.backups.len());
-            run.begun_ms = backup.created_ms;
+            run.begun_ms = backup.manifest.run.map_or(0, |(_, at_ms)| at_ms);
+            run.damaged
+                .extend((backup.state == State::Ready && backup.status() != "available").then_some(backup.id));
             run.available
                 .extend((backup.status() == "available").then_some(backup.id));
             run.failed.extend((backup.state == State::Error).then_some(backup.id));

@@ -1,7 +1,7 @@
 //! The job that sends a backup's blocks. It records its progress after each index, so another process can continue it.
 
 use std::collections::VecDeque;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
 use futures::future::try_join_all;
@@ -13,7 +13,8 @@ use volume_disk::{BLOCK_BYTES, Disk, DiskError, DiskId};
 use super::record::Progress;
 use super::{Backup, MINUTE_MS};
 use crate::jobs::JobError;
-use crate::{State, Volumes};
+use crate::table::Row;
+use crate::{State, Volumes, names};
 
 const PARTS_IN_FLIGHT: usize = 4;
 /// A backup fails if it cannot make progress for this long.
@@ -73,10 +74,13 @@ impl Volumes {
             return self.delete_unused_disk(&backup).await;
         }
         let outcome = match self.send(&mut backup).await {
-            Err(JobError::Retry(why)) if self.ledger.now_ms() > backup.updated_ms + STALLED_MS => {
+            Err(JobError::Retry(why))
+                if backup
+                    .failing_ms
+                    .is_some_and(|since_ms| self.ledger.now_ms() > since_ms + STALLED_MS) =>
+            {
                 Err(JobError::failed(why))
             }
-            Err(JobError::Retry(why)) => return Err(JobError::Retry(why)),
             outcome => outcome,
         };
         let conclude = |row: &mut Backup| {
@@ -87,12 +91,13 @@ impl Volumes {
                     row.manifest = manifest.clone();
                 }
                 Err(JobError::Failed(why)) => row.fail(why),
-                Ok(None) | Err(JobError::Retry(_)) => {}
+                Err(JobError::Retry(_)) => row.failing_ms = row.failing_ms.or(Some(self.ledger.now_ms())),
+                Ok(None) => {}
             }
             Ok(())
         };
         match self.edit_if_present(id, conclude).await? {
-            Some(row) if row.state == State::Creating => return Ok(()),
+            Some(row) if row.state == State::Creating => return outcome.map(drop),
             Some(row) if row.state != State::Deleting => self.delete_unused_disk(&row).await?,
             _ => return Ok(self.delete_objects_later(&backup).await?),
         }
@@ -108,7 +113,6 @@ impl Volumes {
         else {
             return Err(JobError::Retry("its snapshot was not taken".into()));
         };
-        let _slot = self.backups.sending.acquire().await;
         let archive = self.archive_of(&self.location(&backup.location).await?).await?;
         // The objects that its progress names may have been deleted in the lost changes.
         if self.ledger.timeline().await? != progress.timeline {
@@ -142,6 +146,7 @@ impl Volumes {
             }
         }
         let mut manifest = backup.manifest.clone();
+        archive.check_presence(manifest.volume.id, &progress.layer).await?;
         manifest.layers.push(progress.layer);
         archive.put_manifest(&manifest).await?;
         Ok(Some(manifest))
@@ -151,29 +156,53 @@ impl Volumes {
         let Some((parent, disk)) = progress.parent else {
             return Ok(true);
         };
-        match archive
-            .check_presence(&self.get::<Backup>(parent).await?.row.manifest)
-            .await
-        {
-            Ok(()) => Ok(self.disks.info(disk).await != Err(DiskError::NotFound)),
-            Err(error @ (Error::Unavailable(_) | Error::Refused(_))) => Err(error.into()),
-            Err(error) => {
-                tracing::warn!(%parent, %error, "a volume's backup is damaged, so the next one is full");
-                self.edit(parent, |row: &mut Backup| {
-                    (row.set_status, row.error) = (Some("error".into()), Some(format!("A check found that {error}.")));
-                    Ok(())
-                })
-                .await?;
-                Ok(false)
+        let parent = self.get::<Backup>(parent).await?.row;
+        let volume = parent.manifest.volume.id;
+        let checks = async {
+            for layer in &parent.manifest.layers {
+                archive
+                    .check_presence(volume, layer)
+                    .await
+                    .map_err(|error| (layer.id, error))?;
             }
+            archive
+                .manifest(volume, parent.id)
+                .await
+                .map_err(|error| (Uuid::nil(), error))
+        };
+        match checks.await {
+            Ok(_) => Ok(self.disks.info(disk).await != Err(DiskError::NotFound)),
+            Err((_, error @ (Error::Unavailable(_) | Error::Refused(_)))) => Err(error.into()),
+            Err((layer, error)) => self.mark_damaged_backups(&parent, layer, &error).await.map(|()| false),
         }
+    }
+
+    /// Marks `found` and the other backups that need the layer.
+    async fn mark_damaged_backups(&self, found: &Backup, layer: Uuid, error: &Error) -> Result<(), JobError> {
+        tracing::warn!(backup = %found.id, %error, "a volume's backup is damaged, so the next one is full");
+        let mut ids = vec![found.id];
+        let select = |other: Backup| {
+            let needs_it = other.state == State::Ready && other.manifest.layers.iter().any(|own| own.id == layer);
+            ids.extend(needs_it.then_some(other.id));
+            ControlFlow::Continue(())
+        };
+        self.scan(Some(&names::project_index(&found.project, Backup::KIND)), None, select)
+            .await?;
+        let mark = |row: &mut Backup| {
+            (row.set_status, row.error) = (Some("error".into()), Some(format!("A check found that {error}.")));
+            Ok(())
+        };
+        for id in ids {
+            self.edit_if_present(id, mark).await?;
+        }
+        Ok(())
     }
 
     /// False if the record's progress is no longer that of `backup`.
     async fn record_progress(&self, backup: &mut Backup, progress: &Progress) -> Result<bool, JobError> {
         let advance = |row: &mut Backup| {
             if row.progress == backup.progress {
-                row.progress = Some(progress.clone());
+                (row.progress, row.failing_ms) = (Some(progress.clone()), None);
                 row.manifest.layers.retain(|_| progress.parent.is_some());
             }
             Ok(())
@@ -190,7 +219,8 @@ impl Volumes {
         manifest: &Manifest,
         pending: &mut Pending,
     ) -> Result<Vec<(Digest, u64)>, JobError> {
-        let mut parts = Vec::new();
+        // Backups take turns, so that a large one does not hold up the others.
+        let (_slot, mut parts) = (self.backups.sending.acquire().await, Vec::new());
         while parts.len() + PARTS_IN_FLIGHT <= INDEX_PARTS_MAX && !pending.is_done() {
             let begun = Instant::now();
             let (blocks, disk) = (pending.take(PARTS_IN_FLIGHT * PART_BLOCKS_MAX).await?, &pending.disk);

@@ -63,7 +63,13 @@ pub(crate) struct JobQueue {
     added: Notify,
 }
 
-fn has_room(running: &BTreeSet<Job>, job: Job) -> bool { running.iter().filter(|other| discriminant(*other) == discriminant(&job)).count() < RUNNING_MAX }
+fn has_room(running: &BTreeSet<Job>, job: Job) -> bool {
+    running
+        .iter()
+        .filter(|other| discriminant(*other) == discriminant(&job))
+        .count()
+        < RUNNING_MAX
+}
 
 impl JobQueue {
     /// Runs a job in the background.
@@ -131,8 +137,8 @@ impl Volumes {
     pub(crate) async fn run_jobs(self: Arc<Self>) {
         let dispatch = async {
             // A panic of the previous call has aborted its jobs.
-self.jobs.running.lock().clear();
-let mut tasks = FuturesUnordered::new();
+            self.jobs.running.lock().clear();
+            let mut tasks = FuturesUnordered::new();
             loop {
                 while let Some(job) = self.jobs.take() {
                     // After a panic the job's lease expires, and a process takes it over.
@@ -189,7 +195,7 @@ let mut tasks = FuturesUnordered::new();
     async fn take_over_expired(&self, leases: &mut LeaseWatch<Job>) -> Result<(), Refusal> {
         for (job, version) in leases.expired(self.recorded_jobs().await?, Instant::now()) {
             let has_room = has_room(&self.jobs.running.lock(), job);
-if has_room && self.take_lease(job, version).await {
+            if has_room && self.take_lease(job, version).await {
                 self.jobs.start(job);
             }
         }
@@ -199,8 +205,16 @@ if has_room && self.take_lease(job, version).await {
     /// Each job with the version of its record.
     async fn recorded_jobs(&self) -> Result<BTreeSet<(Job, u64)>, Refusal> {
         let mut records = self.ledger.all(names::JOBS, WATCHED_MAX).await?;
-// Backups sort first, and must not hide the others.
-if records.len() >= WATCHED_MAX { for kind in [Snapshot::KIND, Volume::KIND] { records.extend(self.ledger.all(&[names::JOBS, &names::rows(kind)].concat(), WATCHED_MAX).await?); } }
+        // Backups sort first, and must not hide the others.
+        if records.len() >= WATCHED_MAX {
+            for kind in [Snapshot::KIND, Volume::KIND] {
+                records.extend(
+                    self.ledger
+                        .all(&[names::JOBS, &names::rows(kind)].concat(), WATCHED_MAX)
+                        .await?,
+                );
+            }
+        }
         let jobs = records.iter().filter_map(|(name, record)| {
             let id = ledger::decode(&record.value).ok()?;
             let job = [Job::Volume(id), Job::Snapshot(id), Job::Backup(id)]

@@ -158,7 +158,7 @@ async fn an_incremental_has_only_the_changes_and_outlives_its_parent_and_volume(
     let script = r#"
         202 owner DELETE /volumes/$v
         202 owner POST /volumes {"volume": {"backup_id": "$next"}} -> $new
-        200 owner GET /volumes/$new -> available -> kept"#;
+        200 owner GET /volumes/$new -> available -> kept -> "backup_id":"$next""#;
     world.run_with_jobs(script).await;
     assert!(world.service.disks.is_alone(family).await.unwrap());
     world.assert_data("$new", &[0, 5, 3, 0]).await;
@@ -180,6 +180,7 @@ async fn a_failed_restore_changes_no_data_and_the_next_backup_is_full() {
         202 stranger POST /volumes {"volume": {"size": 2}} -> $foreign
         404 owner POST /backups/$full/restore {"restore": {"volume_id": "$foreign"}}
         400 admin POST /backups/$full/restore {"restore": {"volume_id": "$foreign"}}
+        400 admin POST /volumes {"volume": {"backup_id": "$full"}} -> Log in
         404 stranger POST /volumes {"volume": {"backup_id": "$full"}}
         202 owner POST /volumes {"volume": {"backup_id": "$full"}} -> $new
         200 owner GET /volumes/$new -> "status":"error"
@@ -189,7 +190,8 @@ async fn a_failed_restore_changes_no_data_and_the_next_backup_is_full() {
         202 admin POST /volumes/$v/action {"os-reset_status": {"status": "available"}}
         202 owner POST /backups {"backup": {"volume_id": "$v", "incremental": true}} -> $next
         200 owner GET /backups/$next -> available -> "is_incremental":false
-        200 owner GET /backups/$full -> "status":"error""#;
+        200 owner GET /backups/$full -> "status":"error"
+        202 admin@3.64 POST /backups/$full/action {"os-force_delete": {}}"#;
     world.run_with_jobs(script).await;
     world.assert_data("$v", &[7, 2, 3]).await;
 }
