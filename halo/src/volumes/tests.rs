@@ -84,7 +84,7 @@ async fn an_export_is_sparse_and_private_and_never_partial_or_over_another_file(
         assert_eq!(block, [byte; 4096], "{number}");
     }
     fs::remove_file(&path).unwrap();
-    fs::remove_dir_all(copy.path().join("data").join(&id)).unwrap();
+    fs::remove_dir_all(copy.path().join("data").join(Uuid::nil().to_string()).join(&id)).unwrap();
     for words in [&export[..], &["verify", source, id.as_str()][..]] {
         assert!(halo(words).await.unwrap_err().to_string().contains("is missing"));
     }

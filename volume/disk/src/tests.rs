@@ -169,6 +169,15 @@ async fn a_cancelled_write_does_not_overtake_the_next() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_write_of_up_to_four_blocks_needs_only_the_log() {
+    let f = Fixture::new().await;
+    f.set_health(Health::Down);
+    write(&f.disk, 0, &[1; 4]).await.unwrap();
+    write(&f.disk, 0, &[2; 5]).await.unwrap_err();
+    assert_eq!(read(&f.disk, 0, 4).await, [1; 4]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_full_or_unreachable_cluster_is_no_damage() {
     let f = Fixture::new().await;
     f.set_health(Health::Full);

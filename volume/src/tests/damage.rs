@@ -22,7 +22,7 @@ impl World {
             202 admin POST /volumes {"volume":{"size":1}} -> $other"#;
         world.run(create).await;
         world.service.settle().await.unwrap();
-        let data = [block(1), block(1)].concat();
+        let data = block(1).repeat(8);
         world.open("$v").await.write(0, data.into()).await.unwrap();
         let snapshot = r#"202 admin POST /snapshots {"snapshot":{"volume_id":"$v","name":"s"}} -> $s"#;
         world.run(snapshot).await;
@@ -59,7 +59,7 @@ async fn damage_is_shown_until_the_lost_blocks_are_overwritten_or_deleted() {
     );
     world.run(&script).await;
 
-    world.open("$v").await.zero(0, 8192).await.unwrap();
+    world.open("$v").await.zero(0, 8 * 4096).await.unwrap();
     world.mark_damage().await;
     let script = format!(
         r#"200 admin GET /volumes/$v -> "metadata":{{}}
