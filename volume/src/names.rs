@@ -19,7 +19,7 @@
 //! receipt/ID                    the digest of the request that created the volume
 //! receipt-check/TIME/ID         index -> ID    when its receipt may be removed
 //! backup-locations              all locations
-//! backup-base/VOLUME/ID         index -> ID    has kept its snapshot
+//! backup-parent/VOLUME/ID       index -> ID    has kept its snapshot
 //! scheduled/PROJECT/SCHEDULE/ID index -> ID
 //! backup-cleanup/TIME/ID        a deleted Backup, and when its objects are to be deleted
 //! at-location/NAME              counter of backups
@@ -107,8 +107,8 @@ pub(crate) fn of_type(volume_type: Uuid) -> Vec<u8> {
     under(b"of-type/", volume_type)
 }
 
-pub(crate) fn backup_bases(volume: Uuid) -> Vec<u8> {
-    format!("backup-base/{volume}/").into()
+pub(crate) fn backup_parents(volume: Uuid) -> Vec<u8> {
+    format!("backup-parent/{volume}/").into()
 }
 
 pub(crate) fn scheduled(project: &str, schedule: Uuid) -> Vec<u8> {

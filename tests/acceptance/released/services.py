@@ -189,6 +189,9 @@ def check(cluster: Cluster, kept: Mapping[str, Any]) -> int:
     for path, before in kept["documents"].items():
         if path == "/v2.1/limits":
             before["limits"]["absolute"] |= SERVER_GROUP_LIMITS
+        if path.startswith("/v3/") and "/os-quota-sets/" in path:
+            # Release 0.3 had no backups, and showed their default limits as 0.
+            before["quota_set"]["backups"]["limit"], before["quota_set"]["backup_gigabytes"]["limit"] = 10, 1000
         wrong += lost(before, apis.must("GET", path), f"GET {path}:")
     if since_0_3:
         wrong += lost(kept["ec2"]["documents"], ec2.documents(cluster), "EC2:")

@@ -224,26 +224,26 @@ impl Volumes {
         let (volume, data_ms) = self.backup_source(changes, volume, new).await?;
         let (id, now_ms) = (self.ledger.new_id(), self.ledger.now_ms());
         let (least_lock, full_lock) = location.locks(self.cluster_time_ms().await?);
-        let can_continue = |base: &Backup| {
-            (&base.location, &base.project, base.status()) == (&location.name, &new.project, "available")
-                && base.disk.is_some_and(|disk| disk.family == volume.disk.family)
-                && base.manifest.volume.size_gib <= volume.size_gib
-                && base.manifest.locked_until_ms >= least_lock
+        let can_continue = |parent: &Backup| {
+            (&parent.location, &parent.project, parent.status()) == (&location.name, &new.project, "available")
+                && parent.disk.is_some_and(|disk| disk.family == volume.disk.family)
+                && parent.manifest.volume.size_gib <= volume.size_gib
+                && parent.manifest.locked_until_ms >= least_lock
         };
         let parent = self
-            .bases(volume.id)
+            .parents(volume.id)
             .await?
             .into_iter()
-            .find(|base| can_continue(&base.row));
+            .find(|parent| can_continue(&parent.row));
         let parent = parent
-            .filter(|base| new.incremental && base.row.manifest.has_room())
-            .map(|base| {
-                changes.check(names::row(Backup::KIND, base.row.id), base.unchanged());
-                base.row
+            .filter(|parent| new.incremental && parent.row.manifest.has_room())
+            .map(|parent| {
+                changes.check(names::row(Backup::KIND, parent.row.id), parent.unchanged());
+                parent.row
             });
         let progress = Progress {
             source: Some(volume.disk),
-            parent: parent.as_ref().and_then(|base| Some((base.id, base.disk?))),
+            parent: parent.as_ref().and_then(|parent| Some((parent.id, parent.disk?))),
             timeline: self.ledger.timeline().await?,
             next_block: 0,
             layer: Layer { id, ..Layer::default() },
@@ -255,7 +255,9 @@ impl Volumes {
             metadata: new.metadata.clone(),
             project: volume.project,
             data_ms,
-            locked_until_ms: parent.as_ref().map_or(full_lock, |base| base.manifest.locked_until_ms),
+            locked_until_ms: parent
+                .as_ref()
+                .map_or(full_lock, |parent| parent.manifest.locked_until_ms),
             volume: Description {
                 id: volume.id,
                 name: volume.name,
@@ -271,7 +273,7 @@ impl Volumes {
                 .schedule
                 .as_ref()
                 .map(|(schedule, at_ms)| (schedule.row.id(), *at_ms)),
-            layers: parent.map(|base| base.manifest.layers).unwrap_or_default(),
+            layers: parent.map(|parent| parent.manifest.layers).unwrap_or_default(),
         };
         Ok(Backup {
             user: new.user.clone(),

@@ -13,7 +13,7 @@ use crate::jobs::{Job, JobError};
 use crate::table::{Row, replace};
 use crate::{State, Volumes, names};
 
-const BASES_MAX: usize = 256;
+const PARENTS_MAX: usize = 256;
 const CLEANUPS_AT_ONCE: usize = 16;
 /// The bucket's clock may be behind.
 pub(super) const LOCK_MARGIN_MS: u64 = 15 * MINUTE_MS;
@@ -45,7 +45,7 @@ impl Volumes {
             let after = Backup {
                 state: State::Deleting,
                 progress: None,
-                is_base: false,
+                can_be_parent: false,
                 is_abandoned: force || backup.is_abandoned || backup.state == State::Error,
                 updated_ms: self.ledger.now_ms(),
                 ..backup.clone()
@@ -136,7 +136,7 @@ impl Volumes {
     }
 
     pub(super) async fn delete_unused_disk(&self, backup: &Backup) -> Result<(), JobError> {
-        if let Some(disk) = backup.disk.filter(|_| !backup.is_base) {
+        if let Some(disk) = backup.disk.filter(|_| !backup.can_be_parent) {
             self.require_no_copies(backup).await?;
             self.disks.delete(disk).await?;
             let forget = |row: &mut Backup| {
@@ -149,8 +149,11 @@ impl Volumes {
     }
 
     /// The volume's backups that an incremental one could continue, newest first.
-    pub(super) async fn bases(&self, volume: Uuid) -> Result<Vec<Stored<Backup>>, Refusal> {
-        let (index, _) = self.ledger.page(&names::backup_bases(volume), None, BASES_MAX).await?;
+    pub(super) async fn parents(&self, volume: Uuid) -> Result<Vec<Stored<Backup>>, Refusal> {
+        let (index, _) = self
+            .ledger
+            .page(&names::backup_parents(volume), None, PARENTS_MAX)
+            .await?;
         let ids = ledger::stored_rows::<Uuid>(&index).map_err(ledger::LedgerError::from)?;
         // An index record's version tells when the backup was completed, whatever the clocks say.
         let mut ids = Vec::from_iter(
@@ -162,25 +165,33 @@ impl Volumes {
             .ledger
             .get_all::<Backup>(&Vec::from_iter(ids.into_iter().map(|(_, name)| name)))
             .await?;
-        Ok(rows.into_iter().flatten().filter(|stored| stored.row.is_base).collect())
+        Ok(rows
+            .into_iter()
+            .flatten()
+            .filter(|stored| stored.row.can_be_parent)
+            .collect())
     }
 
     /// In each location the newest backup keeps its snapshot. So does the one before a manual backup, which may soon be deleted.
-    pub(crate) async fn release_bases(&self, volume: Uuid) -> Result<(), Refusal> {
+    pub(crate) async fn release_parents(&self, volume: Uuid) -> Result<(), Refusal> {
         let exists = self
             .volume(volume)
             .await?
             .is_some_and(|volume| volume.state != State::Deleting);
-        let bases = self.bases(volume).await?;
-        for (at, Stored { row: base, .. }) in bases.iter().enumerate() {
-            let newer = Vec::from_iter(bases[..at].iter().filter(|other| other.row.location == base.location));
+        let parents = self.parents(volume).await?;
+        for (at, Stored { row: parent, .. }) in parents.iter().enumerate() {
+            let newer = Vec::from_iter(
+                parents[..at]
+                    .iter()
+                    .filter(|other| other.row.location == parent.location),
+            );
             if !exists || newer.len() > 1 || newer.iter().any(|other| other.row.manifest.run.is_some()) {
                 let release = |row: &mut Backup| {
-                    row.is_base = false;
+                    row.can_be_parent = false;
                     Ok(())
                 };
-                self.edit_if_present(base.id, release).await?;
-                self.jobs.start(Job::Backup(base.id));
+                self.edit_if_present(parent.id, release).await?;
+                self.jobs.start(Job::Backup(parent.id));
             }
         }
         Ok(())

@@ -3,10 +3,10 @@
 use ledger::{Changes, Stored, retry};
 use openstack::Refusal;
 use serde::{Deserialize, Serialize};
-use store::RecordCondition;
+use store::{DAY_MS, RecordCondition};
 use volume_backup::{Address, Archive, Error};
 
-use super::{DAY_MS, MINUTE_MS};
+use super::MINUTE_MS;
 use crate::table::not_found;
 use crate::{Volumes, names};
 

@@ -29,7 +29,6 @@ use crate::jobs::JobError;
 const RUNNING_MAX: usize = 4;
 const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
-const DAY_MS: u64 = 24 * HOUR_MS;
 
 pub(crate) struct Backups {
     connector: OnceLock<Arc<dyn Connector>>,

@@ -34,7 +34,7 @@ pub struct Backup {
     /// A hidden snapshot with its data.
     pub(crate) disk: Option<DiskId>,
     /// Its disk is kept, to find the changes for an incremental backup.
-    pub(crate) is_base: bool,
+    pub(crate) can_be_parent: bool,
     /// Deleting it also deletes its objects.
     pub(crate) owns_objects: bool,
     /// Its deletion does not wait for the bucket.
@@ -74,7 +74,7 @@ impl Backup {
             snapshot: None,
             failing_ms: None,
             disk: None,
-            is_base: false,
+            can_be_parent: false,
             owns_objects: true,
             is_abandoned: false,
             progress: None,
@@ -134,17 +134,20 @@ impl Row for Backup {
     }
 
     fn has_job(&self) -> bool {
-        !self.state.is_settled() || (self.disk.is_some() && !self.is_base)
+        !self.state.is_settled() || (self.disk.is_some() && !self.can_be_parent)
     }
 
     fn indexes(&self) -> Vec<Vec<u8>> {
-        let base = self.is_base.then(|| names::backup_bases(self.manifest.volume.id));
+        let parent = self
+            .can_be_parent
+            .then(|| names::backup_parents(self.manifest.volume.id));
         let scheduled = self
             .manifest
             .run
             .filter(|_| self.owns_objects)
             .map(|(schedule, _)| names::scheduled(&self.project, schedule));
-        base.into_iter()
+        parent
+            .into_iter()
             .chain(scheduled)
             .map(|prefix| names::under(&prefix, self.id))
             .collect()

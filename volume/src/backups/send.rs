@@ -87,7 +87,7 @@ impl Volumes {
             match &outcome {
                 _ if row.progress != backup.progress => {}
                 Ok(Some(manifest)) => {
-                    (row.state, row.progress, row.is_base) = (State::Ready, None, true);
+                    (row.state, row.progress, row.can_be_parent) = (State::Ready, None, true);
                     row.manifest = manifest.clone();
                 }
                 Err(JobError::Failed(why)) => row.fail(why),
@@ -103,7 +103,7 @@ impl Volumes {
         }
         metrics::counter!("halo_volume_backups_total", "outcome" => if outcome.is_ok() { "ok" } else { "failed" })
             .increment(1);
-        self.release_bases(backup.manifest.volume.id).await?;
+        self.release_parents(backup.manifest.volume.id).await?;
         outcome.map(drop)
     }
 

@@ -102,7 +102,7 @@ impl Volumes {
                     self.mark_snapshot_deleting(snapshot.id).await?;
                     self.advance_snapshot(snapshot.id).await?;
                 }
-                self.release_bases(id).await?;
+                self.release_parents(id).await?;
                 return self.remove(&stored, volume.disk).await;
             }
             State::Retyping {

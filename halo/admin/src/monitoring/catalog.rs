@@ -204,7 +204,7 @@ catalog! {
     Counter "halo_volume_repacked_bytes_total" () "Bytes that repacking copied into new objects";
     Counter "halo_volume_freed_bytes_total" () "Bytes of deleted objects that no volume or snapshot needed any more";
     Counter "halo_volume_maintenance_errors_total" () "Background passes over volume data that failed and will be retried";
-    Counter "halo_volume_jobs_total" (outcome) "Jobs that create, extend, upload or delete volumes and snapshots: ok, failed or retried";
+    Counter "halo_volume_jobs_total" (outcome) "Jobs that create, extend, upload, retype, back up, restore or delete volumes and snapshots: ok, failed or retried";
     Counter "halo_volume_backups_total" (outcome) "Volume backups that have ended: ok or failed";
     Counter "halo_volume_backup_bytes_total" (direction) "Bytes of volume backups that were `sent` or `restored`";
     Gauge "halo_volume_backup_overdue" (kind id project) "1 for each `volume` or `server` whose scheduled backup is overdue. The leader of the system shard exports up to 100";
