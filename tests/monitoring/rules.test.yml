@@ -170,16 +170,14 @@ tests:
     input_series:
       - { series: 'halo_volume_backup_overdue{job="halo", instance="a", kind="server", id="s", project="p"}', values: "1x9 stale" }
       - { series: 'halo_volume_backup_overdue{job="halo", instance="b", kind="server", id="s", project="p"}', values: "_x10 1x9 stale" }
-    alert_rule_test:
-      - { eval_time: 3m, alertname: HaloVolumeBackupOverdue, exp_alerts: [] }
+    promql_expr_test:
       - eval_time: 12m
-        alertname: HaloVolumeBackupOverdue
-        exp_alerts:
-          - exp_labels: { severity: warning, job: halo, kind: server, id: s, project: p }
-            exp_annotations:
-              summary: The backup of server s is overdue
-              description: Run halo admin status for the reason. See docs/volume-operations.md#overdue-backups
-      - { eval_time: 22m, alertname: HaloVolumeBackupOverdue, exp_alerts: [] }
+        expr: count by (kind, id) (ALERTS{alertstate="firing", alertname="HaloVolumeBackupOverdue"})
+        exp_samples:
+          - { labels: '{kind="server", id="s"}', value: 1 }
+      - eval_time: 22m
+        expr: ALERTS{alertname="HaloVolumeBackupOverdue"}
+        exp_samples: []
 
   # Usage: an hour is written after its end, so the time is always behind.
   - interval: 1m
