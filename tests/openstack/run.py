@@ -19,7 +19,7 @@ from kit.runner import Runner, Skipped, module  # noqa: E402
 
 SMALL = ("clients", "keys", "holes", "bad_input", "images", "image_processes", "zeros", "header_case")
 CASES = (*SMALL, "image_files", "image_kills", "image_stop", "judging", "large_image", "logins", "metadefs")
-CASES += ("volumes", "volume_types", "volume_backups", "volume_backup_faults", "volume_backup_full_disk")
+CASES += ("volumes", "volume_types", "volume_backups", "volume_backup_faults", "volume_backup_full_disk", "volume_backup_resumes")
 
 
 def main() -> int:

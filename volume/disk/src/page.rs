@@ -90,6 +90,8 @@ impl Page {
                 objects.push(*object);
             }
         }
+        // Every write calls this, and most slots repeat their neighbour.
+        objects.dedup();
         objects.sort_unstable();
         objects.dedup();
         objects.len()
