@@ -46,6 +46,12 @@ pub(crate) async fn send(call: &Call, service: &str, path: &str, body: Body) -> 
     if !is_allowed(service, call.head.method.as_str(), path, call.head.uri.query()) {
         return Err(Error::no_route());
     }
+    // Cinder changes a QoS spec's types with a GET, whose origin is unknown over plain HTTP. Only the console's own
+    // pages can add a header.
+    let has_version = call.head.headers.contains_key("openstack-api-version");
+    if path.starts_with("v3/qos-specs") && call.head.method.is_safe() && !has_version {
+        return Err(Error::no_route());
+    }
     if let ("identity", "DELETE", Some(project)) =
         (service, call.head.method.as_str(), path.strip_prefix("v3/projects/"))
     {
@@ -101,6 +107,8 @@ fn is_allowed(service: &str, method: &str, path: &str, parameters: Option<&str>)
                 ..,
             ],
         ) => true,
+        ("volume", ["v3", "qos-specs"] | ["v3", "qos-specs", _]) => true,
+        ("volume", ["v3", "qos-specs", _, "associate" | "disassociate"]) => method == "GET",
         ("admin", ["v1", route @ ..]) => is_admin_route(method, route),
         _ => false,
     }

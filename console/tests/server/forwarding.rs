@@ -34,6 +34,7 @@ async fn sec_1_routes_that_the_pages_do_not_use_are_not_forwarded() {
         "image/v2/..%5chosts",
         "image/hosts/images/1",
         "compute/v2.1/servers",
+        "volume/v3/qos-specs/0123/disassociate",
         "volume/v3/attachments",
         "volume/v3/0123/attachments",
     ] {

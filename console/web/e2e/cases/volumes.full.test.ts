@@ -125,4 +125,31 @@ describe("volumes", () => {
     await boot({ "Delete the volume with the VM": true });
     await rowShows(page, "root", "In use");
   });
+
+  // Last, because a second type adds to every volume's menu.
+  test("an administrator sets and removes the limits of a type, to which a member changes a volume", async () => {
+    await cluster.api("volume", "POST", "/v3/types", { volume_type: { name: "slow" } });
+    const stored = () => cluster.api("volume", "GET", "/v3/qos-specs");
+    const admin = await openConsole(cluster, { path: "/cluster/volume-types" });
+    await choose(admin, "slow", "Set limits");
+    await submit(admin, { "Total IOPS": "500", "Write MiB/s": "1.5" });
+    await rowShows(admin, "slow", "Total IOPS: 500; Write MiB/s: 1.5");
+    await choose(admin, "slow", "Set limits");
+    await submit(admin, { "Total IOPS": "" });
+    expect(await stored()).toMatchObject({ qos_specs: [{ specs: { total_iops_sec: "0", write_bytes_sec: "1572864" } }] });
+
+    const page = await openAs(cluster, await cluster.createUser("archivist"), "volumes");
+    expect(await page.getByText("Volume types").count()).toBe(0);
+    await createVolume(page, "logs");
+    await follow(page, "logs");
+    await choose(page, null, "Change type");
+    await submit(page, { "Volume type": "slow" });
+    await expect.poll(() => page.locator("main dl").first().textContent()).toContain("Typeslow");
+
+    await choose(admin, "slow", "Remove limits");
+    await submit(admin);
+    await rowShows(admin, "slow", "Unlimited");
+    expect(await stored()).toMatchObject({ qos_specs: [] });
+    await checkPage(admin);
+  });
 });

@@ -68,7 +68,7 @@ function stop(name: string, path = name, open?: string | ((page: Page) => Promis
     path: () => (path.startsWith("/") ? "" : "/projects/:project/") + path.replace(/\{(\w+)\}/, (_, key) => String(ids[key])),
     open: typeof open === "string" ? (page) => click(page, open) : open,
     empty: !open && !path.includes("{"),
-    vms: !/^(images|volumes|backups|usage$)/.test(path),
+    vms: !/^(images|volumes|backups|usage$|\/cluster\/volume-types)/.test(path),
   };
 }
 
@@ -88,6 +88,7 @@ const further = [
   ),
   stop("volume", "volumes/{volume}"),
   stop("volume-snapshots", "volumes/snapshots"),
+  stop("volume-limits", "/cluster/volume-types", (page) => choose(page, "Default", "Set limits")),
   stop("create-volume", "volumes", "Create volume"),
   ...["Edit", "Extend", "Back up", "Schedule backups"].map((verb) =>
     stop(`volume-${verb.toLowerCase().replace(" ", "-")}`, "volumes/{volume}", (page) => choose(page, null, verb)),
@@ -128,6 +129,7 @@ export const tour: Tour = {
     stop("volumes"),
     stop("backups"),
     stop("hosts", "/cluster/hosts"),
+    stop("volume-types", "/cluster/volume-types"),
     stop("flavors", "/cluster/flavors"),
     ...(thorough ? further : []),
   ],

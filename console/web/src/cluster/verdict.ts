@@ -41,6 +41,7 @@ const CAUSES: Record<string, string> = {
   backup_destination: "the backup at the second destination is behind",
   continuous_backup: "the continuous backup is behind",
   backup_old: "the metadata backup is old",
+  volume_backup_overdue: "a backup of a volume or VM is overdue",
   too_few_voters: "the metadata has too few copies",
   voters_in_one_zone: "metadata depends on one zone",
   not_compared: "disks have just come online",

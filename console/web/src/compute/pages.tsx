@@ -1,5 +1,6 @@
 import { AllHours, ProjectHours } from "../usage/Hours";
 import { BackupPage, Backups, Schedules } from "../volumes/backups/pages";
+import { Types } from "../volumes/Types";
 import { VolumePage } from "../volumes/VolumePage";
 import { Snapshots, Volumes } from "../volumes/Volumes";
 import { CreateVm } from "./CreateVm";
@@ -35,6 +36,7 @@ export const PAGES = {
   volumes: <Volumes />,
   snapshots: <Snapshots />,
   volume: <VolumePage />,
+  volumeTypes: <Types />,
   backups: <Backups />,
   schedules: <Schedules />,
   backup: <BackupPage />,

@@ -21,6 +21,7 @@ export const TOPICS: [RegExp, string][] = [
   [/^cluster\/audit/, "audit"],
   [/^cluster\/hosts/, "vm-host-operations"],
   [/^cluster\/flavors/, "flavors"],
+  [/^cluster\/volume-types/, "volume-limits"],
   [/^cluster\/nodes/, "cluster-changes"],
   [/^cluster/, "troubleshooting"],
 ];

@@ -1,4 +1,4 @@
-import { Archive, HardDrive } from "lucide-react";
+import { Archive, Gauge, HardDrive } from "lucide-react";
 import type { Area } from "../frame/area";
 import { Lazy } from "../frame/Lazy";
 
@@ -23,4 +23,11 @@ export const area: Area = [
   },
   { ...read, path: "backups/schedules", element: <Lazy script={script} page="schedules" /> },
   { ...read, path: "backups/:backup", element: <Lazy script={script} page="backup" /> },
+  {
+    service: "volume",
+    action: "volume:administer",
+    path: "/cluster/volume-types",
+    element: <Lazy script={script} page="volumeTypes" />,
+    nav: { group: "Compute", label: "Volume types", icon: Gauge },
+  },
 ];

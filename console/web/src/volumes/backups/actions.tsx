@@ -150,7 +150,10 @@ function Delete({ backup, parts }: { backup: Backup; parts: Backup[] }): ReactNo
   const others = parts.filter((part) => part.id !== backup.id && isDeletable(part));
   const remove = async (values: Values): Promise<void> => {
     for (const { id } of [backup, ...(values.has("others") ? others : [])])
-      await api.json("DELETE", backupPath(id), { optional: true });
+      await api.send("DELETE", backupPath(id)).catch((failure: { status?: number }) => {
+        // An earlier submission may have deleted this part before it failed on another.
+        if (failure.status !== 404) throw failure;
+      });
     if (location.pathname.includes(backup.id)) await navigate(`${project.url}/backups`);
   };
   return (
