@@ -67,6 +67,9 @@ impl Compute {
                 &unsupported(&server.row, report, &missing),
                 self.ledger.now_ms(),
             ),
+            outcome @ (Outcome::Again(_) | Outcome::Changed(_)) => self
+                .fall_back_to_shelved_image(&server.row, &report.event)
+                .map_or(outcome, |after| Outcome::Changed(Box::new(after))),
             outcome => outcome,
         };
         let (destination, after) = match outcome {

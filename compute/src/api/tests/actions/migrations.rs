@@ -434,3 +434,29 @@ async fn a_host_keeps_the_disk_of_a_shelved_server_for_a_week() {
         assert_eq!(cloud.desired(0, id).await.wanted, wanted);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_server_is_unshelved_from_its_image_if_the_copy_has_lost_its_disk() {
+    const GONE: &str = "the VM's disk is missing from its host and will not be recreated";
+    async fn falls_back(cloud: &mut Cloud, id: Uuid, reason: &str) -> bool {
+        let (machine, reason) = (cloud.desired(0, id).await, reason.into());
+        let failed = Event::Failed { reason, again: true };
+        assert!(cloud.hosts[0].report(&machine, failed).await.accepted);
+        cloud.desired(0, id).await.operation.is_some()
+    }
+    let (mut cloud, id) = Cloud::with_server().await;
+    cloud.run(id, "shelve").await;
+    let image = cloud.row(id).await.shelf.unwrap().snapshot.unwrap();
+    cloud.world.compute.images.activate_empty(image).await.unwrap();
+    cloud.pass(10, &[0]).await;
+    cloud.run(id, "unshelve").await;
+    assert!(!falls_back(&mut cloud, id, "libvirt is down").await);
+    assert!(falls_back(&mut cloud, id, GONE).await);
+    cloud.fail_operation(id, Power::Stopped).await;
+    cloud.run(id, "hard").await;
+    assert!(falls_back(&mut cloud, id, GONE).await);
+    assert_eq!(cloud.row(id).await.root_image().id, image);
+    cloud.settle().await;
+    assert_eq!(cloud.show(id).await["status"], "ACTIVE");
+    assert!(!falls_back(&mut cloud, id, GONE).await);
+}
