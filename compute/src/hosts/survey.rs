@@ -140,6 +140,17 @@ fn with_copy(server: &Server, host: &str, vm: &Observed) -> Server {
     after
 }
 
+/// The row of a server that stays shelved although `host` has run it since.
+fn shelved_with_copy(server: &Server, host: &str, vm: &Observed) -> Server {
+    let mut after = with_copy(server, host, vm);
+    if let Some(shelf) = &mut after.shelf {
+        shelf.generation = vm.generation + 1;
+        // This copy is newer than the image, so it must not expire.
+        shelf.copy.take_if(|(holder, _)| holder.as_str() == host);
+    }
+    after
+}
+
 impl Compute {
     /// The hosts that may still run a VM which the rows place elsewhere.
     pub(crate) async fn unsurveyed_hosts(&self) -> Result<Vec<String>, LedgerError> {
@@ -233,7 +244,14 @@ impl Compute {
                 if let Some(view) = self.hosts().await?.iter().find(|view| view.name == name) {
                     after.scheduling.set_host_zone(view.zone());
                 }
-                entry.change_server(server, &after);
+                let complete: Stored<u64> = self.ledger.get(SURVEYED).await?.unwrap_or_default();
+                if complete.row == timeline {
+                    entry.change_server(server, &shelved_with_copy(&server.row, name, vm));
+                    entry.keep_copy(name, &after);
+                } else {
+                    entry.check(SURVEYED.to_vec(), complete.unchanged());
+                    entry.change_server(server, &after);
+                }
                 return self.committed(entry).await.map(|_| None);
             }
             let Some(server) = server.filter(|server| server.row.placement.is_some()) else {

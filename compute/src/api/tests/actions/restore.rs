@@ -299,3 +299,19 @@ async fn a_server_that_was_unshelved_after_the_backup_keeps_its_vm() {
         assert!(cloud.row(id).await.is_on("a") && cloud.hosts[0].running.contains_key(&id));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn sec_1_a_host_cannot_claim_a_shelved_server_after_the_survey() {
+    let (mut cloud, id, _) = Cloud::with_root_volume().await;
+    cloud.run(id, "shelve").await;
+    cloud.pass(10, &[0]).await;
+    cloud.add_host("b", 16).await;
+    cloud.restore(&cloud.back_up(SERVERS).await).await;
+    cloud.force_down("b", true).await;
+    cloud.survey(0, id, None).await;
+    assert!(cloud.world.compute.awaited_hosts().await.unwrap().is_empty());
+    cloud.survey(1, id, Some((99, Power::Running))).await;
+    let (row, told) = (cloud.row(id).await, cloud.desired(1, id).await);
+    assert!(row.is_offloaded() && row.copies == ["b"], "{row:?}");
+    assert_eq!((told.wanted, told.volumes.len()), (Wanted::Evacuated, 0));
+}
