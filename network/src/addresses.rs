@@ -1,5 +1,6 @@
 //! Allocation of IP addresses, MAC addresses and VXLAN ids.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use compute_protocol::plan::Segment;
@@ -110,7 +111,7 @@ impl Draft {
     /// One address of each IP version from the pools.
     pub(crate) fn default_ips(&self, port: &Port) -> Result<Vec<FixedIp>> {
         let (subnets, choose) = (self.subnets(port.network), |wanted| {
-            self.choose_ip(port.network, wanted, &[], Some(port.mac))
+            self.choose_ip(&port.base.project, port.network, wanted, &[], Some(port.mac))
         });
         let ipv4 = subnets
             .iter()
@@ -138,17 +139,20 @@ impl Draft {
         {
             if !port.fixed_ips.iter().any(|ip| wanted.matches(*ip)) {
                 let kept = stored.iter().copied().find(|ip| wanted.matches(*ip));
-                port.fixed_ips
-                    .push(kept.map_or_else(|| self.choose_ip(port.network, wanted, &[], Some(port.mac)), Ok)?);
+                port.fixed_ips.push(kept.map_or_else(
+                    || self.choose_ip(&port.base.project, port.network, wanted, &[], Some(port.mac)),
+                    Ok,
+                )?);
             }
         }
         Ok(())
     }
 
-    /// An address of a network that is neither allocated nor `taken`. It is IPv4 unless the request or the network says
-    /// otherwise. A guest's `mac` decides it under SLAAC.
+    /// An address of a network that is not allocated, `taken` or reserved for another project. It is IPv4 unless the request
+    /// or the network says otherwise. A guest's `mac` decides it under SLAAC.
     pub(crate) fn choose_ip(
         &self,
+        project: &str,
         network: Uuid,
         wanted: WantedIp,
         taken: &[FixedIp],
@@ -162,7 +166,10 @@ impl Draft {
                 .ok_or_else(|| not_found(Kind::Subnet, format!("{id} of network {network}")))?;
         }
         let automatic = |subnet: &Subnet| subnet.automatic_address(mac?);
-        let is_free = |ip: &FixedIp| !taken.contains(ip) && !self.is_allocated(ip.subnet_id, ip.ip_address);
+        let [own, foreign] = self.reserved_in(network, project);
+        let is_free = |ip: &FixedIp| {
+            !taken.contains(ip) && !foreign.contains(&ip.ip_address) && !self.is_allocated(ip.subnet_id, ip.ip_address)
+        };
         let Some(ip_address) = wanted.ip_address else {
             let only_ipv6 = subnets.iter().all(|subnet| subnet.is_ipv6());
             let found = subnets
@@ -174,7 +181,7 @@ impl Draft {
                         ip_address,
                     })
                     .filter(is_free),
-                    None => self.pooled(subnet).find(is_free),
+                    None => self.pooled(subnet, &own).find(is_free),
                 });
             let message = format!("No more IP addresses available on network {network}.");
             return found.ok_or_else(|| conflict("IpAddressGenerationFailure", message));
@@ -193,20 +200,29 @@ impl Draft {
                 format!("Subnet {subnet_id} uses SLAAC, so a port's MAC address decides its IP address."),
             ));
         }
-        let message = format!("IP address {ip_address} is already allocated in subnet {subnet_id}.");
+        let message = if foreign.contains(&ip_address) && !self.is_allocated(subnet_id, ip_address) {
+            format!("A host may still use IP address {ip_address} for another project. Try again, or choose another.")
+        } else {
+            format!("IP address {ip_address} is already allocated in subnet {subnet_id}.")
+        };
         Some(FixedIp { subnet_id, ip_address })
             .filter(is_free)
             .ok_or_else(|| conflict("IpAddressAlreadyAllocated", message))
     }
 
     /// Each pool starts at a random address, because neighbours still have a recently released one in their ARP caches.
-    fn pooled(&self, subnet: &Subnet) -> impl Iterator<Item = FixedIp> {
+    /// The project's `own` reservations come first, or it could reserve the whole pool through a host whose agent is down.
+    fn pooled(&self, subnet: &Subnet, own: &BTreeSet<IpAddr>) -> impl Iterator<Item = FixedIp> {
+        let own = own
+            .iter()
+            .copied()
+            .filter(|ip| subnet.pools.iter().any(|pool| pool.contains(*ip)));
         let addresses = subnet.pools.iter().flat_map(|pool| {
             let (start, end) = (pool.start.number(), pool.end.number());
             let first = start + u128::from(self.rng.u64() as u32) % (end - start + 1);
             (first..=end).chain(start..first)
         });
-        addresses.map(|bits| FixedIp {
+        own.map(|ip| ip.number()).chain(addresses).map(|bits| FixedIp {
             subnet_id: subnet.base.id,
             ip_address: subnet.cidr.network().with_number(bits),
         })

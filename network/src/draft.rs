@@ -8,7 +8,7 @@ use clock::Rng;
 use openstack::Refusal;
 use uuid::Uuid;
 
-use crate::rows::{Base, Row};
+use crate::rows::{Base, Reservation, Row};
 use crate::state::State;
 
 /// A state with uncommitted changes. After an error it is dropped, so an operation need not undo anything.
@@ -17,6 +17,8 @@ pub struct Draft {
     pub(crate) after: State,
     pub(crate) rng: Arc<dyn Rng>,
     pub(crate) now_ms: u64,
+    /// Those that were in force when the transaction began.
+    pub(crate) reservations: Vec<Reservation>,
     changed: BTreeSet<Uuid>,
 }
 
@@ -37,6 +39,7 @@ impl Draft {
             after,
             rng,
             now_ms,
+            reservations: Vec::new(),
             changed: BTreeSet::new(),
         }
     }

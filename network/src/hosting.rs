@@ -49,7 +49,7 @@ impl State {
             .filter_map(|port| Some((port, port.hosted()?)))
     }
 
-    /// Set while a host may still have such a port that is no longer its own.
+    /// Set while a host may still have such a port, or an address, that is no longer its own.
     pub fn pending_handover(&self, host: &str) -> Option<Uuid> {
         self.get::<Host>(host_id(host))?.handover
     }
@@ -65,7 +65,7 @@ impl Draft {
         self.set_host(port, name, true);
     }
 
-    /// Asks a host to confirm that it has no such ports beyond its plan.
+    /// Asks a host to confirm that it has no such ports or addresses beyond its plan.
     pub fn begin_handover(&mut self, name: &str) {
         if let Some(host) = self
             .get::<Host>(host_id(name))

@@ -123,8 +123,11 @@ impl Draft {
             .pending_handover(host)
             .filter(|handover| request.handover != Some(*handover));
         if self.host(host) != Some(&status) || self.pending_handover(host) != handover {
+            let unconfirmed = self.get::<Host>(host_id(host)).filter(|_| handover.is_some());
+            let reservations = unconfirmed.map(|old| old.reservations.clone()).unwrap_or_default();
             self.put(Host {
                 handover,
+                reservations,
                 base: Base {
                     id: host_id(host),
                     ..self.base("", host)
@@ -228,7 +231,9 @@ impl Draft {
 
 /// The part of the compute service's row of a host that matters here.
 #[derive(Deserialize)]
-struct AgentFeatures {
+pub(crate) struct ComputeHost {
+    #[serde(default)]
+    pub(crate) forced_down: bool,
     #[serde(default)]
     features: Vec<String>,
 }
@@ -237,7 +242,7 @@ impl Networking {
     pub(crate) async fn check_hosts(&self, draft: &Draft) -> errors::Result {
         let needs = draft.needs();
         let names: Vec<_> = needs.keys().map(|host| shared::host(host)).collect();
-        let rows = self.ledger.get_all::<AgentFeatures>(&names).await?;
+        let rows = self.ledger.get_all::<ComputeHost>(&names).await?;
         for ((host, needs), row) in needs.into_iter().zip(rows) {
             let mut features = draft.host_features(&host);
             features.extend(row.into_iter().flat_map(|row| row.row.features));

@@ -25,6 +25,7 @@ mod legacy;
 mod member;
 mod plan;
 mod quota;
+mod reservations;
 mod resources;
 pub mod rows;
 mod servers;

@@ -208,6 +208,18 @@ pub struct Host {
     /// See [`plan::Plan::handover`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handover: Option<Uuid>,
+    /// They end with the handover.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub reservations: BTreeSet<Reservation>,
+}
+
+/// An address that has left a host's plan, and that only its project may get again.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Reservation {
+    /// Unlike their ids, it stays when a provider network or its subnet is recreated.
+    pub segment: Uuid,
+    pub address: IpAddr,
+    pub project: String,
 }
 
 /// What a host's agent last reported; see [`plan::Request`].
@@ -330,9 +342,13 @@ pub(crate) fn derived_id(purpose: &str, of: impl std::fmt::Display) -> Uuid {
     uuid::Builder::from_random_bytes(bytes).into_uuid()
 }
 
+pub(crate) fn segment_id(segment: &Segment) -> Uuid {
+    derived_id("segment", format!("{segment:?}"))
+}
+
 impl Key {
     pub(crate) fn segment(segment: &Segment) -> Self {
-        Self::Unique(derived_id("segment", format!("{segment:?}")))
+        Self::Unique(segment_id(segment))
     }
 }
 

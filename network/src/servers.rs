@@ -251,7 +251,13 @@ impl Draft {
         let mut port = self.new_port(self.base(&attachment.project, ""), network.base.id);
         port.fixed_ips = match (subnet_id, ip_address) {
             (None, None) => self.default_ips(&port)?,
-            _ => vec![self.choose_ip(port.network, WantedIp { subnet_id, ip_address }, &[], Some(port.mac))?],
+            _ => vec![self.choose_ip(
+                &port.base.project,
+                port.network,
+                WantedIp { subnet_id, ip_address },
+                &[],
+                Some(port.mac),
+            )?],
         };
         self.add_automatic_ips(&mut port)?;
         port.port_security = network.port_security;

@@ -138,7 +138,8 @@ impl Networking {
         let turn = timeout(QUEUE_WAIT_MAX, self.writing.clone().acquire_owned()).await;
         let _turn = turn.ok().and_then(Result::ok).ok_or(StoreError::SlowDown)?;
         let (state, head) = self.read().await?;
-        let draft = Draft::new(state, self.ledger.now_ms(), self.ledger.rng.clone());
+        let mut draft = Draft::new(state, self.ledger.now_ms(), self.ledger.rng.clone());
+        draft.reservations = self.reservations(&draft.before).await?;
         Ok(Transaction {
             draft,
             head,
@@ -161,7 +162,8 @@ impl Networking {
     }
 
     /// Commits a draft and other changes in one log entry.
-    pub async fn commit(&self, transaction: Transaction, mut changes: Changes) -> Result<(), Uncommitted> {
+    pub async fn commit(&self, mut transaction: Transaction, mut changes: Changes) -> Result<(), Uncommitted> {
+        transaction.draft.reserve_withdrawn_addresses();
         let (draft, begun) = (&transaction.draft, Instant::now());
         if draft.legacy {
             legacy::write(draft, &mut changes);

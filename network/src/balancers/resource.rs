@@ -56,7 +56,7 @@ fn port(draft: &Draft, caller: Caller<'_>, base: &Base, fields: &mut Fields) -> 
         caller.require_owner(&owner, "choose an address in this network")?;
     }
     let mut port = draft.new_port(draft.base(&base.project, &format!("octavia-lb-{}", base.id)), network);
-    let address = draft.choose_ip(network, wanted, &[], Some(port.mac))?;
+    let address = draft.choose_ip(&base.project, network, wanted, &[], Some(port.mac))?;
     port.fixed_ips = vec![address];
     Ok((port, address))
 }

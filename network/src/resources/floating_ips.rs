@@ -105,7 +105,7 @@ impl Operations for FloatingIp {
                 ));
             }
         }
-        let address = draft.choose_ip(network, wanted, &[], None)?;
+        let address = draft.choose_ip(&base.project, network, wanted, &[], None)?;
         if address.ip_address.is_ipv6() {
             return Err(invalid("subnet_id", "a floating IP needs an IPv4 subnet"));
         }

@@ -105,7 +105,15 @@ impl Router {
             }
             if !port.has_ipv6() {
                 port.fixed_ips.push(earlier.map_or_else(
-                    || draft.choose_ip(network, WantedIp::within(outside), &[], Some(port.mac)),
+                    || {
+                        draft.choose_ip(
+                            &self.base.project,
+                            network,
+                            WantedIp::within(outside),
+                            &[],
+                            Some(port.mac),
+                        )
+                    },
                     Ok,
                 )?);
             }

@@ -189,7 +189,13 @@ impl Port {
                 .get::<Subnet>(ip.subnet_id)
                 .filter(|subnet| subnet.automatic_address(mac).is_some())
             {
-                *ip = state.choose_ip(self.network, WantedIp::within(subnet), &[], Some(mac))?;
+                *ip = state.choose_ip(
+                    &self.base.project,
+                    self.network,
+                    WantedIp::within(subnet),
+                    &[],
+                    Some(mac),
+                )?;
             }
         }
         Ok(())
@@ -205,7 +211,10 @@ impl Port {
             let matches = |ip: &&FixedIp| !chosen.contains(*ip) && wanted.matches(**ip);
             let kept = self.fixed_ips.iter().find(matches).copied();
             has_chosen |= kept.is_none() && wanted.ip_address.is_some();
-            chosen.push(kept.map_or_else(|| draft.choose_ip(self.network, *wanted, &chosen, Some(self.mac)), Ok)?);
+            chosen.push(kept.map_or_else(
+                || draft.choose_ip(&self.base.project, self.network, *wanted, &chosen, Some(self.mac)),
+                Ok,
+            )?);
         }
         let is_dropped = |ip: &&FloatingIp| ip.association.is_some_and(|with| !chosen.contains(&with.fixed));
         if let Some(ip) = draft.floating_ips(self.base.id).find(is_dropped) {

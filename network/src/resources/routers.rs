@@ -73,7 +73,7 @@ impl Draft {
             ip_address: subnet.gateway,
         };
         let mut port = self.new_port(self.base(&router.base.project, ""), subnet.network);
-        port.fixed_ips = vec![self.choose_ip(subnet.network, wanted, &[], None)?];
+        port.fixed_ips = vec![self.choose_ip(&router.base.project, subnet.network, wanted, &[], None)?];
         Ok(self.connect(router, port))
     }
 

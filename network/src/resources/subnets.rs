@@ -197,12 +197,13 @@ impl Subnet {
         self.dhcp = self.dhcp.filter(|ip| has_dhcp && Some(*ip) != self.gateway);
         if has_dhcp && self.dhcp.is_none() {
             draft.remove(dhcp_port(id));
+            let [_, foreign] = draft.reserved_in(self.network, &self.base.project);
             let free = self
                 .pools
                 .iter()
                 .flat_map(|pool| pool.start.number()..=pool.end.number())
                 .map(|number| self.cidr.network().with_number(number))
-                .find(|ip| !draft.is_allocated(id, *ip));
+                .find(|ip| !draft.is_allocated(id, *ip) && !foreign.contains(ip));
             let message = "The allocation pools have no free address for the DHCP server.";
             self.dhcp = Some(free.ok_or_else(|| conflict("IpAddressGenerationFailure", message))?);
         }
@@ -265,8 +266,13 @@ impl Operations for Subnet {
             ));
         }
         for mut port in subnet.automatic_ports(draft) {
-            port.fixed_ips
-                .push(draft.choose_ip(port.network, WantedIp::within(&subnet), &[], Some(port.mac))?);
+            port.fixed_ips.push(draft.choose_ip(
+                &port.base.project,
+                port.network,
+                WantedIp::within(&subnet),
+                &[],
+                Some(port.mac),
+            )?);
             draft.put_port(port);
         }
         Ok(())

@@ -5,6 +5,7 @@ mod hosts;
 mod leftovers;
 mod lists;
 mod processes;
+mod reservations;
 mod resources;
 mod rights;
 mod routing;
