@@ -84,14 +84,17 @@ pub(crate) async fn peek_raw(records: &Records, access_key: &str) -> Result<Opti
     Ok(None)
 }
 
-/// All keys by linearizable reads.
+/// The wanted keys by linearizable reads. The filter must ignore the scope, in which the two rows of a key may differ.
 ///
 /// # Errors
 /// As [`get`].
-pub async fn list(records: &Records) -> Result<Vec<(String, AccessKeyRow)>, IdentityError> {
+pub async fn select(
+    records: &Records,
+    is_wanted: impl Fn(&str, &AccessKeyRow) -> bool + Copy,
+) -> Result<Vec<(String, AccessKeyRow)>, IdentityError> {
     let mut found = Vec::new();
     for table in TABLES {
-        found.extend(records.list(table, "").await?);
+        found.extend(records.select_keyed(table, is_wanted).await?);
     }
     let mut seen = HashSet::new();
     found.retain(|(access_key, _): &(String, _)| seen.insert(access_key.clone()));

@@ -261,11 +261,9 @@ impl Directory {
     /// # Errors
     /// When the cluster does not respond.
     pub async fn remove_keys(&self, project: &str) -> Result<(), IdentityError> {
-        for (access_key, row) in access_keys::list(&self.records).await? {
-            if row.project == project {
-                self.cache.remove(&access_key);
-                access_keys::remove(&self.records, &access_key).await?;
-            }
+        for (access_key, _) in access_keys::select(&self.records, |_, row| row.project == project).await? {
+            self.cache.remove(&access_key);
+            access_keys::remove(&self.records, &access_key).await?;
         }
         Ok(())
     }
@@ -486,13 +484,9 @@ impl Directory {
     /// # Errors
     /// When a record cannot be read or the cluster does not answer.
     pub async fn keys(&self, project: Option<&str>) -> Result<Vec<KeyInfo>, IdentityError> {
-        let rows = access_keys::list(&self.records).await?;
-        let wanted = |row: &AccessKeyRow| project.is_none_or(|project| project == row.project);
-        Ok(rows
-            .into_iter()
-            .filter(|(_, row)| wanted(row))
-            .map(KeyInfo::of)
-            .collect())
+        let wanted = |_: &str, row: &AccessKeyRow| project.is_none_or(|project| project == row.project);
+        let rows = access_keys::select(&self.records, wanted).await?;
+        Ok(rows.into_iter().map(KeyInfo::of).collect())
     }
 
     /// Takes an access key away. Returns when no live process accepts it any more (at most the copies' staleness bound).

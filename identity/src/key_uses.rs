@@ -111,7 +111,7 @@ pub(crate) async fn sweep(records: &Records) -> Result<(), IdentityError> {
     if uses.is_empty() {
         return Ok(());
     }
-    let keys = access_keys::list(records).await?;
+    let keys = access_keys::select(records, |access_key, _| uses.contains_key(access_key)).await?;
     let keys: HashSet<_> = keys.into_iter().map(|(access_key, _)| access_key).collect();
     for (access_key, services) in uses.iter().filter(|(access_key, _)| !keys.contains(*access_key)) {
         for service in services.keys() {

@@ -9,7 +9,7 @@
 //! returns once no process acts on the old state.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use clock::{Rng, WallClock};
@@ -29,7 +29,8 @@ const DEADLINE: Duration = Duration::from_secs(10);
 pub(crate) const LIST_PAGE: usize = 1000;
 /// Records asked for in the first round of a scan of one owner's records, of which there are few.
 const SCAN_PAGE: usize = 32;
-/// The most records one listing answers with (MEM-1).
+/// The most records one listing answers with (MEM-1). Any tenant may fill a table beyond that, so revocations use
+/// [`Records::select`].
 const LIST_MAX: usize = 100_000;
 /// How many names that may be a stranger's invention the shard is asked about at once.
 const TURNS: usize = 4;
@@ -48,6 +49,8 @@ pub struct Records {
     /// Counts this process's own changes: whatever was computed before the last one is stale.
     changes: AtomicU64,
     turns: Semaphore,
+    /// [`LIST_MAX`], except in tests.
+    pub(crate) list_max: AtomicUsize,
 }
 
 impl Records {
@@ -58,6 +61,7 @@ impl Records {
             rng,
             changes: AtomicU64::new(0),
             turns: Semaphore::new(TURNS),
+            list_max: AtomicUsize::new(LIST_MAX),
         }
     }
 
@@ -147,7 +151,8 @@ impl Records {
         table: &str,
         prefix: &str,
     ) -> Result<Vec<(String, T)>, IdentityError> {
-        self.collect(table, prefix, LIST_PAGE, false, row::decode).await
+        self.collect(table, prefix, LIST_PAGE, false, row::decode, |_| true)
+            .await
     }
 
     /// As [`Self::list`], out of the copy.
@@ -159,7 +164,17 @@ impl Records {
         table: &str,
         prefix: &str,
     ) -> Result<Vec<(String, T)>, IdentityError> {
-        self.collect(table, prefix, SCAN_PAGE, true, row::decode).await
+        self.collect(table, prefix, SCAN_PAGE, true, row::decode, |_| true)
+            .await
+    }
+
+    /// As [`Self::scan`] of a whole table. Only the wanted records count towards the limit.
+    pub(crate) async fn scan_for<T: DeserializeOwned>(
+        &self,
+        table: &str,
+        is_wanted: impl Fn(&T) -> bool,
+    ) -> Result<Vec<(String, T)>, IdentityError> {
+        self.collect(table, "", SCAN_PAGE, true, row::decode, is_wanted).await
     }
 
     /// The number of records whose keys begin with `prefix`, and the bytes of their values, out of the copy.
@@ -168,7 +183,7 @@ impl Records {
     /// As [`Self::list`].
     pub async fn usage(&self, table: &str, prefix: &str) -> Result<(usize, usize), IdentityError> {
         let sizes = self
-            .collect(table, prefix, SCAN_PAGE, true, |_, _, value| Ok(value.len()))
+            .collect(table, prefix, SCAN_PAGE, true, |_, _, value| Ok(value.len()), |_| true)
             .await?;
         Ok((sizes.len(), sizes.iter().map(|(_, bytes)| bytes).sum()))
     }
@@ -180,6 +195,7 @@ impl Records {
         first_page: usize,
         from_copy: bool,
         read: fn(&str, &str, &[u8]) -> Result<T, IdentityError>,
+        is_wanted: impl Fn(&T) -> bool,
     ) -> Result<Vec<(String, T)>, IdentityError> {
         let mut found = Vec::new();
         let mut after = (!prefix.is_empty()).then(|| prefix.to_owned());
@@ -197,13 +213,15 @@ impl Records {
                     return Ok(found);
                 }
                 let row = read(table, &key, &record.value)?;
-                found.push((key, row));
+                if is_wanted(&row) {
+                    found.push((key, row));
+                }
+                if found.len() > self.list_max.load(Ordering::Relaxed) {
+                    return Err(IdentityError::TooMany);
+                }
             }
             if !more || after.is_none() {
                 return Ok(found);
-            }
-            if found.len() > LIST_MAX {
-                return Err(IdentityError::TooMany);
             }
             page = LIST_PAGE;
         }
@@ -218,9 +236,21 @@ impl Records {
         table: &str,
         is_wanted: impl Fn(&T) -> bool,
     ) -> Result<Vec<(String, T)>, IdentityError> {
+        self.select_keyed(table, move |_, row: &T| is_wanted(row)).await
+    }
+
+    /// As [`Self::select`], for a filter that needs the key.
+    ///
+    /// # Errors
+    /// As [`Self::select`].
+    pub async fn select_keyed<T: DeserializeOwned>(
+        &self,
+        table: &str,
+        is_wanted: impl Fn(&str, &T) -> bool,
+    ) -> Result<Vec<(String, T)>, IdentityError> {
         let (mut after, mut found) = (None, Vec::new());
         while let Some((page, next)) = self.page(table, after).await? {
-            found.extend(page.into_iter().filter(|(_, row)| is_wanted(row)));
+            found.extend(page.into_iter().filter(|(key, row)| is_wanted(key, row)));
             after = Some(next);
         }
         Ok(found)

@@ -16,7 +16,7 @@ pub use crate::secrets::CredentialRow;
 
 /// The records of S3 keys.
 pub mod access_keys {
-    pub use crate::access_keys::{get, list, peek, remove};
+    pub use crate::access_keys::{get, peek, remove, select};
 }
 
 /// Names that are unique within something: taken before the row is written, given back after it is removed.

@@ -49,9 +49,10 @@ fn name(id: &str) -> String {
 
 /// The secrets of a user's one-time passwords.
 pub(crate) async fn totp_secrets(identity: &Identity, user: &str) -> Result<Vec<Zeroizing<Vec<u8>>>, IdentityError> {
-    let rows = identity.records.scan::<CredentialRow>(CREDENTIALS, "").await?;
+    let is_own = |row: &CredentialRow| row.kind == "totp" && row.user == user;
+    let rows = identity.records.scan_for(CREDENTIALS, is_own).await?;
     let mut secrets = Vec::new();
-    for (id, row) in rows.iter().filter(|(_, row)| row.kind == "totp" && row.user == user) {
+    for (id, row) in &rows {
         let blob = identity.open_blob(id, row)?;
         secrets.extend(base32(&blob).map(Zeroizing::new));
     }

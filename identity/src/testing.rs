@@ -1,5 +1,6 @@
 //! Helpers for the tests of services that use identity.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use serde_json::json;
@@ -20,6 +21,11 @@ pub fn passcode(secret: &[u8], step: u64) -> String {
 }
 
 impl Identity {
+    /// Lowers the number of records above which a listing fails.
+    pub fn limit_listings(&self, most: usize) {
+        self.records.list_max.store(most, Ordering::Relaxed);
+    }
+
     /// Limits what everybody may use of a service, or what one project may use instead.
     ///
     /// # Panics

@@ -128,12 +128,7 @@ pub(crate) async fn remove(call: Arc<Call>) -> Result<Answer, Refusal> {
 
 /// Removes all application credentials of some user or project.
 pub(crate) async fn forget(call: &Call, unwanted: impl Fn(&ApplicationCredential) -> bool) -> Result<(), Refusal> {
-    let rows = call
-        .service
-        .records()
-        .list::<ApplicationCredential>(APPLICATION_CREDENTIALS, "")
-        .await?;
-    let doomed: Vec<_> = rows.into_iter().filter(|(_, row)| unwanted(row)).collect();
+    let doomed = call.service.records().select(APPLICATION_CREDENTIALS, unwanted).await?;
     if doomed.is_empty() {
         return Ok(());
     }
@@ -161,15 +156,12 @@ async fn drop_alone(call: &Call, id: &str, row: &ApplicationCredential) -> Resul
 /// too.
 async fn drop_made_with(call: &Call, makers: &mut BTreeSet<String>) -> Result<(), Refusal> {
     let records = call.service.records();
-    let rows = records
-        .list::<ApplicationCredential>(APPLICATION_CREDENTIALS, "")
-        .await?;
+    let has_maker = |row: &ApplicationCredential| row.made_with.is_some();
+    let rows = records.select(APPLICATION_CREDENTIALS, has_maker).await?;
     let doomed = made_with(&rows, makers);
     let is_of_them = |maker: &Option<String>| maker.as_ref().is_some_and(|maker| makers.contains(maker));
-    for (access, key) in access_keys::list(records).await? {
-        if is_of_them(&key.application_credential) {
-            access_keys::remove(records, &access).await?;
-        }
+    for (access, _) in access_keys::select(records, |_, key| is_of_them(&key.application_credential)).await? {
+        access_keys::remove(records, &access).await?;
     }
     trusts::forget(call, |trust| is_of_them(&trust.made_with)).await?;
     for (id, row) in doomed.into_iter().rev() {
@@ -344,12 +336,8 @@ pub(crate) async fn forget_rules(call: &Call, user: &str) -> Result<(), Refusal>
 }
 
 async fn own(call: &Call, user: &str) -> Result<Vec<(String, ApplicationCredential)>, Refusal> {
-    let rows = call
-        .service
-        .records()
-        .list::<ApplicationCredential>(APPLICATION_CREDENTIALS, "")
-        .await?;
-    Ok(rows.into_iter().filter(|(_, row)| row.user == user).collect())
+    let is_own = |row: &ApplicationCredential| row.user == user;
+    Ok(call.service.records().select(APPLICATION_CREDENTIALS, is_own).await?)
 }
 
 async fn allowed(call: &Call) -> Result<(String, ApplicationCredential), Refusal> {

@@ -57,8 +57,9 @@ pub(crate) async fn take(call: Arc<Call>) -> Result<Answer, Refusal> {
 
 /// Takes every role that `unwanted` says; whoever took its owner away settles.
 pub(crate) async fn forget(call: &Call, unwanted: impl Fn(&Assignment) -> bool) -> Result<(), Refusal> {
-    for one in existing(call).await?.into_iter().filter(unwanted) {
-        call.service.records().remove(ASSIGNMENTS, &one.key()).await?;
+    let is_unwanted = |key: &str, _: &Mark| Assignment::parse(key).is_some_and(|one| unwanted(&one));
+    for (key, _) in call.service.records().select_keyed(ASSIGNMENTS, is_unwanted).await? {
+        call.service.records().remove(ASSIGNMENTS, &key).await?;
     }
     Ok(())
 }

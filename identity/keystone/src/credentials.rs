@@ -48,9 +48,11 @@ pub(crate) async fn list(call: Arc<Call>) -> Result<Answer, Refusal> {
     let everybody = call.may(&Target::default());
     call.allow(&Target::user(&own))?;
     let (mut shown, bounds) = (Vec::new(), Bounds::of(&call).await?);
-    for found in every(&call).await?.into_iter().filter(|found| found.is_within(&bounds)) {
-        let wanted_user = call.filter("user_id").is_none_or(|wanted| found.user() == Some(wanted));
-        if wanted_user && (everybody || found.user() == Some(&own)) {
+    let is_wanted = |user: Option<&str>, _: Option<&str>| {
+        call.filter("user_id").is_none_or(|wanted| user == Some(wanted)) && (everybody || user == Some(own.as_str()))
+    };
+    for found in select(&call, is_wanted).await? {
+        if found.is_within(&bounds) {
             let document = document(&call, &found)?;
             if call.filter("type").is_none_or(|wanted| document["type"] == *wanted) {
                 shown.push(document);
@@ -219,27 +221,23 @@ pub(crate) async fn remove(call: Arc<Call>) -> Result<Answer, Refusal> {
 
 /// Removes all credentials of some user or project.
 pub(crate) async fn forget(call: &Call, unwanted: impl Fn(Option<&str>, Option<&str>) -> bool) -> Result<(), Refusal> {
-    for found in every(call).await? {
+    for found in select(call, unwanted).await? {
         match &found {
-            Found::Key(access, row) if unwanted(row.user.as_deref(), Some(&row.project)) => {
-                access_keys::remove(call.service.records(), access).await?;
-            }
-            Found::Sealed(id, row) if unwanted(Some(&row.user), row.project.as_deref()) => {
-                call.service.records().remove(CREDENTIALS, id).await?;
-            }
-            _ => {}
+            Found::Key(access, _) => access_keys::remove(call.service.records(), access).await?,
+            Found::Sealed(id, _) => call.service.records().remove(CREDENTIALS, id).await?,
         }
     }
     Ok(())
 }
 
-async fn every(call: &Call) -> Result<Vec<Found>, Refusal> {
+/// Users' credentials of both kinds, by user and project.
+async fn select(call: &Call, is_wanted: impl Fn(Option<&str>, Option<&str>) -> bool) -> Result<Vec<Found>, Refusal> {
     let records = call.service.records();
-    let keys = access_keys::list(records).await?.into_iter();
-    let others = records.list::<CredentialRow>(CREDENTIALS, "").await?.into_iter();
-    let keys = keys
-        .filter(|(_, row)| row.user.is_some())
-        .map(|(access, row)| Found::Key(access, row));
+    let is_key = |_: &str, row: &AccessKeyRow| row.user.is_some() && is_wanted(row.user.as_deref(), Some(&row.project));
+    let is_other = |row: &CredentialRow| is_wanted(Some(&row.user), row.project.as_deref());
+    let keys = access_keys::select(records, is_key).await?;
+    let others = records.select(CREDENTIALS, is_other).await?.into_iter();
+    let keys = keys.into_iter().map(|(access, row)| Found::Key(access, row));
     Ok(keys.chain(others.map(|(id, row)| Found::Sealed(id, row))).collect())
 }
 
@@ -253,10 +251,11 @@ async fn allowed(call: &Call) -> Result<Found, Refusal> {
     let sealed = call.service.records().get::<CredentialRow>(CREDENTIALS, id).await?;
     let found = match sealed {
         Some((_, row)) => Some(Found::Sealed(id.to_owned(), row)),
-        None => every(call)
-            .await?
-            .into_iter()
-            .find(|found| matches!(found, Found::Key(access, _) if key_id(access) == id)),
+        None => {
+            let has_id = |access: &str, row: &AccessKeyRow| row.user.is_some() && key_id(access) == id;
+            let key = access_keys::select(call.service.records(), has_id).await?.pop();
+            key.map(|(access, row)| Found::Key(access, row))
+        }
     };
     let bounds = Bounds::of(call).await?;
     let found = found.filter(|found| found.is_within(&bounds)).ok_or_else(not_there)?;

@@ -157,11 +157,7 @@ pub(crate) fn with_limits(mut shown: Value, row: &AccessKeyRow) -> Value {
 }
 
 async fn own(call: &Call, user: &str) -> Result<Vec<(String, AccessKeyRow)>, Refusal> {
-    let rows = access_keys::list(call.service.records()).await?;
-    Ok(rows
-        .into_iter()
-        .filter(|(_, row)| row.user.as_deref() == Some(user))
-        .collect())
+    Ok(access_keys::select(call.service.records(), |_, row| row.user.as_deref() == Some(user)).await?)
 }
 
 async fn allowed(call: &Call) -> Result<(String, AccessKeyRow), Refusal> {

@@ -78,10 +78,9 @@ pub(crate) async fn remove_with_all(call: &Call, id: &str, row: &Document) -> Re
     unmake(call, &GROUP, text(row, "domain_id").unwrap_or_default(), id, row).await?;
     crate::assignments::forget(call, |one| one.actor == Actor::Group(id.to_owned())).await?;
     let suffix = format!("/{id}");
-    for (key, _) in call.service.records().list::<Mark>(MEMBERS, "").await? {
-        if key.ends_with(&suffix) {
-            call.service.records().remove(MEMBERS, &key).await?;
-        }
+    let is_member = |key: &str, _: &Mark| key.ends_with(&suffix);
+    for (key, _) in call.service.records().select_keyed(MEMBERS, is_member).await? {
+        call.service.records().remove(MEMBERS, &key).await?;
     }
     Ok(())
 }
@@ -91,7 +90,8 @@ pub(crate) async fn list_users(call: Arc<Call>) -> Result<Answer, Refusal> {
     allowed(&call, id).await?;
     let suffix = format!("/{id}");
     let mut rows = Vec::new();
-    for (key, _) in call.service.records().list::<Mark>(MEMBERS, "").await? {
+    let is_member = |key: &str, _: &Mark| key.ends_with(&suffix);
+    for (key, _) in call.service.records().select_keyed(MEMBERS, is_member).await? {
         if let Some(user) = key.strip_suffix(&suffix)
             && let Some((_, row)) = call.service.records().get::<Document>(USER.table, user).await?
         {

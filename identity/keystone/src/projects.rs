@@ -79,13 +79,13 @@ pub(crate) async fn remove_domain(call: Arc<Call>) -> Result<Answer, Refusal> {
         ));
     }
     let here = |row: &Document| text(row, "domain_id") == Some(id);
-    for (user, row) in all(&call, &USER).await?.into_iter().filter(|(_, row)| here(row)) {
+    for (user, row) in call.service.records().select(USER.table, here).await? {
         crate::users::remove_with_all(&call, &user, &row).await?;
     }
-    for (group, row) in all(&call, &GROUP).await?.into_iter().filter(|(_, row)| here(row)) {
+    for (group, row) in call.service.records().select(GROUP.table, here).await? {
         crate::groups::remove_with_all(&call, &group, &row).await?;
     }
-    for (project, row) in all(&call, &PROJECT).await?.into_iter().filter(|(_, row)| here(row)) {
+    for (project, row) in call.service.records().select(PROJECT.table, here).await? {
         remove_with_all(&call, &project, &row).await?;
     }
     crate::assignments::forget(&call, |one| one.place == Place::Domain(id.to_owned())).await?;
@@ -305,7 +305,8 @@ async fn above(call: &Call, row: &Document) -> Result<Vec<(String, Document)>, R
 
 /// All projects below one.
 async fn below(call: &Call, id: &str) -> Result<Vec<(String, Document)>, Refusal> {
-    let mut rest = all(call, &PROJECT).await?;
+    let has_parent = |row: &Document| parent_of(row).is_some();
+    let mut rest = call.service.records().select(PROJECT.table, has_parent).await?;
     let (mut found, mut parents) = (Vec::new(), vec![id.to_owned()]);
     while !parents.is_empty() {
         let is_child = |(_, row): &(String, Document)| {

@@ -25,14 +25,13 @@ pub(crate) async fn list(call: Arc<Call>) -> Result<Answer, Refusal> {
         user: asks_own.then_some(caller.user.id.as_str()),
         ..Target::default()
     })?;
-    let rows = call.service.records().list::<Trust>(TRUSTS, "").await?;
     let wanted = |row: &Trust| {
         row.deleted_ms.is_none()
             && trustor.is_none_or(|wanted| row.trustor == wanted)
             && trustee.is_none_or(|wanted| row.trustee == wanted)
     };
-    let rows = rows.iter().filter(|(_, row)| wanted(row));
-    let shown = rows.map(|(id, row)| document(&call, id, row, None)).collect();
+    let rows = call.service.records().select(TRUSTS, wanted).await?;
+    let shown = rows.iter().map(|(id, row)| document(&call, id, row, None)).collect();
     Ok(listing_of(&call, "trusts", shown))
 }
 
@@ -105,10 +104,9 @@ async fn make_room(call: &Call, new: &Trust) -> Result<(), Refusal> {
     if quota::check("trusts", &own, new).is_ok() {
         return Ok(());
     }
-    let rows = records.list::<Trust>(TRUSTS, "").await?;
     let now = records.common_ms().await?;
     let (ended, lasting): (Vec<_>, Vec<_>) = own.into_iter().partition(|(_, row)| row.end.is_over(now));
-    remove_all(call, &rows, ended.into_iter().map(|(id, _)| id).collect()).await?;
+    remove_all(call, ended.into_iter().map(|(id, _)| id).collect()).await?;
     quota::check("trusts", &lasting, new)
 }
 
@@ -288,14 +286,15 @@ pub(crate) async fn remove(call: Arc<Call>) -> Result<Answer, Refusal> {
     })?;
     found.ok_or_else(|| Refusal::no_such("trust", id))?;
     call.refuse_delegated()?;
-    let rows = call.service.records().list::<Trust>(TRUSTS, "").await?;
-    remove_all(&call, &rows, vec![id.to_owned()]).await?;
+    remove_all(&call, vec![id.to_owned()]).await?;
     call.service.records().settle().await;
     Ok(Answer::nothing())
 }
 
 /// Removes trusts, and before them what was made of them, so that nothing outlives what it came from.
-async fn remove_all(call: &Call, rows: &[(String, Trust)], mut doomed: Vec<String>) -> Result<(), Refusal> {
+async fn remove_all(call: &Call, mut doomed: Vec<String>) -> Result<(), Refusal> {
+    let has_parent = |row: &Trust| row.redelegated_trust.is_some();
+    let rows = call.service.records().select(TRUSTS, has_parent).await?;
     let mut at = 0;
     while let Some(parent) = doomed.get(at).cloned() {
         let of_it = |row: &Trust| row.redelegated_trust.as_ref() == Some(&parent);
@@ -312,10 +311,9 @@ async fn remove_all(call: &Call, rows: &[(String, Trust)], mut doomed: Vec<Strin
 
 /// Removes all trusts of some user or project, or that some credential made.
 pub(crate) async fn forget(call: &Call, unwanted: impl Fn(&Trust) -> bool) -> Result<(), Refusal> {
-    let rows = call.service.records().list::<Trust>(TRUSTS, "").await?;
-    let doomed = rows.iter().filter(|(_, row)| unwanted(row));
-    let doomed = doomed.map(|(id, _)| id.clone()).collect();
-    remove_all(call, &rows, doomed).await
+    let doomed = call.service.records().select(TRUSTS, unwanted).await?;
+    let doomed = doomed.into_iter().map(|(id, _)| id).collect();
+    remove_all(call, doomed).await
 }
 
 async fn live(call: &Call, id: &str) -> Result<Option<Trust>, Refusal> {

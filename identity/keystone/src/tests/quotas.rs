@@ -180,3 +180,40 @@ async fn mem_1_access_rules_are_kept_once_and_go_with_their_user() {
     let removed = service.ask(&admin, "DELETE", &format!("/v3/users/{user}"), None).await;
     assert_eq!((removed.status, rules().await), (StatusCode::NO_CONTENT, 0));
 }
+
+#[tokio::test(start_paused = true)]
+async fn sec_1_the_records_of_other_tenants_block_no_revocation() {
+    let service = Service::start().await;
+    let admin = service.admin().await;
+    let mut last = Vec::new();
+    for number in 0..12 {
+        let name = format!("t{number}");
+        let (project, user, token) = tenant_token(&service, &admin, &name).await;
+        let create = async |token: &str, path: &str, kind: &str, body: Value| {
+            let made = service.ask(token, "POST", path, Some(json!({ kind: body }))).await;
+            format!("{path}/{}", made.id(kind))
+        };
+        let group = create(&admin, "/v3/groups", "group", json!({ "name": name })).await;
+        service.ask(&admin, "PUT", &format!("{group}/users/{user}"), None).await;
+        let cert = json!({ "type": "cert", "blob": "c" });
+        create(&token, "/v3/credentials", "credential", cert).await;
+        let blob = json!({ "access": format!("key{number}"), "secret": "a-long-secret" }).to_string();
+        let key = json!({ "type": "ec2", "blob": blob, "project_id": project });
+        let trust = json!({ "trustor_user_id": user, "trustee_user_id": user, "impersonation": false });
+        let applications = format!("/v3/users/{user}/application_credentials");
+        last = vec![
+            create(&token, &applications, "application_credential", json!({ "name": name })).await,
+            create(&token, "/v3/credentials", "credential", key).await,
+            create(&token, "/v3/OS-TRUST/trusts", "trust", trust).await,
+            group,
+            format!("/v3/users/{user}"),
+            format!("/v3/projects/{project}"),
+        ];
+    }
+    service.identity.limit_listings(10);
+    assert!(!service.get(&admin, "/v3/users").await.status.is_success());
+    for path in last {
+        let deleted = service.ask(&admin, "DELETE", &path, None).await;
+        assert_eq!(deleted.status, StatusCode::NO_CONTENT, "{path}: {}", deleted.body);
+    }
+}
