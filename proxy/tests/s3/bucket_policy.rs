@@ -249,3 +249,13 @@ async fn sec_1_unreadable_settings_refuse_everyone_and_only_in_their_bucket() {
         call.send(&edge).await.is("500 InternalError");
     }
 }
+
+#[tokio::test]
+async fn a_repeated_creation_obeys_a_deny_of_tagging() {
+    let edge = Edge::with_bucket().await;
+    set_policy(&edge, "bkt", &[deny("PutBucketTagging", "bkt")]).await;
+    let tags = "<Tags><Tag><Key>team</Key><Value>a</Value></Tag></Tags>";
+    let tagged = Call::put("/bkt").body(format!("<CreateBucketConfiguration>{tags}</CreateBucketConfiguration>"));
+    tagged.send(&edge).await.is(DENIED);
+    Call::put("/bkt").send(&edge).await.ok();
+}

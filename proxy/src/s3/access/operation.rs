@@ -213,6 +213,9 @@ impl Edge {
                 Ok(bucket) if bucket.info.project == caller.cx.project => {
                     let guarded = self.guard(caller, bucket).await.map_err(from_store)?;
                     caller.require(&guarded, check.with_action(action))?;
+                    if action == S3Action::TagResource {
+                        caller.require_no_deny(&guarded, check.with_action(S3Action::PutBucketTagging))?;
+                    }
                 }
                 Ok(_) | Err(StoreError::NoSuchBucket) => {}
                 Err(cause) => return Err(from_store(cause)),
@@ -309,14 +312,19 @@ impl Caller {
     pub(crate) fn require_delete(&self, guarded: &Guarded, check: Check<'_>, compares_etag: bool) -> S3Result<()> {
         self.require(guarded, check)?;
         // Without versioning, the null version is the object.
-        let unversioned = Check { version: None, ..check };
-        let forbids =
-            |decision: &Decision<'_>| matches!(decision, Decision::Deny(Refusal::Statement(_) | Refusal::ValueTooLong));
-        if check.version == Some("null") && self.decide(guarded, unversioned, forbids) {
-            return self.require(guarded, unversioned);
+        if check.version == Some("null") {
+            self.require_no_deny(guarded, Check { version: None, ..check })?;
         }
         self.require_read_for_etag(guarded, check, compares_etag)?;
         self.require_bypass(guarded, check)
+    }
+
+    /// For another action with the same effect: it needs no Allow, but its Deny holds.
+    fn require_no_deny(&self, guarded: &Guarded, check: Check<'_>) -> S3Result<()> {
+        self.decide(guarded, check, |decision| match decision {
+            Decision::Deny(Refusal::Statement(_) | Refusal::ValueTooLong) => check.enforce(decision),
+            _ => Ok(()),
+        })
     }
 
     fn compares_etag(&self) -> bool {
