@@ -660,6 +660,7 @@ impl KeySource for Directory {
                 caller: Arc::new(caller),
                 is_root: row.is_root,
                 scope: row.scope.map(Arc::new),
+                created_ms: row.created_ms,
             })
         });
         let entry = Cached {

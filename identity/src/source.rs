@@ -28,6 +28,8 @@ pub struct AccessKey {
     pub is_root: bool,
     /// What it is limited to.
     pub scope: Option<Arc<KeyScope>>,
+    /// Tells it from an earlier key with the same id.
+    pub created_ms: u64,
 }
 
 impl AccessKey {
@@ -110,6 +112,7 @@ impl StaticKeys {
             caller: Arc::new(caller),
             is_root: false,
             scope: None,
+            created_ms: 0,
         };
         self.0.insert(access_key.to_owned(), Arc::new(key));
         self

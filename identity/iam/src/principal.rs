@@ -84,10 +84,12 @@ impl Principal {
         }
     }
 
-    /// The ids of the project and the user, which are never reused.
+    /// The ids of the project and the user, which are never reused, and the key's date, because a project's own key has no user.
     #[must_use]
     pub fn holder(&self) -> String {
-        format!("{}/{}", self.project, self.actor().user.unwrap_or_default())
+        let user = self.actor().user.unwrap_or_default();
+        let created_ms = self.identity.key_created_ms.unwrap_or_default();
+        format!("{}/{user}/{created_ms}", self.project)
     }
 
     /// The caller as the audit log names it.

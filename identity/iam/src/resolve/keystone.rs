@@ -60,6 +60,7 @@ impl Iam {
             false => self.by_roles(project, &key.caller).await?,
         };
         principal.identity.scope.clone_from(&key.scope);
+        principal.identity.key_created_ms = Some(key.created_ms);
         let credential = Arc::new(Credential {
             secret: key.secret.clone(),
             principal: Arc::new(principal),

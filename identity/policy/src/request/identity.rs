@@ -54,6 +54,8 @@ pub struct Identity {
     pub session_policies: Option<Vec<Arc<Policy>>>,
     /// The limits of the access key that signed.
     pub scope: Option<Arc<KeyScope>>,
+    /// When the plain or root key that signed was created.
+    pub key_created_ms: Option<u64>,
 }
 
 /// The kinds of principals in an account.

@@ -226,3 +226,16 @@ async fn mem_1_cached_sessions_count_with_their_policies() {
     cached.retain(|principal| principal.strong_count() > 0);
     assert!((1..50).contains(&cached.len()), "{}", cached.len());
 }
+
+#[tokio::test(start_paused = true)]
+async fn sec_1_a_recreated_key_of_a_project_has_another_holder() {
+    let world = World::new(Sts::default()).await;
+    let holder = async || world.key(OWN).await.principal.unwrap().holder();
+    let first = holder().await;
+    world.cluster.clock.advance_ms(1);
+    assert_eq!(holder().await, first);
+    let directory = world.iam.directory();
+    directory.revoke_key(OWN).await.unwrap();
+    directory.import_key(OWN, "", OWN, "second-secret").await.unwrap();
+    assert_ne!(holder().await, first);
+}
