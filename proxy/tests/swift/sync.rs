@@ -2,6 +2,7 @@
 //! them.
 
 mod clocks;
+mod imported;
 
 use std::net::SocketAddr;
 

@@ -1,6 +1,8 @@
 //! Sends one change: the key's current state goes to the destination container, with the timestamp of its write.
 
+use futures::TryStreamExt;
 use http::{HeaderMap, Method, StatusCode};
+use md5::{Digest, Md5};
 use store::{Bucket, Change, Class, KeyError, ObjectReader, RequestContext, StoreError, VersionSelector};
 
 use super::KEY;
@@ -115,14 +117,25 @@ impl Errand {
             put(&mut headers, "etag", etag_text(&row.etag));
         }
         put(&mut headers, "content-length", size.to_string());
-        self.authorize(Method::PUT, path, row.modified_ms, &mut headers)?;
-        let body = (size > 0).then(|| reader.read(0..size));
-        let (status, _) = self.request(Method::PUT, path, headers, body).await?;
+        let mut status = self.upload(path, headers.clone(), reader.clone()).await?;
+        // A copy keeps another store's tag, but not its origin. Without any tag, damage in transit would be accepted.
+        if status == StatusCode::UNPROCESSABLE_ENTITY {
+            let md5 = md5_of(reader.clone()).await.map_err(|error| ours(&error))?;
+            put(&mut headers, "etag", md5);
+            status = self.upload(path, headers, reader).await?;
+        }
         if status.is_success() {
             Ok(Sent::Put(size))
         } else {
             Err(refused("PUT", status))
         }
+    }
+
+    async fn upload(&self, path: &str, mut headers: HeaderMap, reader: ObjectReader) -> Result<StatusCode, Failure> {
+        let size = reader.head.object.size;
+        self.authorize(Method::PUT, path, reader.head.object.modified_ms, &mut headers)?;
+        let body = (size > 0).then(|| reader.read(0..size));
+        Ok(self.request(Method::PUT, path, headers, body).await?.0)
     }
 
     async fn delete(&self, path: &str, at_ms: u64) -> Result<Sent, Failure> {
@@ -187,6 +200,15 @@ impl Errand {
         let answer = self.sender.send(method, path, headers, body).await;
         answer.map_err(|error| Failure::Everything(error.to_string()))
     }
+}
+
+async fn md5_of(reader: ObjectReader) -> Result<String, StoreError> {
+    let size = reader.head.object.size;
+    let (mut digest, mut body) = (Md5::new(), reader.read(0..size));
+    while let Some(piece) = body.try_next().await? {
+        digest.update(&piece);
+    }
+    Ok(hex::encode(digest.finalize()))
 }
 
 /// What the other side's refusal means for the rest of the queue.
