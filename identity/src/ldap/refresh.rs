@@ -73,7 +73,10 @@ impl Backend {
 
     async fn pass(&self, records: &Records) -> Result<Hidden, IdentityError> {
         let (mut missing, mut groupless, mut found) = (BTreeSet::new(), Vec::new(), false);
-        for (id, row) in records.select(USERS, |_: &Document| true).await? {
+        for (id, row) in records
+            .select(USERS, |row: &Document| directory_id(row).is_some())
+            .await?
+        {
             let (Some(entry), Some(domain)) = (directory_id(&row), row.get("domain_id").and_then(Value::as_str)) else {
                 continue;
             };
