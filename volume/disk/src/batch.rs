@@ -21,7 +21,7 @@ static ZEROS: [u8; BLOCK] = [0; BLOCK];
 
 pub(crate) struct Batch {
     /// The blocks that are not zeros. If there are none, no object is written.
-    pub(crate) body: Bytes,
+    pub(crate) body: Vec<Bytes>,
     /// By page: each written slot, and its block's index in the body.
     updates: BTreeMap<u64, Vec<(usize, Option<u16>)>>,
 }
@@ -37,22 +37,21 @@ impl Batch {
     pub(crate) fn new(writes: &[Write]) -> Self {
         let mut blocks = BTreeMap::new();
         for write in writes {
-            let mut data = write.data.as_deref().unwrap_or_default().chunks(BLOCK);
+            let mut data = write
+                .data
+                .iter()
+                .flat_map(|data| data.chunks(BLOCK).map(|block| data.slice_ref(block)));
             for block in write.blocks.clone() {
                 blocks.insert(block, data.next().filter(|data| **data != ZEROS));
             }
         }
-        let mut body = Vec::with_capacity(blocks.values().flatten().count() * BLOCK);
+        let mut body = Vec::with_capacity(blocks.len());
         let mut updates = BTreeMap::<_, Vec<_>>::new();
         for (block, data) in blocks {
-            let update = (
-                (block % PAGE_BLOCKS) as usize,
-                data.map(|_| (body.len() / BLOCK) as u16),
-            );
+            let update = ((block % PAGE_BLOCKS) as usize, data.as_ref().map(|_| body.len() as u16));
             updates.entry(block / PAGE_BLOCKS).or_default().push(update);
-            body.extend_from_slice(data.unwrap_or_default());
+            body.extend(data);
         }
-        let body = body.into();
         Self { body, updates }
     }
 
@@ -123,7 +122,7 @@ impl Batch {
                 .iter()
                 .filter(|(_, slots)| slots.iter().any(|slot| slot.1.is_some()));
             let record = ObjectRecord {
-                blocks: (self.body.len() / BLOCK) as u64,
+                blocks: self.body.len() as u64,
                 pages: with_data.map(|(page, _)| *page).collect(),
             };
             changes.extend(add_object(family, object, &record));

@@ -10,6 +10,7 @@ use store::PolicyId;
 
 use crate::changes::{Changes, between};
 use crate::map::Map;
+use crate::output::Output;
 use crate::page::{PAGE_BLOCKS, Slot};
 use crate::queue::Queue;
 use crate::read::read;
@@ -105,13 +106,13 @@ impl Disk {
         if !blocks.is_sorted_by(|a, b| a < b) {
             return Err(DiskError::Invalid("the blocks are not ascending"));
         }
-        let output = Mutex::new(vec![0; blocks.len() * crate::BLOCK]);
+        let output = Mutex::new(Output::new(blocks.len() * crate::BLOCK));
         let all = (0..blocks.len()).collect();
         let unwritten = read(&self.0.map, blocks, all, &output).await?;
         let (unwritten, buffer) = (&unwritten, &output);
         self.with_base(|base| async move { read(&base, blocks, unwritten.clone(), buffer).await })
             .await?;
-        Ok(output.into_inner().into())
+        Ok(output.into_inner().finish())
     }
 
     /// Returns when the data is durable (DUR-1). After an error or a cancellation, each block is old or new.

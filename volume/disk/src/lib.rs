@@ -14,6 +14,7 @@ mod id;
 mod maintenance;
 mod map;
 mod names;
+mod output;
 mod page;
 mod pool;
 mod queue;

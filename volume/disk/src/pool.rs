@@ -95,17 +95,18 @@ impl Pool {
         &self,
         policy: PolicyId,
         key: Vec<u8>,
-        body: Bytes,
+        body: Vec<Bytes>,
         records: Vec<RecordChange>,
         frees_space: bool,
     ) -> Result<Commit, DiskError> {
         let records = self.with_fence(records);
         let proposed = Arc::new(AtomicBool::new(false));
         let proposing = proposed.clone();
+        let length = Some(body.iter().map(|piece| piece.len() as u64).sum());
         let put = PutObject {
             condition: Condition::Absent,
-            length: Some(body.len() as u64),
-            bytes_max: Some(body.len() as u64),
+            length,
+            bytes_max: length,
             frees_space,
             finish: Box::new(move |_| {
                 proposing.store(true, Ordering::Relaxed);
@@ -117,7 +118,7 @@ impl Pool {
             ..PutObject::plain()
         };
         let (cx, bucket) = (self.disks.context(), self.bucket.storing_under(policy));
-        let body = Box::pin(futures::stream::iter([Ok(body)]));
+        let body = Box::pin(futures::stream::iter(body.into_iter().map(Ok)));
         match self.disks.store.put_object(&cx, &bucket, key, put, body).await {
             Err(error) if !proposed.load(Ordering::Relaxed) => Err(error.into()),
             result => outcome(result.map(|done| done.records_version)),

@@ -8,10 +8,13 @@ use parking_lot::Mutex;
 use store::{BodyPlace, ObjectReader};
 
 use crate::map::{Map, pages_with};
+use crate::output::Output;
 use crate::page::Slot;
 use crate::{BLOCK, BLOCK_BYTES, DiskError, names};
 
 const OBJECTS_IN_FLIGHT: usize = 16;
+/// The store has a budget for the memory that pieces of this size hold while a client stalls.
+const UNCOPIED_BYTES_MIN: usize = 256 << 10;
 /// Reading over this many unwanted blocks is cheaper than a second request.
 const GAP_BLOCKS_MAX: usize = 32;
 
@@ -27,7 +30,7 @@ pub(crate) async fn read(
     map: &Map,
     blocks: &[u64],
     mut pending: Vec<usize>,
-    output: &Mutex<Vec<u8>>,
+    output: &Mutex<Output>,
 ) -> Result<Vec<usize>, DiskError> {
     let mut unwritten = Vec::new();
     let mut missing = BTreeMap::new();
@@ -64,7 +67,7 @@ pub(crate) async fn read(
             };
             missing.insert(object, error);
             for Wanted { position, .. } in wanted {
-                output.lock()[position * BLOCK..][..BLOCK].fill(0);
+                output.lock().put(position * BLOCK, &[0; BLOCK]);
                 pending.push(position);
             }
         }
@@ -75,7 +78,7 @@ pub(crate) async fn read(
     Err(Contended.into())
 }
 
-async fn read_object(map: &Map, object: u64, wanted: &[Wanted], output: &Mutex<Vec<u8>>) -> Result<(), DiskError> {
+async fn read_object(map: &Map, object: u64, wanted: &[Wanted], output: &Mutex<Output>) -> Result<(), DiskError> {
     let (opened, key) = (&map.pool.disks.cache.objects, (map.cache.id, object));
     // An object never changes, so a cached one can only have been deleted. Then the shard has to say so.
     if let Some(reader) = opened.get(&key) {
@@ -92,7 +95,7 @@ async fn read_object(map: &Map, object: u64, wanted: &[Wanted], output: &Mutex<V
     read_runs(&reader, wanted, output).await
 }
 
-async fn read_runs(reader: &ObjectReader, wanted: &[Wanted], output: &Mutex<Vec<u8>>) -> Result<(), DiskError> {
+async fn read_runs(reader: &ObjectReader, wanted: &[Wanted], output: &Mutex<Output>) -> Result<(), DiskError> {
     let runs: Vec<_> = wanted.chunk_by(|a, b| b.index - a.index <= GAP_BLOCKS_MAX).collect();
     for run in runs {
         read_run(reader.clone(), run, output).await?;
@@ -101,16 +104,26 @@ async fn read_runs(reader: &ObjectReader, wanted: &[Wanted], output: &Mutex<Vec<
 }
 
 /// Copies each piece as it arrives, so a read needs no buffer but its output.
-async fn read_run(reader: ObjectReader, mut run: &[Wanted], output: &Mutex<Vec<u8>>) -> Result<(), DiskError> {
+async fn read_run(reader: ObjectReader, mut run: &[Wanted], output: &Mutex<Output>) -> Result<(), DiskError> {
     let mut at = run[0].index * BLOCK;
     let mut body = reader.read(at as u64..(run[run.len() - 1].index as u64 + 1) * BLOCK_BYTES);
     while let Some(piece) = body.try_next().await? {
         let end = at + piece.len();
         let mut output = output.lock();
+        let is_all = || {
+            run.len() * BLOCK == piece.len()
+                && run
+                    .iter()
+                    .all(|block| block.index * BLOCK == at + block.position * BLOCK)
+        };
+        if piece.len() == output.length && piece.len() >= UNCOPIED_BYTES_MIN && is_all() {
+            output.whole = Some(piece);
+            return Ok(());
+        }
         for block in run.iter().take_while(|block| block.index * BLOCK < end) {
             let start = block.index * BLOCK;
             let (from, to) = (start.max(at), (start + BLOCK).min(end));
-            output[block.position * BLOCK..][from - start..to - start].copy_from_slice(&piece[from - at..to - at]);
+            output.put(block.position * BLOCK + from - start, &piece[from - at..to - at]);
         }
         run = &run[run.partition_point(|block| (block.index + 1) * BLOCK <= end)..];
         at = end;

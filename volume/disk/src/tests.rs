@@ -362,3 +362,16 @@ fn format_1_is_stable() {
     assert_eq!(names::page(1, 2, layer), name);
     assert_eq!(decode(&encode(&ID.child(u128::MAX))), Ok(ID.child(u128::MAX)));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_large_read_returns_its_own_blocks_in_any_layout() {
+    let Fixture { disk, .. } = &Fixture::new().await;
+    let mut fills = Vec::from_iter(1..=200);
+    write(disk, 10, &fills).await.unwrap();
+    assert_eq!(read(disk, 13, 100).await, fills[3..103]);
+    assert_eq!(read(disk, 9, 202).await, [&[0], &fills[..], &[0]].concat());
+    // The first object still covers the whole range.
+    fills[50] = 255;
+    write(disk, 60, &[255]).await.unwrap();
+    assert_eq!(read(disk, 13, 100).await, fills[3..103]);
+}

@@ -4,11 +4,13 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use ledger::retry;
 use store::PolicyId;
 use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout};
 
 use crate::batch::{Batch, Plan};
 use crate::cache::PageVersion;
@@ -18,6 +20,8 @@ use crate::page::{PAGE_BLOCKS, Slot};
 use crate::pool::Commit;
 use crate::queue::Write;
 use crate::{BLOCK, DiskError, names};
+
+const GATHER_MAX: Duration = Duration::from_millis(10);
 
 impl OpenDisk {
     /// Writes `data`, or zeros, to the ranges. Even after an error it waits for all parts, so that none is left pending.
@@ -68,13 +72,18 @@ impl OpenDisk {
             if self.queue.lock().add_worker() {
                 self.start_worker();
             }
+            let begun = Instant::now();
             let result = match self.commit(Batch::new(&writes)).await {
                 Err(error @ (DiskError::Uncertain(_) | DiskError::Fenced)) => Err(self.map.close(error)),
                 result => result,
             };
-            self.queue.lock().finish(&writes);
+            let gathered = self.queue.lock().finish(&writes);
             for write in writes {
                 write.done.send(result.clone()).ok();
+            }
+            if let Some(gathered) = gathered {
+                let wait = (begun.elapsed() / 2).min(GATHER_MAX);
+                timeout(wait, gathered).await.ok();
             }
         }
     }
@@ -110,7 +119,7 @@ impl OpenDisk {
                 let outcome = pool
                     .commit_object(policy, key, batch.body.clone(), changes, false)
                     .await?;
-                metrics::counter!("halo_volume_batch_bytes_total").increment(batch.body.len() as u64);
+                metrics::counter!("halo_volume_batch_bytes_total").increment((batch.body.len() * BLOCK) as u64);
                 outcome
             };
             if let Commit::Applied(version) = outcome {

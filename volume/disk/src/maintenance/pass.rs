@@ -259,7 +259,7 @@ impl Pass {
             let (policy, key) = (self.family.record.row.policy, names::object_key(id, object));
             let commit = self
                 .pool
-                .commit_object(policy, key, body.clone(), changes, self.uses_reserve);
+                .commit_object(policy, key, vec![body.clone()], changes, self.uses_reserve);
             if commit.await? != Commit::Conflict {
                 return Ok(object);
             }
