@@ -46,9 +46,8 @@ pub fn backup_remote<'a>(all: &'a BTreeMap<String, Endpoint>, name: &str) -> Res
             "there is no remote {name:?}: add it with `halo admin remote add`"
         ))
     })?;
-    let is_same =
-        |other: &Endpoint| other.user == remote.user && url::Url::parse(&other.url) == url::Url::parse(&remote.url);
-    if all.values().any(|other| !other.projects.is_empty() && is_same(other)) {
+    // The URLs do not count, because one server can have several.
+    if all.values().any(|other| !other.projects.is_empty() && other.user == remote.user) {
         return Err(Error::Invalid(format!(
             "projects that replicate with the access key of {name} could overwrite volume backups: give backups a remote with its own key and without --project"
         )));

@@ -168,7 +168,7 @@ fn a_remote_whose_key_projects_may_use_takes_no_backups() {
     };
     let all = BTreeMap::from([
         ("offered".to_owned(), offered),
-        ("alias".to_owned(), endpoint("https://a/")),
+        ("alias".to_owned(), endpoint("https://b")),
         ("own".to_owned(), own),
     ]);
     for name in ["offered", "alias", "absent", "own"] {
