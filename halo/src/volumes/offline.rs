@@ -191,6 +191,9 @@ pub async fn list(source: &Source, output: Output) -> anyhow::Result<()> {
     });
     let header = ["Backup", "Name", "Time", "Server", "Volume", "Size", "Stored"];
     output.table(&json!({ "backups": backups, "failed": failed }), header, rows);
+    if backups.is_empty() && failed.is_empty() {
+        terminal::note("No backups were found there. Check the bucket and the folder.");
+    }
     for (id, why) in &failed {
         terminal::note(format!("{id}: {}", printable(why)));
     }

@@ -30,7 +30,7 @@ pub enum Action {
     /// Create or replace the schedule of a server or volume. A new schedule makes its first backup at once.
     #[command(after_help = "Examples:
   halo volume schedule set --server db --every 1d --at 02:30 --keep 7
-  halo volume schedule set --volume uploads --every 6h --keep 28 --container west")]
+  halo volume schedule set --volume uploads --every 6h --keep 8 --container west")]
     Set {
         #[command(flatten)]
         subject: Subject,

@@ -193,7 +193,7 @@ impl Volumes {
         for (resource, needed) in [(BACKUPS, runs * volumes.len() as u64), (BACKUP_GIGABYTES, runs * gib)] {
             if u64::try_from(quota[resource]).is_ok_and(|limit| limit < needed) {
                 return Err(Refusal::TooLarge(format!(
-                    "The schedule holds up to {runs} runs, and needs a quota of {needed} {resource}. The project has {}: ask an administrator to raise it.",
+                    "The schedule holds up to {runs} runs, including those under object lock, and needs a quota of {needed} {resource}. The project's limit is {}: an administrator can raise it with `openstack quota set`.",
                     quota[resource]
                 )));
             }
