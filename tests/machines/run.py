@@ -104,6 +104,7 @@ def main() -> int:
     frame.flags.add_argument("--grub-image", type=Path, help="the same for the image of the case grub")
     frame.flags.add_argument("--previous", type=runner.resolved, action="append", default=[], help="the halo of 0.2 or 0.3, beside its agent")
     frame.flags.add_argument("--baseline", type=runner.resolved, help="the halo that boot_speed compares with (default: --previous)")
+    frame.flags.add_argument("--guests-outside", action="store_true", help="for the case vlan of tests/systems, which runs the guests itself")
     frame.flags.add_argument("--folder", type=Path, help=argparse.SUPPRESS)
     options = frame.options()
     if apart.entered():

@@ -18,10 +18,10 @@ sys.path.append(str(Path(__file__).resolve().parents[1]))
 
 import computer  # noqa: E402
 import workstation  # noqa: E402
-from kit import apart, packages, runner  # noqa: E402
+from kit import apart, packages, runner, tiny_image  # noqa: E402
 
 SMALL = ("installs",)
-CASES = (*SMALL, "debian_12", "debian_13", "upgrade_packages", "power_cuts_ext4", "power_cuts_xfs")
+CASES = (*SMALL, "debian_12", "debian_13", "upgrade_packages", "power_cuts_ext4", "power_cuts_xfs", "vlan")
 
 
 def prepare(options, folder: Path) -> None:
@@ -29,6 +29,8 @@ def prepare(options, folder: Path) -> None:
     for release in {computer.DEBIAN_13 if name == "debian_13" else computer.DEBIAN_12 for name in options.only}:
         computer.build_system(release)
     packages.make(options.halo, folder / "packages")
+    if "vlan" in options.only:
+        tiny_image.provide(folder / "tiny.qcow2", None)
     if "upgrade_packages" in options.only and options.previous:
         packages.make_of_release(options.previous, options.halo, folder / "previous")
 

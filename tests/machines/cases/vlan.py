@@ -20,7 +20,7 @@ ETH_P_ALL, SOL_PACKET, PACKET_AUXDATA = 3, 263, 8
 
 def run(world) -> None:
     if subprocess.run(["unshare", "--net", "sh", "-c", PROBE], capture_output=True).returncode:
-        raise Skipped("this kernel has no 802.1Q")
+        raise Skipped("this kernel has no 802.1Q; the case vlan of tests/systems brings one that has")
     with two_hosts(world, nodes=1) as (cluster, _):
         world.say("two guests")
         project, images = Project(cluster, world.public_key), cluster.images
@@ -32,8 +32,11 @@ def run(world) -> None:
         project.create("subnets", network_id=network, ip_version=4, cidr=CIDR, gateway_ip=GATEWAY)
         project.allow_ssh()
         join(TAG)
-        servers = [project.boot(name, image, {"uuid": network}, availability_zone=f"nova:{name}") for name in "ab"]
+        servers = [boot(world, project, host, image, network) for host in "ab"]
         ports = [project.port(server) for server in servers]
+        if world.options.guests_outside:
+            for server, port in zip(servers, ports, strict=True):
+                print("GUEST", server, port["mac_address"], flush=True)
         a, b = (Guest(world.key, address(port)).wait() for port in ports)
 
         world.say("the tag on the wire")
@@ -51,6 +54,14 @@ def run(world) -> None:
         for server in servers:
             project.compute("DELETE", f"/servers/{server}")
         until(lambda: not project.compute("GET", "/servers")["servers"], "the VMs to be gone")
+
+
+def boot(world, project, host: str, image: str, network: str) -> str:
+    server = project.boot(host, image, {"uuid": network}, availability_zone=f"nova:{host}")
+    if world.options.guests_outside:
+        project.compute("POST", f"/servers/{server}/action", {"pause": None})
+        until(lambda: project.compute("GET", f"/servers/{server}")["server"]["status"] == "PAUSED", "the VM to be paused")
+    return server
 
 
 def join(tag: int) -> None:
