@@ -19,7 +19,7 @@ SECONDS_MAX = 120
 
 
 class Minio:
-    def __init__(self, folder):
+    def __init__(self, folder, folders=1):
         if not shutil.which("minio") or not clients.Mc.program.exists():
             raise Skipped("MinIO or mc is missing (./dev test --full installs them)")
         self.folder, self.address = folder, f"127.0.0.1:{free_ports(1)[0]}"
@@ -29,6 +29,10 @@ class Minio:
         self.environment = own_environment() | self.variables | {"HOME": str(folder)}
         self.environment |= dict.fromkeys(("MINIO_UPDATE", "MINIO_CALLHOME_ENABLE", "MINIO_BROWSER", "MC_UPDATE"), "off")
         self.environment["MINIO_KMS_SECRET_KEY"] = f"test:{base64.b64encode(os.urandom(32)).decode()}"
+        self.data = folder / "minio-data"
+        if folders > 1:
+            # Otherwise MinIO refuses several folders on the system disk.
+            self.data, self.environment["MINIO_CI_CD"] = self.data / f"{{1...{folders}}}", "1"
         config = Config(proxies={}, s3={"addressing_style": "path"}, max_pool_connections=64, retries={"mode": "standard", "max_attempts": 10})
         keys = {"aws_access_key_id": self.access_key, "aws_secret_access_key": self.secret_key}
         self.s3 = boto3.client("s3", "us-east-1", endpoint_url=self.endpoint, config=config, **keys)
@@ -36,7 +40,7 @@ class Minio:
     def __enter__(self):
         log = self.folder / "minio.log"
         with log.open("a") as output:
-            command = ["minio", "server", "--address", self.address, self.folder / "minio-data"]
+            command = ["minio", "server", "--address", self.address, self.data]
             self.process = subprocess.Popen(command, env=self.environment, stdout=output, stderr=output)
 
         def serves():
