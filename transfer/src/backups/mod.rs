@@ -47,7 +47,10 @@ pub fn backup_remote<'a>(all: &'a BTreeMap<String, Endpoint>, name: &str) -> Res
         ))
     })?;
     // The URLs do not count, because one server can have several.
-    if all.values().any(|other| !other.projects.is_empty() && other.user == remote.user) {
+    if all
+        .values()
+        .any(|other| !other.projects.is_empty() && other.user == remote.user)
+    {
         return Err(Error::Invalid(format!(
             "projects that replicate with the access key of {name} could overwrite volume backups: give backups a remote with its own key and without --project"
         )));
