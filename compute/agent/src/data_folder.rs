@@ -305,14 +305,18 @@ pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
 }
 
 /// Makes a folder that others pass through and do not list, and those above it.
-pub(crate) fn make_folder(path: &Path) -> io::Result<()> {
+///
+/// # Errors
+/// When it cannot be made.
+pub fn make_folder(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }
     if let Some(above) = path.parent() {
         make_folder(above)?;
     }
-    fs::create_dir(path)?;
+    // Another agent may just have made it.
+    fs::create_dir_all(path)?;
     // The process's mask may have taken bits away, and QEMU's user needs them.
     fs::set_permissions(path, fs::Permissions::from_mode(0o711))
 }

@@ -19,7 +19,7 @@ use datapath::Datapath;
 use halo_agent::agent::{Agent, Host, Parts};
 use halo_agent::compute_client::{ComputeClient, Transport};
 use halo_agent::config::Config;
-use halo_agent::data_folder::DataFolder;
+use halo_agent::data_folder::{DataFolder, make_folder};
 use halo_agent::driver::Libvirt;
 use halo_agent::images::Images;
 use halo_agent::libvirtd::{Libvirtd, supervise};
@@ -86,7 +86,7 @@ enum Do {
         /// First stop this cluster's running agent, if any. Its VMs keep running
         #[arg(long)]
         replace: bool,
-        /// Fail if the system's libvirtd does not respond, instead of starting a private one, whose VMs run as root. A
+        /// Fail if the system's libvirtd does not respond, instead of starting a private one, which confines VMs less. A
         /// host that already has a private libvirtd keeps it
         #[arg(long)]
         system_libvirt: bool,
@@ -211,7 +211,7 @@ fn detach(path: &Path, system_libvirt: bool) -> anyhow::Result<()> {
 
 fn run(path: &Path, system_libvirt: bool) -> anyhow::Result<()> {
     let config = open(path, None)?;
-    std::fs::create_dir_all(config.runtime()).with_context(|| config.runtime().display().to_string())?;
+    make_folder(&config.runtime()).with_context(|| config.runtime().display().to_string())?;
     let Some(_lock) = PidLock::take(&agent_lock(&config), std::process::id())? else {
         bail!("another agent for this cluster is already running on this host");
     };
@@ -269,11 +269,15 @@ async fn agent(config: &Config, libvirtd: &Libvirtd) -> anyhow::Result<Arc<Agent
     // The first question makes libvirt look at QEMU, so that the first machine does not wait for that.
     let capabilities = driver
         .probe()
-        .context("start the system's libvirtd, or set `libvirt = \"own\"`, which runs VMs as root")?;
+        .context("start the system's libvirtd, or set `libvirt = \"own\"`, which confines VMs less")?;
     let qemu_user = capabilities.qemu_user;
     if matches!(libvirtd, Libvirtd::Own(_)) {
+        let how = match qemu_user {
+            Some((1.., _)) => "without AppArmor or SELinux: a guest that breaks out reaches this host's other VMs",
+            _ => "as root, unconfined: a guest that breaks out owns this host",
+        };
         tracing::warn!(
-            "the agent's own libvirtd runs QEMU as root, unconfined: a guest that breaks out owns this host; \
+            "the agent's own libvirtd runs QEMU {how}; \
              for untrusted guests use the system's libvirtd (docs/vm-host-setup.md)"
         );
     }
@@ -326,7 +330,7 @@ fn stop(path: &Path, patience: Duration) -> anyhow::Result<()> {
     if !config.data().exists() {
         return Ok(());
     }
-    std::fs::create_dir_all(config.runtime())?;
+    make_folder(&config.runtime())?;
     let Some(_lock) = PidLock::take(&agent_lock(&config), std::process::id())? else {
         bail!("another agent was started meanwhile");
     };

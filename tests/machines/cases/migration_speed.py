@@ -14,6 +14,8 @@ from moving import Vm, until
 
 ROUNDS = 5
 PLAIN_ADDRESS = "203.0.113.50"
+# QEMU's user cannot enter the tests' folder.
+PLAIN_DISK = "/run/plain.qcow2"
 PLAIN = """<domain type='qemu'><name>plain</name><memory unit='MiB'>512</memory><os><type machine='q35'>hvm</type></os>
 <features><acpi/><apic/></features><cpu mode='custom'><model>Haswell-noTSX</model></cpu><devices><controller type='pci' model='pcie-root'/>{ports}
 <disk type='file'><driver type='qcow2'/><source file='{disk}'/><target dev='vda' bus='virtio'/><readonly/></disk>
@@ -75,9 +77,10 @@ def medians(address: str, migrate, clean_up=lambda: None, rounds: int = ROUNDS) 
 
 def with_virsh(world, hosts: list[rack.Host]) -> list[float]:
     """Memory goes straight from host to host without TLS, and the NIC is on a plain bridge."""
-    (world.folder / "plain.xml").write_text(PLAIN.format(disk=world.image, ports="<controller type='pci' model='pcie-root-port'/>" * 47))
+    (world.folder / "plain.xml").write_text(PLAIN.format(disk=PLAIN_DISK, ports="<controller type='pci' model='pcie-root-port'/>" * 47))
     for each in hosts:
         command("ip", "link", "add", f"{each.name}-eth2", "master", "provider", "up", "type", "veth", "peer", "eth2", "netns", str(each.first))
+        command(*each.enter, "install", "-m", "644", world.image, PLAIN_DISK)
         each.run("ip link add plain up type bridge; ip link set eth2 master plain up")
     dnsmasq = ["dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--pid-file", "--port=0", "--leasefile-ro", "--no-ping"]
     dhcp = subprocess.Popen([*dnsmasq, "--interface=provider", f"--dhcp-range={PLAIN_ADDRESS},{PLAIN_ADDRESS}"])

@@ -3,6 +3,7 @@
 An agent that ends in order leaves its machines running, and what an earlier one left of a network does not keep a machine from starting.
 """
 
+import grp
 import os
 import signal
 from pathlib import Path
@@ -36,8 +37,19 @@ def run(world) -> dict:
         assert cluster.wait_status(machine, "ACTIVE")["addresses"] == addresses
         (address,) = [port["addr"] for ports in addresses.values() for port in ports]
         assert console.count(f"address {address}/") == boot, console
+    (emulator,) = host.emulators(machine)
+    settings = Path(f"/proc/{host.libvirtd()}/root/etc/libvirt/qemu.conf").read_text()
+    user = Path(f"/proc/{emulator}").owner()
+    assert f'user = "{user}"' in settings, (user, settings)
+    assert user == "libvirt-qemu" or may_need_root(), user
     cluster.remove_all()
     return {}
+
+
+def may_need_root() -> bool:
+    kvm = Path("/dev/kvm")
+    is_closed = kvm.exists() and (kvm.stat().st_gid != grp.getgrnam("kvm").gr_gid or kvm.stat().st_mode & 0o060 != 0o060)
+    return is_closed or int(apart.command("libvirtd", "--version").split()[-1].split(".")[0]) < 9
 
 
 def by_its_user(cluster, machine: str) -> None:

@@ -8,6 +8,7 @@
 //! The system's settings are neither read nor written. A private libvirtd keeps running if the agent is killed, and the next
 //! agent finds it; it exits when the agent shuts down cleanly. VMs outlive both.
 
+mod qemu_user;
 mod supervisor;
 
 use std::fs::{self, OpenOptions};

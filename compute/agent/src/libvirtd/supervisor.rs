@@ -11,18 +11,16 @@ use std::path::Path;
 use std::process::Command;
 
 use clock::{Rng, SystemRng};
+use rustix::fs::Mode;
 use rustix::io::Errno;
 use rustix::mount::mount_bind;
-use rustix::process::{WaitOptions, getpid, set_child_subreaper, setsid, wait};
+use rustix::process::{WaitOptions, getpid, set_child_subreaper, setsid, umask, wait};
 use uuid::Uuid;
 
-use super::Own;
+use super::{Own, qemu_user};
 use crate::data_folder::{replace, there};
 use crate::pid_lock::PidLock;
 
-/// QEMU runs as root, as libvirtd does: under another user libvirt asks QEMU for its abilities at every call, which takes
-/// seconds. It has a mount namespace and a seccomp filter of its own. Consoles are written by QEMU itself.
-const QEMU_CONF: &str = "user = \"root\"\ngroup = \"root\"\nsecurity_driver = \"none\"\nstdio_handler = \"file\"\n";
 /// Only root talks to it.
 const LIBVIRTD_CONF: &str = "auth_unix_ro = \"none\"\nauth_unix_rw = \"none\"\n\
                              unix_sock_ro_perms = \"0700\"\nunix_sock_rw_perms = \"0700\"\nlog_level = 4\n";
@@ -42,12 +40,14 @@ pub fn supervise(data: &Path, runtime: &Path) -> io::Result<()> {
     // The agent's terminal and its end are not libvirtd's.
     setsid()?;
     set_child_subreaper(Some(getpid()))?;
+    // QEMU's user must pass through libvirt's folders, whatever mask the agent was started with.
+    umask(Mode::WGRP | Mode::WOTH);
     for name in ["etc", "lib", "cache", "log"] {
         make(&own.place(name))?;
     }
     make(&runtime.join("libvirt"))?;
     forget_ended(&runtime.join("libvirt/qemu"))?;
-    replace(&own.settings(), QEMU_CONF.as_bytes(), 0o600)?;
+    qemu_user::configure(&own)?;
     // libvirt does not migrate between hosts with one UUID, which containers and cheap boards have.
     let settings = format!("{LIBVIRTD_CONF}host_uuid = \"{}\"\n", Uuid::from_u128(SystemRng.u128()));
     replace(&own.place("etc").join("libvirtd.conf"), settings.as_bytes(), 0o600)?;
