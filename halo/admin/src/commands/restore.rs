@@ -130,7 +130,7 @@ impl RestoreArgs {
             .fold(done, |text, warning| format!("{text}\nwarning: {warning}")))
     }
 
-    /// A node that joined later may be in neither the backup nor the configuration, and its store would overrule this one.
+    /// A node that joined later may be in neither the backup nor the configuration, and its store must be abandoned too.
     fn members(&self, config: &Config, options: &ShardOptions) -> anyhow::Result<Vec<NodeId>> {
         let addresses = AddressNote::path_beside(&self.config);
         let note = AddressNote::read(&addresses, options.cluster)

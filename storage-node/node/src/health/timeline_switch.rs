@@ -17,7 +17,7 @@ pub(super) fn problems(answers: &Answers, shards: &[ShardLine]) -> Vec<Problem> 
     found.extend(unknown(passes, shards));
     match check(&passes.restore) {
         Some(running) => found.push(running),
-        None if passes.timeline_switch.is_unaccepted && answers.restored.is_none() => found.push(recovered()),
+        None if passes.timeline_switch.is_unaccepted && answers.restored.is_none() => found.push(recovered(passes)),
         None => {}
     }
     found
@@ -31,7 +31,12 @@ fn restored(taken: &str) -> Problem {
     (Kind::Restored, sentence)
 }
 
-fn recovered() -> Problem {
+fn recovered(passes: &Passes) -> Problem {
+    if passes.timeline_switch.lost_bucket {
+        let sentence = "the recovered system shard has lost buckets, whose objects cannot be reached: restore a backup that \
+             has them, or give them up with `halo admin metadata accept`; until then no space is reclaimed";
+        return (Kind::Restored, sentence.to_owned());
+    }
     let sentence = "shards were recovered from an earlier state: list the lost objects with `halo admin metadata check`; no \
          space is reclaimed until none is left, or you run `halo admin metadata accept`";
     (Kind::Restored, sentence.to_owned())

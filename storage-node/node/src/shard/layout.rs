@@ -7,6 +7,7 @@
 //!          0x03                                                         -> version 1 | postcard(Newcomer)
 //!          0x04       node u64                                          -> incarnations of its abandoned stores (see `peers`)
 //!          0x05                                                         -> version 1 | postcard(KeyShards), unless that is the configured number
+//!          0x06                                                         -> version 1: a restore built this store
 //!          0x10       shard u64                                         -> version 1 | postcard(Generations)
 //!          0x11       shard u64                                         -> version 1 | postcard(Vote)
 //!          0x12       shard u64                                         -> version 1 | postcard(LogId): last purged
@@ -76,6 +77,11 @@ pub(crate) fn newcomer() -> Vec<u8> {
 /// How many key shards the store knows of.
 pub(crate) fn key_shards() -> Vec<u8> {
     vec![0x05]
+}
+
+/// Whether a restore built the store.
+pub(crate) fn restored() -> Vec<u8> {
+    vec![0x06]
 }
 
 /// A shard's live and dead generations.

@@ -126,6 +126,11 @@ impl Node {
         match outcome {
             // A quarantined node shows no store of its own.
             Err(RaftFault::Quarantined) => return Err(RaftFault::Quarantined.into()),
+            // Its store must not become the known one.
+            Err(RaftFault::SenderReplaced) if self.distrusts(target) => {
+                self.give_up_if_earlier(target, shard).await;
+                return Err(RaftFault::SenderReplaced.into());
+            }
             Err(RaftFault::SenderReplaced) => self.refused_by(target, shard).await,
             Err(RaftFault::SenderGivenUp) => self.enter_quarantine(store_identity::given_up_by(target)),
             _ => {}
@@ -173,6 +178,9 @@ impl Node {
     /// A peer knows this node with another store. One that was put in its place on purpose has yet to be made known to
     /// that peer, unless the peer has given up this very one; any other takes no part from now on.
     async fn refused_by(&self, peer: NodeId, shard: ShardId) {
+        if self.distrusts(peer) {
+            return self.give_up_if_earlier(peer, shard).await;
+        }
         let newcomer = *self.newcomer.borrow() != Newcomer::No;
         if !newcomer {
             return self.enter_quarantine(store_identity::refused_by(peer));
@@ -183,6 +191,31 @@ impl Node {
             self.enter_quarantine(store_identity::given_up_by(peer));
         } else {
             self.unwelcome.lock().insert(peer);
+        }
+    }
+
+    /// A restore cannot name every node that joined after its backup, and such a node must not overrule it (DUR-5).
+    fn distrusts(&self, peer: NodeId) -> bool {
+        let newcomer = *self.newcomer.borrow();
+        newcomer == Newcomer::No && self.peers.may_predate_restore(peer)
+    }
+
+    /// Abandons the store of a peer that has never known this restored one. If the peer has abandoned this very store, it is
+    /// the later one. Without a response, its next message decides.
+    async fn give_up_if_earlier(&self, peer: NodeId, shard: ShardId) {
+        let (kind, question) = (CallKind::RaftUpkeep, UpkeepMessage::Digests);
+        let asked = self.exchange::<_, UpkeepAnswer>(peer, shard, kind, &question, WHY_WITHIN);
+        let Ok((header, Err(fault))) = asked.await else { return };
+        match fault {
+            RaftFault::SenderGivenUp => self.enter_quarantine(store_identity::given_up_by(peer)),
+            RaftFault::SenderReplaced if self.peers.incarnation(peer).is_none() => {
+                tracing::warn!(node = %peer, "abandoning the node's metadata store, which is from before the restore");
+                let stores = BTreeMap::from([(peer, Some(header.incarnation))]);
+                if let Err(error) = self.peers.give_up(&stores).await {
+                    tracing::warn!(node = %peer, %error, "the node's metadata store was not abandoned");
+                }
+            }
+            _ => {}
         }
     }
 

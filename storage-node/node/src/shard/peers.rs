@@ -50,6 +50,8 @@ const CLOCK_MEASURE_AGE_MAX: Duration = Duration::from_secs(10);
 /// The other nodes, as this one has met them.
 pub(crate) struct Peers {
     writer: Writer,
+    /// A restore built this store.
+    is_restored: bool,
     incarnations: Mutex<BTreeMap<NodeId, u128>>,
     /// The stores of each node that were given up, oldest first.
     given_up: Mutex<BTreeMap<NodeId, Vec<u128>>>,
@@ -91,6 +93,7 @@ impl Peers {
         let incarnations = known.filter_map(|(node, stores)| Some((node, *stores.last()?)));
         Ok(Self {
             writer,
+            is_restored: store.get(Space::State, &layout::restored())?.is_some(),
             incarnations: Mutex::new(incarnations.collect()),
             given_up: Mutex::new(read(layout::given_up)?),
             learning: tokio::sync::Mutex::default(),
@@ -156,6 +159,11 @@ impl Peers {
 
     fn living_store(&self, node: NodeId) -> Option<u128> {
         self.incarnation(node).filter(|known| *known != GIVEN_UP)
+    }
+
+    /// Whether this store was restored, and has accepted no store of `node` that is still in use.
+    pub(crate) fn may_predate_restore(&self, node: NodeId) -> bool {
+        self.is_restored && self.living_store(node).is_none()
     }
 
     /// Refuses what these nodes say with the stores they have, until they are known with new ones. `stores` names those

@@ -7,7 +7,8 @@
 //! (`earlier_state`).
 //!
 //! The other nodes' former stores are abandoned, as in a recovery. Otherwise a store that reappeared intact would resume from its
-//! old state and discard what was written since.
+//! old state and discard what was written since. The store of a node that the restore does not know is abandoned when it shows that
+//! it knows this node by an earlier store (`node_parts`).
 //!
 //! The store is built next to its final location, and moved there when it is complete and synced. An interrupted restore leaves
 //! nothing behind and can be repeated.
@@ -31,7 +32,6 @@ use super::backup_file::damaged;
 use super::backup_reader::{BackupReader, BackupSource};
 use super::continuous::{ContinuousBackup, date};
 use super::earlier_state::EarlierState;
-use super::identity_row;
 use super::options::ShardOptions;
 use super::peers::lost;
 use super::rocks::RocksStore;
@@ -39,9 +39,11 @@ use super::shard_rows::ShardRows;
 use super::state::ShardState;
 use super::store_identity::StoreIdentity;
 use super::synced_note::SyncedNote;
+use super::types::to_value;
 use super::writer::{Durability, Writer};
+use super::{identity_row, layout};
 use crate::private;
-use crate::shard::{RowStore, WriteSet};
+use crate::shard::{RowStore, Space, WriteSet};
 
 /// The table of the system shard that says that metadata was restored.
 pub const RESTORED_TABLE: &str = "restored";
@@ -118,6 +120,7 @@ fn build(options: &ShardOptions, nodes: &[NodeId], from: &mut dyn BackupSource, 
     let store: Arc<dyn RowStore> = Arc::new(RocksStore::open(&building, options.memory).map_err(io::Error::other)?);
     // Before the shards' rows, which may raise its version.
     let mut set = WriteSet::new();
+    set.put(Space::State, layout::restored(), to_value(&()));
     let born = identity_row::put(store.as_ref(), &mut set, identity).and_then(|()| store.write(&set));
     born.map_err(io::Error::other)?;
     let writer = Writer::start(Arc::clone(&store), SyncedNote::nowhere(identity))?;

@@ -8,7 +8,7 @@ use client::{DataPlane, MetadataPlane, ReportedBy, TimelineSwitch};
 use clock::{Rng, SystemRng, WallClock};
 use futures::StreamExt;
 use ids::{DeviceId, PolicyId, ShardId, WriteId};
-use metadata::command::{Command, Condition, RecordCondition};
+use metadata::command::{Command, Condition, NewBody, RecordCondition};
 use metadata::model::{ShortChunks, Stored, Stream, VersionSelector};
 use metadata::query::{Found, Query};
 
@@ -155,6 +155,37 @@ async fn heal_1_every_recovery_is_checked_and_accepts_itself_once_nothing_is_los
         until("it is accepted", async || !bench.is_unaccepted().await).await;
     }
     bench.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dur_3_a_recovery_that_has_lost_a_bucket_waits_for_the_operator() {
+    for is_inline in [false, true] {
+        let bench = Bench::at_rest().await;
+        let (client, id) = (bench.client(), bench.bucket.id);
+        if is_inline {
+            bench.put_body("small", NewBody::Inline("small".into())).await;
+        } else {
+            let (stream, blob, primaries) = bench.blob();
+            bench.store(&blob, &primaries).await;
+            bench.commit(&stream, &[], true).await;
+        }
+        bench.recover(ShardId::SYSTEM, false).await;
+        assert_eq!(bench.lost_after_check().await, 0);
+        until("it is accepted", async || !bench.is_unaccepted().await).await;
+
+        // To the key shard, this is the same as a lost creation.
+        tell(client, ShardId::SYSTEM, Command::BeginDeleteBucket { id }).await;
+        tell(client, ShardId::SYSTEM, Command::FinishDeleteBucket { id }).await;
+        bench.recover(ShardId::SYSTEM, false).await;
+        until("all shards are checked and have their chunks", async || {
+            let passes = passes::read(client, DEADLINE).await.unwrap();
+            passes.is_checked() && passes.timeline_switch.with_loss.is_empty()
+        })
+        .await;
+        assert!(!passes::read(client, DEADLINE).await.unwrap().has_lost_nothing());
+        assert_eq!(restore_check::accept(client, DEADLINE).await, Ok(true));
+        bench.end().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -40,6 +40,8 @@ pub struct AfterSwitch {
     pub unknown: Vec<ShardId>,
     /// The key shards that have not been free of lost chunks since their check, or whose check has not ended.
     pub with_loss: Vec<ShardId>,
+    /// A shard's latest check has found objects of a bucket that the system shard has lost.
+    pub lost_bucket: bool,
 }
 
 /// The check after the latest restore or recovery. It does not depend on `metadata accept`.
@@ -73,6 +75,11 @@ impl Passes {
     pub fn is_checked(&self) -> bool {
         !matches!(self.restore, RestoreCheck::Running { .. }) && self.timeline_switch.unknown.is_empty()
     }
+
+    /// Whether a recovery may be accepted without an operator (DUR-3).
+    pub(super) fn has_lost_nothing(&self) -> bool {
+        self.is_checked() && self.timeline_switch.with_loss.is_empty() && !self.timeline_switch.lost_bucket
+    }
 }
 
 /// Reads the state, in up to three round trips that may each take `deadline`.
@@ -96,7 +103,12 @@ pub async fn read(client: &ClusterClient, deadline: Duration) -> Result<Passes, 
     let scrubs = scrubs.filter_map(|note| Some((DeviceId(note.device), note.last?.ended_ms?)));
     let scrubs: BTreeMap<DeviceId, u64> = scrubs.collect();
     let devices = nodes.iter().flat_map(|node| &node.devices);
-    let (restore, with_loss) = restore_check(before.as_ref(), &marks, &checks.into_iter().collect(), &nodes, &shards);
+    let checks: BTreeMap<String, Record> = checks.into_iter().collect();
+    let lost_bucket = shards
+        .iter()
+        .filter_map(|shard| checks.get(&key_of(*shard)))
+        .any(|record| decode::<ShardCheck>(&record.value).lost_bucket);
+    let (restore, with_loss) = restore_check(before.as_ref(), &marks, &checks, &nodes, &shards);
     // A whole check may have run since the first read, and found losses that the caller's counts do not have yet.
     let is_unaccepted = before.is_some() || restore != RestoreCheck::None && restored().await?.is_some();
     Ok(Passes {
@@ -105,6 +117,7 @@ pub async fn read(client: &ClusterClient, deadline: Duration) -> Result<Passes, 
             is_unaccepted,
             unknown: marks.unknown(&nodes).to_vec(),
             with_loss,
+            lost_bucket,
         },
         // `None` is less than any time.
         search_ended_ms: shards.iter().map(searched).min().flatten(),

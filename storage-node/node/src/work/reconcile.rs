@@ -9,16 +9,18 @@ use futures::{StreamExt, TryStreamExt};
 use ids::{BucketId, ShardId, WriteId};
 use metadata::command::{Command, Condition};
 use metadata::lock::LockChange;
-use metadata::model::{Key, VersionSelector};
+use metadata::model::{Key, Totals, VersionSelector};
 use metadata::query::{Found, ListUploads, ListVersions, Query};
 use metadata::reply::{Refusal, Reply};
 
 use super::{SHARD_DEADLINE, WorkContext};
 
-/// Versions or uploads listed at once.
+/// Buckets, versions or uploads listed at once.
 const PAGE: usize = 1000;
 /// Deletions that are in flight at once.
 const DELETIONS_AT_ONCE: usize = 64;
+/// How often a count must fall short, because clients may delete and write during it.
+const COUNTS: usize = 3;
 
 /// Makes the shard's apply version and fences agree with the system shard.
 pub(super) async fn versions(context: &WorkContext, shard: ShardId) -> Result<(), String> {
@@ -55,11 +57,13 @@ pub(super) async fn versions(context: &WorkContext, shard: ShardId) -> Result<()
 
 /// Empties those of the buckets, each given with one of its streams, that were deleted after the shard's earlier state.
 /// Nobody else could delete their objects, which would occupy the disks or count as lost for ever.
+/// Returns whether the system shard may have lost one of the others.
 pub(super) async fn deleted_buckets(
     context: &WorkContext,
     shard: ShardId,
     buckets: &BTreeMap<BucketId, WriteId>,
-) -> Result<(), String> {
+) -> Result<bool, String> {
+    let mut is_lost = false;
     for (&id, write) in buckets {
         let query = Query::BucketById { id };
         let copied = context.client.query_system_copy(&query);
@@ -70,9 +74,54 @@ pub(super) async fn deleted_buckets(
         let (own, system) = (mark(context, shard).await?, mark(context, ShardId::SYSTEM).await?);
         if is_nameless && was_deleted(write.made_ms(), own, system) {
             empty(context, shard, id).await?;
+        } else {
+            is_lost |= is_nameless && system.is_some();
         }
     }
-    Ok(())
+    Ok(is_lost)
+}
+
+/// Whether the shard has more objects than the buckets that a rolled back system shard knows. This finds the lost buckets
+/// without streams, which no query lists. Writes during the count can hide as many objects as they add.
+pub(super) async fn has_nameless_objects(context: &WorkContext, shard: ShardId) -> Result<bool, String> {
+    if mark(context, ShardId::SYSTEM).await?.is_none() {
+        return Ok(false);
+    }
+    for _ in 0..COUNTS {
+        let before = version_count(context.summary(shard).await?.totals);
+        let named = named_versions(context, shard).await?;
+        let after = version_count(context.summary(shard).await?.totals);
+        if named >= before.min(after) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+fn version_count(totals: Totals) -> u64 {
+    totals.objects + totals.noncurrent
+}
+
+async fn named_versions(context: &WorkContext, shard: ShardId) -> Result<u64, String> {
+    let (mut count, mut after, mut has_more) = (0, None, true);
+    while has_more {
+        let query = Query::AllBuckets { after, limit: PAGE };
+        let Found::Buckets { buckets, more } = context.ask(ShardId::SYSTEM, query).await? else {
+            return Err("unexpected response type from the system shard".to_owned());
+        };
+        after = buckets.last().map(|bucket| bucket.id);
+        has_more = more && after.is_some();
+        let buckets: Vec<BucketId> = buckets
+            .iter()
+            .filter(|bucket| bucket.shard == shard)
+            .map(|bucket| bucket.id)
+            .collect();
+        let Found::Totals(totals) = context.ask(shard, Query::Totals { buckets }).await? else {
+            return Err(format!("unexpected response type from shard {shard}"));
+        };
+        count += totals.into_iter().map(version_count).sum::<u64>();
+    }
+    Ok(count)
 }
 
 /// Whether a bucket without a name, which was written to at `written_ms`, is known to be deleted. Otherwise the system shard

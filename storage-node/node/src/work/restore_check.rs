@@ -82,6 +82,9 @@ pub(super) struct ShardCheck {
     /// The shard has been without lost chunks since then, so any later loss has another cause.
     #[serde(default)]
     pub(super) was_whole: bool,
+    /// The shard has objects of a bucket that the system shard has lost.
+    #[serde(default)]
+    pub(super) lost_bucket: bool,
 }
 
 /// The check that a restore which is not accepted yet calls for, if that is not the one on record. Disks that have joined
@@ -155,14 +158,14 @@ pub async fn accept(client: &ClusterClient, deadline: Duration) -> Result<bool, 
     Ok(true)
 }
 
-/// Accepts a recovery from replicas once its check has ended and no chunk is lost.
+/// Accepts a recovery from replicas once its check has ended and no chunk or bucket is lost.
 async fn accept_if_whole(context: &WorkContext, restored: &Record) -> Result<(), String> {
     if Unaccepted::decode(&restored.value).from_backup {
         return Ok(());
     }
     let passes = passes::read(&context.client, SHARD_DEADLINE).await;
     let passes = passes.map_err(|e| e.to_string())?;
-    if passes.is_checked() && passes.timeline_switch.with_loss.is_empty() {
+    if passes.has_lost_nothing() {
         context.holds.cover_later_backups().await?;
         let delete = Command::DeleteRecord {
             table: RESTORED_TABLE.to_owned(),
@@ -310,12 +313,15 @@ async fn step(context: &WorkContext, shard: ShardId, note: &mut ShardCheck) -> R
         return Ok(false);
     }
     let page = context.page(shard, note.at, STREAMS_PER_PAGE).await?;
-    reconcile::deleted_buckets(context, shard, &page.buckets).await?;
+    note.lost_bucket |= reconcile::deleted_buckets(context, shard, &page.buckets).await?;
     note.silent = judge(context, shard, context.locate(&page.chunks).await?, note.again).await?;
     if !note.silent.is_empty() {
         let state = format!("shard {shard}: waiting for disks; `halo admin metadata check` names them");
         context.board.state(NAME, state);
         return Ok(false);
+    }
+    if page.next.is_none() {
+        note.lost_bucket |= reconcile::has_nameless_objects(context, shard).await?;
     }
     note.checked += page.streams;
     match page.next {

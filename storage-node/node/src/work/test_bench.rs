@@ -304,8 +304,12 @@ impl Bench {
 
     /// Commits an object.
     pub(super) async fn put(&self, key: &str, stored: Stored) {
+        self.put_body(key, NewBody::Stored(stored)).await;
+    }
+
+    pub(super) async fn put_body(&self, key: &str, body: NewBody) {
         let object = NewObject {
-            body: NewBody::Stored(stored),
+            body,
             etag: ETag { md5: [1; 16], parts: 0 },
             checksum: None,
             owner: "p".into(),

@@ -264,6 +264,35 @@ async fn an_operator_recovers_from_one_of_three() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn dur_5_a_node_that_joined_after_the_backup_does_not_overrule_the_restore() {
+    let mut cluster = Cluster::start(1, |_: &mut ShardOptions| {}).await;
+    let (first, joined, folder) = (NodeId(1), NodeId(2), tempfile::tempdir().unwrap());
+    cluster.put("key", "before").await;
+    let backup = cluster.node(first).backup(folder.path(), &[]).await.unwrap();
+    cluster.open(joined).await;
+    cluster.node(first).add_learner(SYSTEM, joined).await.unwrap();
+    let voters = BTreeSet::from([first, joined]);
+    cluster.node(first).change_voters(SYSTEM, &voters).await.unwrap();
+    cluster.put("key", "after the backup").await;
+    cluster.stop(joined).await;
+    destroy(&mut cluster, first).await;
+    std::fs::remove_file(cluster.dir(first).join("synced")).unwrap();
+    let mut options = ShardOptions::new(ClusterId(7), first, cluster.dir(first));
+    options.key_shards = 0;
+    let mut file = std::fs::File::open(&backup.file).unwrap();
+    restore(&options, &[], &mut file, &SeededRng::new(9)).unwrap();
+
+    let restored = cluster.open(first).await;
+    cluster.put("key", "after the restore").await;
+    let outdated = cluster.open(joined).await;
+    let yielded = || restored.status().quarantine.or(outdated.status().quarantine);
+    cluster.until("one of the stores is quarantined", yielded).await;
+    assert_eq!(restored.status().quarantine, None);
+    rejoin(&cluster, &outdated, joined).await;
+    assert_eq!(cluster.get("key").await.as_deref(), Some("after the restore"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_store_is_made_from_a_backup() {
     let mut cluster = written_to().await;
     let folder = tempfile::tempdir().unwrap();
