@@ -62,6 +62,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) owner: Option<&'a str>,
     pub(crate) instance_type: Option<&'a str>,
     pub(crate) create_action: Option<&'a str>,
+    /// Whether a new interface gets a public address.
+    pub(crate) has_public_ip: Option<bool>,
 }
 
 /// Callers that are no Keystone user share the project's id as their user id, and so its key pairs.
@@ -201,10 +203,17 @@ impl<'a> Call<'a> {
     /// Authorizes the creation of a resource with tags. `id` is `*` unless the request chooses it.
     pub(crate) fn authorize_new(&self, names: &Names, id: &str, tags: &Tags, instance_type: Option<&str>) -> Result {
         let facts = Facts {
-            request_tags: Some(tags),
-            tag_keys: Some(&tags.keys().cloned().collect()),
             instance_type,
             ..Facts::default()
+        };
+        self.authorize_new_with(names, id, tags, facts)
+    }
+
+    pub(crate) fn authorize_new_with(&self, names: &Names, id: &str, tags: &Tags, facts: Facts<'_>) -> Result {
+        let facts = Facts {
+            request_tags: Some(tags),
+            tag_keys: Some(&tags.keys().cloned().collect()),
+            ..facts
         };
         self.authorize(names, id, facts)?;
         let create_action = Some(self.action.short_name());
@@ -309,6 +318,7 @@ impl Context for Conditions<'_> {
             Key::ResourceAccount => self.facts.owner.map(Value::from),
             Key::InstanceType => self.facts.instance_type.map(Value::from),
             Key::CreateAction => self.facts.create_action.map(Value::from),
+            Key::AssociatePublicIpAddress => self.facts.has_public_ip.map(Value::Bool),
             _ => self.call.request.context.get(key),
         }
     }

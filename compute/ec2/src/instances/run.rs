@@ -254,13 +254,18 @@ async fn connect(call: &Call<'_>, server: &mut Value, tags: &Tags, options: &mut
         return Ok(None);
     }
     given.only(&[("DeleteOnTermination", "true")])?;
-    call.authorize_new(&INTERFACE, "*", tags, None)?;
+    let has_floating_ip = given.flag("AssociatePublicIpAddress")? == Some(true);
+    let facts = Facts {
+        has_public_ip: Some(has_floating_ip),
+        ..Facts::default()
+    };
+    call.authorize_new_with(&INTERFACE, "*", tags, facts)?;
     let mut tags = tags.clone();
     *options = PortOptions {
         name: tags::take_name(&mut tags, |_| true).unwrap_or_default(),
         tags: networks::labels::new(&tags),
         description: given.text("Description").unwrap_or_default(),
-        has_floating_ip: given.flag("AssociatePublicIpAddress")? == Some(true),
+        has_floating_ip,
     };
 
     let state = networks::current(call).await?;

@@ -237,3 +237,24 @@ async fn a_group_named_like_anothers_id_blocks_no_launch() {
     );
     world.run(&script).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_policy_can_deny_a_public_address_at_launch() {
+    let world = with_everything().await;
+    let launch = "RunInstances ImageId=$ami MinCount=1 MaxCount=1 DryRun=true";
+    let script = format!(
+        "{launch} -> DryRunOperation
+         {launch} NetworkInterface.1.AssociatePublicIpAddress=false -> DryRunOperation
+         {launch} NetworkInterface.1.AssociatePublicIpAddress=True -> UnauthorizedOperation
+         {launch} AssociatePublicIpAddress=true -> UnauthorizedOperation"
+    );
+    for operator in ["Bool", "BoolIfExists"] {
+        let deny = json!({
+            "Effect": "Deny",
+            "Action": "ec2:RunInstances",
+            "Resource": "arn:aws:ec2:*:*:network-interface/*",
+            "Condition": { operator: { "ec2:AssociatePublicIpAddress": "true" } },
+        });
+        world.run_as(&user(json!([allow("ec2:*", "*"), deny])), &script).await;
+    }
+}

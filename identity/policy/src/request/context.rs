@@ -120,6 +120,7 @@ keys! {
     PermissionsBoundary "iam:PermissionsBoundary",
     InstanceType "ec2:InstanceType",
     CreateAction "ec2:CreateAction",
+    AssociatePublicIpAddress "ec2:AssociatePublicIpAddress",
     ;
     PrincipalTag "aws:PrincipalTag",
     RequestTag "aws:RequestTag",
