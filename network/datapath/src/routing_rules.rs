@@ -1,8 +1,11 @@
 //! Routing rules (`ip rule`) that let the opened interfaces forward only to VMs. Unlike the host's table, they survive a reload
 //! of the firewall, which would otherwise make the host a router for its neighbours.
 //!
-//! All agents of a computer share one set, which they change under the lock of [`crate::forwarding`]. It has one priority: before
+//! All agents of a computer share one set, which they change under the lock of [`crate::forwarding`]. It comes before
 //! every other program's rule that could forward a packet, and if possible after those that reject it or deliver it to the host.
+//!
+//! If a rejecting rule follows a forwarding one, the set is added twice. The first lets only packets to VMs continue, and the second,
+//! after the rejecting rule, delivers them. The rules between apply in their order, because one may be an exception to the next.
 
 use std::collections::BTreeSet;
 
@@ -34,31 +37,58 @@ pub(crate) fn wanted(opened: &BTreeSet<String>, destinations: &BTreeSet<String>)
     rules
 }
 
-/// Whether the host has as many rules as [`wanted`] gave, at the right priority.
+/// Whether the host has as many rules as [`wanted`] needs, at the right priorities.
 pub(crate) fn are_in_place(wanted: &str) -> bool {
     Present::list().is_ok_and(|present| {
-        let is_placed = |rule: &Rule| Some(rule.priority) == present.priority;
-        present.own.len() == wanted.lines().count() && present.own.iter().all(is_placed)
+        let own = present.own.iter().rev().map(|rule| rule.priority);
+        place(wanted, &present.others).is_some_and(|rules| own.eq(rules.iter().map(|rule| rule.priority)))
     })
 }
 
 /// Replaces the host's rules with those of [`wanted`].
 pub(crate) fn replace(wanted: &str) -> Result {
-    let present = match Present::list() {
+    let mut present = match Present::list() {
         // A kernel without policy routing has none to remove.
         Err(_) if wanted.is_empty() => return Ok(()),
         present => present?,
     };
-    // From the last, so that no blackhole is left without its exceptions.
+    let rules = place(wanted, &present.others).ok_or_else(|| {
+        Error::Unavailable("a routing rule has priority 0; give that rule a higher number (see `ip rule`)".into())
+    })?;
+    // Each set from its last rule, so that no blackhole is left without its exceptions.
+    present.own.reverse();
+    present.own.sort_by_key(|rule| rule.priority);
     let delete = |rule: &Rule| format!("rule delete priority {} {}\n", rule.priority, rule.words);
-    let mut commands: String = present.own.iter().rev().map(delete).collect();
-    for rule in wanted.lines() {
-        let priority = present.priority.ok_or_else(|| {
-            Error::Unavailable("a routing rule has priority 0; give that rule a higher number (see `ip rule`)".into())
-        })?;
-        commands += &format!("rule add priority {priority} protocol {PROTOCOL} {rule}\n");
+    let mut commands: String = present.own.iter().map(delete).collect();
+    for Rule { priority, words } in rules {
+        commands += &format!("rule add priority {priority} protocol {PROTOCOL} {words}\n");
     }
     Host.ip(&commands)
+}
+
+/// Our rules in the order in which to add them, which is by falling priority number. `None` if there is no place for them.
+fn place(wanted: &str, others: &[(u32, Effect)]) -> Option<Vec<Rule>> {
+    if wanted.is_empty() {
+        return Some(Vec::new());
+    }
+    let rule = |priority: u32, words: &str| Rule {
+        priority,
+        words: words.to_owned(),
+    };
+    let first = choose_priority(others.iter().copied())?;
+    let last_stop = others.iter().rposition(|(_, effect)| matches!(effect, Effect::Stops));
+    let last = choose_priority(others.iter().skip(last_stop.unwrap_or(0)).copied())?;
+    let mut rules: Vec<_> = wanted.lines().map(|words| rule(last, words)).collect();
+    if first < last {
+        // A jump needs a rule to land on, and other programs may remove theirs.
+        let next = first + 1;
+        rules.push(rule(next, "nop"));
+        rules.extend(wanted.lines().map(|words| match words.split_once(" lookup main ") {
+            Some((selector, _)) => rule(first, &format!("{selector} goto {next}")),
+            None => rule(first, words),
+        }));
+    }
+    Some(rules)
 }
 
 struct Rule {
@@ -70,12 +100,18 @@ impl Rule {
     /// Reads a line of `ip -Numeric rule show`.
     fn parse(line: &str) -> Option<Self> {
         let (priority, words) = line.split_once(':')?;
-        // That marks an interface that has vanished.
-        let words = words.replace("[detached]", "");
+        // These mark an interface or the target of a jump that has vanished.
+        let words = words.replace("[detached]", "").replace("[unresolved]", "");
         Some(Self {
             priority: priority.parse().ok()?,
             words,
         })
+    }
+
+    /// Whether it looks up every packet in the table `main`, so that none to a VM reaches a later rule.
+    fn is_main(&self) -> bool {
+        let words = self.words.split_whitespace().take_while(|word| *word != "proto");
+        words.eq(["from", "all", "lookup", "254"])
     }
 
     fn effect(&self) -> Effect {
@@ -128,18 +164,21 @@ fn choose_priority(others: impl IntoIterator<Item = (u32, Effect)>) -> Option<u3
 
 struct Present {
     own: Vec<Rule>,
-    /// The one that our rules need.
-    priority: Option<u32>,
+    /// The other programs' rules that a packet to a VM can reach.
+    others: Vec<(u32, Effect)>,
 }
 
 impl Present {
     fn list() -> Result<Self> {
         let listed = Host.run("ip", &["-4", "-Numeric", "rule", "show"], "")?;
         let rules = listed.lines().filter_map(Rule::parse);
-        let (own, others): (Vec<_>, Vec<_>) =
+        let (own, mut others): (Vec<Rule>, Vec<Rule>) =
             rules.partition(|rule| word_after(&rule.words, "proto") == Some(PROTOCOL));
-        let priority = choose_priority(others.iter().map(|rule| (rule.priority, rule.effect())));
-        Ok(Self { own, priority })
+        if let Some(main) = others.iter().position(Rule::is_main) {
+            others.truncate(main + 1);
+        }
+        let others = others.iter().map(|rule| (rule.priority, rule.effect())).collect();
+        Ok(Self { own, others })
     }
 }
 
@@ -165,5 +204,23 @@ mod tests {
             assert_eq!(choose_priority(others.iter().copied()), Some(priority), "{others:?}");
         }
         assert!(choose_priority([(0, Forwards)]).is_none());
+    }
+
+    #[test]
+    fn packets_to_vms_pass_a_rejecting_rule_that_follows_a_forwarding_one() {
+        let set = wanted(&["eth0".to_owned()].into(), &["10.0.0.0/24".to_owned()].into());
+        let rules = place(&set, &[(2000, Forwards), (5000, Stops), (32766, Forwards)]).unwrap();
+        let rules: Vec<_> = rules.iter().map(|rule| (rule.priority, rule.words.as_str())).collect();
+        let expected = [
+            (5001, "iif eth0 lookup local"),
+            (5001, "iif eth0 to 10.0.0.0/24 lookup main suppress_prefixlength 23"),
+            (5001, "iif eth0 blackhole"),
+            (1101, "nop"),
+            (1100, "iif eth0 lookup local"),
+            (1100, "iif eth0 to 10.0.0.0/24 goto 1101"),
+            (1100, "iif eth0 blackhole"),
+        ];
+        assert_eq!(rules, expected);
+        assert_eq!(place(&set, &[(5000, Stops), (32766, Forwards)]).unwrap().len(), 3);
     }
 }

@@ -183,10 +183,14 @@ fn the_host_forwards_for_its_vms_only() {
         route.contains("dev halo-b")
     };
     for action in ["prohibit", "blackhole", "unreachable", "table 10"] {
-        host.place.sh(&format!("ip rule add priority 31500 iif eth0 {action}"));
-        assert!(!reaches_vm(), "{action}");
-        host.place.sh("ip rule delete priority 31500");
-        assert!(reaches_vm(), "{action}");
+        // Before and after the rule that forwards.
+        for priority in [31500, 32500] {
+            host.place
+                .sh(&format!("ip rule add priority {priority} iif eth0 {action}"));
+            assert!(!reaches_vm(), "{priority} {action}");
+            host.place.sh(&format!("ip rule delete priority {priority}"));
+            assert!(reaches_vm(), "{priority} {action}");
+        }
     }
 
     // The reverse path filter would hide what our rules let through.
