@@ -19,8 +19,8 @@ const AWAITS_SURVEY: &str = "The cluster's metadata was restored. No server star
                              administrator has forced it down.";
 const AWAITS_CONFIRMATION: &str = "The cluster's metadata was restored. This server does not start until an administrator \
                                    confirms that it runs on no other host.";
-const CONFIRM: &str =
-    "If a host joined after the backup, run `halo-agent stop` there. Then run: halo admin compute confirm-restore";
+const CONFIRM: &str = "If a host joined after the backup, run `halo-agent stop` there. If one was removed, remove it again \
+                       or force it down. Then run: halo admin compute confirm-restore";
 const CONFIRMATION: &[u8] = b"restore-confirmation";
 const NAMED_MAX: usize = 10;
 
@@ -33,7 +33,7 @@ pub enum Confirmed {
     Nothing,
     /// Those that their host has. It may be a copy that a migration or evacuation left there.
     Stopped,
-    /// Also those that no host has.
+    /// Also those that no host has, and those that have moved to another host.
     All,
 }
 
@@ -41,7 +41,7 @@ pub enum Confirmed {
 struct Confirmation {
     timeline: u64,
     confirmed: Confirmed,
-    /// The first VMs whose start was refused since.
+    /// The first VMs whose start or move was refused since.
     waiting: BTreeSet<Uuid>,
 }
 
@@ -60,7 +60,7 @@ fn waiting_for(mut hosts: Vec<String>) -> String {
     hosts.extend((more > 0).then(|| format!("and {more} more")));
     format!(
         "Waiting for {}. Start each one's agent, or make sure that the host is powered off and run: openstack compute \
-         service set --down HOST nova-compute",
+         service set --down HOST nova-compute. A host to which a VM has moved waits for a confirmation: see `halo admin status`",
         hosts.join(", ")
     )
 }
@@ -82,14 +82,9 @@ impl Compute {
         };
         let mut entry = Entry::default();
         let (message, details) = if hosts.is_empty() {
-            let mut confirmation = self.confirmation(timeline).await?;
-            if confirmation.row.confirmed >= needed(server.row.surveyed, timeline) {
+            let level = needed(server.row.surveyed, timeline);
+            if !self.awaits_confirmation(id, level, timeline).await? {
                 return Ok(false);
-            }
-            if confirmation.row.waiting.len() < NAMED_MAX && confirmation.row.waiting.insert(id) {
-                let mut listing = Entry::default();
-                listing.put(CONFIRMATION.to_vec(), confirmation.unchanged(), &confirmation.row);
-                self.committed(listing).await?;
             }
             (AWAITS_CONFIRMATION, Some(CONFIRM.to_owned()))
         } else {
@@ -105,6 +100,25 @@ impl Compute {
             entry.change_server(&server, &after);
             // The host asks again.
             self.committed(entry).await?;
+        }
+        Ok(true)
+    }
+
+    /// Whether less than `level` is confirmed. If so, the VM is listed as waiting.
+    pub(super) async fn awaits_confirmation(
+        &self,
+        id: Uuid,
+        level: Confirmed,
+        timeline: u64,
+    ) -> Result<bool, LedgerError> {
+        let mut confirmation = self.confirmation(timeline).await?;
+        if confirmation.row.confirmed >= level {
+            return Ok(false);
+        }
+        if confirmation.row.waiting.len() < NAMED_MAX && confirmation.row.waiting.insert(id) {
+            let mut listing = Entry::default();
+            listing.put(CONFIRMATION.to_vec(), confirmation.unchanged(), &confirmation.row);
+            self.committed(listing).await?;
         }
         Ok(true)
     }

@@ -7,6 +7,7 @@
 //! After a restore, revisions continue from an older value. An agent that has a newer revision receives revision 0, which makes
 //! it discard the desired state that it has and request all of it again.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use compute_protocol::{POLL_WAIT_SECONDS, Poll, State};
@@ -34,9 +35,10 @@ impl Compute {
         self.note(host, poll).await?;
         Box::pin(self.heard(host, false)).await?;
         let timeline = self.ledger.timeline().await?;
-        if timeline != host.row.surveyed_in {
-            self.survey(&host.row, &poll.machines, timeline).await?;
-        }
+        let unsettled = match timeline == host.row.surveyed_in {
+            true => BTreeMap::new(),
+            false => self.survey(&host.row, &poll.machines, timeline).await?,
+        };
         // A change since the restore can have raised the revision above the agent's.
         let mut was_restored = self.contacts.enter_timeline(name, timeline) && poll.revision > 0;
         let ends = Instant::now() + Duration::from_secs(POLL_WAIT_SECONDS);
@@ -56,7 +58,11 @@ impl Compute {
                 });
             }
             if revision > poll.revision {
-                let state = self.state(name, poll.revision, revision).await?;
+                let mut state = self.state(name, poll.revision, revision).await?;
+                // An assignment for an earlier copy would power off a VM that the host may get to keep.
+                state
+                    .machines
+                    .retain(|vm| !vm.left || unsettled.get(&vm.id).is_none_or(|has| *has <= vm.generation));
                 return Ok(State { questions, ..state });
             }
             if !questions.is_empty() || !may_wait {

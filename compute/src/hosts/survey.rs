@@ -6,17 +6,23 @@
 //! A host keeps a VM that the rows assign to another host only if all of these conditions hold. Otherwise the VM is treated as an
 //! evacuated copy: it is powered off, and its disks are kept.
 //!
-//! - The host is in the restored rows, and no VM has started since the restore.
+//! - The host is in the restored rows, and since the restore it was not forced down and no VM has started.
 //! - The row's host is forced down, or has reported that the VM is absent or powered off there. Until then the decision is
 //!   deferred.
 //! - The copy's generation is later than both the one that the row's host reported and the one with which the VM left this host.
+//! - An administrator has confirmed the restore. Until then the decision is deferred, because the lost changes may have revoked
+//!   the host's key. The destination of a migration in the rows needs no confirmation: it is sent the VM anyway.
 //!
 //! Every move increases the generation, so the latest copy wins. The row's own generation is no evidence, because users' actions
 //! and failed starts increase it during the survey.
 
+use std::collections::BTreeMap;
+
 use compute_protocol::{Observed, Power};
 use ledger::{LedgerError, retry};
+use uuid::Uuid;
 
+use super::delayed_starts::Confirmed;
 use crate::entry::Entry;
 use crate::operations::{finish, move_to};
 use crate::report::mark_running;
@@ -183,14 +189,22 @@ impl Compute {
         .await
     }
 
-    /// Compares a host's VMs with the rows.
-    pub(super) async fn survey(&self, host: &Host, vms: &[Observed], timeline: u64) -> Result<(), LedgerError> {
-        let mut is_settled = true;
+    /// Compares a host's VMs with the rows. Returns the generations of those that are not settled.
+    pub(super) async fn survey(
+        &self,
+        host: &Host,
+        vms: &[Observed],
+        timeline: u64,
+    ) -> Result<BTreeMap<Uuid, u64>, LedgerError> {
+        let mut unsettled = BTreeMap::new();
         for vm in vms {
-            if vm.generation.max(vm.reboots.soft).max(vm.reboots.hard) <= GENERATION_MAX {
-                is_settled &= self.compare(host, vm, timeline).await?;
+            if vm.generation.max(vm.reboots.soft).max(vm.reboots.hard) <= GENERATION_MAX
+                && !self.compare(host, vm, timeline).await?
+            {
+                unsettled.insert(vm.id, vm.generation);
             }
         }
+        let is_settled = unsettled.is_empty();
         retry(|| async {
             let Some(before) = self.ledger.get::<Host>(&names::host(&host.name)).await? else {
                 return Ok(Some(()));
@@ -216,6 +230,7 @@ impl Compute {
             Ok(None)
         })
         .await
+        .map(|()| unsettled)
     }
 
     /// Returns false while the VM's host is undecided, or it runs here as a copy.
@@ -245,9 +260,11 @@ impl Compute {
                     after.scheduling.set_host_zone(view.zone());
                 }
                 let complete: Stored<u64> = self.ledger.get(SURVEYED).await?.unwrap_or_default();
-                if complete.row == timeline {
+                if complete.row == timeline || host.is_declared_off(timeline) {
                     entry.change_server(server, &shelved_with_copy(&server.row, name, vm));
                     entry.keep_copy(name, &after);
+                } else if self.awaits_confirmation(vm.id, Confirmed::All, timeline).await? {
+                    return Ok(Some(false));
                 } else {
                     entry.check(SURVEYED.to_vec(), complete.unchanged());
                     entry.change_server(server, &after);
@@ -268,12 +285,18 @@ impl Compute {
                 match self.judge(&mut entry, &server.row, host, vm, timeline).await? {
                     Claim::Waits => return Ok(Some(false)),
                     Claim::Wins => {
+                        let is_expected = server.row.destination() == Some(name);
+                        if !is_expected && self.awaits_confirmation(vm.id, Confirmed::All, timeline).await? {
+                            return Ok(Some(false));
+                        }
                         self.adopt(&mut entry, &server, name, vm, timeline).await?;
                     }
                     Claim::Loses => {
                         is_settled = !is_on(vm);
                         let after = with_copy(&server.row, name, vm);
-                        if after == server.row {
+                        // An older assignment may have been withheld while the claim waited.
+                        let left = self.ledger.get::<Assignment>(&names::assignment(name, vm.id)).await?;
+                        if after == server.row && left.is_none_or(|left| left.row.generation >= vm.generation) {
                             return Ok(Some(is_settled));
                         }
                         entry.change_server(&server, &after);
@@ -301,7 +324,7 @@ impl Compute {
             .get::<Assignment>(&names::assignment(&host.name, vm.id))
             .await?;
         let is_newer = vm.generation > left.map_or(0, |left| left.row.generation);
-        if complete.row == timeline || host.added_in == timeline || !is_newer {
+        if complete.row == timeline || host.added_in == timeline || host.is_declared_off(timeline) || !is_newer {
             return Ok(Claim::Loses);
         }
         entry.check(SURVEYED.to_vec(), complete.unchanged());

@@ -147,6 +147,7 @@ class Job:
         new = self.host
         self.cluster.destroy_metadata()
         self.cluster.restore(backup)
+        self.cluster.admin("compute", "confirm-restore")
         self.wait_clean(new)
         wait_pages(self.target, *self.vms)
         assert self.host is old and len(responders(self.target)) == 1

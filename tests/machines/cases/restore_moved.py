@@ -45,6 +45,9 @@ def run(world) -> None:
             assert "restore: b;" in cluster.problems()["hosts_awaited"]
 
         world.say("reconnect")
+        wait(lambda: local in cluster.problems().get("vms_unconfirmed", ""), "b to report")
+        assert cluster.machine(local)["OS-EXT-SRV-ATTR:host"] == "a" and hosts_of(local) == ["b"]
+        cluster.admin("compute", "confirm-restore")
         wait(lambda: "restored" in str(cluster.last_action(on_volume)["message"]), "the restart")
         guest.wait(f"! grep {boot} /proc/sys/kernel/random/boot_id").on_disk("test -e before; test ! -e after")
         for server in (local, on_volume):

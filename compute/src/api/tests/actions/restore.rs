@@ -115,6 +115,7 @@ async fn a_vm_that_moved_after_the_backup_stays_on_its_new_host_in_any_order_of_
     for order in [[0, 1], [1, 0]] {
         let (mut cloud, id, backup) = Cloud::with_lost_evacuation().await;
         for _ in 0..2 {
+            cloud.world.compute.confirm_restore(Confirmed::All).await.unwrap();
             let has = [(1, Power::Stopped), (2, Power::Running)];
             cloud.survey(order[0], id, Some(has[order[0]])).await;
             assert_eq!(cloud.world.compute.awaited_hosts().await.unwrap().last().unwrap(), "b");
@@ -249,6 +250,7 @@ async fn failed_starts_on_the_old_host_do_not_outrank_the_vm_that_runs() {
         let failed = Event::Failed { reason, again: true };
         assert!(cloud.hosts[0].report(&machine, failed).await.accepted);
     }
+    cloud.world.compute.confirm_restore(Confirmed::All).await.unwrap();
     cloud.survey(1, id, Some((2, Power::Running))).await;
     assert_eq!(cloud.desired(1, id).await.wanted, Wanted::Running);
     cloud.settle().await;
@@ -263,6 +265,7 @@ async fn sec_1_a_host_cannot_claim_a_vm_that_runs_elsewhere_or_after_it_has_join
         (1, Power::Stopped, u64::MAX),
     ] {
         let (mut cloud, id, _) = Cloud::with_lost_evacuation().await;
+        cloud.world.compute.confirm_restore(Confirmed::All).await.unwrap();
         cloud.hosts.push(cloud.world.host("c", 16).await);
         cloud.survey(0, id, Some((1, on_a))).await;
         assert_eq!(
@@ -291,6 +294,7 @@ async fn a_server_that_was_unshelved_after_the_backup_keeps_its_vm() {
         cloud.run(id, ". unshelve").await;
         cloud.converge().await;
         cloud.restore(&backup).await;
+        cloud.world.compute.confirm_restore(Confirmed::All).await.unwrap();
         cloud
             .survey(0, id, Some((cloud.hosts[0].running[&id], Power::Running)))
             .await;
@@ -314,4 +318,45 @@ async fn sec_1_a_host_cannot_claim_a_shelved_server_after_the_survey() {
     let (row, told) = (cloud.row(id).await, cloud.desired(1, id).await);
     assert!(row.is_offloaded() && row.copies == ["b"], "{row:?}");
     assert_eq!((told.wanted, told.volumes.len()), (Wanted::Evacuated, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn sec_1_a_host_that_was_removed_after_the_backup_cannot_claim_a_stopped_or_shelved_server() {
+    for is_shelved in [false, true] {
+        let (mut cloud, id, _) = Cloud::with_root_volume().await;
+        if is_shelved {
+            cloud.run(id, "shelve").await;
+            cloud.pass(10, &[0]).await;
+        }
+        cloud.add_host("b", 16).await;
+        // This host stays silent, which keeps the survey open.
+        cloud.add_host("c", 16).await;
+        // The restored rows are the same whether or not `b` was removed in the lost changes.
+        cloud.restore(&cloud.back_up(SERVERS).await).await;
+        cloud.world.compute.confirm_restore(Confirmed::Stopped).await.unwrap();
+        cloud.survey(0, id, (!is_shelved).then_some((1, Power::Stopped))).await;
+        cloud.survey(1, id, Some((99, Power::Running))).await;
+        assert!(!cloud.row(id).await.is_on("b") && cloud.hosts[1].machines.is_empty());
+        assert_eq!(cloud.world.compute.waiting_vms().await.unwrap(), [id]);
+
+        cloud.force_down("b", true).await;
+        cloud.world.compute.confirm_restore(Confirmed::All).await.unwrap();
+        cloud.survey(1, id, Some((99, Power::Running))).await;
+        assert!(!cloud.row(id).await.is_on("b"));
+        assert_eq!(cloud.world.compute.awaited_hosts().await.unwrap(), ["c"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_vm_that_returned_to_a_host_with_its_old_copy_runs_while_the_claim_waits() {
+    let (mut cloud, id) = Cloud::with_server().await;
+    cloud.add_host("b", 16).await;
+    cloud.force_down("a", true).await;
+    cloud.run(id, "evacuate .").await;
+    cloud.restore(&cloud.back_up(SERVERS).await).await;
+    cloud.survey(1, id, None).await;
+    cloud.survey(0, id, Some((9, Power::Running))).await;
+    assert!(cloud.hosts[0].machines.is_empty());
+    cloud.force_down("a", true).await;
+    assert_eq!(cloud.desired(0, id).await.wanted, Wanted::Evacuated);
 }
