@@ -14,6 +14,7 @@
 use std::collections::HashSet;
 
 use access_policy::KeyScope;
+use serde::Serialize;
 use store::Record;
 
 use crate::error::IdentityError;
@@ -116,6 +117,14 @@ pub(crate) async fn insert(records: &Records, access_key: &str, row: &AccessKeyR
     records.insert(table, access_key, row).await
 }
 
+/// By its first field a shard that is short of room tells this from a new key, which it refuses (`metadata::growth`).
+#[derive(Serialize)]
+struct Moved {
+    moved: bool,
+    #[serde(flatten)]
+    row: AccessKeyRow,
+}
+
 /// Gives a key a scope within its present one. It may be repeated after an interruption.
 pub(crate) async fn narrow(records: &Records, access_key: &str, scope: KeyScope) -> Result<(), IdentityError> {
     let (table, version, mut row) = find(records, access_key).await?.ok_or(IdentityError::NoSuchKey)?;
@@ -131,7 +140,9 @@ pub(crate) async fn narrow(records: &Records, access_key: &str, scope: KeyScope)
     if table == SCOPED_ACCESS_KEYS {
         records.replace(table, access_key, version, &row).await?;
     } else {
-        records.insert(SCOPED_ACCESS_KEYS, access_key, &row).await?;
+        records
+            .insert(SCOPED_ACCESS_KEYS, access_key, &Moved { moved: true, row })
+            .await?;
         // A revocation removes the scoped row last, so it has either removed this one by now, or will remove the new one.
         if records.get::<AccessKeyRow>(table, access_key).await?.is_none() {
             records.remove(SCOPED_ACCESS_KEYS, access_key).await?;

@@ -495,6 +495,8 @@ impl Directory {
     /// [`IdentityError::NoSuchKey`]; or the cluster does not answer, then the key may or may not work still.
     pub async fn revoke_key(&self, access_key: &str) -> Result<(), IdentityError> {
         if access_keys::get(&self.records, access_key).await?.is_none() {
+            // An earlier revocation may not have settled yet.
+            self.records.settle().await;
             return Err(IdentityError::NoSuchKey);
         }
         self.cache.remove(access_key);

@@ -213,3 +213,33 @@ async fn sec_1_no_key_acts_for_a_services_project() {
     records.put(ACCESS_KEYS, "mykey", &key).await.expect("put");
     assert!(directory.lookup("mykey").await.expect("answered").is_none());
 }
+
+#[tokio::test(start_paused = true)]
+async fn sec_1_a_repeated_revocation_waits_for_stale_copies() {
+    let cluster = Cluster::default();
+    let directory = directory(&cluster, [1; 32]);
+    cluster.metadata.freeze_copy();
+    let begun = tokio::time::Instant::now();
+    assert!(matches!(
+        directory.revoke_key("gone").await,
+        Err(IdentityError::NoSuchKey)
+    ));
+    assert!(begun.elapsed().as_secs() >= 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn sec_1_narrowing_a_key_needs_no_room_on_the_metadata_disks() {
+    let cluster = Cluster::default();
+    let directory = directory(&cluster, [1; 32]);
+    let project = directory.create_project("p", None).await.expect("made");
+    let issued = directory.create_key(&project.id, "").await.expect("made");
+    let (records, key) = (directory.records(), &issued.access_key);
+    let before = cluster.metadata.commands().len();
+    let narrowed = crate::access_keys::narrow(records, key, crate::KeyScope::default());
+    narrowed.await.expect("narrowed");
+    for (_, command) in &cluster.metadata.commands()[before..] {
+        assert_eq!(format!("{:?}", command.growth()), "Free");
+    }
+    let row = crate::access_keys::get(records, key).await.expect("answered");
+    assert!(row.expect("found").scope.is_some());
+}

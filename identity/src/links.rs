@@ -123,6 +123,8 @@ impl Identity {
     ) -> Result<Option<Link<T>>, IdentityError> {
         let key = record_key(project, id);
         let Some((_, link)) = self.records.get(TABLE, &key).await? else {
+            // An earlier revocation may not have settled yet.
+            self.records.settle().await;
             return Ok(None);
         };
         self.records.remove(TABLE, &key).await?;

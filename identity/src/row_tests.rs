@@ -26,6 +26,7 @@ fn what_users_add_for_themselves_is_refused_first_when_the_disk_is_full() {
         IAM_ENTITIES,
         APPLICATION_ACCESS_KEYS,
         crate::links::TABLE,
+        super::SCOPED_ACCESS_KEYS,
         TRUSTS,
     ];
     for table in filled {

@@ -32,6 +32,11 @@ impl Store {
         decode(self.recent_record(cx, TABLE, KEY).await?.as_ref())
     }
 
+    /// If not, everything is stored under its bucket's policy.
+    pub(crate) async fn ever_had_classes(&self, cx: &RequestContext) -> Result<bool, StoreError> {
+        Ok(self.recent_record(cx, TABLE, KEY).await?.is_some())
+    }
+
     /// Maps a class to a policy, or removes it. Its objects stay where they are.
     ///
     /// # Errors
@@ -91,7 +96,7 @@ impl Store {
         cx: &RequestContext,
         buckets: &[BucketInfo],
     ) -> Result<Vec<ClassTotals>, StoreError> {
-        if self.recent_record(cx, TABLE, KEY).await?.is_none() {
+        if !self.ever_had_classes(cx).await? {
             let totals = buckets.iter().zip(self.totals(cx, buckets).await?);
             return Ok(totals
                 .map(|(info, all)| with_standard(info, all, ClassTotals::new()))

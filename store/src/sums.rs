@@ -10,9 +10,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::future::try_join_all;
-use ids::{BucketId, PolicyId};
+use ids::{BucketId, MultipartId, PolicyId};
+use metadata::PARTS_MAX;
 use metadata::model::{BucketInfo, BucketState, ProjectId, Totals};
-use metadata::query::{Found, Query};
+use metadata::query::{Found, ListUploads, Query};
 
 use crate::context::RequestContext;
 use crate::error::StoreError;
@@ -22,6 +23,10 @@ use crate::store::{Store, unexpected};
 const BUCKETS_PAGE: usize = 1000;
 /// Buckets whose unfinished uploads are added up at the same time.
 const BUCKETS_AT_ONCE: usize = 16;
+/// Uploads asked for in one round while those of a bucket are listed.
+const UPLOADS_PAGE: usize = 1000;
+/// Uploads of one bucket whose parts are added up at the same time.
+const UPLOADS_AT_ONCE: usize = 8;
 
 /// What is added up.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -109,7 +114,7 @@ impl Store {
             let (mut sum, with_uploads) = self.sum_objects(cx, policy).await?;
             // The parts after the objects. Those that become an object meanwhile are missed, and never counted twice.
             for some in with_uploads.chunks(BUCKETS_AT_ONCE) {
-                let parts = try_join_all(some.iter().map(|bucket| self.sum_parts(cx, bucket))).await?;
+                let parts = try_join_all(some.iter().map(|bucket| self.sum_parts_under(cx, bucket, policy))).await?;
                 sum.bytes += parts.iter().sum::<u64>();
             }
             Ok(sum)
@@ -129,7 +134,7 @@ impl Store {
         Ok(self.inner.sums.get(Of::PartsIn(bucket.id), make).await?.bytes)
     }
 
-    /// What a project's objects come to, and which of its buckets have unfinished uploads.
+    /// What a project's objects come to, and which of its buckets have unfinished uploads under any policy.
     async fn sum_objects(
         &self,
         cx: &RequestContext,
@@ -155,10 +160,86 @@ impl Store {
                 sum.bytes += totals.bytes;
                 sum.noncurrent_bytes += totals.noncurrent_bytes;
                 sum.objects += totals.objects;
-                with_uploads.extend((totals.uploads > 0).then(|| info.clone()));
+            }
+            if tiers.values().any(|totals| totals.uploads > 0) {
+                with_uploads.push(info);
             }
         }
         Ok((sum, with_uploads))
+    }
+
+    /// Parts are stored under the policy of their upload's class, but a shard only adds up those of a whole bucket.
+    async fn sum_parts_under(
+        &self,
+        cx: &RequestContext,
+        info: &BucketInfo,
+        policy: Option<PolicyId>,
+    ) -> Result<u64, StoreError> {
+        let Some(policy) = policy else {
+            return self.sum_parts(cx, info).await;
+        };
+        if !self.ever_had_classes(cx).await? {
+            return if info.policy == policy {
+                self.sum_parts(cx, info).await
+            } else {
+                Ok(0)
+            };
+        }
+        let (uploads, has_others) = self.uploads_under(cx, info, policy).await?;
+        if !has_others && !uploads.is_empty() {
+            return self.sum_parts(cx, info).await;
+        }
+        let mut sum = 0;
+        for some in uploads.chunks(UPLOADS_AT_ONCE) {
+            let parts = try_join_all(some.iter().map(|upload| self.sum_upload(cx, info, *upload))).await?;
+            sum += parts.iter().sum::<u64>();
+        }
+        Ok(sum)
+    }
+
+    /// A bucket's unfinished uploads under a policy, and whether it has others.
+    async fn uploads_under(
+        &self,
+        cx: &RequestContext,
+        info: &BucketInfo,
+        policy: PolicyId,
+    ) -> Result<(Vec<MultipartId>, bool), StoreError> {
+        let (mut uploads, mut has_others) = (Vec::new(), false);
+        let mut list = ListUploads {
+            bucket: info.id,
+            limit: UPLOADS_PAGE,
+            ..ListUploads::default()
+        };
+        loop {
+            let page = match self.query(cx, info.shard, Query::ListUploads(list.clone())).await {
+                Ok(Found::Uploads(page)) => page,
+                Ok(_) => return Err(unexpected("ListUploads")),
+                Err(StoreError::NoSuchBucket) => return Ok((Vec::new(), false)),
+                Err(error) => return Err(error),
+            };
+            for (key, upload) in page.entries {
+                if upload.extensions.tier().map_or(info.policy, |tier| tier.policy) == policy {
+                    uploads.push(upload.id);
+                } else {
+                    has_others = true;
+                }
+                (list.after, list.after_upload) = (Some(key), Some(upload.id));
+            }
+            if !page.more {
+                return Ok((uploads, has_others));
+            }
+        }
+    }
+
+    async fn sum_upload(&self, cx: &RequestContext, info: &BucketInfo, upload: MultipartId) -> Result<u64, StoreError> {
+        let (after, limit) = (0, usize::from(PARTS_MAX));
+        match self
+            .query(cx, info.shard, Query::Parts { upload, after, limit })
+            .await?
+        {
+            Found::Parts(parts) => Ok(parts.iter().map(|part| part.size()).sum()),
+            _ => Err(unexpected("Parts")),
+        }
     }
 
     async fn sum_parts(&self, cx: &RequestContext, info: &BucketInfo) -> Result<u64, StoreError> {

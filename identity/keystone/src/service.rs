@@ -4,9 +4,11 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use axum::Router;
+use axum::extract::{Request, State};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use http::header::WWW_AUTHENTICATE;
-use http::{HeaderValue, StatusCode};
+use http::{HeaderValue, Method, StatusCode};
 use identity::Identity;
 use openstack::{Asked, Kit, Refusal, Route, Service};
 use serde_json::json;
@@ -48,5 +50,16 @@ impl Service for Keystone {
 
 /// The Identity API over HTTP.
 pub fn router(identity: Arc<Identity>, kit: Kit) -> Router {
-    openstack::router(Arc::new(Keystone(identity)), kit)
+    let router = openstack::router(Arc::new(Keystone(identity.clone())), kit);
+    router.route_layer(from_fn_with_state(identity, settle_repeated_deletion))
+}
+
+/// A client takes 404 for "already deleted", but the request that did it may not have settled yet.
+async fn settle_repeated_deletion(State(identity): State<Arc<Identity>>, request: Request, next: Next) -> Response {
+    let is_deletion = request.method() == Method::DELETE;
+    let response = next.run(request).await;
+    if is_deletion && response.status() == StatusCode::NOT_FOUND {
+        identity.records().settle().await;
+    }
+    response
 }

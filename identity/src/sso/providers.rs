@@ -95,7 +95,12 @@ impl Sso {
     }
 
     pub(super) async fn provider_to_change(&self, name: &str) -> Result<(u64, Provider), IdentityError> {
-        self.records.get(TABLE, name).await?.ok_or_else(|| unknown(name))
+        let found = self.records.get::<Provider>(TABLE, name).await?;
+        if found.is_none() {
+            // An earlier removal may not have settled yet.
+            self.records.settle().await;
+        }
+        found.ok_or_else(|| unknown(name))
     }
 
     /// Adds a provider and its domain, or replaces its settings. Its rules and users stay.

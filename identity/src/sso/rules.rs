@@ -143,7 +143,11 @@ impl Sso {
     pub async fn revoke(&self, name: &str, (claim, value): (&str, &str)) -> Result<(), IdentityError> {
         let (records, (version, mut provider)) = (&self.records, self.provider_to_change(name).await?);
         let group = provider.rule(claim, value).map(|rule| rule.group.clone());
-        let group = group.ok_or_else(|| IdentityError::NotFound("rule", format!("{claim}={value}")))?;
+        let Some(group) = group else {
+            // An earlier revocation may not have settled yet.
+            records.settle().await;
+            return Err(IdentityError::NotFound("rule", format!("{claim}={value}")));
+        };
         for assignment in rights::held_by(records, &Actor::Group(group.clone())).await? {
             records.remove(ASSIGNMENTS, &assignment.key()).await?;
         }

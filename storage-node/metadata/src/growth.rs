@@ -3,7 +3,8 @@
 //! Commands that remove, end, repair or advance something are still accepted, even if they write a row, such as a seal or a
 //! note for reclaim or repair. So are most records of the system shard: they are small, and an operator needs them to add disks
 //! and nodes and to revoke permissions. Overwriting a bucket record does not count as new data, because VMs and images are
-//! deleted by such changes.
+//! deleted by such changes. Nor do a bucket's access settings, which may withdraw a right: there is one record of limited size for
+//! each bucket, and new buckets are refused.
 //!
 //! In a versioned bucket a delete frees nothing: it adds a marker, even for a key that never existed. Deleting versions by
 //! their ids frees space there.
@@ -15,8 +16,10 @@ use crate::command::{Command, ObjectChange, RecordChange, RecordCondition};
 use crate::lifecycle::Rules;
 use crate::model::VersionSelector;
 
+const SCOPED_KEYS: &str = "scoped-access-keys";
+
 /// The tables of the system shard that users fill by requests of their own.
-pub const TABLES_OF_USERS: [&str; 11] = [
+pub const TABLES_OF_USERS: [&str; 12] = [
     "access-keys",
     "access-rules",
     "application-credentials",
@@ -26,6 +29,7 @@ pub const TABLES_OF_USERS: [&str; 11] = [
     "iam-access-keys",
     "iam-entities",
     "narrow-access-keys",
+    SCOPED_KEYS,
     "share-links",
     "trusts",
 ];
@@ -63,10 +67,12 @@ impl Command {
             // Lifecycle rules are a way to free space.
             Self::SetDocument { name, .. } if name == Rules::DOCUMENT => Growth::Free,
             Self::SetDocument { document, .. } | Self::SwapDocument { document, .. } => data_if(document.is_some()),
-            Self::PutRecord { table, expect, .. } => {
-                data_if(*expect == RecordCondition::Absent && TABLES_OF_USERS.contains(&table.as_str()))
+            Self::PutRecord {
+                table, expect, value, ..
+            } => {
+                let is_new = *expect == RecordCondition::Absent && !is_moved_key(table, value);
+                data_if(is_new && TABLES_OF_USERS.contains(&table.as_str()))
             }
-            Self::SetBucketAccess { expect, .. } => data_if(*expect == RecordCondition::Absent),
             Self::SetObjectAccess { expect, access, .. } => {
                 data_if(access.as_ref().map(Bytes::len) > expect.as_ref().map(Bytes::len))
             }
@@ -87,6 +93,7 @@ impl Command {
             | Self::Queue(..)
             | Self::DeleteMarked { .. }
             | Self::AbortUpload { .. }
+            | Self::SetBucketAccess { .. }
             | Self::SetVersioning { .. }
             | Self::SealBucket { .. }
             | Self::UnsealBucket { .. }
@@ -109,6 +116,11 @@ impl Command {
 
 fn data_if(adds: bool) -> Growth {
     if adds { Growth::Data } else { Growth::Free }
+}
+
+/// A key's first scope withdraws rights and moves its record from another table. Identity says so after the format byte.
+fn is_moved_key(table: &str, value: &[u8]) -> bool {
+    table == SCOPED_KEYS && value.get(1..).is_some_and(|row| row.starts_with(br#"{"moved":true,"#))
 }
 
 /// A new record is data, unless another one goes with the same command: then something moves on to its end.
@@ -162,6 +174,16 @@ mod tests {
              SwapDocument DeleteMarked ForgetChanges ChangeRecords RaiseApplyVersion ClearRepaired DeleteRetained \
              ChangeLock AcceptClock Expire Move SetObjectAccess SetBucketAccess Queue"
         );
+    }
+
+    #[test]
+    fn a_buckets_first_policy_is_accepted_because_it_may_withdraw_a_right() {
+        let first = Command::SetBucketAccess {
+            id: BucketId(1),
+            expect: RecordCondition::Absent,
+            value: Some(Bytes::from_static(b"deny")),
+        };
+        assert_eq!(first.growth(), Growth::Free);
     }
 
     #[test]

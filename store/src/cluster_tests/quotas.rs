@@ -5,10 +5,14 @@ use std::time::Duration;
 
 use ids::MultipartId;
 
+use super::encryption::CODED;
 use super::multipart::{named, small_parts};
 use super::pattern;
 use crate::testing::{Cluster, START_MS, Shape};
-use crate::{Bucket, ProjectQuotas, Quota, QuotaScope, RecordCondition, StoreError};
+use crate::{
+    Bucket, ClassSetting, NewUpload, ProjectQuotas, Quota, QuotaScope, RecordCondition, Storage, StorageClass,
+    StoreError,
+};
 
 const FULL: StoreError = StoreError::QuotaExceeded;
 
@@ -136,5 +140,52 @@ async fn without_a_quota_a_part_costs_the_same_whatever_is_unfinished() {
         cluster.part(&bucket, upload, number, b"x").await.unwrap();
         assert_eq!(cluster.metadata.queries() - asked, 2, "part {number}");
         cluster.begin(&bucket, None).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn unfinished_parts_take_room_under_the_policy_of_their_class() {
+    let read = |_: &[u8], scope: QuotaScope<'_>| match scope {
+        QuotaScope::Project => Quota::default(),
+        QuotaScope::FirstPolicy | QuotaScope::Policy(_) => bytes(10_000),
+    };
+    let mut shape: Shape = small_parts();
+    shape.options.project_quotas = Some(ProjectQuotas {
+        table: "quotas",
+        read: Arc::new(read),
+    });
+    let cluster = Cluster::new(shape);
+    let setting = ClassSetting {
+        policy: cluster.data.add_policy("cold", CODED),
+        transition_bytes_min: 0,
+    };
+    let (bucket, class) = (cluster.bucket("b").await, StorageClass::StandardIa);
+    cluster
+        .store
+        .set_class(&cluster.request(), class, Some(setting))
+        .await
+        .unwrap();
+    cluster.limit_project(10_000).await;
+    let part = async |upload, number, len| cluster.part(&bucket, upload, number, &pattern(len, 1)).await.map(drop);
+
+    let (cx, storage) = (
+        cluster.request(),
+        Storage {
+            class,
+            ..Storage::default()
+        },
+    );
+    let begun = cluster
+        .store
+        .create_upload_with(&cx, &bucket, b"k".to_vec(), NewUpload::default(), storage);
+    let (cold, _) = begun.await.unwrap();
+    part(cold, 1, 6000).await.unwrap();
+    assert_eq!(part(cold, 2, 4001).await, Err(FULL));
+
+    let standard = cluster.begin(&bucket, None).await;
+    part(standard, 1, 6000).await.unwrap();
+    for upload in [cold, standard] {
+        assert_eq!(part(upload, 2, 4001).await, Err(FULL));
+        part(upload, 2, 4000).await.unwrap();
     }
 }

@@ -357,3 +357,20 @@ async fn judging_keys_asks_no_shard_either() {
     }
     assert_eq!(service.cluster.metadata.queries(), before, "questions to shards");
 }
+
+#[tokio::test(start_paused = true)]
+async fn sec_1_a_repeated_deletion_waits_for_stale_copies() {
+    let service = Service::start().await;
+    let admin = service.admin().await;
+    service.cluster.metadata.freeze_copy();
+    for (method, path, waits) in [
+        ("DELETE", "/v3/users/gone", true),
+        ("GET", "/v3/users/gone", false),
+        ("DELETE", "/v3/no-endpoint", false),
+    ] {
+        let begun = tokio::time::Instant::now();
+        let answer = service.ask(&admin, method, path, None).await;
+        assert_eq!(answer.status, StatusCode::NOT_FOUND);
+        assert_eq!(begun.elapsed().as_secs() >= 2, waits, "{method} {path}");
+    }
+}
