@@ -10,14 +10,15 @@ use ledger::LedgerError;
 use uuid::Uuid;
 
 use crate::draft::Draft;
+use crate::errors::{self, conflict};
 use crate::hosts::{ComputeHost, host_id};
 use crate::rows::{FloatingIp, Host, Key, Network, Port, Reservation, Row, Subnet, segment_id};
 use crate::service::Networking;
 use crate::shared;
 use crate::state::State;
 
-/// For one host, whose row must fit into the log entry of any deletion.
-const RESERVATIONS_MAX: usize = 1000;
+/// A host with so many gets no new addresses, which bounds its row.
+pub(crate) const RESERVATIONS_MAX: usize = 1000;
 
 impl State {
     /// The segment of a network whose addresses can pass from one project to another.
@@ -74,38 +75,46 @@ impl Draft {
         })
     }
 
-    /// By host, the addresses that the changes take from it.
-    fn withdrawn_addresses(&self) -> BTreeMap<String, Vec<Reservation>> {
-        let ports = self.changes().flat_map(|(_, before, _)| match before {
+    /// By host, the addresses of changed resources that it has in `state` but not in `other`.
+    fn addresses_only_in(&self, state: &State, other: &State) -> BTreeMap<String, Vec<Reservation>> {
+        let ports = self.changes().flat_map(|(id, ..)| match state.row(id) {
             Some(Row::Port(port)) => vec![port],
-            Some(Row::FloatingIp(ip)) => self.before.targets(ip),
+            Some(Row::FloatingIp(ip)) => state.targets(ip),
             _ => Vec::new(),
         });
-        let mut withdrawn = BTreeMap::<String, Vec<Reservation>>::new();
-        for old in ports {
-            let Some(host) = old.current_host() else { continue };
-            let new = self.get::<Port>(old.base.id).filter(|new| new.is_on(host));
-            let kept = new.map(|new| self.shared_addresses(new)).unwrap_or_default();
-            for gone in self.before.shared_addresses(old).difference(&kept) {
-                withdrawn.entry(host.to_owned()).or_default().push(gone.clone());
+        let mut found = BTreeMap::<String, Vec<Reservation>>::new();
+        for port in ports {
+            let Some(host) = port.current_host() else { continue };
+            let same = other.get::<Port>(port.base.id).filter(|same| same.is_on(host));
+            let kept = same.map(|same| other.shared_addresses(same)).unwrap_or_default();
+            for address in state.shared_addresses(port).difference(&kept) {
+                found.entry(host.to_owned()).or_default().push(address.clone());
             }
         }
-        withdrawn
+        found
+    }
+
+    pub(crate) fn check_reservations(&self) -> errors::Result {
+        let is_full = |name: &String| {
+            self.get::<Host>(host_id(name))
+                .is_some_and(|host| host.reservations.len() >= RESERVATIONS_MAX)
+        };
+        if self.addresses_only_in(&self.after, &self.before).keys().any(is_full) {
+            return Err(conflict(
+                "PortBindingError",
+                "This port's host gets no new addresses until it confirms that it dropped earlier ones. An operator can restart its agent.",
+            ));
+        }
+        Ok(())
     }
 
     pub(crate) fn reserve_withdrawn_addresses(&mut self) {
-        for (name, addresses) in self.withdrawn_addresses() {
+        for (name, addresses) in self.addresses_only_in(&self.before, &self.after) {
             self.begin_handover(&name);
             // Release 0.3 has no handovers, so nothing would end the reservation.
             let host = self.get::<Host>(host_id(&name)).filter(|host| host.handover.is_some());
             let Some(mut host) = host.cloned() else { continue };
-            for address in addresses {
-                if host.reservations.len() >= RESERVATIONS_MAX {
-                    tracing::warn!(host = %name, "cannot reserve more freed addresses; restart this host's agent, or power it off");
-                    break;
-                }
-                host.reservations.insert(address);
-            }
+            host.reservations.extend(addresses);
             self.put(host);
         }
     }

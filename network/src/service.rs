@@ -157,6 +157,7 @@ impl Networking {
             ));
         }
         quota::check_sizes(draft)?;
+        draft.check_reservations()?;
         self.check_quotas(draft).await?;
         self.check_hosts(draft).await
     }

@@ -103,7 +103,7 @@ pub struct Plan {
     /// The load balancers on this host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub balancers: Vec<balancer::Balancer>,
-    /// Set while a balancer or gateway has left this host, until the host confirms its removal.
+    /// Set while a balancer, gateway or shared address has left this host, until the host confirms its removal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handover: Option<Uuid>,
 }

@@ -144,6 +144,8 @@ impl State {
             self.catch_up();
             self.restrict(plan, local);
         }
+        // An outdated filter lets a VM keep an address that was taken from its port.
+        let are_filters_loaded = self.errors.is_empty();
         for local in &layout.routers {
             self.catch_up();
             self.attempt(local.namespace(), |state| {
@@ -172,7 +174,7 @@ impl State {
             |place: &Namespace| *place == Namespace::Host || (wanted.contains(place) && !has_old_address(place));
         self.handover = plan
             .handover
-            .filter(|_| self.errors.keys().chain(&wanted).all(is_harmless));
+            .filter(|_| are_filters_loaded && self.errors.keys().chain(&wanted).all(is_harmless));
     }
 
     fn run_balancers(&mut self, plan: &Plan) {

@@ -7,7 +7,9 @@ use store::RecordCondition;
 
 use super::hosts::Host;
 use super::{Client, Ids};
-use crate::Nic;
+use crate::hosts::host_id;
+use crate::reservations::RESERVATIONS_MAX;
+use crate::{Nic, rows};
 
 const REFUSED: &str = r#"
     409 IpAddressGenerationFailure POST floatingips {"floating_network_id": "$public"}
@@ -78,4 +80,30 @@ async fn a_hosted_ports_address_stays_reserved_in_a_new_subnet_until_its_host_is
     );
     client.service.ledger.commit(changes).await.unwrap();
     client.admin().run(&mut ids, GRANTED).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_host_with_too_many_reservations_gets_no_address_and_still_reserves_freed_ones() {
+    let (client, mut ids, mut host) = one_address().await;
+    let create = r#"POST floatingips {"floating_network_id": "$public", "port_id": "$port"}"#;
+    client.run(&mut ids, &format!("201 $old {create}")).await;
+    let fill = |draft: &mut crate::Draft| {
+        let mut row = draft.get::<rows::Host>(host_id("h1")).unwrap().clone();
+        row.reservations
+            .extend((0..RESERVATIONS_MAX).map(|number| rows::Reservation {
+                segment: uuid::Uuid::nil(),
+                address: [10, 0, 0, 1].into(),
+                project: format!("{number:032}"),
+            }));
+        draft.put(row);
+        Ok(())
+    };
+    client.service.change(fill).await.unwrap();
+    client.run(&mut ids, "204 - DELETE floatingips/$old").await;
+    client.admin().run(&mut ids, REFUSED).await;
+    client.run(&mut ids, &format!("409 PortBindingError {create}")).await;
+    host.poll(&client).await;
+    host.request.handover = host.plan.handover;
+    host.poll(&client).await;
+    client.run(&mut ids, &format!("201 - {create}")).await;
 }

@@ -106,6 +106,23 @@ fn a_failing_network_stops_no_other() {
     );
 }
 
+#[test]
+fn a_handover_is_confirmed_only_once_the_port_filters_are_loaded() {
+    if !isolated() {
+        return;
+    }
+    let host = Host::new(1);
+    let [_guest] = host.start(&cluster(&[(1, 1, "10.0.0.11")]));
+    let mut plan = cluster(&[(1, 1, "10.0.0.12")]);
+    plan.handover = Some(id(99));
+    OUTSIDE.sh("install -D /bin/false /run/bin/nft");
+    assert!(host.try_apply(&plan).is_err());
+    assert_eq!(host.call(Datapath::status).handover, None);
+    OUTSIDE.sh("rm /run/bin/nft");
+    host.call(Datapath::repair).unwrap();
+    assert_eq!(host.call(Datapath::status).handover, plan.handover);
+}
+
 /// Lets the datapath's programs run as often as /run/budget says. The next `ip` batch stops after its first line.
 const LIMITER: &str = r#"#!/bin/sh
 PATH=${PATH#*:}; read left < /run/budget; echo $((left - 1)) > /run/budget
