@@ -259,7 +259,12 @@ async fn begin(
     let launch = launch(args)?;
     let progress = Progress::new();
     let children = start::start_missing(&cluster, &launch)?;
-    if let Err(error) = wait_serving(&cluster, &progress).await {
+    let within = if args.supervised {
+        start::SUPERVISED_SERVE_MAX
+    } else {
+        start::SERVE_MAX
+    };
+    if let Err(error) = wait_serving(&cluster, within, &progress).await {
         drop(progress);
         if !args.detach {
             stop::stop_all(folder, &cluster.plan).await?;
@@ -290,10 +295,10 @@ async fn begin(
     })
 }
 
-async fn wait_serving(cluster: &Cluster, progress: &Progress) -> Result<(), start::StartError> {
+async fn wait_serving(cluster: &Cluster, within: Duration, progress: &Progress) -> Result<(), start::StartError> {
     const USUALLY_WITHIN: Duration = Duration::from_secs(30);
     let say = |text| progress.say(text);
-    let mut serving = std::pin::pin!(start::wait_serving(cluster, &say));
+    let mut serving = std::pin::pin!(start::wait_serving(cluster, within, &say));
     if let Ok(served) = tokio::time::timeout(USUALLY_WITHIN, &mut serving).await {
         return served;
     }

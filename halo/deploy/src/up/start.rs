@@ -35,7 +35,9 @@ use super::processes::{Processes, ProcessesError, StartedProcess};
 use crate::founding::Credentials;
 
 /// How long a cluster may take until it serves. Recovery after a crash reads the tails of all segments.
-const SERVE_MAX: Duration = Duration::from_secs(110);
+pub(super) const SERVE_MAX: Duration = Duration::from_secs(110);
+/// The same under a service manager, whose restart would only begin a slow recovery again.
+pub(super) const SUPERVISED_SERVE_MAX: Duration = Duration::from_hours(1);
 /// How long the ports of a killed process may stay taken.
 pub(super) const RELEASE_MAX: Duration = Duration::from_secs(3);
 /// How often a process is asked whether it is ready.
@@ -67,13 +69,13 @@ pub enum StartError {
     #[error("{name} exited while starting; the end of its log ({}):\n{tail}", log.display())]
     Ended { name: String, log: PathBuf, tail: String },
     /// The time is up.
-    #[error("{name} is not ready after {} s: {last}; its log is {}", SERVE_MAX.as_secs(), log.display())]
+    #[error("{name} is not ready in time: {last}; its log is {}", log.display())]
     NotReady { name: String, last: String, log: PathBuf },
     /// The generated access key could not be made known.
     #[error("cannot register the generated access key")]
     Key(#[source] AdminError),
     /// S3 does not answer the generated key.
-    #[error("S3 at {endpoint} is not ready after {} s: {last}", SERVE_MAX.as_secs())]
+    #[error("S3 at {endpoint} is not ready in time: {last}")]
     S3 { endpoint: String, last: String },
     /// A generated file is missing.
     #[error(transparent)]
@@ -175,10 +177,10 @@ fn spawn(cluster: &Cluster, process: &PlannedProcess, launch: &Launch) -> Result
 ///
 /// # Errors
 /// When a process ends or the time is up.
-pub async fn wait_serving(cluster: &Cluster, say: &dyn Fn(String)) -> Result<(), StartError> {
+pub async fn wait_serving(cluster: &Cluster, within: Duration, say: &dyn Fn(String)) -> Result<(), StartError> {
     let record = Processes::read(&cluster.folder)?;
     tokio::select! {
-        served = all_serve(cluster, say) => served,
+        served = all_serve(cluster, Instant::now() + within, say) => served,
         ended = first_end(cluster, &record) => Err(ended),
     }
 }
@@ -199,8 +201,7 @@ async fn first_end(cluster: &Cluster, record: &Processes) -> StartError {
     }
 }
 
-async fn all_serve(cluster: &Cluster, say: &dyn Fn(String)) -> Result<(), StartError> {
-    let ends = Instant::now() + SERVE_MAX;
+async fn all_serve(cluster: &Cluster, ends: Instant, say: &dyn Fn(String)) -> Result<(), StartError> {
     for (index, process) in cluster.plan.processes.iter().enumerate() {
         say(format!(
             "waiting for {} ({} of {} ready)",
@@ -449,7 +450,7 @@ mod tests {
             refused.notified().await;
             killed.signal(Signal::KILL)
         };
-        let (served, killed) = tokio::join!(wait_serving(&cluster, &|_| {}), kill);
+        let (served, killed) = tokio::join!(wait_serving(&cluster, SERVE_MAX, &|_| {}), kill);
         assert!(killed);
         assert!(matches!(served, Err(StartError::Ended { name, .. }) if name == "node-1"));
         for mut child in sleeping {
