@@ -195,8 +195,9 @@ fn vms_unconfirmed(vms: &[Uuid]) -> Option<ProblemLine> {
     (!vms.is_empty()).then(|| ProblemLine {
         kind: "vms_unconfirmed".to_owned(),
         sentence: format!(
-            "VMs that were not running at the restore cannot start, among them {}; they may have moved to a host that joined \
-             after the backup: run `halo-agent stop` on every such host, then `halo admin compute confirm-restore`",
+            "VMs that have moved or were not running at the restore are waiting, among them {}: run `halo-agent stop` on every \
+             host that joined after the backup, remove or force down every host that was removed after it, then run \
+             `halo admin compute confirm-restore`",
             vms.join(", ")
         ),
     })

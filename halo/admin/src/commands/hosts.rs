@@ -70,7 +70,8 @@ pub(super) enum ComputeAction {
         server: Uuid,
     },
     /// After a restore, let the VMs start that no host was running. First run `halo-agent stop` on every host that joined after
-    /// the backup, because those VMs may still run there.
+    /// the backup, because those VMs may still run there. Hosts also keep the VMs that moved to them, so first remove or force
+    /// down every host that was removed after the backup.
     ConfirmRestore,
 }
 

@@ -39,12 +39,12 @@ fn isolation(system_libvirtd: bool, own_libvirtd: bool) -> Finding {
     match (system_libvirtd, own_libvirtd) {
         (_, true) => Finding::poor(
             ISOLATION,
-            "an agent here has its own libvirtd, which runs QEMU as root, unconfined",
+            "an agent here has its own libvirtd, which runs QEMU unconfined, on some hosts as root",
             "for untrusted guests, move to the system's libvirtd: docs/vm-host-setup.md",
         ),
         (false, false) => Finding::poor(
             ISOLATION,
-            "no libvirtd runs, so with --compute QEMU would run as root, unconfined",
+            "no libvirtd runs, so with --compute QEMU would run unconfined, on some hosts as root",
             "sudo systemctl enable --now libvirtd",
         ),
         (true, false) => Finding::good(ISOLATION, "a new agent uses the system's libvirtd and its confinement"),
