@@ -196,3 +196,22 @@ fn one_or_many<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>
         Values::Many(values) => values,
     })
 }
+
+/// For the fuzzer: a token, or its parts before they were encoded, one a line.
+pub fn fuzz(bytes: &[u8]) -> String {
+    let parts: Vec<_> = bytes
+        .split(|byte| *byte == b'\n')
+        .map(|part| URL_SAFE_NO_PAD.encode(part))
+        .collect();
+    let outcome = |token: &str| match Jwt::parse(token) {
+        Ok(Jwt { claims, .. }) => format!(
+            "{:?} {:?} {:?} {}",
+            claims.check_time(claims.issued_ms().unwrap_or(0)),
+            claims.tags().map(|tags| tags.len()),
+            claims.transitive_keys().map(|keys| keys.len()),
+            claims.values("realm.roles").len()
+        ),
+        Err(error) => error.to_string(),
+    };
+    [outcome(&String::from_utf8_lossy(bytes)), outcome(&parts.join("."))].join(" ")
+}

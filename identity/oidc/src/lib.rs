@@ -10,7 +10,7 @@ mod keys;
 
 pub use client::{Client, ClientOptions, Endpoints, Flow};
 pub use issuer::{IssuerOptions, Issuers};
-pub use jwt::{WebClaims, unverified_issuer};
+pub use jwt::{WebClaims, fuzz as fuzz_token, unverified_issuer};
 
 /// Why a token or a code is not accepted. The text may be shown to its sender.
 #[derive(Debug, thiserror::Error)]

@@ -161,6 +161,15 @@ impl<'a> Fields<'a> {
     }
 }
 
+/// For the fuzzer: a broker's frames, up to the first error.
+pub async fn fuzz(mut bytes: &[u8]) -> String {
+    let (mut decoder, mut kinds) = (Decoder::default(), std::collections::BTreeSet::new());
+    while let Ok(received) = decoder.read(&mut bytes).await {
+        kinds.insert(format!("{received:?}").chars().take(4).collect::<String>());
+    }
+    format!("{kinds:?} {}", bytes.is_empty())
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::test_runner::{Config, RngSeed};

@@ -11,7 +11,7 @@ mod encode;
 mod settings;
 
 pub use connection::{Broker, Event, Publisher};
-pub use decode::{BODY_BYTES_MAX, Delivery};
+pub use decode::{BODY_BYTES_MAX, Delivery, fuzz as fuzz_frames};
 pub use encode::{DURABLE, EXCLUSIVE, Frames};
 pub use settings::Settings;
 

@@ -168,3 +168,18 @@ pub fn object_headers(row: &ObjectRow, lock: ObjectLock) -> HeaderMap {
     lock::write_headers(lock, &mut headers);
     headers
 }
+
+/// For the fuzzer: a response's headers, as lines of `name: value`.
+pub fn fuzz(bytes: &[u8]) -> String {
+    let header = |line: &str| -> Option<(http::HeaderName, HeaderValue)> {
+        let (name, value) = line.split_once(':')?;
+        Some((name.parse().ok()?, value.trim().parse().ok()?))
+    };
+    let mut headers: HeaderMap = String::from_utf8_lossy(bytes).lines().filter_map(header).collect();
+    let is_encrypted = encryption_method(&headers).ok().map(|method| method.is_some());
+    let checksum = checksum_kind(&headers);
+    let stored = details(&mut headers)
+        .ok()
+        .map(|found| (found.user.len().min(3), found.lock.retention.is_some()));
+    format!("{is_encrypted:?} {checksum:?} {stored:?}")
+}

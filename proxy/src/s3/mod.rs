@@ -98,10 +98,13 @@ pub use website::WebsitePort;
 pub mod fuzzing {
     pub use super::chunked::fuzz as chunked_frames;
     pub use super::copy_source::fuzz as copy_source;
+    pub use super::foreign::fuzz as foreign_headers;
     pub use super::form::fuzz as form;
     pub use super::form_policy::fuzz as form_policy;
     pub use super::guard::fuzz as guard;
+    pub use super::notification::fuzz as notification;
     pub use super::range::fuzz as range;
+    pub use super::replication::fuzz as replication;
     pub use super::tagging::fuzz as tagging_header;
     pub use super::xml_request::fuzz as xml;
 }

@@ -159,3 +159,22 @@ pub(crate) async fn get(
     response.extensions.insert(Entries(xml.0));
     Ok(response)
 }
+
+/// For the fuzzer.
+pub fn fuzz(bytes: &[u8]) -> String {
+    let Ok(root) = super::xml_request::read(bytes, SCHEMA) else {
+        return String::new();
+    };
+    let outcomes = root
+        .children
+        .iter()
+        .take(2)
+        .map(|rule| match read_rule((String::new(), rule)) {
+            Ok(rule) => {
+                write_rule(&mut Xml::default(), &rule);
+                format!("{} {} ", rule.events.len(), rule.decoded.is_some())
+            }
+            Err(cause) => cause.message().unwrap_or_default().chars().take(10).collect(),
+        });
+    outcomes.collect()
+}

@@ -297,3 +297,21 @@ pub(crate) async fn delete(
         .await?;
     Ok(S3Response::new(Default::default()))
 }
+
+/// For the fuzzer.
+pub fn fuzz(bytes: &[u8]) -> String {
+    let Ok(root) = super::xml_request::read(bytes, SCHEMA) else {
+        return String::new();
+    };
+    let outcomes = root
+        .all("Rule")
+        .take(2)
+        .map(|rule| match read_rule((String::new(), rule)) {
+            Ok(rule) => {
+                write_rule(&mut Xml::default(), &rule);
+                format!("{} {} ", rule.tags.len(), rule.enabled)
+            }
+            Err(cause) => cause.message().unwrap_or_default().chars().take(10).collect(),
+        });
+    outcomes.collect()
+}

@@ -17,7 +17,9 @@ mod backups;
 mod campaign;
 mod images;
 mod mutator;
+mod other_stores;
 mod policies;
+mod services;
 mod targets;
 mod volumes;
 

@@ -24,10 +24,12 @@ pub fn targets() -> Vec<Target> {
     all.extend(cluster());
     all.extend([crate::images::TARGET, crate::images::VHDX, crate::policies::TARGET]);
     all.extend([crate::volumes::TARGET, crate::backups::TARGET]);
+    all.extend(crate::other_stores::TARGETS);
+    all.extend(crate::services::TARGETS);
     all
 }
 
-fn texts(seeds: &[&str]) -> Vec<Vec<u8>> {
+pub(crate) fn texts(seeds: &[&str]) -> Vec<Vec<u8>> {
     seeds.iter().map(|seed| seed.as_bytes().to_vec()).collect()
 }
 

@@ -250,6 +250,19 @@ impl<'a> SourceKeys<'a> {
     }
 }
 
+/// For the fuzzer: another store's XML, as a page of either listing.
+pub fn fuzz(bytes: &[u8]) -> String {
+    let Ok(root) = Element::parse(bytes) else {
+        return "no XML".to_owned();
+    };
+    let pages = [Listing::Versions, Listing::Objects].map(|listing| {
+        let page = read_page(&root, listing)?;
+        let valid = page.entries.iter().filter(|(key, listed)| listed.check(key, 0).is_ok());
+        Some((page.entries.len(), valid.count(), page.next.is_some()))
+    });
+    format!("{pages:?}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

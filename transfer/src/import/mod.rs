@@ -26,6 +26,7 @@ use ts_rs::TS;
 
 pub use self::job::{Import, ImportProblem, ImportState, PassKind, PassProgress};
 use self::job::{JOBS_MAX, Job, job_name};
+pub use self::listing::fuzz as fuzz_listing;
 pub use self::plan::ImportPlan;
 use self::source::Source;
 use crate::{Error, Transfer};

@@ -339,6 +339,12 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "fuzz",
         &[
+            "amqp",
+            "node",
+            "oidc",
+            "text",
+            "transfer",
+            "usage",
             "volume-backup",
             "nbd",
             "metadata",

@@ -162,3 +162,22 @@ impl<'a> Chain<'a> {
         }
     }
 }
+
+/// For the fuzzer: the paths that a destination lists, one a line.
+pub fn fuzz(bytes: &[u8]) -> String {
+    let parse = |path: &str| BackupFile::parse(path, u64::MAX).inspect(|file| assert_eq!(file.path(), path));
+    let mut files = ShardFiles(String::from_utf8_lossy(bytes).lines().filter_map(parse).collect());
+    let newest = files
+        .chains()
+        .first()
+        .map(|chain| (chain.parts.len(), chain.logs.len()));
+    let (can_restore, needs_copy) = (files.range(1).is_some(), files.needs_copy(1, 0));
+    let retention = Retention {
+        chains: 1,
+        from_ms: None,
+        is_copying: false,
+    };
+    let expired = files.expire(1, retention).len().min(8);
+    assert!(!can_restore || files.range(1).is_some(), "a full copy stays");
+    format!("{newest:?} {can_restore} {needs_copy} {expired}")
+}

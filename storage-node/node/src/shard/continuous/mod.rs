@@ -12,6 +12,7 @@ mod file;
 mod plan;
 mod reader;
 
+pub use chain::fuzz as fuzz_names;
 pub(crate) use chain::{Retention, ShardFiles};
 pub use destination::{Destination, FILES_MAX, FolderDestination};
 pub(crate) use export::{FullCopy, LogEnd};
