@@ -221,7 +221,7 @@ impl Store {
     /// Opens the source of a copy whose bytes move, if its condition holds.
     pub(crate) async fn open_source(&self, cx: &RequestContext, from: &CopySource) -> Result<ObjectReader, StoreError> {
         let source = self.open_object(cx, &from.bucket, &from.key, from.version).await?;
-        check_condition(&from.condition, Some(&source.head.object.etag))?;
+        check_condition(&from.condition, Some(&source.head.object))?;
         Ok(source)
     }
 }

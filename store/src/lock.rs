@@ -34,6 +34,14 @@ impl Store {
         self.applies(cx, shard, LOCK_AND_LIFECYCLE_SINCE).await
     }
 
+    /// Whether all replicas of a shard can decode [`Condition::Owned`](crate::Condition::Owned). It may not be sent before.
+    ///
+    /// # Errors
+    /// When the shard is not available.
+    pub async fn compares_owners(&self, cx: &RequestContext, shard: ShardId) -> Result<bool, StoreError> {
+        Box::pin(self.applies(cx, shard, metadata::RELEASE_0_4_SINCE)).await
+    }
+
     pub(crate) async fn applies(&self, cx: &RequestContext, shard: ShardId, needed: u32) -> Result<bool, StoreError> {
         if self.inner.upgraded.lock().get(&shard) >= Some(&needed) {
             return Ok(true);

@@ -112,6 +112,10 @@ pub(crate) fn holds(condition: &Condition, row: &ObjectRow) -> bool {
         Condition::ETagIn(tags) => tags.contains(&row.etag),
         Condition::ETagNotIn(tags) => !tags.contains(&row.etag),
         Condition::WrittenAt(ms) => row.modified_ms < *ms,
+        Condition::Owned { etag, access_prefix } => {
+            let access = row.extensions.access();
+            row.etag == *etag && access.is_some_and(|access| access.starts_with(access_prefix))
+        }
     }
 }
 

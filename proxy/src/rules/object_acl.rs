@@ -29,9 +29,23 @@ pub(crate) fn encode(acl: &Acl, bucket_owner: &str) -> Option<Bytes> {
     (*acl != Acl::private(bucket_owner)).then(encode).map(Bytes::from)
 }
 
+/// What the extension begins with, for this owner and no other.
+pub(crate) fn prefix(owner: &str) -> Box<[u8]> {
+    let bytes: Vec<u8> = postcard::to_extend(&(VERSION, owner), Vec::new()).expect("a string always encodes");
+    bytes.into_boxed_slice()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_prefix_matches_only_its_owner() {
+        let stored = encode(&Acl::private("ab"), "c").unwrap();
+        for owner in ["", "a", "ab", "abc", "c"] {
+            assert_eq!(stored.starts_with(&prefix(owner)), owner == "ab", "{owner}");
+        }
+    }
 
     #[test]
     fn the_stored_form_is_stable_and_others_grant_nothing() {

@@ -66,6 +66,9 @@ pub enum Condition {
     Moved,
     /// The new version keeps its id, date and place from another store; a removed one must be imported. Since apply version 4.
     Foreign(Box<Foreign>),
+    /// The key is present with this tag, and its [`Extensions::access`] begins with the bytes that name an owner. Since apply
+    /// version 4.
+    Owned { etag: ETag, access_prefix: Box<[u8]> },
 }
 
 impl Condition {

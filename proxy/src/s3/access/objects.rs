@@ -24,6 +24,12 @@ pub(crate) fn and_own_object(asked: Condition, own: Option<Condition>) -> Condit
         (Condition::Present | Condition::ETagIn(_), Some(Condition::Absent)) => Condition::ETagIn(Vec::new()),
         (Condition::ETagIn(tags), Some(Condition::ETagIn(own))) => Condition::ETagIn(keep(own, tags, true)),
         (Condition::ETagNotIn(tags), Some(Condition::ETagIn(own))) => Condition::ETagIn(keep(own, tags, false)),
+        (Condition::ETagIn(tags), Some(Condition::Owned { etag, .. })) if !tags.contains(&etag) => {
+            Condition::ETagIn(Vec::new())
+        }
+        (Condition::ETagNotIn(tags), Some(Condition::Owned { etag, .. })) if tags.contains(&etag) => {
+            Condition::ETagIn(Vec::new())
+        }
         (_, Some(own)) => own,
     }
 }
@@ -133,14 +139,18 @@ impl Edge {
         let found = self
             .store
             .object(&caller.cx, &guarded.bucket, key_of(check)?, VersionSelector::Latest);
-        match found.await.map(|head| head.object) {
-            Ok(row) if object_acl::read(&row.extensions).is_some_and(|acl| acl.owner == project) => {
-                Ok(Some(Condition::ETagIn(vec![row.etag])))
-            }
-            Ok(_) => check.enforce(&Decision::Deny(Refusal::ObjectOwner)).map(|()| None),
-            Err(cause) if cause.class() == Class::Absent => Ok(Some(Condition::Absent)),
-            Err(cause) => Err(from_store(cause)),
+        let etag = match found.await.map(|head| head.object) {
+            Ok(row) if object_acl::read(&row.extensions).is_some_and(|acl| acl.owner == project) => row.etag,
+            Ok(_) => return check.enforce(&Decision::Deny(Refusal::ObjectOwner)).map(|()| None),
+            Err(cause) if cause.class() == Class::Absent => return Ok(Some(Condition::Absent)),
+            Err(cause) => return Err(from_store(cause)),
+        };
+        let is_upgraded = self.store.compares_owners(&caller.cx, guarded.bucket.info.shard);
+        if !is_upgraded.await.map_err(from_store)? {
+            return Ok(Some(Condition::ETagIn(vec![etag])));
         }
+        let access_prefix = object_acl::prefix(project);
+        Ok(Some(Condition::Owned { etag, access_prefix }))
     }
 
     /// Opens an object for reading. The outer error is a refusal; the inner one may be shown to the caller.
@@ -208,6 +218,10 @@ mod tests {
     fn no_condition_of_a_request_reaches_an_object_that_the_owner_wrote_meanwhile() {
         let [mine, owners] = ["1", "2"].map(|digit| vec![crate::s3::names::parse_etag(&digit.repeat(32)).unwrap()]);
         let (is_mine, never) = (ETagIn(mine.clone()), ETagIn(Vec::new()));
+        let with_owner = Condition::Owned {
+            etag: mine[0],
+            access_prefix: object_acl::prefix("a"),
+        };
         for (asked, if_absent, if_mine) in [
             (Always, &Absent, &is_mine),
             (Absent, &Absent, &Absent),
@@ -217,6 +231,12 @@ mod tests {
             (ETagNotIn(mine), &Absent, &never),
             (ETagNotIn(owners), &Absent, &is_mine),
         ] {
+            let expected = if *if_mine == is_mine { &with_owner } else { if_mine };
+            assert_eq!(
+                &and_own_object(asked.clone(), Some(with_owner.clone())),
+                expected,
+                "{asked:?}"
+            );
             assert_eq!(&and_own_object(asked.clone(), Some(Absent)), if_absent, "{asked:?}");
             assert_eq!(
                 &and_own_object(asked.clone(), Some(is_mine.clone())),

@@ -4,26 +4,29 @@ use super::METADATA_BYTES_MAX;
 use super::shard::Fault;
 use crate::KEY_BYTES_MAX;
 use crate::command::Condition;
-use crate::model::{Attributes, ETag, ObjectRow};
+use crate::model::{Attributes, ObjectRow};
 use crate::reply::Refusal;
 
-/// Checks a condition against the entity tag of what is there; `None` when nothing is, or a delete marker.
+/// Checks a condition against what is there; `None` when nothing is, or a delete marker.
 ///
 /// # Errors
 /// [`Refusal::NoSuchKey`] when the condition needs an object and there is none (AWS: 404), else
 /// [`Refusal::PreconditionFailed`].
-pub fn check(condition: &Condition, present: Option<&ETag>) -> Result<(), Refusal> {
+pub fn check(condition: &Condition, present: Option<&ObjectRow>) -> Result<(), Refusal> {
     match (condition, present) {
-        (Condition::Present | Condition::ETagIn(_), None) => Err(Refusal::NoSuchKey),
+        (Condition::Present | Condition::ETagIn(_) | Condition::Owned { .. }, None) => Err(Refusal::NoSuchKey),
         (Condition::Absent, Some(_)) => Err(Refusal::PreconditionFailed),
-        (Condition::ETagIn(tags), Some(etag)) if !tags.contains(etag) => Err(Refusal::PreconditionFailed),
-        (Condition::ETagNotIn(tags), Some(etag)) if tags.contains(etag) => Err(Refusal::PreconditionFailed),
+        (Condition::ETagIn(tags), Some(row)) if !tags.contains(&row.etag) => Err(Refusal::PreconditionFailed),
+        (Condition::ETagNotIn(tags), Some(row)) if tags.contains(&row.etag) => Err(Refusal::PreconditionFailed),
+        (Condition::Owned { etag, access_prefix }, Some(row)) if row.etag != *etag || !is_owned(row, access_prefix) => {
+            Err(Refusal::PreconditionFailed)
+        }
         _ => Ok(()),
     }
 }
 
-pub(crate) fn etag(object: Option<&ObjectRow>) -> Option<&ETag> {
-    object.map(|object| &object.etag)
+fn is_owned(row: &ObjectRow, prefix: &[u8]) -> bool {
+    row.extensions.access().is_some_and(|access| access.starts_with(prefix))
 }
 
 /// Edges answer these first; a shard must still hold against a faulty one.

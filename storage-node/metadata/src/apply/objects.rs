@@ -2,7 +2,7 @@
 
 use ids::{BucketId, Seq};
 
-use super::conditions::{check, check_key, check_metadata, etag};
+use super::conditions::{check, check_key, check_metadata};
 use super::shard::{Fault, Shard};
 use super::{buckets, changes, foreign, locks, queues, quota, replicas, streams, versions};
 use crate::command::{Command, Condition, NewBody, NewObject};
@@ -27,7 +27,7 @@ pub(crate) fn put(
     check_metadata(&[&new.attributes, &new.user, &new.tags])?;
     let versioning = shard.writable(bucket)?;
     let current = read::current(&shard.rows, bucket, key)?;
-    check(condition, etag(current.as_ref()))?;
+    check(condition, current.as_ref())?;
     let modified_ms = changes::time_of(shard, bucket, key, current.as_ref(), condition)?;
     foreign::admit(shard, bucket, key, condition, false)?;
     buckets::check_encrypted(shard, bucket, &new.extensions)?;
@@ -171,7 +171,7 @@ fn delete_latest(
     versioning: Versioning,
 ) -> Result<Ended, Fault> {
     let current = read::current(&shard.rows, bucket, key)?;
-    check(condition, etag(current.as_ref()))?;
+    check(condition, current.as_ref())?;
     let at_ms = changes::time_of(shard, bucket, key, current.as_ref(), condition)?;
     foreign::admit(shard, bucket, key, condition, true)?;
     if current.is_some() && condition.foreign().is_none() || matches!(condition, Condition::WrittenAt(_)) {
@@ -218,7 +218,7 @@ fn delete_version(
     foreign::check_removal(shard, bucket, condition, row)?;
     match row {
         VersionRow::Object(object) => {
-            check(condition, Some(&object.etag))?;
+            check(condition, Some(object))?;
             locks::check_unprotected(object, attempt)?;
         }
         VersionRow::Marker(_) => check(condition, None)?,
@@ -254,13 +254,13 @@ pub(crate) fn copy(shard: &mut Shard<'_>, command: &Command) -> Result<Done, Fau
     shard.writable(*source_bucket)?;
     let versioning = shard.writable(*bucket)?;
     let source = object_of(shard, *source_bucket, source_key, *source_version)?.0;
-    check(source_condition, Some(&source.etag))?;
+    check(source_condition, Some(&source))?;
     if !replaced.extensions.can_share(&source.extensions) {
         return Err(Refusal::InvalidBucketState(NOT_SHAREABLE.to_owned()).into());
     }
     buckets::check_encrypted(shard, *bucket, &replaced.extensions)?;
     let current = read::current(&shard.rows, *bucket, key)?;
-    check(condition, etag(current.as_ref()))?;
+    check(condition, current.as_ref())?;
     let modified_ms = changes::time_of(shard, *bucket, key, current.as_ref(), condition)?;
     foreign::admit(shard, *bucket, key, condition, false)?;
     let (attributes, user) = replaced

@@ -4,7 +4,7 @@
 use ids::{BucketId, MultipartId};
 
 use super::conditions::check;
-use super::conditions::{check_key, check_metadata, etag};
+use super::conditions::{check_key, check_metadata};
 use super::objects::{add_object, next_place};
 use super::shard::{Fault, Shard};
 use super::{buckets, changes, endings, foreign, locks, quota, streams};
@@ -153,7 +153,7 @@ pub(crate) fn complete(shard: &mut Shard<'_>, command: &Command) -> Result<Done,
     }
     let row = open(shard, *bucket, key, *upload)?;
     let current = read::current(&shard.rows, *bucket, key)?;
-    check(condition, etag(current.as_ref()))?;
+    check(condition, current.as_ref())?;
     let modified_ms = changes::time_of(shard, *bucket, key, current.as_ref(), condition)?;
     // A client could otherwise get the lock and metadata of a foreign version for its own data.
     if row.extensions.upload_for() != condition.foreign().map(|foreign| foreign.seq) {

@@ -312,6 +312,37 @@ fn a_null_version_is_not_found_by_its_sort_position() {
 }
 
 #[test]
+fn the_same_bytes_of_another_owner_are_neither_replaced_nor_deleted() {
+    let written = |access: Option<&'static str>, data: &'static [u8]| {
+        let mut command = put_inline(b"k", data);
+        if let Command::PutObject { object, .. } = &mut command {
+            object.extensions = object.extensions.clone().with_access(access.map(bytes::Bytes::from));
+        }
+        command
+    };
+    let owned = Condition::Owned {
+        etag: tag(1),
+        access_prefix: b"a:".to_vec().into_boxed_slice(),
+    };
+    for versioning in [Versioning::Off, Versioning::Enabled, Versioning::Suspended] {
+        for command in [put_inline(b"k", b"22"), delete(b"k", LATEST)] {
+            let (mut shard, command) = (shard(versioning), with_condition(command, owned.clone()));
+            assert_eq!(shard.refused(command.clone()), Refusal::NoSuchKey);
+            for other in [
+                written(None, b"1"),
+                written(Some("b:grants"), b"1"),
+                written(Some("a:grants"), b"22"),
+            ] {
+                shard.done(other);
+                assert_eq!(shard.refused(command.clone()), Refusal::PreconditionFailed);
+            }
+            shard.done(written(Some("a:grants"), b"1"));
+            shard.done(command);
+        }
+    }
+}
+
+#[test]
 fn con_1_conditions_count_a_marker_as_absent_in_every_bucket() {
     for versioning in [Versioning::Off, Versioning::Enabled, Versioning::Suspended] {
         let mut shard = shard(versioning);
