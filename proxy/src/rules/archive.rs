@@ -21,6 +21,7 @@ use super::attributes::attribute;
 use super::expiry::{self, has_expired};
 use super::quota;
 use super::settings::{Container, Settings};
+use super::writing::storage_of;
 use crate::object_text::seconds;
 
 /// Where old versions go, newest first restored.
@@ -308,7 +309,7 @@ impl<'a> Archived<'a> {
             return self.end(condition).await;
         };
         if !is_marker(&row) {
-            self.restore(archive, key, &row).await?;
+            self.restore(archive, key, &row, condition).await?;
             return Ok(true);
         }
         if current.is_some() {
@@ -317,14 +318,14 @@ impl<'a> Archived<'a> {
         if let Some((before, row)) = versions.pop()
             && !is_marker(&row)
         {
-            self.restore(archive, before, &row).await?;
+            self.restore(archive, before, &row, condition).await?;
         }
         self.remove(archive, key).await?;
         Ok(true)
     }
 
-    /// Moves an archived version back into its place.
-    async fn restore(&self, archive: &Bucket, key: Key, row: &ObjectRow) -> Result<(), Fault> {
+    /// Moves an archived version back into its place. A commit has only one condition, so quotas apply to a conditional restore.
+    async fn restore(&self, archive: &Bucket, key: Key, row: &ObjectRow, condition: Condition) -> Result<(), Fault> {
         let bucket = &self.container.bucket;
         expiry::note(self.store, &self.cx, bucket, self.object, &row.attributes).await?;
         let from = CopySource {
@@ -334,11 +335,15 @@ impl<'a> Archived<'a> {
             version: VersionSelector::Latest,
             condition: Condition::Always,
         };
+        let (storage, condition) = match condition {
+            Condition::Always => (Default::default(), self.store.moving(&self.cx).await),
+            condition => (storage_of(row), condition),
+        };
         let to = CopyTarget {
-            storage: Default::default(),
+            storage,
             bucket: bucket.clone(),
             key: self.key(),
-            condition: self.store.moving(&self.cx).await,
+            condition,
         };
         let copied = self.store.copy_object(&self.cx, from, to, CopyChanges::default(), None);
         copied.await?;

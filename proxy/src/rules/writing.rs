@@ -37,3 +37,13 @@ impl Writing<'_> {
         }
     }
 }
+
+/// The encryption and class that an object keeps when it is restored or copied onto itself. Such a request cannot name them.
+pub(crate) fn storage_of(row: &store::ObjectRow) -> store::Storage {
+    let encryption = row.extensions.encryption();
+    store::Storage {
+        hides_md5: encryption.as_ref().is_some_and(|its| its.hides_md5),
+        encrypt: encryption.map(|its| store::Encrypt::Managed(its.method)),
+        class: row.extensions.class(),
+    }
+}

@@ -24,7 +24,7 @@ use super::timestamp::http_date;
 use crate::rules::attributes::{DLO, LINK, LINK_ACCOUNT, SLO};
 use crate::rules::manifest::SEGMENT_FAILED;
 use crate::rules::metadata_limits::{self, Subject};
-use crate::rules::writing::Writing;
+use crate::rules::writing::{Writing, storage_of};
 
 /// Headers that lead a copy, and say nothing of what it makes.
 const LEADING: [&str; 4] = [
@@ -194,16 +194,6 @@ async fn prepare(target: &Arc<SwiftRequest>, place: &Target, said: &ObjectHeader
     };
     let prepared = writing.prepare(&target.swift.store, &target.cx, Some(&place.container));
     Ok(prepared.await?)
-}
-
-/// The encryption and class that an object keeps when it is copied onto itself. A Swift request cannot name them.
-pub(crate) fn storage_of(row: &ObjectRow) -> store::Storage {
-    let encryption = row.extensions.encryption();
-    store::Storage {
-        hides_md5: encryption.as_ref().is_some_and(|its| its.hides_md5),
-        encrypt: encryption.map(|its| store::Encrypt::Managed(its.method)),
-        class: row.extensions.class(),
-    }
 }
 
 /// Copies inside the store.

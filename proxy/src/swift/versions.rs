@@ -244,7 +244,7 @@ pub(crate) async fn restore(request: &Arc<SwiftRequest>) -> Answer {
         bucket,
         key,
         condition,
-        storage: super::copy::storage_of(&head.object),
+        storage: crate::rules::writing::storage_of(&head.object),
     };
     let done = request
         .swift

@@ -391,6 +391,21 @@ async fn links_and_large_objects_need_the_keys_of_their_data() {
 }
 
 #[tokio::test]
+async fn a_conditional_delete_restores_an_archived_version_under_its_condition() {
+    let both = with_large().await;
+    both.container("bkt", &[("x-versions-location", "safe")]).await;
+    let (edge, key) = (&both.s3, kms("key-1"));
+    Call::put("/bkt/k").sse(&key).body("first").send(edge).await.ok();
+    Call::put("/bkt/k").body("second").send(edge).await.ok();
+    let before = edge.cluster.metadata.commands().len();
+    let etag = format!("\"{}\"", hex::encode(Md5::digest("second")));
+    Call::delete("/bkt/k").header("if-match", &etag).send(edge).await.ok();
+    let commits = format!("{:?}", &edge.cluster.metadata.commands()[before..]);
+    assert!(commits.contains(" condition: ETagIn("), "{commits}");
+    assert_eq!(Call::get("/bkt/k").send(edge).await.shows(&key).text(), "first");
+}
+
+#[tokio::test]
 async fn swift_and_its_archives_keep_objects_encrypted() {
     let both = with_large().await;
     both.container("bkt", &[("x-versions-location", "safe")]).await;
