@@ -39,6 +39,9 @@ const ANSWER_WITHIN: Duration = Duration::from_millis(500);
 /// A leader that has said nothing for this long leads no more, and nobody differs from it.
 const LEADER_SILENCE_MAX: Duration = Duration::from_secs(2);
 
+/// Why a voter refuses a former leader. The candidate compares this text, which earlier releases send too.
+pub(super) const WRONG_CANDIDATE: &str = "the candidate's rows are wrong";
+
 /// What one replica knows of rows that differ.
 #[derive(Default)]
 pub(crate) struct Comparison {
@@ -140,7 +143,7 @@ impl ShardGroup {
     pub(super) async fn settle_difference(&self) {
         let Some(found) = self.difference() else { return };
         if found.verdict == Verdict::ReplaceLeader {
-            return;
+            return self.contacts.elections.ignore_log_of(found.leader);
         }
         let voters = self.voters();
         let (mut kept, all_can_tell) = self.digests_of_others(&voters).await;

@@ -8,6 +8,7 @@
 //! its vote request is pending at a live peer    the peer is syncing the vote, and a new term would discard that
 //! it was rejected twice for a shorter log       its new terms would keep defeating the slower replica that can win
 //! it twice rejected a peer with a longer log    the same, if its old voter list lacks that peer, so it never requests its vote
+//! a voter found its rows wrong                  its longer log would win again, and no follower would accept its entries
 //! ```
 //! This module also sends the heartbeats of a leader that is waiting for a slow disk. It sends none during a wait that far
 //! exceeds the disk's recent sync times, so a leader whose disk hangs is replaced. These are ordinary messages, which every
@@ -31,6 +32,8 @@ use super::types::{Vote, makes_leader};
 const HEARD_WITHIN: Duration = Duration::from_secs(5);
 /// How long a candidate with a shorter log leaves the elections to others: two attempts with syncs of one second.
 const SHORTER_LOG_PAUSE: Duration = Duration::from_secs(12);
+/// How long a former leader with wrong rows does the same.
+const WRONG_ROWS_PAUSE: Duration = Duration::from_secs(24);
 
 /// Whether a replica starts elections, and how its last one went.
 #[derive(Default)]
@@ -47,6 +50,8 @@ struct State {
     /// The last vote that a peer with a longer log refused, since there was a leader.
     outdone: Option<Vote>,
     paused_until: Option<Instant>,
+    /// Whose longer log causes no pause, and until when.
+    ignored: Option<(NodeId, Instant)>,
 }
 
 impl State {
@@ -78,7 +83,10 @@ impl Elections {
             return;
         }
         state.pending.remove(&peer);
-        if has_longer_log {
+        let is_ignored = state
+            .ignored
+            .is_some_and(|(node, until)| node == peer && Instant::now() < until);
+        if has_longer_log && !is_ignored {
             state.outdo(vote);
         }
     }
@@ -91,6 +99,16 @@ impl Elections {
         if state.paused_until.is_none_or(has_had_its_turn) {
             state.outdo(vote);
         }
+    }
+
+    /// A voter has refused this replica because its rows are wrong.
+    pub(super) fn pause_for_wrong_rows(&self) {
+        self.0.lock().paused_until = Some(Instant::now() + WRONG_ROWS_PAUSE);
+    }
+
+    /// That peer's rows are wrong, so this replica must not leave the elections to it.
+    pub(super) fn ignore_log_of(&self, peer: NodeId) {
+        self.0.lock().ignored = Some((peer, Instant::now() + WRONG_ROWS_PAUSE));
     }
 
     /// Whether the last election is a reason not to start another, for a replica whose vote is `current`.
@@ -188,6 +206,23 @@ mod tests {
         assert!(lose(3));
         assert!(!elections.should_wait(Some(Vote::new_committed(4, 2)), |_| true));
         assert!(!lose(5));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_former_leader_with_wrong_rows_pauses_and_the_others_do_not() {
+        let (wrong, healthy) = (Elections::default(), Elections::default());
+        wrong.pause_for_wrong_rows();
+        healthy.ignore_log_of(PEER);
+        let who_waits = |terms: [u64; 2]| {
+            for vote in terms.map(|term| Vote::new(term, 1)) {
+                healthy.ask(vote, PEER);
+                healthy.end(vote, PEER, true);
+            }
+            [&wrong, &healthy].map(|one| one.should_wait(None, |_| true))
+        };
+        assert_eq!(who_waits([1, 2]), [true, false]);
+        tokio::time::advance(WRONG_ROWS_PAUSE).await;
+        assert_eq!(who_waits([3, 4]), [false, true]);
     }
 
     #[tokio::test(start_paused = true)]

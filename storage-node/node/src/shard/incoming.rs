@@ -7,6 +7,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use openraft::{LogIdOptionExt, Snapshot};
 use tokio::time::Instant;
 
+use super::comparing::WRONG_CANDIDATE;
 use super::envelope::{AppendMessage, RaftFault, SnapshotAnswer, SnapshotMessage, VoteAnswer, VoteMessage};
 use super::freshness::proven_committed;
 use super::group::ShardGroup;
@@ -91,7 +92,7 @@ impl ShardGroup {
         self.check_runs().map_err(|e| RaftFault::Stopped(e.to_string()))?;
         match message {
             VoteMessage::Vote(request) if self.knows_as_wrong(&request.vote) => {
-                Err(RaftFault::Stopped("the candidate's rows are wrong".into()))
+                Err(RaftFault::Stopped(WRONG_CANDIDATE.into()))
             }
             VoteMessage::Vote(request) if self.lets_forget(request.last_log_id).await => Err(RaftFault::Stopped(
                 "it has not yet caught up with the entries committed without it".into(),

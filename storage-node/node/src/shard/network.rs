@@ -18,8 +18,9 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use wire::{CallKind, WireError};
 
 use super::commit_notice::CommitNotice;
+use super::comparing::WRONG_CANDIDATE;
 use super::elections::Elections;
-use super::envelope::{AppendMessage, SnapshotAnswer, SnapshotMessage, VoteAnswer, VoteMessage};
+use super::envelope::{AppendMessage, RaftFault, SnapshotAnswer, SnapshotMessage, VoteAnswer, VoteMessage};
 use super::log::ShardLog;
 use super::own_sync::OwnSync;
 use super::snapshot::{Part, read_parts};
@@ -440,6 +441,9 @@ impl RaftNetwork<ShardTypes> for Link {
             .await;
         let has_longer_log = matches!(&answer, Ok(VoteAnswer::Vote(response)) if response.last_log_id > last);
         elections.end(vote, self.target, has_longer_log);
+        if matches!(&answer, Err(PeerFault::Refused(RaftFault::Stopped(why))) if why == WRONG_CANDIDATE) {
+            elections.pause_for_wrong_rows();
+        }
         match answer.map_err(call_error)? {
             VoteAnswer::Vote(response) => Ok(response),
             VoteAnswer::TakingOver(_) | VoteAnswer::Room(_) => {
