@@ -43,6 +43,6 @@ pub enum Error {
     #[error("the backup has format {0}, which needs a newer release of Halo")]
     NewerFormat(u8),
     /// It was written with another key, or only one side has a key.
-    #[error("the key is wrong: an encrypted backup needs its --key-file, and any other none")]
+    #[error("the key is wrong: use the --key-file that the backup was made with, or none if it is not encrypted")]
     WrongKey,
 }
