@@ -11,6 +11,7 @@ from kit.nbd_client import BLOCK, WRITE, Client
 # Inside the metadata, packed with others, and several chunks.
 SIZES = (100, 40_000, 300_000)
 VOLUME_BLOCKS = 4096
+READ_BYTES = 32 * BLOCK
 
 
 class Objects:
@@ -77,6 +78,8 @@ class Objects:
 
 class Blocks:
     kind = "volume writes"
+    #: In blocks. Writes of up to 16 KiB are stored in the shard's log, and longer ones in data segments.
+    LENGTHS = (1, 2, 4, 8)
 
     def __init__(self, relay, seed: float) -> None:
         self.relay, self.dice = relay, random.Random(seed)
@@ -88,11 +91,13 @@ class Blocks:
             client = Client(self.relay.socket)
             with client.socket:
                 while True:
-                    offset, data = self.dice.randrange(VOLUME_BLOCKS) * BLOCK, self.dice.randbytes(BLOCK)
-                    self.allowed.setdefault(offset, {bytes(BLOCK)}).add(data)
-                    if errno := client.errno(WRITE, offset, BLOCK, data):
+                    first, count = self.dice.randrange(VOLUME_BLOCKS), self.LENGTHS[self.acknowledged % len(self.LENGTHS)]
+                    blocks = {number * BLOCK: self.dice.randbytes(BLOCK) for number in range(first, first + count)}
+                    for offset, data in blocks.items():
+                        self.allowed.setdefault(offset, {bytes(BLOCK)}).add(data)
+                    if errno := client.errno(WRITE, first * BLOCK, count * BLOCK, b"".join(blocks.values())):
                         raise OSError(errno, "a write failed")
-                    self.allowed[offset] = {data}
+                    self.allowed |= {offset: {data} for offset, data in blocks.items()}
                     self.acknowledged += 1
         except OSError as error:
             return error
@@ -101,7 +106,8 @@ class Blocks:
         """Always reads everything."""
         client = Client(self.relay.socket)
         with client.socket:
+            pieces = {number: client.read(number * READ_BYTES, READ_BYTES) for number in {offset // READ_BYTES for offset in self.allowed}}
             for offset, allowed in self.allowed.items():
-                found = bytes(client.read(offset, BLOCK))
+                found = bytes(pieces[offset // READ_BYTES][offset % READ_BYTES :][:BLOCK])
                 assert found in allowed, f"the volume has lost a write at {offset}"
                 self.allowed[offset] = {found}
