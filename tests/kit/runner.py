@@ -44,8 +44,8 @@ class Skipped(Exception):
 class Runner:
     """One `run.py`."""
 
-    def __init__(self, name: str, page: str | None, cases: Sequence[str], small: Sequence[str]) -> None:
-        """`small` are the cases that every change is tested with."""
+    def __init__(self, name: str, page: str | None, cases: Sequence[str], small: Sequence[str], by_name: Sequence[str] = ()) -> None:
+        """`small` are the cases that every change is tested with. `by_name` are further ones, which only `--only` selects."""
         self.name, self.cases, self.small = name, cases, small
         self.flags = argparse.ArgumentParser(description=page, formatter_class=argparse.RawDescriptionHelpFormatter)
         self.flags.add_argument("--halo", required=True, type=resolved, help="the halo executable")
@@ -54,7 +54,7 @@ class Runner:
         size.add_argument("--all", action="store_true", help="every case, in its small size")
         size.add_argument("--full", dest="full", action="store_true", help="every case, in full size")
         self.flags.set_defaults(full=False)
-        self.flags.add_argument("--only", action="append", choices=cases, help="only this case; may be repeated")
+        self.flags.add_argument("--only", action="append", choices=(*cases, *by_name), help="only this case; may be repeated")
         self.flags.add_argument("--without", action="append", choices=cases, default=[], metavar="CASE", help="not this case; may be repeated")
         self.flags.add_argument("--report", type=Path, help="write the results as Markdown to this file")
         self.flags.add_argument("--json", action="store_true", help="print the results as JSON")

@@ -2,8 +2,9 @@
 """Images and machines: OpenStack's own client against a cluster started by `halo up --compute`, in a network without a way out.
 
   run.py --halo PATH                        what every change is tested with
-  run.py --halo PATH --full                 every case
+  run.py --halo PATH --full                 every case but the soak
   run.py --halo PATH --only main_job        one of them
+  run.py --halo PATH --only soak            an hour of load and faults on five nodes
 
 Machines need root. Without it the cases that would have run are named, and nothing fails.
 """
@@ -99,14 +100,20 @@ class World(runner.World):
 
 
 def main() -> int:
-    frame = runner.Runner("machines", __doc__, CASES, SMALL)
+    frame = runner.Runner("machines", __doc__, CASES, SMALL, by_name=("soak",))
     frame.flags.add_argument("--image", type=Path, help="a tiny image that is there already; without it one is made")
     frame.flags.add_argument("--grub-image", type=Path, help="the same for the image of the case grub")
     frame.flags.add_argument("--previous", type=runner.resolved, action="append", default=[], help="the halo of 0.2 or 0.3, beside its agent")
     frame.flags.add_argument("--baseline", type=runner.resolved, help="the halo that boot_speed compares with (default: --previous)")
     frame.flags.add_argument("--guests-outside", action="store_true", help="for the case vlan of tests/systems, which runs the guests itself")
+    frame.flags.add_argument("--soak-minutes", type=int, default=60, help="the length of the case soak, whose baseline is at a sixth (default: 60)")
+    frame.flags.add_argument("--soak-seed", type=int, help="selects its faults and data (default: a random one)")
     frame.flags.add_argument("--folder", type=Path, help=argparse.SUPPRESS)
     options = frame.options()
+    if options.soak_minutes < 1:
+        frame.flags.error("--soak-minutes must be at least 1")
+    if "soak" in options.only and not options.timeout:
+        options.timeout = runner.FULL_CASE_SECONDS_MAX + 60 * options.soak_minutes
     if apart.entered():
         return inside(frame, options)
     if not apart.possible():

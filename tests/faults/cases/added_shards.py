@@ -5,8 +5,8 @@ import re
 import shutil
 
 from kit.cluster import ONCE, SEPARATE, create_bucket, variables
+from kit.load import Load
 from kit.waiting import wait_for
-from load import Load
 
 from cases.backups import backup, restore
 from cases.grown_stores import SECONDS_MAX, voters, wait_whole

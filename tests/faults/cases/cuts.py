@@ -4,7 +4,7 @@ import re
 
 from forwarder import PROXY, Forwarder
 from kit.cluster import SEPARATE
-from load import BUCKET, Load
+from kit.load import BUCKET, Load
 
 
 def rewire(cluster, forwarder):

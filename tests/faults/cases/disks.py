@@ -8,8 +8,8 @@ import time
 import mounts
 from cases.rings import PATIENCE, failed, wait_settled
 from kit.cluster import create_bucket, variables
+from kit.load import Load
 from kit.waiting import wait_for
-from load import Load
 
 FAST_SCRUB = {"HALO_STORAGE__SCRUB_BYTES_PER_S": str(400 << 20)}
 #: A device rests for a minute between two passes.

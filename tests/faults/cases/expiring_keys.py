@@ -1,9 +1,9 @@
 """S3 keys with an expiry, which releases 0.1 and 0.2 would accept forever if they could find them."""
 
 from kit.cluster import SEPARATE, Cluster
+from kit.load import Load
 from kit.locks import refused
 from kit.runner import Figures, OwnClusters
-from load import Load
 
 from cases.upgrades import LOAD_SECONDS, restart
 from cases.versions import Release, with_each

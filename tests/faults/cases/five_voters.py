@@ -6,9 +6,9 @@ import shutil
 
 from kit.cluster import SEPARATE, create_bucket
 from kit.keystone import Keystone
+from kit.load import Load
 from kit.volumes import Volumes
 from kit.waiting import wait_for
-from load import Load
 
 from cases.backups import backup
 from cases.grown_stores import SECONDS_MAX, check_all, create_buckets, has_caught_up, put_all, voters

@@ -7,8 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from cases.refusals import newcomer, start
 from cases.rings import wait_settled
 from kit.cluster import SEPARATE
+from kit.load import Load
 from kit.waiting import wait_for
-from load import Load
 
 BUCKETS = [f"bucket-{number}" for number in range(8)]
 VOTERS = 3

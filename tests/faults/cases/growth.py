@@ -1,6 +1,6 @@
 """Nodes added under load."""
 
-from load import Load
+from kit.load import Load
 
 
 def grow(world):

@@ -8,8 +8,8 @@ import time
 from botocore.exceptions import BotoCoreError, ClientError
 
 from kit.cluster import ONCE, SEPARATE
+from kit.load import BUCKET, Load
 from kit.waiting import wait_for
-from load import BUCKET, Load
 
 
 def follower(cluster):

@@ -8,8 +8,8 @@ from cases.refusals import newcomer, serve, start
 from cases.rings import wait_settled
 from cases.stores import start_without_waiting
 from kit.cluster import SEPARATE
+from kit.load import BUCKET, Load
 from kit.waiting import wait_for
-from load import BUCKET, Load
 
 #: What a process makes beside its configuration.
 MADE = ("metadata", "device-*", "*.member", "*.addresses", "*.log")

@@ -9,8 +9,8 @@ import time
 
 from cases.rings import PATIENCE, PATIENCE_SECONDS, failed, wait_settled
 from kit.cluster import create_bucket, variables
+from kit.load import BUCKET, Load
 from kit.waiting import wait_for
-from load import BUCKET, Load
 
 #: What was deleted stays for slow readers, else for an hour.
 SOON_RECLAIMED = {"HALO_STORAGE__RECLAIM_DELAY_S": "5"}

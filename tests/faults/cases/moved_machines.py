@@ -12,8 +12,8 @@ from concurrent.futures import ThreadPoolExecutor
 import mounts
 from kit import toml
 from kit.cluster import SEPARATE, free_ports
+from kit.load import BUCKET
 from kit.waiting import kill, wait_for
-from load import BUCKET
 
 NODES = (1, 2, 3)
 CLONE_NEWNET = 0x40000000

@@ -5,8 +5,8 @@ import shutil
 import subprocess
 
 from kit.cluster import SEPARATE, free_ports
+from kit.load import BUCKET
 from kit.waiting import wait_for
-from load import BUCKET
 
 #: How long a process may take to say what it has to.
 SAID_SECONDS_MAX = 60

@@ -3,8 +3,8 @@
 import json
 import shutil
 
+from kit.load import BUCKET
 from kit.waiting import wait_for
-from load import BUCKET
 
 SETTLE_SECONDS_MAX = 300
 #: How long a disk may be out in these cases, in seconds, instead of five minutes.

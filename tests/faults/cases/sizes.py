@@ -1,8 +1,8 @@
 """The operator's commands on clusters of other sizes than three. Each change is asked for twice."""
 
 from cases.rings import wait_settled
+from kit.load import BUCKET
 from kit.waiting import wait_for
-from load import BUCKET
 
 BODY = b"sizes" * 20_000
 AT_ONCE = ("--min-part-hours", "0")

@@ -9,9 +9,9 @@ from pathlib import Path
 
 from kit import metrics
 from kit.cluster import SEPARATE
+from kit.load import BUCKET, Load
 from kit.runner import Skipped
 from kit.waiting import wait_for
-from load import BUCKET, Load
 
 SLOW = ("--sync-delay-ms", "1000")
 SECONDS_MAX = 180

@@ -11,8 +11,8 @@ from cases.grown_stores import wait_whole
 from cases.refusals import newcomer, start
 from cases.rings import wait_settled
 from kit.cluster import SEPARATE, create_bucket, variables
+from kit.load import Load
 from kit.waiting import wait_for
-from load import Load
 
 REJOIN_SECONDS_MAX = 90
 SOON_RECLAIMED = {"HALO_STORAGE__RECLAIM_DELAY_S": "1"}

@@ -11,10 +11,10 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 from kit.cluster import ONCE, SEPARATE, Cluster
+from kit.load import Load
 from kit.locks import expire_after, refused, retain_for_a_day, versions
 from kit.runner import Figures, OwnClusters, Skipped
 from kit.waiting import kill
-from load import Load
 
 from cases.backups import backup, restore
 from cases.versions import segments, server

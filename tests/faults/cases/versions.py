@@ -9,9 +9,9 @@ from pathlib import Path
 
 from kit.cluster import kill
 from kit.keystone import Service
+from kit.load import BUCKET, Load
 from kit.runner import Skipped
 from kit.waiting import wait_for
-from load import BUCKET, Load
 
 HEAL_SECONDS_MAX = 120
 SAID_SECONDS_MAX = 60

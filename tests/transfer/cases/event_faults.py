@@ -12,9 +12,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 from kit.cluster import free_ports
 from kit.runner import Skipped
+from kit.sites import PATIENT, in_parallel, notify, secret_file, wait_drained, wait_warning
 from kit.waiting import wait_for
 from servers import Webhook
-from sites import PATIENT, in_parallel, notify, secret_file, wait_drained, wait_warning
 
 PROGRAMS = os.environ.get("HALO_TEST_RABBITMQ", f"{sys.prefix}/rabbitmq-server/bin:/usr/lib/rabbitmq/bin")
 

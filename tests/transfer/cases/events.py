@@ -6,9 +6,9 @@ import requests
 from kit import clients
 from kit.cluster import SWIFT_KEYS, variables
 from kit.locks import refused
+from kit.sites import multipart, notify, queues, secret_file, wait_warning
 from kit.waiting import wait_for
 from servers import Webhook
-from sites import multipart, notify, queues, secret_file, wait_warning
 
 ALL = ("s3:ObjectCreated:*", "s3:ObjectRemoved:*", "s3:ObjectTagging:*", "s3:LifecycleExpiration:*")
 KEY = "in/a b+ü.jpg"

@@ -11,8 +11,8 @@ from kit.cluster import own_environment
 from kit.iam import allow, deny, policy
 from kit.locks import refused, retain_for_a_day
 from kit.minio import Minio
+from kit.sites import SECONDS_MAX, add_remote, admin, assert_same, change_details, every_kind, history
 from kit.waiting import wait_for
-from sites import SECONDS_MAX, add_remote, admin, assert_same, change_details, every_kind, history
 
 S3 = "arn:aws:s3:::"
 SECRET = "the-old-secret"

@@ -7,9 +7,9 @@ from botocore.exceptions import ClientError
 from kit import apart
 from kit.cluster import ONCE
 from kit.runner import Skipped
+from kit.sites import SECONDS_MAX, add_remote, admin, assert_same, notify, replicate, wait_drained, wait_warning
 from kit.waiting import wait_for
 from servers import Webhook
-from sites import SECONDS_MAX, add_remote, admin, assert_same, notify, replicate, wait_drained, wait_warning
 
 
 def is_full(s3):

@@ -4,8 +4,8 @@ import shutil
 
 from kit.clock import faked_clock
 from kit.minio import Minio
+from kit.sites import FUTURE, add_remote, admin, history, notify, queues, rule, set_rules, wait_drained, wait_warning
 from servers import Link, Webhook
-from sites import FUTURE, add_remote, admin, history, notify, queues, rule, set_rules, wait_drained, wait_warning
 
 BODY = b"content"
 

@@ -6,8 +6,7 @@ import requests
 from kit.cluster import variables
 from kit.iam import Account, allow, policy
 from kit.locks import refused, retain_for_a_day
-from servers import Link, self_signed
-from sites import (
+from kit.sites import (
     FUTURE,
     SSE_C,
     add_remote,
@@ -24,6 +23,7 @@ from sites import (
     wait_drained,
     wait_warning,
 )
+from servers import Link, self_signed
 
 
 def run(world):

@@ -5,9 +5,9 @@ import re
 
 from kit.cluster import variables
 from kit.locks import expire_after, refused, retain_for_a_day
+from kit.sites import SSE_C, add_remote, admin, assert_same, change_details, every_kind, history
 from kit.waiting import wait_for
 from servers import Link
-from sites import SSE_C, add_remote, admin, assert_same, change_details, every_kind, history
 
 
 def run(world):

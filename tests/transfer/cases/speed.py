@@ -8,8 +8,8 @@ from statistics import median
 from cases.from_minio import fill_bucket, rclone
 from kit import clients
 from kit.minio import Minio
+from kit.sites import SECONDS_MAX, add_remote, admin, in_parallel, notify, queues, replicate, wait_drained
 from servers import Webhook
-from sites import SECONDS_MAX, add_remote, admin, in_parallel, notify, queues, replicate, wait_drained
 
 ROUNDS = 3
 # Nothing listens on the discard port.

@@ -1,7 +1,7 @@
 """Replication to a real MinIO, which gives versions their own ids and dates."""
 
 from kit.minio import Minio
-from sites import add_remote, admin, change_details, described, every_kind, history, rule, set_rules, wait_drained, wait_warning
+from kit.sites import add_remote, admin, change_details, described, every_kind, history, rule, set_rules, wait_drained, wait_warning
 
 
 def contents(s3):

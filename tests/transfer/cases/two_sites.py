@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 from kit import clients
 from kit.locks import refused
+from kit.sites import PATIENT, SECONDS_MAX, assert_same, every_kind, history, in_parallel, replicate, secret_file, wait_drained, wait_warning
 from kit.waiting import wait_for
 from servers import Link
-from sites import PATIENT, SECONDS_MAX, assert_same, every_kind, history, in_parallel, replicate, secret_file, wait_drained, wait_warning
 
 
 def run(world):

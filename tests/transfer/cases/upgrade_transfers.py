@@ -3,9 +3,9 @@
 from kit.cluster import ONCE, SEPARATE, Cluster
 from kit.locks import refused
 from kit.runner import Skipped
+from kit.sites import add_remote, assert_same, every_kind, history, notify, replicate, rule, set_rules, wait_drained, wait_warning
 from kit.waiting import kill, wait_for
 from servers import Webhook
-from sites import add_remote, assert_same, every_kind, history, notify, replicate, rule, set_rules, wait_drained, wait_warning
 
 
 def run(world):

@@ -18,7 +18,7 @@ from kit.cluster import ONCE, Cluster
 from kit.iam import Account, Key, allow, deny, policy
 from kit.minio import Minio
 from kit.runner import OwnClusters
-from sites import add_remote
+from kit.sites import add_remote
 
 S3 = "arn:aws:s3:::"
 EVERYTHING = allow("s3:*", S3 + "*")

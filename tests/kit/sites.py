@@ -1,4 +1,4 @@
-"""What the cases share: remotes, rules, comparisons of buckets, and loads."""
+"""What the cases with two sites share: remotes, rules, comparisons of buckets, and loads."""
 
 import hashlib
 import json

@@ -5,6 +5,7 @@ that failed may have happened all the same; its key is left alone from then on, 
 """
 
 import hashlib
+import itertools
 import random
 import subprocess
 import threading
@@ -122,7 +123,7 @@ class Load:
 
     def longest_gap(self):
         times = sorted(at for w in self.workers for at in w.put_at)
-        return max((b - a for a, b in zip(times, times[1:])), default=0.0)
+        return max((b - a for a, b in itertools.pairwise(times)), default=0.0)
 
 
 class Worker:
@@ -255,7 +256,7 @@ class Worker:
     def verify(self):
         """Every key, with patience: what was acknowledged must come back."""
         for key in sorted(self.may_show):
-            for attempt in range(5):
+            for _ in range(5):
                 shown = self.shows(key)
                 if shown is not None:
                     break
