@@ -1,8 +1,17 @@
-"""A VM that release 0.3 started migrates without a reboot, once the cluster and both agents are upgraded. Its volume can be backed up."""
+"""A VM that release 0.3 started migrates without a reboot, once the cluster and both agents are upgraded. Its volume can be backed up.
+
+Clients write locked and encrypted objects throughout.
+"""
+
+import contextlib
+import hashlib
+from collections.abc import Iterator
 
 import moving
 from cases.upgrade_networks import replace
 from guest_volumes import assert_blocks
+from kit import locks
+from kit.load import BUCKET, Load
 from kit.volume_backups import Backups
 from moving import Vm, until
 
@@ -18,7 +27,7 @@ def run(world) -> None:
             assert status == 409, said
             return str(said)
 
-        with vm.working("/dev/vda") as (writer,):
+        with protected_writes(cluster), vm.working("/dev/vda") as (writer,):
             for node in (1, 2, 3):
                 replace(cluster, cluster.process(node=node), world.halo)
             assert "upgrade finish" in refusal() and "upgrade finish" in cluster.admin_refused("compute", "ha", "all")
@@ -43,3 +52,23 @@ def run(world) -> None:
             vm.migrate()
         vm.wait_clean()
         assert_blocks(vm.guest, cloud.attach(vm.id, vm.guest, restored), range(written))
+
+
+@contextlib.contextmanager
+def protected_writes(cluster) -> Iterator[None]:
+    s3 = cluster.boto()
+    s3.create_bucket(Bucket=BUCKET, ObjectLockEnabledForBucket=True)
+    locks.retain_for_a_day(s3, BUCKET)
+    rule = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
+    s3.put_bucket_encryption(Bucket=BUCKET, ServerSideEncryptionConfiguration={"Rules": [rule]})
+    with Load(cluster, None, workers=1, rclone=False) as load:
+        until(lambda: len(locks.versions(s3, BUCKET)) >= 20, "objects of release 0.3")
+        old = locks.versions(s3, BUCKET)
+        yield
+    load.verify()
+    now = locks.versions(s3, BUCKET)
+    assert len(now) > len(old)
+    for version in old + now[::10]:
+        locks.refused("AccessDenied", s3.delete_object, Bucket=BUCKET, **version)
+        read = s3.get_object(Bucket=BUCKET, **version)
+        assert read["ServerSideEncryption"] == "AES256" and hashlib.md5(read["Body"].read()).hexdigest() in read["ETag"], version
