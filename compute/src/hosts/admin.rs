@@ -130,16 +130,24 @@ impl Compute {
         if key_sha256.len() != 64 || !key_sha256.bytes().all(|b| b.is_ascii_hexdigit()) {
             return Err(HostError::BadHash);
         }
-        let key_sha256 = key_sha256.to_ascii_lowercase();
+        let (key_sha256, key_in) = (key_sha256.to_ascii_lowercase(), self.ledger.timeline().await?);
         let (condition, row) = match self.ledger.get::<Host>(&names::host(name)).await? {
-            Some(host) => (host.unchanged(), Host { key_sha256, ..host.row }),
+            Some(host) => (
+                host.unchanged(),
+                Host {
+                    key_sha256,
+                    key_in,
+                    ..host.row
+                },
+            ),
             None => (
                 RecordCondition::Absent,
                 Host {
                     name: name.to_owned(),
                     key_sha256,
                     added_ms: self.ledger.now_ms(),
-                    added_in: self.ledger.timeline().await?,
+                    added_in: key_in,
+                    key_in,
                     ..Host::default()
                 },
             ),
@@ -235,12 +243,18 @@ impl Compute {
         })
     }
 
-    /// The hosts for which all starts of VMs wait after a restore.
+    /// The hosts that must still report their VMs after a restore, or whose keys wait for [`Self::confirm_restore`].
     ///
     /// # Errors
     /// When the records cannot be read now.
     pub fn awaited_hosts(&self) -> BoxFuture<'_, Result<Vec<String>, HostError>> {
-        Box::pin(async move { Ok(self.unsurveyed_hosts().await?) })
+        Box::pin(async move {
+            let mut hosts = self.unsurveyed_hosts().await?;
+            hosts.extend(self.unconfirmed_hosts().await?);
+            hosts.sort();
+            hosts.dedup();
+            Ok(hosts)
+        })
     }
 
     /// Up to ten VMs whose start waits for [`Self::confirm_restore`].
@@ -251,7 +265,8 @@ impl Compute {
         Box::pin(async move { Ok(self.unconfirmed().await?) })
     }
 
-    /// Lets VMs start that could run on a host which the restored records lack. False if there was no restore.
+    /// Lets VMs start that could run on a host which the restored records lack, and with [`Confirmed::All`] trusts the restored
+    /// keys of hosts. False if there was no restore.
     ///
     /// # Errors
     /// When the records cannot be changed now.

@@ -72,13 +72,7 @@ impl Compute {
         policy: Policy,
     ) -> Result<Option<Machine>, LedgerError> {
         if assignment.row.left {
-            let wanted = match assignment.row.evacuated {
-                false => Wanted::Deleted,
-                true if self.supports(host, ACTIONS_FEATURE).await? => Wanted::Evacuated,
-                // An older agent would ignore that, and leave its copy running.
-                true => Wanted::Stopped,
-            };
-            return Ok(Some(leaving(id, assignment, wanted)));
+            return self.departure(host, id, assignment).await.map(Some);
         }
         let Some(Stored { row: server, .. }) = self
             .server(id)
@@ -124,6 +118,22 @@ impl Compute {
             tagged: tagged(&server, network),
             ..machine(server, assignment.version, image, user_data)
         }))
+    }
+
+    /// The desired state for an assignment that is `left`. It has none of the server's data.
+    pub(super) async fn departure(
+        &self,
+        host: &str,
+        id: Uuid,
+        assignment: &Stored<Assignment>,
+    ) -> Result<Machine, LedgerError> {
+        let wanted = match assignment.row.evacuated {
+            false => Wanted::Deleted,
+            true if self.supports(host, ACTIONS_FEATURE).await? => Wanted::Evacuated,
+            // An older agent would ignore that, and leave its copy running.
+            true => Wanted::Stopped,
+        };
+        Ok(leaving(id, assignment, wanted))
     }
 
     fn operation(&self, server: &Server, host: &str) -> Option<Operation> {

@@ -2,6 +2,9 @@
 //!
 //! No VM starts until all hosts are surveyed. But a host that joined during the lost changes is missing from the rows, and a VM
 //! may have moved there. So a VM that no host has reported as running also waits for an administrator's confirmation.
+//!
+//! The lost changes may also have revoked a host's key, and nothing that survives them says so. So the same confirmation is
+//! needed before any restored key is trusted (SEC-1).
 
 use std::collections::BTreeSet;
 
@@ -10,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::entry::Entry;
-use crate::rows::{Fault, Stored, Surveyed};
+use crate::rows::{Fault, Host, Stored, Surveyed};
 use crate::service::Compute;
 use crate::volumes::host::wait;
 
@@ -33,7 +36,8 @@ pub enum Confirmed {
     Nothing,
     /// Those that their host has. It may be a copy that a migration or evacuation left there.
     Stopped,
-    /// Also those that no host has, and those that have moved to another host.
+    /// Also those that no host has, and those that have moved to another host. The restored keys of hosts are trusted,
+    /// unless the host is forced down.
     All,
 }
 
@@ -43,6 +47,15 @@ struct Confirmation {
     confirmed: Confirmed,
     /// The first VMs whose start or move was refused since.
     waiting: BTreeSet<Uuid>,
+    /// The hosts that were forced down at every confirmation. That is the only way to revoke a host that has VMs.
+    #[serde(default)]
+    excluded: BTreeSet<String>,
+}
+
+impl Confirmation {
+    fn trusts(&self, host: &Host) -> bool {
+        host.key_in == self.timeline || (self.confirmed == Confirmed::All && !self.excluded.contains(&host.name))
+    }
 }
 
 /// What must be confirmed before a VM starts.
@@ -60,7 +73,7 @@ fn waiting_for(mut hosts: Vec<String>) -> String {
     hosts.extend((more > 0).then(|| format!("and {more} more")));
     format!(
         "Waiting for {}. Start each one's agent, or make sure that the host is powered off and run: openstack compute \
-         service set --down HOST nova-compute. A host to which a VM has moved waits for a confirmation: see `halo admin status`",
+         service set --down HOST nova-compute. Hosts also wait for a confirmation: see `halo admin status`",
         hosts.join(", ")
     )
 }
@@ -134,6 +147,27 @@ impl Compute {
         Ok(stored)
     }
 
+    /// False while the host's key may be one that a restore has revived.
+    pub(super) async fn trusts_key(&self, host: &Host) -> Result<bool, LedgerError> {
+        let timeline = self.ledger.timeline().await?;
+        Ok(timeline == 0 || self.confirmation(timeline).await?.row.trusts(host))
+    }
+
+    /// The hosts whose keys the next confirmation would make trusted.
+    pub(super) async fn unconfirmed_hosts(&self) -> Result<Vec<String>, LedgerError> {
+        let (timeline, mut hosts) = (self.ledger.timeline().await?, Vec::new());
+        if timeline == 0 {
+            return Ok(hosts);
+        }
+        let (confirmation, inventory) = (self.confirmation(timeline).await?.row, self.inventory().await?);
+        for (host, _) in inventory.hosts.values() {
+            if !confirmation.trusts(host) && !host.is_declared_off(timeline) {
+                hosts.push(host.name.clone());
+            }
+        }
+        Ok(hosts)
+    }
+
     pub(super) async fn unconfirmed(&self) -> Result<Vec<Uuid>, LedgerError> {
         Ok(match self.ledger.timeline().await? {
             0 => Vec::new(),
@@ -148,6 +182,15 @@ impl Compute {
                 return Ok(Some(false));
             }
             let (mut stored, mut entry) = (self.confirmation(timeline).await?, Entry::default());
+            if confirmed == Confirmed::All {
+                let (inventory, mut excluded) = (self.inventory().await?, BTreeSet::new());
+                for (host, _) in inventory.hosts.values() {
+                    if !stored.row.trusts(host) && host.is_declared_off(timeline) {
+                        excluded.insert(host.name.clone());
+                    }
+                }
+                stored.row.excluded = excluded;
+            }
             stored.row.confirmed = stored.row.confirmed.max(confirmed);
             // The host of a VM that must still wait asks again.
             stored.row.waiting.clear();

@@ -42,6 +42,8 @@ enum Refused {
     /// Who asks is not known. Whether the host or the key is wrong is not told.
     #[error("unknown host or wrong host key")]
     Stranger,
+    #[error("the metadata was restored; this host waits for `halo admin compute confirm-restore`")]
+    Unconfirmed,
     #[error("the message cannot be read: {0}")]
     Unreadable(String),
     #[error("too many concurrent agent requests; try again")]
@@ -55,7 +57,7 @@ impl IntoResponse for Refused {
         let status = match &self {
             Self::Stranger => StatusCode::UNAUTHORIZED,
             Self::Unreadable(_) => StatusCode::BAD_REQUEST,
-            Self::Busy => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Busy | Self::Unconfirmed => StatusCode::SERVICE_UNAVAILABLE,
             Self::Unavailable(cause) => {
                 tracing::warn!(%cause, "an agent's request failed");
                 StatusCode::SERVICE_UNAVAILABLE
@@ -91,7 +93,10 @@ async fn poll(State(api): State<HostsApi>, request: Request) -> Result<Response,
     let _place = api.places.try_acquire().map_err(|_| Refused::Busy)?;
     let may_wait = request.uri().query() != Some(compute_protocol::NO_WAIT);
     let address = http_server::client_address(request.extensions());
-    let (host, poll) = read::<Poll>(&api.compute, request, POLL_BYTES_MAX).await?;
+    let (head, body) = request.into_parts();
+    // The poll decides what a host with a restored key gets.
+    let host = identify(&api.compute, &head.headers).await?;
+    let poll: Poll = read_body(body, POLL_BYTES_MAX).await?;
     api.compute.contacts.keep_address(&host.row.name, address);
     let mut state = api.compute.poll(&host, &poll, may_wait).await?;
     state.processes = api.compute.process_urls().await?;
@@ -168,19 +173,25 @@ async fn read<T: DeserializeOwned>(
 ) -> Result<(Stored<Host>, T), Refused> {
     let (parts, body) = request.into_parts();
     let host = authenticate(compute, &parts.headers).await?;
-    let body = read_body(body, bytes_max).await?;
-    let message = serde_json::from_slice(&body).map_err(|error| Refused::Unreadable(error.to_string()))?;
-    Ok((host, message))
+    Ok((host, read_body(body, bytes_max).await?))
 }
 
-async fn read_body(body: Body, bytes_max: usize) -> Result<bytes::Bytes, Refused> {
+async fn read_body<T: DeserializeOwned>(body: Body, bytes_max: usize) -> Result<T, Refused> {
     let read = tokio::time::timeout(BODY_WITHIN, to_bytes(body, bytes_max)).await;
     let read = read.map_err(|_| Refused::Unreadable("the request body timed out".to_owned()))?;
-    read.map_err(|error| Refused::Unreadable(error.to_string()))
+    let body = read.map_err(|error| Refused::Unreadable(error.to_string()))?;
+    serde_json::from_slice(&body).map_err(|error| Refused::Unreadable(error.to_string()))
+}
+
+/// The host whose key this is, unless a restore may have revived the key.
+async fn authenticate(compute: &Compute, headers: &HeaderMap) -> Result<Stored<Host>, Refused> {
+    let host = identify(compute, headers).await?;
+    let is_trusted = compute.trusts_key(&host.row).await?;
+    is_trusted.then_some(host).ok_or(Refused::Unconfirmed)
 }
 
 /// The host whose key this is. The hash is compared in constant time, also for a host that does not exist (SEC-1).
-async fn authenticate(compute: &Compute, headers: &HeaderMap) -> Result<Stored<Host>, Refused> {
+async fn identify(compute: &Compute, headers: &HeaderMap) -> Result<Stored<Host>, Refused> {
     let shown = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
     let bearer = shown.and_then(|value| value.strip_prefix("Bearer "));
     let (name, key) = bearer

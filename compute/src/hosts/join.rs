@@ -1,7 +1,7 @@
 //! One-time tokens with which hosts register their keys.
 //!
 //! ```text
-//! invite/HOST    a row: { secret_sha256, expires_ms }; the entry that registers the key deletes it
+//! invite/HOST    a row: { secret_sha256, expires_ms, timeline }; the entry that registers the key deletes it
 //! ```
 
 use std::sync::Arc;
@@ -37,6 +37,9 @@ const BODY_WITHIN: Duration = Duration::from_secs(10);
 struct InvitationRow {
     secret_sha256: String,
     expires_ms: u64,
+    /// A token of an earlier timeline may have been used or revoked in the lost changes.
+    #[serde(default)]
+    timeline: u64,
 }
 
 pub(super) fn invitation_name(host: &str) -> Vec<u8> {
@@ -69,6 +72,7 @@ impl Compute {
             let row = InvitationRow {
                 secret_sha256: sha256(&secret),
                 expires_ms,
+                timeline: self.ledger.timeline().await?,
             };
             retry(|| async {
                 let mut entry = self.expired_invitations().await?;
@@ -94,7 +98,10 @@ impl Compute {
     async fn join(&self, request: &join::Request) -> Result<(), HostError> {
         check_name(&request.host)?;
         let (name, shown) = (invitation_name(&request.host), sha256(&request.secret));
-        let is_valid = |row: &InvitationRow| same(&row.secret_sha256, &shown) && self.ledger.now_ms() < row.expires_ms;
+        let timeline = self.ledger.timeline().await?;
+        let is_valid = |row: &InvitationRow| {
+            row.timeline == timeline && same(&row.secret_sha256, &shown) && self.ledger.now_ms() < row.expires_ms
+        };
         retry(|| async {
             let invitation = self.ledger.get::<InvitationRow>(&name).await?;
             let Some(invitation) = invitation.filter(|invitation| is_valid(&invitation.row)) else {
@@ -207,6 +214,15 @@ mod tests {
         let secret = world.compute.invite_host("h", true).await.unwrap().secret;
         assert_eq!(send(&world, "h", &secret, "c").await, 204);
         assert_eq!(race().await, (401, 401));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn sec_1_a_restored_token_is_refused() {
+        let world = World::new(ComputeOptions::default());
+        let restored = invite(&world, "h").await;
+        world.cluster.mark_restored(":compute", "machines").await;
+        assert_eq!(send(&world, "h", &restored, "a").await, 401);
+        assert_eq!(send(&world, "h", &invite(&world, "h").await, "a").await, 204);
     }
 
     #[tokio::test(start_paused = true)]

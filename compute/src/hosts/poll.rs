@@ -32,6 +32,14 @@ impl Compute {
             tracing::warn!(host = %name, agent = %poll.agent, "another agent polls with this host's key");
         }
         self.contacts.keep(name, poll);
+        if !self.trusts_key(&host.row).await? {
+            // With revision 0 and `more`, the agent leaves its other VMs as they are, and asks for all of them in a second.
+            return Ok(State {
+                more: true,
+                machines: Box::pin(self.running_copies(&host.row, &poll.machines)).await?,
+                ..State::default()
+            });
+        }
         self.note(host, poll).await?;
         Box::pin(self.heard(host, false)).await?;
         let timeline = self.ledger.timeline().await?;

@@ -1,7 +1,7 @@
 //! Prevents a VM from running on two hosts after a restore or recovery has rolled the rows back.
 //!
-//! A VM may have moved during the lost changes. So each host's first poll afterwards is compared with the rows (the survey), and
-//! no VM starts until every host is surveyed, or is forced down after the restore (`delayed_starts`).
+//! A VM may have moved during the lost changes. So each host's first poll with a trusted key is compared with the rows (the
+//! survey), and no VM starts until every host is surveyed, or is forced down after the restore (`delayed_starts`).
 //!
 //! A host keeps a VM that the rows assign to another host only if all of these conditions hold. Otherwise the VM is treated as an
 //! evacuated copy: it is powered off, and its disks are kept.
@@ -10,15 +10,15 @@
 //! - The row's host is forced down, or has reported that the VM is absent or powered off there. Until then the decision is
 //!   deferred.
 //! - The copy's generation is later than both the one that the row's host reported and the one with which the VM left this host.
-//! - An administrator has confirmed the restore. Until then the decision is deferred, because the lost changes may have revoked
-//!   the host's key. The destination of a migration in the rows needs no confirmation: it is sent the VM anyway.
+//! - An administrator has confirmed the restore. Until then the decision is deferred. The destination of a migration in the
+//!   rows needs only a trusted key: it is sent the VM anyway.
 //!
 //! Every move increases the generation, so the latest copy wins. The row's own generation is no evidence, because users' actions
 //! and failed starts increase it during the survey.
 
 use std::collections::BTreeMap;
 
-use compute_protocol::{Observed, Power};
+use compute_protocol::{Machine, Observed, Power};
 use ledger::{LedgerError, retry};
 use uuid::Uuid;
 
@@ -48,7 +48,7 @@ fn is_on(vm: &Observed) -> bool {
 }
 
 impl Host {
-    fn is_declared_off(&self, timeline: u64) -> bool {
+    pub(super) fn is_declared_off(&self, timeline: u64) -> bool {
         self.forced_down && self.forced_down_in == timeline
     }
 }
@@ -231,6 +231,35 @@ impl Compute {
         })
         .await
         .map(|()| unsettled)
+    }
+
+    /// What powers off the copies on a forced-down host whose key is not trusted. What it says about its own VMs is ignored,
+    /// because that could outrank the host to which they have moved.
+    pub(super) async fn running_copies(&self, host: &Host, vms: &[Observed]) -> Result<Vec<Machine>, LedgerError> {
+        let (timeline, mut copies) = (self.ledger.timeline().await?, Vec::new());
+        if !host.is_declared_off(timeline) {
+            return Ok(copies);
+        }
+        for vm in vms {
+            if !is_on(vm)
+                || vm.generation > GENERATION_MAX
+                || self
+                    .server(vm.id)
+                    .await?
+                    .is_some_and(|server| server.row.is_on(&host.name))
+            {
+                continue;
+            }
+            self.compare(host, vm, timeline).await?;
+            let assignment = self
+                .ledger
+                .get::<Assignment>(&names::assignment(&host.name, vm.id))
+                .await?;
+            if let Some(left) = assignment.filter(|assignment| assignment.row.left) {
+                copies.push(self.departure(&host.name, vm.id, &left).await?);
+            }
+        }
+        Ok(copies)
     }
 
     /// Returns false while the VM's host is undecided, or it runs here as a copy.

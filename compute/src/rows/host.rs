@@ -32,6 +32,9 @@ pub(crate) struct Host {
     /// The timeline in which it was added.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(crate) added_in: u64,
+    /// The timeline in which its key was registered. An earlier key may have been revoked in the lost changes.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) key_in: u64,
     /// The timeline in which it last reported its VMs for a survey.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(crate) reported_in: u64,

@@ -109,7 +109,7 @@ def restore_before_shelving(world, vm: Vm) -> None:
     cluster.settle(vm.id, "SHELVED_OFFLOADED")
     cluster.destroy_metadata()
     cluster.restore(next(folder.iterdir()))
-    until(lambda: "vms_unconfirmed" in cluster.problems(), "the hosts to report", cluster.problems)
+    until(lambda: "hosts_awaited" in cluster.problems(), "the hosts to be listed", cluster.problems)
     cluster.admin("compute", "confirm-restore")
     vm.guest.wait().on_disk("test -e shelved")
 

@@ -118,5 +118,6 @@ def restore(vm: Vm) -> None:
     boot = vm.guest.boot_id()
     cluster.destroy_metadata()
     cluster.restore(*(source.folder / "backups").iterdir())
+    cluster.admin("compute", "confirm-restore")
     vm.guest.wait(f"! grep {boot} /proc/sys/kernel/random/boot_id").on_disk("test -e moved")
     assert vm.host is destination and not vm.emulators(source)

@@ -39,15 +39,14 @@ def run(world) -> None:
             cluster.destroy_metadata()
             cluster.restore(backup)
             a.control("run", "--detach")
+            wait(lambda: "restore: a, b;" in cluster.problems().get("hosts_awaited", ""), "both hosts to be listed")
+            cluster.admin("compute", "confirm-restore")
             wait(lambda: "Waiting for b." in cluster.machine(local).get("fault", {}).get("details", ""), "the start to be refused")
             wait(lambda: "restored" in cluster.machine(on_volume).get("fault", {}).get("message", ""), "the volume to be refused")
             assert hosts_of(local) == hosts_of(on_volume) == ["b"]
             assert "restore: b;" in cluster.problems()["hosts_awaited"]
 
         world.say("reconnect")
-        wait(lambda: local in cluster.problems().get("vms_unconfirmed", ""), "b to report")
-        assert cluster.machine(local)["OS-EXT-SRV-ATTR:host"] == "a" and hosts_of(local) == ["b"]
-        cluster.admin("compute", "confirm-restore")
         wait(lambda: "restored" in str(cluster.last_action(on_volume)["message"]), "the restart")
         guest.wait(f"! grep {boot} /proc/sys/kernel/random/boot_id").on_disk("test -e before; test ! -e after")
         for server in (local, on_volume):

@@ -107,7 +107,7 @@ pub(super) async fn remove(State(parts): Parts, Path(name): Path<String>) -> Res
 
 pub(super) async fn confirm_restore(State(parts): Parts) -> Answer<DoneLine> {
     let done = if compute(&parts).await?.confirm_restore(Confirmed::All).await? {
-        "all VMs can start once the known hosts have reported"
+        "the hosts that are not forced down are trusted again, and all VMs can start once they have reported"
     } else {
         "nothing to confirm: the metadata of VMs was never restored"
     };
@@ -119,6 +119,15 @@ pub(super) async fn accept_restore(parts: &AdminParts) -> &'static str {
     match &parts.compute {
         Some(compute) if compute.service.confirm_restore(Confirmed::Stopped).await.is_err() => {
             "; stopped VMs cannot start yet, because their metadata is unavailable: run this command again"
+        }
+        Some(compute)
+            if compute
+                .service
+                .awaited_hosts()
+                .await
+                .is_ok_and(|hosts| !hosts.is_empty()) =>
+        {
+            "; VMs still wait for their hosts or for `halo admin compute confirm-restore`: see `halo admin status`"
         }
         _ => "",
     }
@@ -207,8 +216,10 @@ fn starts_wait(hosts: &[String]) -> Option<ProblemLine> {
     (!hosts.is_empty()).then(|| ProblemLine {
         kind: "hosts_awaited".to_owned(),
         sentence: format!(
-            "no VM can start until these hosts have reported their VMs after the restore: {}; start each one's halo-agent, or make \
-             sure that it is powered off and run `openstack compute service set --down HOST nova-compute`",
+            "VMs wait until these hosts are confirmed and have reported after the restore: {}; for each one that is powered off, or \
+             whose key was revoked after the backup, run `openstack compute service set --down HOST nova-compute`; start the \
+             others' halo-agent, run `halo-agent stop` on hosts that joined after the backup, then run \
+             `halo admin compute confirm-restore`",
             hosts.join(", ")
         ),
     })

@@ -69,9 +69,9 @@ pub(super) enum ComputeAction {
         /// ID of the server.
         server: Uuid,
     },
-    /// After a restore, let the VMs start that no host was running. First run `halo-agent stop` on every host that joined after
-    /// the backup, because those VMs may still run there. Hosts also keep the VMs that moved to them, so first remove or force
-    /// down every host that was removed after the backup.
+    /// After a restore, trust the hosts that `halo admin status` names, and let the VMs start that no host was running. First remove
+    /// or force down every host whose key was revoked after the backup. Also run `halo-agent stop` on every host that joined after
+    /// it, because those VMs may still run there.
     ConfirmRestore,
 }
 

@@ -80,6 +80,12 @@ async fn a_drain_moves_a_gateway_only_after_its_release() {
 async fn after_a_restore_a_host_gets_no_lease_until_it_has_applied_its_plan() {
     let (mut cloud, (project, bucket)) = (Cloud::with_gateway().await, network::shared::BUCKET);
     cloud.world.cluster.mark_restored(project, bucket).await;
+    cloud
+        .world
+        .compute
+        .confirm_restore(crate::Confirmed::All)
+        .await
+        .unwrap();
     cloud.pass(4, &[0, 1]).await;
     assert!(!cloud.gets_lease(0).await);
     assert!(!cloud.has_gateway(0).await && cloud.gets_lease(0).await);

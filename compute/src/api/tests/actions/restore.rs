@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use compute_protocol::{Observed, Reboots, Wanted};
+use compute_protocol::{ANSWER_PATH, Observed, REPORT_PATH, Reboots, Wanted, lease, plan};
 use store::{RecordChange, RecordCondition};
 
 use super::*;
@@ -26,7 +26,20 @@ impl Cloud {
         Backup((project, name), records.collect())
     }
 
+    /// Registers all keys again, as `halo up` does for its host. That confirms nothing about VMs.
+    async fn register_keys(&self) {
+        let inventory = self.world.compute.inventory().await.unwrap();
+        for (host, _) in inventory.hosts.values() {
+            self.world.compute.add_host(&host.name, &host.key_sha256).await.unwrap();
+        }
+    }
+
     async fn restore(&self, backup: &Backup) {
+        self.roll_back(backup).await;
+        self.register_keys().await;
+    }
+
+    async fn roll_back(&self, backup: &Backup) {
         let ((project, name), records) = (backup.0, &backup.1);
         let Backup(_, mut lost) = self.back_up((project, name)).await;
         lost.retain(|name, _| !records.contains_key(name));
@@ -45,6 +58,7 @@ impl Cloud {
         let disk = self.cinder().volume(volume).await.unwrap().unwrap().disk;
         let bucket = format!("disks-{}", disk.family % 16);
         self.world.cluster.mark_restored(store::VOLUME_PROJECT, &bucket).await;
+        self.register_keys().await;
     }
 
     /// The host says what it has of the VM, and gets all its assignments again.
@@ -345,6 +359,49 @@ async fn sec_1_a_host_that_was_removed_after_the_backup_cannot_claim_a_stopped_o
         assert!(!cloud.row(id).await.is_on("b"));
         assert_eq!(cloud.world.compute.awaited_hosts().await.unwrap(), ["c"]);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn sec_1_a_restored_key_gets_nothing_until_the_restore_is_confirmed() {
+    let (mut cloud, id) = Cloud::with_server().await;
+    let compute = cloud.world.compute.clone();
+    // The confirmation of one restore does not count for the next.
+    for _ in 0..2 {
+        cloud.roll_back(&cloud.back_up(SERVERS).await).await;
+        compute.confirm_restore(Confirmed::Stopped).await.unwrap();
+        cloud.survey(0, id, Some((1, Power::Running))).await;
+        assert!(cloud.hosts[0].machines.is_empty());
+        for path in [REPORT_PATH, ANSWER_PATH, plan::PATH, lease::PATH] {
+            assert_eq!(cloud.hosts[0].send::<()>(path, &()).await.unwrap_err(), 503, "{path}");
+        }
+        assert_eq!(compute.awaited_hosts().await.unwrap(), ["a"]);
+
+        compute.confirm_restore(Confirmed::All).await.unwrap();
+        assert_eq!(cloud.desired(0, id).await.wanted, Wanted::Running);
+        assert!(compute.awaited_hosts().await.unwrap().is_empty());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn sec_1_a_confirmation_leaves_out_a_host_that_is_forced_down() {
+    let (mut cloud, id, backup) = Cloud::with_lost_evacuation().await;
+    let compute = cloud.world.compute.clone();
+    cloud.roll_back(&backup).await;
+    cloud.survey(0, id, Some((1, Power::Running))).await;
+    cloud.force_down("a", true).await;
+    for _ in 0..2 {
+        compute.confirm_restore(Confirmed::All).await.unwrap();
+        cloud.poll(0).await;
+        assert!(cloud.hosts[0].machines.is_empty());
+    }
+    cloud.survey(1, id, Some((2, Power::Running))).await;
+    assert!(cloud.row(id).await.is_on("b"), "what a reports does not count");
+    assert_eq!(cloud.desired(0, id).await.wanted, Wanted::Evacuated);
+
+    cloud.force_down("a", false).await;
+    assert_eq!(compute.awaited_hosts().await.unwrap(), ["a"]);
+    compute.confirm_restore(Confirmed::All).await.unwrap();
+    assert!(compute.awaited_hosts().await.unwrap().is_empty());
 }
 
 #[tokio::test(start_paused = true)]
