@@ -10,7 +10,7 @@
 mod journal;
 mod migration;
 
-use compute_protocol::{Event, Machine, Power, Reboots, StopCause, Wanted};
+use compute_protocol::{Event, FailureKind, Machine, Power, Reboots, StopCause, Wanted};
 use serde::{Deserialize, Serialize};
 
 pub use journal::{Entry, Journal, OperationStep, Stage};
@@ -203,7 +203,7 @@ impl Trouble {
     #[must_use]
     pub fn reason(self) -> String {
         match self {
-            Self::DiskIsGone => "the VM's disk is missing from its host and will not be recreated".into(),
+            Self::DiskIsGone => FailureKind::DiskIsGone.reason().into(),
             Self::NeverRuns => format!("the VM exited {STARTS_MAX} times during startup"),
         }
     }

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use compute_protocol::{DiskFormat, Event, Power};
+use compute_protocol::{DiskFormat, Event, FailureKind, Power};
 use ledger::retry;
 use openstack::Refusal;
 use uuid::Uuid;
@@ -25,8 +25,6 @@ use crate::volumes::for_nova;
 
 const COPY_KEPT_MS: u64 = 7 * 86_400_000;
 const EXPIRE_EVERY: Duration = Duration::from_secs(600);
-/// How an agent's reason begins. The protocol has no code for this failure.
-const DISK_IS_GONE: &str = "the VM's disk is missing";
 
 /// Where a server should return.
 #[derive(Default)]
@@ -171,7 +169,7 @@ impl Compute {
 
     /// The row that unshelves a server from its image, if `event` says that its host has no disk to start it from.
     pub(crate) fn fall_back_to_shelved_image(&self, server: &Server, event: &Event) -> Option<Server> {
-        let is_gone = matches!(event, Event::Failed { reason, .. } if reason.starts_with(DISK_IS_GONE));
+        let is_gone = FailureKind::of(event) == Some(FailureKind::DiskIsGone);
         let has_image = server.shelf.as_ref().is_some_and(|shelf| shelf.image.is_some());
         if !is_gone || !has_image || server.wish != DesiredState::Run || server.operation.is_some() {
             return None;

@@ -61,7 +61,7 @@ pub use hardware::{Bus, CDROM_BUS, Choice, Firmware, Hardware, MachineType, NicM
 pub use operation::{ACTIONS_FEATURE, Operation, OperationKind, Upload};
 pub use poll::{Observed, Poll, Power, Reboots, Room, VirtType};
 pub use question::{Answer, HOLD_FEATURE, HOLD_SECONDS_MAX, Question, QuestionKind, Reply};
-pub use report::{Event, Report, Step, StepKind, StopCause, Verdict};
+pub use report::{Event, FailureKind, Report, Step, StepKind, StopCause, Verdict};
 pub use state::{DiskFormat, Image, Key, Machine, Network, Port, State, Wanted};
 pub use statistics::{Diagnostics, DiskCounters, HostStatistics, NicCounters, SAMPLES_MAX, Sample, Traffic};
 pub use tuning::{DiskLimit, NicLimit, Tuning, WatchdogAction};

@@ -136,6 +136,33 @@ pub enum Event {
     Other,
 }
 
+/// A failure on which the compute service acts. It is sent as the reason of [`Event::Failed`], which is all that agents of
+/// release 0.3 send, so those words must not change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FailureKind {
+    /// The VM has run on this host, and its disk is not there.
+    DiskIsGone,
+}
+
+impl FailureKind {
+    /// How it is sent, and what the VM's user reads.
+    #[must_use]
+    pub fn reason(self) -> &'static str {
+        match self {
+            Self::DiskIsGone => "the VM's disk is missing from its host and will not be recreated",
+        }
+    }
+
+    /// The kind that an event reports, if any.
+    #[must_use]
+    pub fn of(event: &Event) -> Option<Self> {
+        match event {
+            Event::Failed { reason, .. } if reason.starts_with(Self::DiskIsGone.reason()) => Some(Self::DiskIsGone),
+            _ => None,
+        }
+    }
+}
+
 /// Why a machine is off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -206,8 +206,6 @@ fn a_machine_whose_disk_is_gone_is_not_born_again() {
         ..ran(None)
     };
     assert_eq!(next(&wish, &found), Next::GiveUp(Trouble::DiskIsGone));
-    // The compute service matches these words to unshelve from the image instead.
-    assert!(Trouble::DiskIsGone.reason().starts_with("the VM's disk is missing"));
 }
 
 #[test]
