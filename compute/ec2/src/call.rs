@@ -201,15 +201,7 @@ impl<'a> Call<'a> {
     }
 
     /// Authorizes the creation of a resource with tags. `id` is `*` unless the request chooses it.
-    pub(crate) fn authorize_new(&self, names: &Names, id: &str, tags: &Tags, instance_type: Option<&str>) -> Result {
-        let facts = Facts {
-            instance_type,
-            ..Facts::default()
-        };
-        self.authorize_new_with(names, id, tags, facts)
-    }
-
-    pub(crate) fn authorize_new_with(&self, names: &Names, id: &str, tags: &Tags, facts: Facts<'_>) -> Result {
+    pub(crate) fn authorize_new(&self, names: &Names, id: &str, tags: &Tags, facts: Facts<'_>) -> Result {
         let facts = Facts {
             request_tags: Some(tags),
             tag_keys: Some(&tags.keys().cloned().collect()),

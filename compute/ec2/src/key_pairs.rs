@@ -7,7 +7,7 @@ use compute::KeyPair;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::call::Call;
+use crate::call::{Call, Facts};
 use crate::error::{Error, INVALID, LIMIT, MISSING, Result, STATE};
 use crate::kind::{self, Kind, Names, derived_id};
 use crate::query::{Batch, Item, Page, Source, timestamp};
@@ -158,7 +158,7 @@ pub(crate) async fn import(call: &Call<'_>) -> Result<Value> {
 
 async fn add(call: &Call<'_>, public: Option<&str>) -> Result<Value> {
     let (name, [tags]) = (call.params.required("KeyName")?, tags::specified(call, [&KeyPairs])?);
-    call.authorize_new(&KEY_PAIR, &name, &tags, None)?;
+    call.authorize_new(&KEY_PAIR, &name, &tags, Facts::default())?;
     call.proceed()?;
     let (pair, private) = call
         .compute

@@ -76,7 +76,11 @@ pub(crate) async fn run(call: &Call<'_>) -> Result<Value> {
         .ok_or_else(|| params.missing("MaxCount"))?;
     let instance_type = params.text("InstanceType").unwrap_or_else(|| DEFAULT_TYPE.to_owned());
     let [mut tags, volume_tags, port_tags] = tags::specified(call, [&Instances, &Volumes, &INTERFACES])?;
-    call.authorize_new(&INSTANCE, "*", &tags, Some(&instance_type))?;
+    let facts = Facts {
+        instance_type: Some(&instance_type),
+        ..Facts::default()
+    };
+    call.authorize_new(&INSTANCE, "*", &tags, facts)?;
 
     // A repeat must succeed even if the image or key pair has been deleted since.
     if let Some(instances) = earlier(call, token.as_ref(), most).await? {
@@ -154,7 +158,7 @@ pub(crate) async fn run(call: &Call<'_>) -> Result<Value> {
         let prepared = call.compute.prepare(launch).await.map_err(explain)?;
         // Nova decides what the image's mappings mean, so its result is what gets authorized.
         for source in prepared.volume_sources() {
-            call.authorize_new(&VOLUME, "*", &volume_tags, None)?;
+            call.authorize_new(&VOLUME, "*", &volume_tags, Facts::default())?;
             if let volume::Source::Snapshot(id) = source {
                 call.resource(&Snapshots, id).await?;
             }
@@ -259,7 +263,7 @@ async fn connect(call: &Call<'_>, server: &mut Value, tags: &Tags, options: &mut
         has_public_ip: Some(has_floating_ip),
         ..Facts::default()
     };
-    call.authorize_new_with(&INTERFACE, "*", tags, facts)?;
+    call.authorize_new(&INTERFACE, "*", tags, facts)?;
     let mut tags = tags.clone();
     *options = PortOptions {
         name: tags::take_name(&mut tags, |_| true).unwrap_or_default(),

@@ -132,7 +132,7 @@ pub(crate) async fn allocate(call: &Call<'_>) -> Result<Value> {
         ("NetworkBorderGroup", &call.ec2.services.region),
     ])?;
     let [tags] = tags::specified(call, [&ADDRESSES])?;
-    call.authorize_new(&ADDRESS, "*", &tags, None)?;
+    call.authorize_new(&ADDRESS, "*", &tags, Facts::default())?;
     call.proceed()?;
     let create = |draft: &mut Draft| {
         let message = "The cluster has no default external network. Ask an operator to create one.";

@@ -162,7 +162,7 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Value> {
         call.params.required("GroupDescription")?,
     );
     let ([tags], state) = (tags::specified(call, [&GROUPS])?, current(call).await?);
-    call.authorize_new(&GROUP, "*", &tags, None)?;
+    call.authorize_new(&GROUP, "*", &tags, Facts::default())?;
     let vpc = call.params.text("VpcId").map(|id| VPC.parse(&id)).transpose()?;
     vpc.or(default_vpc(call, &state))
         .map(|id| authorized::<Network>(call, &state, id))

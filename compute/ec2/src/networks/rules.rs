@@ -8,7 +8,7 @@ use uuid::Uuid;
 use super::groups::{self, GROUP};
 use super::permission::{Peer, Permission};
 use super::{RULES, Shown, authorized, change, current, item, labels};
-use crate::call::Call;
+use crate::call::{Call, Facts};
 use crate::error::{Error, LIMIT, Result};
 use crate::kind::{self, Names};
 use crate::tags;
@@ -78,7 +78,7 @@ pub(crate) async fn authorize(call: &Call<'_>) -> Result<Value> {
     }
     // As in EC2, policies are asked about the rule itself only if it has tags.
     if !tags.is_empty() {
-        call.authorize_new(&RULE, "*", &tags, None)?;
+        call.authorize_new(&RULE, "*", &tags, Facts::default())?;
     }
     call.proceed()?;
     let create = |draft: &mut Draft| {

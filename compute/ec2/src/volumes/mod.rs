@@ -15,7 +15,7 @@ use uuid::Uuid;
 use volume::{Deletion, Metadata, NewVolume, Position, State, Volume};
 
 use self::snapshots::{SNAPSHOT, Snapshots};
-use crate::call::{Call, check_repeat};
+use crate::call::{Call, Facts, check_repeat};
 use crate::catalog;
 use crate::error::{Error, INVALID, LIMIT, MISSING, Result, STATE};
 use crate::kind::{self, Kind, Names};
@@ -248,7 +248,7 @@ pub(crate) async fn describe(call: &Call<'_>) -> Result<Value> {
 
 pub(crate) async fn create(call: &Call<'_>) -> Result<Value> {
     let (params, token, [tags]) = (&call.params, call.client_token()?, tags::specified(call, [&Volumes])?);
-    call.authorize_new(&VOLUME, "*", &tags, None)?;
+    call.authorize_new(&VOLUME, "*", &tags, Facts::default())?;
     let id = token
         .as_ref()
         .map_or_else(|| call.new_id(), |token| token.id("volume", call.project, 0));

@@ -7,7 +7,7 @@ use uuid::Uuid;
 use volume::{NewSnapshot, Snapshot, State};
 
 use super::{BATCH, TEXT_CHARS_MAX, VOLUME, Volumes, cursor, labels, named, position, retag, service, shown_tags};
-use crate::call::Call;
+use crate::call::{Call, Facts};
 use crate::error::{Error, INVALID, LIMIT, MISSING, Result, STATE};
 use crate::kind::{self, Kind, Names};
 use crate::query::{Batch, Item, Page, Source, timestamp};
@@ -123,7 +123,7 @@ pub(crate) async fn describe(call: &Call<'_>) -> Result<Value> {
 pub(crate) async fn create(call: &Call<'_>) -> Result<Value> {
     let (volume, [tags]) = (named(call).await?, tags::specified(call, [&Snapshots])?);
     call.params.only(&[("Location", "regional")])?;
-    call.authorize_new(&SNAPSHOT, "*", &tags, None)?;
+    call.authorize_new(&SNAPSHOT, "*", &tags, Facts::default())?;
     let description = call.params.text("Description");
     if description
         .as_ref()
