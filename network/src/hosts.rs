@@ -304,7 +304,10 @@ impl Networking {
         let mut states = self.state.subscribe();
         loop {
             let state = states.borrow_and_update().clone();
-            let (plan, sources) = state.plan(host);
+            let (mut plan, sources) = state.plan(host);
+            if plan.routers.iter().any(|router| router.gateway.is_some()) {
+                plan.internal_ports = Box::pin(self.internal_ports()).await?;
+            }
             let digest = blake3::hash(&ledger::encode(&plan)).to_string();
             if digest != request.digest {
                 metrics::counter!("halo_network_plans_sent_total").increment(1);

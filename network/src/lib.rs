@@ -19,6 +19,7 @@ mod draft;
 mod errors;
 mod hosting;
 mod hosts;
+mod internal_ports;
 mod journal;
 mod leftovers;
 mod legacy;

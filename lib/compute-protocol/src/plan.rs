@@ -8,7 +8,7 @@
 //! Fields that release 0.3 lacks are left out while empty, so processes of both releases compute the same digest.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -106,6 +106,9 @@ pub struct Plan {
     /// Set while a balancer, gateway or shared address has left this host, until the host confirms its removal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handover: Option<Uuid>,
+    /// The TCP ports of the cluster's own processes that routers keep from VMs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub internal_ports: Vec<SocketAddr>,
 }
 
 impl Plan {

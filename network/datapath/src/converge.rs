@@ -45,6 +45,8 @@ pub(crate) struct State {
     holders: Holders,
     balancers: BTreeMap<Uuid, Report>,
     handover: Option<Uuid>,
+    /// The networks whose loaded filters are known to allow just the planned addresses, with [`LocalNetwork::claims`].
+    claims: BTreeMap<Namespace, String>,
 }
 
 impl State {
@@ -64,6 +66,7 @@ impl State {
             holders: Holders::default(),
             balancers: BTreeMap::new(),
             handover: None,
+            claims: BTreeMap::new(),
         }
     }
 
@@ -145,7 +148,7 @@ impl State {
             self.restrict(plan, local);
         }
         // An outdated filter lets a VM keep an address that was taken from its port.
-        let are_filters_loaded = self.errors.is_empty();
+        let are_claims_enforced = self.errors.keys().all(|place| self.claims.contains_key(place));
         for local in &layout.routers {
             self.catch_up();
             self.attempt(local.namespace(), |state| {
@@ -174,7 +177,7 @@ impl State {
             |place: &Namespace| *place == Namespace::Host || (wanted.contains(place) && !has_old_address(place));
         self.handover = plan
             .handover
-            .filter(|_| are_filters_loaded && self.errors.keys().chain(&wanted).all(is_harmless));
+            .filter(|_| are_claims_enforced && self.errors.keys().chain(&wanted).all(is_harmless));
     }
 
     fn run_balancers(&mut self, plan: &Plan) {
@@ -210,11 +213,17 @@ impl State {
     }
 
     fn restrict(&mut self, plan: &Plan, local: &LocalNetwork) {
-        self.attempt(local.namespace(), |state| {
+        let is_loaded = self.attempt(local.namespace(), |state| {
             state.create(local.namespace())?;
             network::restrict(&state.settings, local, plan, &mut state.steps)?;
             state.load_lease_rules(plan, local)
         });
+        let (place, claims) = (local.namespace(), local.claims());
+        if is_loaded {
+            self.claims.insert(place, claims);
+        } else if self.claims.get(&place) != Some(&claims) {
+            self.claims.remove(&place);
+        }
     }
 
     fn load_lease_rules(&mut self, plan: &Plan, local: &LocalNetwork) -> Result {
@@ -343,6 +352,7 @@ impl State {
 
     fn destroy(&mut self, place: Namespace) -> Result {
         self.steps.forget_all(place);
+        self.claims.remove(&place);
         self.announcements.remove(&place);
         if let Namespace::Balancer(id) = place {
             Haproxy::of(id).remove()?;

@@ -1,7 +1,7 @@
 //! Decides which namespaces a plan needs, and what each contains.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use compute_protocol::plan::{FloatingIp, GatewayPort, Interface, Network, Plan, Port, Router};
 use compute_protocol::{Cidr6, Mac};
@@ -50,6 +50,7 @@ pub(crate) struct LocalRouter<'a> {
     pub(crate) floating_ips: &'a [FloatingIp],
     /// Connected only while this host has external addresses, or one may be about to arrive.
     pub(crate) external: Option<&'a Network>,
+    pub(crate) internal_ports: &'a [SocketAddr],
 }
 
 impl<'a> Layout<'a> {
@@ -144,6 +145,24 @@ impl<'a> LocalNetwork<'a> {
         Namespace::Network(self.network.id)
     }
 
+    /// Differs whenever the addresses differ that its ports and routers may use.
+    pub(crate) fn claims(&self) -> String {
+        let ports = Vec::from_iter(self.ports.iter().map(|port| {
+            let pairs = port.filter.as_ref().map(|filter| (&filter.pairs, &filter.ipv6_pairs));
+            (
+                port.id,
+                port.machine,
+                port.up,
+                port.mac,
+                &port.addresses,
+                &port.ipv6,
+                pairs,
+            )
+        }));
+        let routers = Vec::from_iter(self.routers.iter().map(|link| (&link.name, link.gateway_mac)));
+        format!("{ports:?}{routers:?}")
+    }
+
     pub(crate) fn has_dhcp(&self) -> bool {
         let has_server = self.network.subnets.iter().any(|subnet| subnet.dhcp.is_some())
             || self.network.ipv6_subnets.iter().any(|one| one.subnet.dhcp.is_some());
@@ -226,6 +245,7 @@ impl<'a> LocalRouter<'a> {
             port,
             snat: gateway.is_some_and(|gateway| gateway.snat) && port.is_none_or(|port| port.address.is_none()),
             floating_ips: gateway.map_or(&[], |gateway| &gateway.floating_ips),
+            internal_ports: &plan.internal_ports,
             external: translating
                 .and_then(|gateway| plan.networks.iter().find(|network| network.id == gateway.network)),
         }

@@ -1,7 +1,7 @@
 //! Pieces of nftables syntax.
 
 use std::fmt::Display;
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use compute_protocol::{Address, Prefix};
 
@@ -42,6 +42,13 @@ pub(crate) fn prefixes<A: Family>(name: &str, cidrs: impl IntoIterator<Item = Pr
     cidrs.sort();
     cidrs.dedup_by(|later, earlier| earlier.overlaps(*later));
     set(name, &format!("{}; flags interval", A::TYPE), cidrs)
+}
+
+/// Declares a set of those addresses with ports that are of one family.
+pub(crate) fn ports<A: Family>(name: &str, all: &[SocketAddr]) -> String {
+    let own = all.iter().filter(|one| A::of(one.ip()).is_some());
+    let elements = own.map(|one| format!("{} . {}", one.ip(), one.port()));
+    set(name, &format!("{} . inet_service", A::TYPE), elements)
 }
 
 pub(crate) fn list(elements: impl IntoIterator<Item = impl Display>) -> String {

@@ -320,6 +320,7 @@ fn rules(settings: &Settings, local: &LocalRouter) -> Table {
                 .iter()
                 .filter_map(|cidr| -> Option<Cidr> { cidr.convert() }),
         ),
+        nft::ports::<Ipv4Addr>("internal", local.internal_ports),
         nft::set("floating", "ipv4_addr", local.addresses()),
         nft::prefixes(
             "subnets",
@@ -408,6 +409,7 @@ fn rules(settings: &Settings, local: &LocalRouter) -> Table {
             oifname "gw-*" ip saddr != @floating drop
             {DHCP_REPLY} drop
             ct direction original ip daddr @blocked drop
+            ip daddr . tcp dport @internal drop
         }}
         "#
     );

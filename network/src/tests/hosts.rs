@@ -1,6 +1,6 @@
 //! What hosts get, and what their reports change.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use compute_protocol::plan::{Applied, FEATURE, Plan, Request};
@@ -145,6 +145,28 @@ async fn of_200_hosts_a_change_reaches_only_those_that_need_it_and_idle_ones_wri
         .collect();
     peers.sort_unstable();
     assert_eq!(peers, [1, 2], "the hosts of its router's other network");
+}
+
+#[tokio::test(start_paused = true)]
+async fn plans_name_the_internal_ports_of_processes_that_come_and_go() {
+    let cluster = Cluster::default();
+    let (client, added) = (Client::new(&cluster, 11), Client::new(&cluster, 12));
+    let [first, second] = [1, 2].map(|node| SocketAddr::from(([198, 51, 100, node], 7081)));
+    let ids = client.topology().await;
+    let mut host = Host::new(&client, 1, PROJECT, Nic::Port(ids["$port"].parse().unwrap())).await;
+    client.service.close_ports(&[first]).await.unwrap();
+    added.service.close_ports(&[second]).await.unwrap();
+    host.poll(&client).await;
+    assert_eq!(host.plan.internal_ports, [first, second]);
+    assert!(!host.poll(&added).await, "all processes send the same plan");
+
+    let writes = cluster.metadata.commands().len();
+    added.service.close_ports(&[second]).await.unwrap();
+    assert_eq!(cluster.metadata.commands().len(), writes);
+    cluster.clock.advance_ms(2 * crate::internal_ports::EXPIRE_MS);
+    added.service.close_ports(&[second]).await.unwrap();
+    host.poll(&client).await;
+    assert_eq!(host.plan.internal_ports, [second]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -141,5 +141,6 @@ pub(crate) fn plan<'a>(machines: impl IntoIterator<Item = &'a Machine>) -> plan:
         balancers: [].into(),
         ipv6_groups: Vec::new(),
         handover: None,
+        internal_ports: Vec::new(),
     }
 }

@@ -7,6 +7,7 @@ pub(crate) mod dhcp;
 pub(crate) mod filter;
 
 use std::collections::BTreeSet;
+use std::net::Ipv6Addr;
 
 use compute_protocol::{Cidr6, Mac};
 
@@ -65,8 +66,9 @@ pub(crate) fn router_rules(settings: &Settings, local: &LocalRouter) -> Table {
         "subnets",
         local.router.ipv6_interfaces.iter().map(|interface| interface.cidr),
     );
+    let internal = nft::ports::<Ipv6Addr>("internal", local.internal_ports);
     let body = format!(
-        r#"{blocked}{subnets}set senders {{ type ipv6_addr; flags dynamic,timeout; timeout 7d; size 65536; }}
+        r#"{blocked}{internal}{subnets}set senders {{ type ipv6_addr; flags dynamic,timeout; timeout 7d; size 65536; }}
         chain forward {{
             type filter hook forward priority 0
             iifname "rt-*" oifname "rt-*" accept
@@ -75,6 +77,7 @@ pub(crate) fn router_rules(settings: &Settings, local: &LocalRouter) -> Table {
             ct state invalid drop
             ct direction original ip6 daddr @blocked drop
             ip6 saddr @blocked drop
+            ip6 daddr . tcp dport @internal drop
             iifname "rt-*" update @senders {{ ip6 saddr }}
             iifname "rt-*" ip6 saddr @subnets accept
             drop

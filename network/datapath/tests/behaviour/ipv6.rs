@@ -97,6 +97,10 @@ fn guests_configure_themselves_and_are_routed_without_nat() {
     two.namespace(2).sh("conntrack --flush");
     datapath::connections::add(port, &open).unwrap();
     connection.carries(1);
+    plan.internal_ports = vec!["[2001:db8:f::1]:7081".parse().unwrap()];
+    one.apply(&plan);
+    c.cannot_connect(&OUTSIDE, "2001:db8:f::1", 7081);
+    c.connect(&OUTSIDE, "2001:db8:f::1", 9000);
     one.set_lease(false);
     c.cannot_connect(&OUTSIDE, "2001:db8:f::1", 0);
 }

@@ -123,6 +123,23 @@ fn a_handover_is_confirmed_only_once_the_port_filters_are_loaded() {
     assert_eq!(host.call(Datapath::status).handover, plan.handover);
 }
 
+#[test]
+fn a_failing_filter_delays_no_handover_while_its_addresses_stay() {
+    if !isolated() {
+        return;
+    }
+    let (host, mut plan) = (Host::new(1), cluster(&[(1, 1, "10.0.0.11")]));
+    let [_guest] = host.start(&plan);
+    plan.ports[0].filter = in_groups(&[]);
+    plan.handover = Some(id(99));
+    OUTSIDE.sh("install -D /bin/false /run/bin/nft");
+    assert!(host.try_apply(&plan).is_err());
+    assert_eq!(host.call(Datapath::status).handover, plan.handover);
+    plan.ports[0].addresses = vec![ip("10.0.0.12")];
+    assert!(host.try_apply(&plan).is_err());
+    assert_eq!(host.call(Datapath::status).handover, None);
+}
+
 /// Lets the datapath's programs run as often as /run/budget says. The next `ip` batch stops after its first line.
 const LIMITER: &str = r#"#!/bin/sh
 PATH=${PATH#*:}; read left < /run/budget; echo $((left - 1)) > /run/budget

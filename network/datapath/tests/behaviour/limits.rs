@@ -180,6 +180,33 @@ fn blocked_destinations_get_only_replies() {
 }
 
 #[test]
+fn the_clusters_internal_ports_are_closed_and_no_others() {
+    if !isolated() {
+        return;
+    }
+    let (host, mut plan) = (Host::new(1), routed());
+    let guests = host.start::<2>(&plan);
+    for guest in &guests {
+        guest.connect(&OUTSIDE, FAR, 7081);
+    }
+    guests[1].connect(&host.place, "192.0.2.1", 7081);
+    plan.internal_ports = [FAR, "192.0.2.1", "10.0.0.11", "[2001:db8::1]"]
+        .map(|address| format!("{address}:7081").parse::<std::net::SocketAddr>().unwrap())
+        .into();
+    host.apply(&plan);
+    for guest in &guests {
+        guest.cannot_connect(&OUTSIDE, FAR, 7081);
+        guest.connect(&OUTSIDE, FAR, 9000).carries(1);
+        guest.connect(&OUTSIDE, "203.0.113.1", 7081).carries(1);
+    }
+    guests[1].cannot_connect(&host.place, "192.0.2.1", 7081);
+    guests[1].connect(&host.place, "192.0.2.1", 9000);
+    host.place.connect(&OUTSIDE, FAR, 7081);
+    // A tenant's subnet may overlap the cluster's.
+    guests[1].connect(&guests[0], "203.0.113.50", 7081).carries(1);
+}
+
+#[test]
 fn newer_filters_take_effect_while_an_older_plan_is_applied() {
     if !isolated() {
         return;
