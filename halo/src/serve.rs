@@ -247,6 +247,10 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
     let volumes = foundation.volumes()?;
     let compute = foundation.compute(&volumes)?;
     let machines = foundation.serve_compute(&compute, &volumes, &mut handlers).await?;
+    let internal = (compute.networking().clone(), halo_config::listening::alone(&config));
+    beside.spawn(supervise_with("internal ports", internal, |(network, listeners)| {
+        network.keep_closed(listeners.into_iter().map(|(_, address)| address).collect())
+    }));
     let metering = foundation.meter(&handlers, &compute, &volumes);
     let readiness: Arc<dyn Readiness> = match &storage {
         Some(node) if !config.has(Role::Proxy) => Arc::new(StorageReadiness::new(node.shards().clone(), waiting)),

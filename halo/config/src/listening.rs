@@ -36,7 +36,9 @@ pub fn exclusive(config: &Config) -> Vec<(&'static str, SocketAddr)> {
     }
 }
 
-fn alone(config: &Config) -> Vec<(&'static str, SocketAddr)> {
+/// Those that are not for clients.
+#[must_use]
+pub fn alone(config: &Config) -> Vec<(&'static str, SocketAddr)> {
     let mut all = vec![("the admin API", config.admin.listen)];
     let node = config.storage.as_ref().filter(|_| config.has(Role::Storage));
     if let Some([calls, blobs]) = node.and_then(|section| of_node(&config.cluster, section).ok()) {
