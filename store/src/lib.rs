@@ -98,6 +98,7 @@ pub use client::{AWS_CLASSES, Planes, Policy, PolicyKind, PolicyList};
 pub use ids::{
     BadId, BlobId, BucketId, ClusterId, DeviceId, MultipartId, NodeId, PolicyId, RequestId, Seq, ShardId, WriteId,
 };
+pub use metadata::apply::check_condition;
 pub use metadata::begun::NOTES as NOTES_OF_BEGUN;
 pub use metadata::class::{ClassSetting, ClassTotals, Classes, StorageClass, Tier};
 pub use metadata::command::{CompletedPart, Condition, CopyChanges, NewUpload, RecordChange, RecordCondition};

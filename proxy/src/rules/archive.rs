@@ -108,15 +108,8 @@ fn is_marker(row: &ObjectRow) -> bool {
 /// Whether the condition of a write or a deletion holds for what is there now. The store decides it again.
 pub(crate) fn holds(condition: &Condition, row: &ObjectRow) -> bool {
     match condition {
-        Condition::Always | Condition::Present | Condition::Moved | Condition::Foreign(_) => true,
-        Condition::Absent => false,
-        Condition::ETagIn(tags) => tags.contains(&row.etag),
-        Condition::ETagNotIn(tags) => !tags.contains(&row.etag),
         Condition::WrittenAt(ms) => row.modified_ms < *ms,
-        Condition::Owned { etag, access_prefix } => {
-            let access = row.extensions.access();
-            row.etag == *etag && access.is_some_and(|access| access.starts_with(access_prefix))
-        }
+        _ => store::check_condition(condition, Some(row)).is_ok(),
     }
 }
 

@@ -301,3 +301,22 @@ async fn sec_1_a_grant_does_not_reveal_the_name_of_a_project() {
         assert!(names.iter().any(|name| name == "third"), "{names:?}");
     }
 }
+
+#[tokio::test]
+async fn a_shard_is_asked_to_compare_owners_only_after_the_upgrade() {
+    let edge = Edge::start().await;
+    edge.cluster.metadata.reset(3);
+    for project in ["main", "alt"] {
+        let created = edge.iam.directory().create_project(project, Some(project.into())).await;
+        created.expect("a project that grants can name");
+    }
+    let create = Call::put("/bkt").header("x-amz-object-ownership", "ObjectWriter");
+    let grant = put_acl("/bkt").body(document("main", "alt", "WRITE"));
+    let write = || (alt(Call::put("/bkt/k")), "200");
+    let was_sent = |condition: &str| format!("{:?}", edge.cluster.metadata.commands()).contains(condition);
+    expect(&edge, [(create, "200"), (grant, "200"), write(), write()]).await;
+    assert!(was_sent("ETagIn(") && !was_sent("Owned {"));
+    edge.cluster.metadata.raise(4);
+    expect(&edge, [write()]).await;
+    assert!(was_sent("Owned {"));
+}

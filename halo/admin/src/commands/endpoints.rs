@@ -211,6 +211,10 @@ async fn add(
     };
     let added: EndpointLine = client.post(&path(&server.name), &wanted).await?;
     shown.show(&added, || match added.projects.is_empty() {
+        true if added.kind.is_remote() => terminal::line(format!(
+            "added {} for imports or backups; for bucket rules instead, repeat with --project NAME --replace",
+            added.name
+        )),
         true => terminal::line(format!(
             "added {}; to use it in bucket rules, repeat with --project NAME --replace",
             added.name

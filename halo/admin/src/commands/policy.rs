@@ -82,11 +82,12 @@ pub(super) async fn run(client: &AdminClient, action: PolicyAction, shown: &Show
             );
             shown.show(&made, || {
                 terminal::line(format!(
-                    "policy {} ({}) keeps {} on {} devices{}",
+                    "policy {} ({}) keeps {} on {} device{}{}",
                     made.name,
                     made.id,
                     made.keeps,
                     made.devices.unwrap_or_default(),
+                    if made.devices == Some(1) { "" } else { "s" },
                     if made.no_inline { ", also of small objects" } else { "" }
                 ));
                 if let Some(note) = &made.note {
