@@ -25,6 +25,7 @@ pub mod lifecycle;
 pub mod lock;
 pub mod model;
 pub mod multipart;
+mod occupied;
 pub mod outbox;
 pub mod query;
 mod quota;
@@ -36,6 +37,7 @@ mod skip_ids;
 mod values;
 
 pub use fences::{FENCE_PREFIX, fence_removals};
+pub use occupied::occupied_buckets;
 pub use quota::Quota;
 pub use skip_ids::skip_lost_ids;
 

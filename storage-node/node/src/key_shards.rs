@@ -148,7 +148,8 @@ async fn open_added(context: &WorkContext, known: &ShardLayout) -> Result<(), St
         let (layout, _) = read.map_err(|e| e.to_string())?;
         shards.set_count(&layout).await.map_err(|e| e.to_string())?;
     }
-    shards.found(known).await.map_err(|e| e.to_string())
+    let nodes = context.client.book().nodes();
+    shards.found(known, &nodes).await.map_err(|e| e.to_string())
 }
 
 async fn finish(context: &WorkContext) -> Result<(), String> {

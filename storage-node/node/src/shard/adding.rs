@@ -93,7 +93,7 @@ impl Shards {
     }
 
     /// Initializes the new shards whose founder this node's store is.
-    pub(crate) async fn found(&self, layout: &ShardLayout) -> Result<(), ShardFault> {
+    pub(crate) async fn found(&self, layout: &ShardLayout, nodes: &[NodeId]) -> Result<(), ShardFault> {
         let Some((_turn, running)) = self.undisturbed()? else {
             return Ok(());
         };
@@ -105,6 +105,9 @@ impl Shards {
         for (shard, founders) in pending.filter(|(_, founders)| is_own(founders)) {
             let members: BTreeSet<NodeId> = founders.keys().copied().map(NodeId).collect();
             let group = running.groups.get(ShardId(*shard)).ok_or(ShardFault::NoSuchShard)?;
+            if !running.learn_lineage(nodes).await {
+                return Err(ShardFault::Unavailable("the system shard did not respond".into()));
+            }
             group.initialize(&members).await?;
         }
         Ok(())

@@ -36,7 +36,7 @@ use super::writer::{Durability, Writer};
 use crate::shard::{ReadSpaces, Space, StoreFailed, WriteSet};
 
 /// How many nodes are asked at once about one shard.
-const ASKED_AT_ONCE: usize = 8;
+pub(super) const ASKED_AT_ONCE: usize = 8;
 /// A member must apply all that is committed before it responds. With slow disks under load that takes several syncs.
 const PROOF_WITHIN: Duration = Duration::from_secs(8);
 
@@ -139,6 +139,7 @@ impl Shards {
         let told =
             futures::stream::iter(nodes.to_vec()).map(|node| running.node.tell_if_given_up(node, ShardId::SYSTEM));
         told.buffer_unordered(ASKED_AT_ONCE).count().await;
+        running.announce_lineage(nodes).await;
         let looks = running.groups.iter().map(|group| async move {
             if group.may_have_left()
                 && let Err(e) = group.went_on_without(me).await

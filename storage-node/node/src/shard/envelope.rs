@@ -1,8 +1,9 @@
 //! The wire format of Raft messages between nodes.
 //!
 //! ```text
-//! request  = version (1 byte, RAFT_FORMAT) | postcard(Header) | postcard(message)
-//! response = version (1 byte, RAFT_FORMAT) | postcard(AnswerHeader) | postcard(Result<response, RaftFault>)
+//! request  = version (1 byte, RAFT_FORMAT) | postcard(Header) | postcard(message) | lineage
+//! response = version (1 byte, RAFT_FORMAT) | postcard(AnswerHeader) | postcard(Result<response, RaftFault>) | lineage
+//! lineage  = 16 bytes, little-endian, or nothing (see `lineage`); releases before 0.4 ignore it
 //!
 //! kind          message          response
 //! RaftAppend    AppendMessage    AppendEntriesResponse
@@ -54,6 +55,9 @@ pub(crate) struct AnswerHeader {
     pub(crate) incarnation: u128,
     /// Its clock.
     pub(crate) clock_ms: u64,
+    /// Its lineage, which travels behind the answer.
+    #[serde(skip)]
+    pub(crate) lineage: Option<u128>,
 }
 
 /// Why a Raft message was not handled.
@@ -168,6 +172,14 @@ pub(crate) fn encode<H: Serialize, T: Serialize>(header: &H, message: &T) -> Byt
     Bytes::from(postcard::to_extend(message, bytes).expect(impossible))
 }
 
+/// The same, followed by the sender's lineage.
+pub(crate) fn encode_with<H: Serialize, T: Serialize>(header: &H, message: &T, lineage: Option<u128>) -> Bytes {
+    match lineage {
+        Some(id) => encode(header, &(message, id.to_le_bytes())),
+        None => encode(header, message),
+    }
+}
+
 /// Reads the header, and leaves the message.
 pub(crate) fn decode_header<H: DeserializeOwned>(body: &[u8]) -> Result<(H, &[u8]), BadBody> {
     match body.split_first() {
@@ -176,7 +188,8 @@ pub(crate) fn decode_header<H: DeserializeOwned>(body: &[u8]) -> Result<(H, &[u8
     }
 }
 
-/// Reads what follows a header.
-pub(crate) fn decode_message<T: DeserializeOwned>(rest: &[u8]) -> Result<T, BadBody> {
-    postcard::from_bytes(rest).map_err(|e| BadBody::Garbled(e.to_string()))
+/// Reads what follows a header: the message and its lineage.
+pub(crate) fn decode_message<T: DeserializeOwned>(rest: &[u8]) -> Result<(T, Option<u128>), BadBody> {
+    let (message, tail) = postcard::take_from_bytes(rest).map_err(|e| BadBody::Garbled(e.to_string()))?;
+    Ok((message, tail.first_chunk().copied().map(u128::from_le_bytes)))
 }

@@ -45,6 +45,9 @@ impl ShardGroup {
             return Ok(());
         }
         let members: BTreeMap<u64, EmptyNode> = members.iter().map(|node| (node.0, EmptyNode::default())).collect();
+        let lineage = &self.node.lineage;
+        let joined = lineage.join(lineage.id(), true).await;
+        joined.map_err(|failure| ShardFault::Fatal(failure.to_string()))?;
         let noted = self.has_founded();
         if !noted {
             // Before the shard exists, so that there is no moment at which a restart forgets it.

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clock::{milliseconds, threads};
-use ids::{NodeId, ShardId};
+use ids::{BucketId, NodeId, ShardId};
 use metadata::command::Envelope;
 use metadata::query::{Answer, Found, Query, answer};
 use metadata::reply::Reply;
@@ -94,6 +94,9 @@ impl ShardGroup {
             founding,
             time_ms,
         } = open_store(&node, shard, feed).await?;
+        if log.last().is_some() || state.applied().last.is_some() {
+            node.lineage.fix();
+        }
         let contacts = Arc::new(Contacts::default());
         let network = ShardNetwork::new(&node, &state, &contacts, &log);
         tokio::spawn(clean_up(Arc::clone(&state), log.clone(), node.pools.bulk.clone()));
@@ -211,6 +214,26 @@ impl ShardGroup {
         answered
             .map_err(fault_of_pool)?
             .map_err(|e| ShardFault::Fatal(e.to_string()))
+    }
+
+    /// The next buckets that have objects here. Linearizable, and no query, so that it needs no upgraded peer.
+    pub(crate) async fn occupied_buckets(
+        &self,
+        after: Option<BucketId>,
+        limit: usize,
+    ) -> Result<Vec<BucketId>, String> {
+        self.catch_up().await.map_err(|e| e.to_string())?;
+        let (store, shard) = (Arc::clone(&self.node.store), self.shard);
+        let listed = self.node.pools.reads.run(move || {
+            let mut found = Err("the store returned no read view".to_owned());
+            store.with_view(ReadPurpose::Bulk, &mut |view| {
+                let rows = ShardRows::live(view, shard).map_err(|e| e.to_string());
+                found =
+                    rows.and_then(|rows| metadata::occupied_buckets(&rows, after, limit).map_err(|e| e.to_string()));
+            });
+            found
+        });
+        listed.await.map_err(|fault| fault_of_pool(fault).to_string())?
     }
 
     /// Answers a lookup of cached rows on this thread, which avoids two thread wake-ups. Only one runs at a time, so a store whose

@@ -8,6 +8,7 @@
 //!          0x04       node u64                                          -> incarnations of its abandoned stores (see `peers`)
 //!          0x05                                                         -> version 1 | postcard(KeyShards), unless that is the configured number
 //!          0x06                                                         -> version 1: a restore built this store
+//!          0x07                                                         -> version 1 | postcard(u128): see `lineage`
 //!          0x10       shard u64                                         -> version 1 | postcard(Generations)
 //!          0x11       shard u64                                         -> version 1 | postcard(Vote)
 //!          0x12       shard u64                                         -> version 1 | postcard(LogId): last purged
@@ -82,6 +83,11 @@ pub(crate) fn key_shards() -> Vec<u8> {
 /// Whether a restore built the store.
 pub(crate) fn restored() -> Vec<u8> {
     vec![0x06]
+}
+
+/// The restore that the store descends from.
+pub(crate) fn lineage() -> Vec<u8> {
+    vec![0x07]
 }
 
 /// A shard's live and dead generations.

@@ -83,6 +83,7 @@ mod late_store;
 mod layout;
 mod leadership;
 mod limits;
+mod lineage;
 mod load;
 mod log;
 mod machine;

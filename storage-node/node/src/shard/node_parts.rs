@@ -14,6 +14,7 @@ use wire::{CallKind, Channel, SharedCaller, WireError};
 use super::adding::KeyShards;
 use super::departure::Departures;
 use super::envelope::{self, AnswerHeader, Header, RaftFault, UpkeepAnswer, UpkeepMessage};
+use super::lineage::Lineage;
 use super::options::ShardOptions;
 use super::peers::Peers;
 use super::pool::Pool;
@@ -39,6 +40,7 @@ pub(crate) struct Node {
     pub(crate) writer: Writer,
     pub(crate) pools: Pools,
     pub(crate) peers: Peers,
+    pub(crate) lineage: Lineage,
     pub(crate) peer_syncs: PeerSyncTimes,
     pub(crate) refusals: Refusals,
     pub(crate) departures: Departures,
@@ -139,6 +141,10 @@ impl Node {
         if !known.map_err(|e| RaftFault::Stopped(e.to_string()))? {
             return Err(RaftFault::ReceiverReplaced.into());
         }
+        // Other refusals may be from another cluster.
+        if matches!(outcome, Ok(_) | Err(RaftFault::Stopped(_))) {
+            self.check_lineage(target, header.lineage, false).await?;
+        }
         self.peers
             .note_clock(target, header.clock_ms, sent_ms, self.clock.now_ms());
         Ok(outcome?)
@@ -165,14 +171,14 @@ impl Node {
         if kind != CallKind::RaftUpkeep && self.departures.of(shard).is_some() {
             return Err(PeerFault::LeftBehind);
         }
-        let body = envelope::encode(&header, message);
+        let body = envelope::encode_with(&header, message, self.lineage.id());
         let called = self.caller.call(target, Channel::Raft, kind, body, deadline).await;
         let answer = called.inspect_err(|why| self.peers.note_silence(target, why))?;
         self.peers.note_answer(target);
         let malformed = |e: wire::calls::BadBody| RaftFault::Malformed(e.to_string());
         let (header, rest) = envelope::decode_header::<AnswerHeader>(&answer).map_err(malformed)?;
-        let outcome = envelope::decode_message(rest).map_err(malformed)?;
-        Ok((header, outcome))
+        let (outcome, lineage) = envelope::decode_message(rest).map_err(malformed)?;
+        Ok((AnswerHeader { lineage, ..header }, outcome))
     }
 
     /// A peer knows this node with another store. One that was put in its place on purpose has yet to be made known to
@@ -287,6 +293,7 @@ impl Node {
         AnswerHeader {
             incarnation: self.identity.incarnation,
             clock_ms: self.clock.now_ms(),
+            lineage: self.lineage.id(),
         }
     }
 }

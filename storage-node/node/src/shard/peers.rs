@@ -51,7 +51,7 @@ const CLOCK_MEASURE_AGE_MAX: Duration = Duration::from_secs(10);
 pub(crate) struct Peers {
     writer: Writer,
     /// A restore built this store.
-    is_restored: bool,
+    pub(super) is_restored: bool,
     incarnations: Mutex<BTreeMap<NodeId, u128>>,
     /// The stores of each node that were given up, oldest first.
     given_up: Mutex<BTreeMap<NodeId, Vec<u128>>>,

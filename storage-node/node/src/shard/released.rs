@@ -59,7 +59,7 @@ where
 {
     let decode = |body: &[u8]| {
         let (header, rest) = envelope::decode_header(body)?;
-        Ok::<_, BadBody>((header, envelope::decode_message(rest)?))
+        Ok::<_, BadBody>((header, envelope::decode_message(rest)?.0))
     };
     Message::new::<(H, T), _>(name, |(header, message)| envelope::encode(header, message), decode)
 }

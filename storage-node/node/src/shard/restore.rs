@@ -8,7 +8,7 @@
 //!
 //! The other nodes' former stores are abandoned, as in a recovery. Otherwise a store that reappeared intact would resume from its
 //! old state and discard what was written since. The store of a node that the restore does not know is abandoned when it shows that
-//! it knows this node by an earlier store (`node_parts`).
+//! it knows this node by an earlier store (`node_parts`), or else when it meets any store that descends from this one (`lineage`).
 //!
 //! The store is built next to its final location, and moved there when it is complete and synced. An interrupted restore leaves
 //! nothing behind and can be repeated.
@@ -26,12 +26,14 @@ use clock::Rng;
 use devices::RealDisk;
 use ids::{ClusterId, NodeId, ShardId};
 use metadata::command::{Command, RecordCondition};
+use metadata::keys::Release;
 
 use super::adding::{KeyShards, layout_in};
 use super::backup_file::damaged;
 use super::backup_reader::{BackupReader, BackupSource};
 use super::continuous::{ContinuousBackup, date};
 use super::earlier_state::EarlierState;
+use super::lineage::Lineage;
 use super::options::ShardOptions;
 use super::peers::lost;
 use super::rocks::RocksStore;
@@ -206,6 +208,10 @@ impl Restoring<'_> {
         }
         let layout = layout.ok_or_else(|| damaged("its number of shards cannot be read"))?;
         self.note_key_shards(&layout, &shards).await?;
+        if identity_row::oldest_reader(self.store.as_ref()).map_err(io::Error::other)? >= Release::V0_4 {
+            let written = self.writer.write(Lineage::row(self.rng.u128()), Durability::Synced);
+            written.await.map_err(io::Error::other)?;
+        }
         Ok(Restored {
             cluster: self.options.cluster,
             taken_ms,

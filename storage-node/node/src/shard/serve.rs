@@ -10,7 +10,7 @@ use wire::calls::{
 };
 use wire::{CallKind, Peer, Service};
 
-use super::envelope::{self, AnswerHeader, Header, RaftFault};
+use super::envelope::{self, AnswerHeader, Header, RaftFault, UpkeepMessage};
 use super::shards::{Running, Shards};
 
 /// Answers all kinds of calls but [`CallKind::NodeStatus`] and [`CallKind::Admin`], which are unknown here.
@@ -66,6 +66,7 @@ impl Shards {
                 let header = AnswerHeader {
                     incarnation: 0,
                     clock_ms: 0,
+                    lineage: None,
                 };
                 envelope::encode(&header, &Err::<(), _>(RaftFault::Quarantined))
             }
@@ -86,31 +87,54 @@ impl Running {
             return self.answer(&Err::<(), _>(RaftFault::NoSuchShard));
         };
         match kind {
-            CallKind::RaftAppend => match message(rest) {
+            CallKind::RaftAppend => match self.checked(&header, rest, true).await {
                 Ok(message) => self.answer(&group.on_append(message).await),
                 Err(fault) => self.answer(&Err::<(), _>(fault)),
             },
-            CallKind::RaftVote => match message(rest) {
+            CallKind::RaftVote => match self.checked(&header, rest, false).await {
                 Ok(message) => self.answer(&group.on_vote(message).await),
                 Err(fault) => self.answer(&Err::<(), _>(fault)),
             },
-            CallKind::RaftUpkeep => match message(rest) {
+            CallKind::RaftUpkeep => match self.checked_upkeep(&header, rest).await {
                 Ok(message) => self.answer(&group.on_upkeep(header.from, message).await),
                 Err(fault) => self.answer(&Err::<(), _>(fault)),
             },
-            _ => match message(rest) {
+            _ => match self.checked(&header, rest, true).await {
                 Ok(message) => self.answer(&group.on_snapshot(message).await),
                 Err(fault) => self.answer(&Err::<(), _>(fault)),
             },
         }
     }
 
+    /// Reads a message, unless it is of another lineage.
+    async fn checked<T: DeserializeOwned>(
+        &self,
+        header: &Header,
+        rest: &[u8],
+        brings_entries: bool,
+    ) -> Result<T, RaftFault> {
+        let (message, lineage) = message(rest)?;
+        self.node.check_lineage(header.from, lineage, brings_entries).await?;
+        Ok(message)
+    }
+
+    /// Any store may ask questions, because an empty one learns the lineage only from the response.
+    async fn checked_upkeep(&self, header: &Header, rest: &[u8]) -> Result<UpkeepMessage, RaftFault> {
+        let (message, lineage) = message::<UpkeepMessage>(rest)?;
+        let checked = self.node.check_lineage(header.from, lineage, false).await;
+        if matches!(message, UpkeepMessage::GiveUp { .. } | UpkeepMessage::SendRows) {
+            checked?;
+        }
+        Ok(message)
+    }
+
     fn answer<T: Serialize>(&self, outcome: &Result<T, RaftFault>) -> Bytes {
-        envelope::encode(&self.node.answer_header(), outcome)
+        let header = self.node.answer_header();
+        envelope::encode_with(&header, outcome, header.lineage)
     }
 }
 
-fn message<T: DeserializeOwned>(rest: &[u8]) -> Result<T, RaftFault> {
+fn message<T: DeserializeOwned>(rest: &[u8]) -> Result<(T, Option<u128>), RaftFault> {
     envelope::decode_message(rest).map_err(|e| RaftFault::Malformed(e.to_string()))
 }
 

@@ -30,6 +30,7 @@ use super::departure::Departures;
 use super::feed::SystemFeed;
 use super::group::ShardGroup;
 use super::groups::Groups;
+use super::lineage::Lineage;
 use super::opening::{self, OpenError, Opened, open};
 use super::options::{Damage, ShardOptions};
 use super::peers::Peers;
@@ -203,6 +204,7 @@ impl Shards {
             is_past_bootstrap: identity_row::oldest_reader(store.as_ref())? >= Release::V0_4,
             identity,
             peers: Peers::load(&store, writer.clone())?,
+            lineage: Lineage::load(store.as_ref(), writer.clone())?,
             departures: Departures::load(store.as_ref(), writer.clone(), key_shards.count)?,
             newcomer: watch::Sender::new(renewal::newcomer(store.as_ref())?),
             peer_syncs: PeerSyncTimes::default(),

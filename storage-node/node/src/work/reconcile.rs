@@ -9,7 +9,7 @@ use futures::{StreamExt, TryStreamExt};
 use ids::{BucketId, ShardId, WriteId};
 use metadata::command::{Command, Condition};
 use metadata::lock::LockChange;
-use metadata::model::{Key, Totals, VersionSelector};
+use metadata::model::{Key, VersionSelector};
 use metadata::query::{Found, ListUploads, ListVersions, Query};
 use metadata::reply::{Refusal, Reply};
 
@@ -19,8 +19,6 @@ use super::{SHARD_DEADLINE, WorkContext};
 const PAGE: usize = 1000;
 /// Deletions that are in flight at once.
 const DELETIONS_AT_ONCE: usize = 64;
-/// How often a count must fall short, because clients may delete and write during it.
-const COUNTS: usize = 3;
 
 /// Makes the shard's apply version and fences agree with the system shard.
 pub(super) async fn versions(context: &WorkContext, shard: ShardId) -> Result<(), String> {
@@ -81,47 +79,39 @@ pub(super) async fn deleted_buckets(
     Ok(is_lost)
 }
 
-/// Whether the shard has more objects than the buckets that a rolled back system shard knows. This finds the lost buckets
-/// without streams, which no query lists. Writes during the count can hide as many objects as they add.
+/// Whether the shard has objects of a bucket that a rolled back system shard does not know, even one without streams.
 pub(super) async fn has_nameless_objects(context: &WorkContext, shard: ShardId) -> Result<bool, String> {
     if mark(context, ShardId::SYSTEM).await?.is_none() {
         return Ok(false);
     }
-    for _ in 0..COUNTS {
-        let before = version_count(context.summary(shard).await?.totals);
-        let named = named_versions(context, shard).await?;
-        let after = version_count(context.summary(shard).await?.totals);
-        if named >= before.min(after) {
-            return Ok(false);
-        }
-    }
-    Ok(true)
-}
-
-fn version_count(totals: Totals) -> u64 {
-    totals.objects + totals.noncurrent
-}
-
-async fn named_versions(context: &WorkContext, shard: ShardId) -> Result<u64, String> {
-    let (mut count, mut after, mut has_more) = (0, None, true);
+    let (mut after, mut has_more) = (None, true);
     while has_more {
-        let query = Query::AllBuckets { after, limit: PAGE };
-        let Found::Buckets { buckets, more } = context.ask(ShardId::SYSTEM, query).await? else {
-            return Err("unexpected response type from the system shard".to_owned());
-        };
-        after = buckets.last().map(|bucket| bucket.id);
-        has_more = more && after.is_some();
-        let buckets: Vec<BucketId> = buckets
-            .iter()
-            .filter(|bucket| bucket.shard == shard)
-            .map(|bucket| bucket.id)
-            .collect();
+        let group = context.shards.group(shard).map_err(|e| e.to_string())?;
+        let occupied = group.occupied_buckets(after, PAGE).await?;
+        // A recovery waits until the replica is released.
+        drop(group);
+        (after, has_more) = (occupied.last().copied(), occupied.len() == PAGE);
+        let mut buckets = Vec::new();
+        for id in occupied {
+            if is_unknown(context, id).await? {
+                buckets.push(id);
+            }
+        }
+        // A bucket that a client has deleted since the listing is empty by now.
         let Found::Totals(totals) = context.ask(shard, Query::Totals { buckets }).await? else {
             return Err(format!("unexpected response type from shard {shard}"));
         };
-        count += totals.into_iter().map(version_count).sum::<u64>();
+        if totals.iter().any(|totals| totals.objects + totals.noncurrent > 0) {
+            return Ok(true);
+        }
     }
-    Ok(count)
+    Ok(false)
+}
+
+/// Asks the system shard itself, because this process's copy may be from before the recovery.
+async fn is_unknown(context: &WorkContext, id: BucketId) -> Result<bool, String> {
+    let found = context.ask(ShardId::SYSTEM, Query::BucketById { id }).await?;
+    Ok(matches!(found, Found::Bucket(None)))
 }
 
 /// Whether a bucket without a name, which was written to at `written_ms`, is known to be deleted. Otherwise the system shard

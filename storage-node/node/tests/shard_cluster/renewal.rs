@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use clock::SeededRng;
 use ids::{ClusterId, NodeId};
+use metadata::command::Command;
 use node::shard::{Newcomer, NoPlan, ShardOptions, Shards, restore};
 use wire::calls::{ReadFrom, ShardFault};
 use wire::status::ShardStatus;
@@ -289,6 +290,45 @@ async fn dur_5_a_node_that_joined_after_the_backup_does_not_overrule_the_restore
     cluster.until("one of the stores is quarantined", yielded).await;
     assert_eq!(restored.status().quarantine, None);
     rejoin(&cluster, &outdated, joined).await;
+    assert_eq!(cluster.get("key").await.as_deref(), Some("after the restore"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dur_5_a_store_that_has_met_no_restored_node_does_not_overrule_the_restore() {
+    let mut cluster = Cluster::start(1, |_: &mut ShardOptions| {}).await;
+    let ([old, restored, heir], folder) = ([1, 2, 3].map(NodeId), tempfile::tempdir().unwrap());
+    let version = metadata::RELEASE_0_4_SINCE;
+    cluster
+        .propose(SYSTEM, Command::RaiseApplyVersion { version })
+        .await
+        .unwrap();
+    let backup = cluster.node(old).backup(folder.path(), &[]).await.unwrap();
+    cluster.put("key", "after the backup").await;
+    cluster.stop(old).await;
+
+    cluster.open(restored).await;
+    destroy(&mut cluster, restored).await;
+    std::fs::remove_file(cluster.dir(restored).join("synced")).unwrap();
+    let mut options = ShardOptions::new(ClusterId(7), restored, cluster.dir(restored));
+    options.key_shards = 0;
+    let mut file = std::fs::File::open(&backup.file).unwrap();
+    restore(&options, &[], &mut file, &SeededRng::new(9)).unwrap();
+    let leader = cluster.open(restored).await;
+    cluster.put("key", "after the restore").await;
+    cluster.open(heir).await;
+    leader.admit(heir).await.unwrap();
+    cluster.stop(heir).await;
+    cluster.open(heir).await;
+
+    let outdated = cluster.open(old).await;
+    cluster
+        .until_async("the old store is quarantined", || async {
+            let _ = outdated.add_learner(SYSTEM, heir).await;
+            outdated.status().quarantine
+        })
+        .await;
+    cluster.stop(old).await;
+    assert_eq!(cluster.node(heir).status().quarantine, None);
     assert_eq!(cluster.get("key").await.as_deref(), Some("after the restore"));
 }
 
