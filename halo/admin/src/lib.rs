@@ -24,3 +24,9 @@ pub mod ring_live;
 mod shared_cache;
 pub mod traffic;
 pub mod waiting;
+
+/// The entry points of `tests/fuzz`.
+pub mod fuzzing {
+    pub use crate::api::import_users::fuzzing::{minio_export, minio_zip};
+    pub use crate::audit_search::files::fuzz as audit_file;
+}

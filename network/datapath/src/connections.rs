@@ -169,3 +169,17 @@ fn message(
     ]
     .concat()
 }
+
+/// For the fuzzer: how many TCP and UDP connections the lines have, as conntrack's entries or as another host's JSON.
+pub(crate) fn fuzz(listed: &str) -> [usize; 2] {
+    let mut counts = [0; 2];
+    for connection in listed
+        .lines()
+        .filter_map(|line| parse(line).or_else(|| serde_json::from_str(line).ok()))
+    {
+        let bytes = message(&connection);
+        assert!(bytes.starts_with(&(bytes.len() as u32).to_ne_bytes()) && bytes.len().is_multiple_of(4));
+        counts[usize::from(!connection.is_tcp)] += 1;
+    }
+    counts
+}

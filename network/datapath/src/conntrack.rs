@@ -34,7 +34,7 @@ pub(crate) fn delete_stale(place: Namespace, pairs: &Pairs, gateway: Option<Ipv4
 }
 
 /// If the entry is stale, the options that select all entries with the same translation.
-fn stale(entry: &str, pairs: &Pairs, gateway: Option<Ipv4Addr>) -> Option<String> {
+pub(crate) fn stale(entry: &str, pairs: &Pairs, gateway: Option<Ipv4Addr>) -> Option<String> {
     let addresses = entry.split(' ').filter_map(|word| word.split_once('=')?.1.parse().ok());
     let [source, destination, reply_source, reply_destination] = addresses.collect::<Vec<Ipv4Addr>>()[..] else {
         return None;

@@ -24,6 +24,7 @@ mod dnsmasq;
 mod files;
 mod filter;
 mod forwarding;
+mod fuzzing;
 mod groups;
 mod host;
 mod host_lease;
@@ -61,6 +62,7 @@ use uuid::Uuid;
 
 use converge::State;
 pub use dhcp::RESOLVER_PORT;
+pub use fuzzing::fuzz as fuzz_output;
 pub use host_lease::Timers;
 pub use names::{gateway_bridge, tap};
 use namespace::Namespace;

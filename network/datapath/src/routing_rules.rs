@@ -114,7 +114,7 @@ impl Rule {
         words.eq(["from", "all", "lookup", "254"])
     }
 
-    fn effect(&self) -> Effect {
+    fn effect(&self, cannot_forward: fn(&str) -> bool) -> Effect {
         let value = |key| word_after(&self.words, key);
         let is_for_own_packets = value("iif") == Some("lo") || value("oif").is_some();
         if is_for_own_packets && value("not").is_none() {
@@ -171,15 +171,33 @@ struct Present {
 impl Present {
     fn list() -> Result<Self> {
         let listed = Host.run("ip", &["-4", "-Numeric", "rule", "show"], "")?;
+        Ok(Self::parse(&listed, cannot_forward))
+    }
+
+    fn parse(listed: &str, cannot_forward: fn(&str) -> bool) -> Self {
         let rules = listed.lines().filter_map(Rule::parse);
         let (own, mut others): (Vec<Rule>, Vec<Rule>) =
             rules.partition(|rule| word_after(&rule.words, "proto") == Some(PROTOCOL));
         if let Some(main) = others.iter().position(Rule::is_main) {
             others.truncate(main + 1);
         }
-        let others = others.iter().map(|rule| (rule.priority, rule.effect())).collect();
-        Ok(Self { own, others })
+        let others = others
+            .iter()
+            .map(|rule| (rule.priority, rule.effect(cannot_forward)))
+            .collect();
+        Self { own, others }
     }
+}
+
+/// For the fuzzer: how many rules are ours, and how many would replace them.
+pub(crate) fn fuzz(listed: &str) -> [usize; 2] {
+    let Present { own, others } = Present::parse(listed, |table| table == "100");
+    let rules = place("iif eth0 blackhole\n", &others).unwrap_or_default();
+    let forwarding = others.iter().find(|(_, effect)| matches!(effect, Effect::Forwards));
+    if let (Some(first), Some((priority, _))) = (rules.last(), forwarding) {
+        assert!(first.priority < *priority, "ours precede the first rule that forwards");
+    }
+    [own.len(), rules.len()]
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ struct Holder {
     probed: Instant,
 }
 
-fn neighbour(table: &str, address: Ipv4Addr) -> Option<Mac> {
+pub(crate) fn neighbour(table: &str, address: Ipv4Addr) -> Option<Mac> {
     table
         .lines()
         .find_map(|line| match line.split_whitespace().collect::<Vec<_>>()[..] {

@@ -104,6 +104,7 @@ pub mod fuzzing {
     pub use super::guard::fuzz as guard;
     pub use super::notification::fuzz as notification;
     pub use super::range::fuzz as range;
+    pub use super::replica::fuzz as replica;
     pub use super::replication::fuzz as replication;
     pub use super::tagging::fuzz as tagging_header;
     pub use super::xml_request::fuzz as xml;

@@ -83,7 +83,7 @@ impl Request {
     }
 
     /// Nothing may be stored that a client could not have stored, or that a policy denies to the sender.
-    fn check(&self, caller: &Caller) -> S3Result<()> {
+    fn check(&self, require: impl Fn(S3Action, &access::Details) -> S3Result<()>) -> S3Result<()> {
         let (version, details) = match self {
             Self::Object { object, .. } | Self::Begin { object } | Self::Complete { object, .. } => {
                 if let Some(EncryptionMethod::Kms { key_id, context }) = object.encryption.clone() {
@@ -117,7 +117,7 @@ impl Request {
             ),
         ] {
             if is_needed {
-                caller.require_undenied(action, &asked)?;
+                require(action, &asked)?;
             }
         }
         let is_valid = details.user.len() <= USER_ENTRIES_MAX
@@ -199,8 +199,10 @@ pub(crate) async fn receive(
     request: S3Request<dto::PutObjectInput>,
 ) -> S3Result<S3Response<dto::PutObjectOutput>> {
     let header = authorize(caller, &request.headers)?;
-    let (step, data) = read(caller, header, upload::body(request.input.body, caller.ticket.clone())).await?;
-    step.check(caller)?;
+    let body = upload::body(request.input.body, caller.ticket.clone());
+    caller.ticket.hold(json_length(header)?).map_err(from_store)?;
+    let (step, data) = read(header, body).await?;
+    step.check(|action, asked| caller.require_undenied(action, asked))?;
     let mut cx = caller.cx.clone();
     cx.bypass_governance = caller
         .require_undenied(S3Action::BypassGovernanceRetention, &Default::default())
@@ -222,12 +224,15 @@ pub(crate) async fn receive(
     }
 }
 
-async fn read(caller: &Caller, header: &str, mut body: Body) -> S3Result<(Request, Body)> {
-    let length = header.split(';').nth(1).and_then(|length| length.parse().ok());
-    let length: usize = length
+fn json_length(header: &str) -> S3Result<usize> {
+    let length = header.split(';').nth(1).and_then(|length| length.parse::<usize>().ok());
+    length
         .filter(|length| *length <= REQUEST_BYTES_MAX)
-        .ok_or_else(malformed)?;
-    caller.ticket.hold(length).map_err(from_store)?;
+        .ok_or_else(malformed)
+}
+
+async fn read(header: &str, mut body: Body) -> S3Result<(Request, Body)> {
+    let length = json_length(header)?;
     let (mut json, mut rest) = (BytesMut::new(), Bytes::new());
     while json.len() < length {
         rest = body
@@ -279,5 +284,36 @@ async fn execute(writer: ForeignWriter<'_>, step: Request, data: Body) -> Result
         // It has arrived before, and may have changed since.
         Err(StoreError::PreconditionFailed) => writer.update(&version, &details).await.map(json),
         written => written.map(json),
+    }
+}
+
+/// For the fuzzer: a line of JSON, which gets its header here, and the data. The data is also tried as the header.
+pub async fn fuzz(bytes: &[u8]) -> String {
+    fn in_pieces(bytes: &[u8]) -> Body {
+        let pieces: Vec<Bytes> = bytes.chunks(61).map(Bytes::copy_from_slice).collect();
+        Box::pin(stream::iter(pieces).map(Ok::<Bytes, store::BodyError>))
+    }
+    let (json, data) = bytes.split_at(bytes.iter().position(|byte| *byte == b'\n').unwrap_or(bytes.len()));
+    let other = read(String::from_utf8_lossy(data).trim(), in_pieces(bytes)).await;
+    let other = other.err().map(|cause| cause.code().as_str().to_owned());
+    let Ok((step, rest)) = read(&header_for(json), in_pieces(bytes)).await else {
+        return "refused".to_owned();
+    };
+    let rest: Vec<Bytes> = rest.map(Result::unwrap_or_default).collect().await;
+    assert_eq!(rest.concat(), data, "the data follows the description unchanged");
+    let (header, written) = step.encode();
+    let (again, _) = read(&header, in_pieces(&written))
+        .await
+        .expect("what is written is read");
+    assert_eq!(again.encode().1, written);
+    let is_denied = step.check(|_, _| Err(malformed())).is_err();
+    assert!(
+        is_denied || matches!(step, Request::Part { .. }),
+        "a Deny binds every change of a version"
+    );
+    let kind = std::mem::discriminant(&step);
+    match step.check(|_, _| Ok(())) {
+        Ok(()) => format!("{kind:?} {other:?}"),
+        Err(cause) => format!("refused {kind:?} {}", cause.code().as_str()),
     }
 }

@@ -15,12 +15,14 @@
 
 mod backups;
 mod campaign;
+mod hosts;
 mod images;
 mod mutator;
 mod other_stores;
 mod policies;
 mod services;
 mod targets;
+mod transfers;
 mod volumes;
 
 use std::path::PathBuf;
@@ -60,4 +62,22 @@ pub fn regressions(target: &Target) -> Vec<Vec<u8>> {
     let folder = home().join("regressions").join(target.name);
     let files = std::fs::read_dir(folder).into_iter().flatten().flatten();
     files.filter_map(|file| std::fs::read(file.path()).ok()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    /// A seed that a changed format outdates would leave its target at the first check.
+    #[test]
+    fn seeds_of_transfers_and_hosts_are_accepted() {
+        for target in crate::transfers::TARGETS.into_iter().chain(crate::hosts::TARGETS) {
+            for (number, seed) in (target.seeds)().iter().enumerate() {
+                let outcome = (target.run)(seed);
+                assert!(
+                    !outcome.starts_with("refused"),
+                    "{}, seed {number}: {outcome}",
+                    target.name
+                );
+            }
+        }
+    }
 }

@@ -26,6 +26,8 @@ pub fn targets() -> Vec<Target> {
     all.extend([crate::volumes::TARGET, crate::backups::TARGET]);
     all.extend(crate::other_stores::TARGETS);
     all.extend(crate::services::TARGETS);
+    all.extend(crate::transfers::TARGETS);
+    all.extend(crate::hosts::TARGETS);
     all
 }
 

@@ -28,6 +28,7 @@ pub use self::job::{Import, ImportProblem, ImportState, PassKind, PassProgress};
 use self::job::{JOBS_MAX, Job, job_name};
 pub use self::listing::fuzz as fuzz_listing;
 pub use self::plan::ImportPlan;
+pub use self::settings::fuzz as fuzz_lifecycle;
 use self::source::Source;
 use crate::{Error, Transfer};
 

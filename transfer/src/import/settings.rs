@@ -4,9 +4,9 @@ use access_policy::{Policy, PolicyKind, PublicAccessBlock, S3_ARN_HEAD};
 use bytes::Bytes;
 use proxy::rules::access::{AccessRecords, AccessSettings};
 use proxy::s3::foreign;
-use store::lifecycle_rules::Rules;
+use store::lifecycle_rules::{Action, Rules};
 use store::object_lock::BucketLock;
-use store::{BucketEncryption, StorageClass, Versioning};
+use store::{BucketEncryption, ClassSetting, Classes, PolicyId, RequestId, StorageClass, Versioning};
 
 use super::job::{ImportProblem, hash};
 use super::pass::Pass;
@@ -14,6 +14,8 @@ use super::source::Source;
 use crate::xml::Element;
 use crate::{Error, Transfer};
 
+/// The longest valid id of a lifecycle rule. Each of a rule's notes repeats it.
+const NOTED_ID_CHARS_MAX: usize = 255;
 const BLOCK: &str = "publicAccessBlock";
 /// By their S3 parameters. The last three name addresses or domains of the old site, so they are only reported.
 pub(super) const NAMES: [&str; 10] = [
@@ -87,7 +89,11 @@ impl Transfer {
                 Setting::Encryption(setting)
             }
             ("lifecycle", None) => Setting::Lifecycle(None),
-            ("lifecycle", Some(xml)) => Setting::Lifecycle(self.lifecycle(Element::parse(xml)?, notes).await?),
+            ("lifecycle", Some(xml)) => {
+                let root = Element::parse(xml)?;
+                let classes = self.store.classes(&self.context("")).await?;
+                Setting::Lifecycle(lifecycle(root, &classes, || self.context("").request, notes))
+            }
             (BLOCK, Some(xml)) => Setting::Block(Element::parse(xml)?),
             ("policy", None) => Setting::Policy(None),
             ("policy", Some(json)) => {
@@ -114,31 +120,34 @@ impl Transfer {
             }
         })
     }
+}
 
-    /// Leaving a rule or a transition out deletes nothing that the source would keep.
-    async fn lifecycle(&self, root: Element, notes: &mut Vec<String>) -> Result<Option<Rules>, Error> {
-        let (classes, mut all) = (self.store.classes(&self.context("")).await?, Rules::default());
-        for mut rule in root.children.into_iter().filter(|rule| rule.name == "Rule") {
-            let id = rule.text_of("ID").to_owned();
-            rule.children.retain(|action| {
-                let class = action.text_of("StorageClass");
-                let exists =
-                    class.is_empty() || StorageClass::named(class).is_some_and(|class| classes.contains_key(&class));
-                notes.extend((!exists).then(|| {
-                    format!(
-                        "the lifecycle rule {id:?} loses its transition to {class:?}, a class that this cluster lacks"
-                    )
-                }));
-                exists
-            });
-            let xml = Element::group("LifecycleConfiguration", [rule]).to_xml();
-            match foreign::lifecycle_rules(xml.as_bytes(), self.context("").request, &classes) {
-                Ok(rules) => all.rules.extend(rules),
-                Err(why) => notes.push(format!("the lifecycle rule {id:?} is left out: {why}")),
-            }
+/// Leaving a rule or a transition out deletes nothing that the source would keep.
+fn lifecycle(
+    root: Element,
+    classes: &Classes,
+    request: impl Fn() -> RequestId,
+    notes: &mut Vec<String>,
+) -> Option<Rules> {
+    let mut all = Rules::default();
+    for mut rule in root.children.into_iter().filter(|rule| rule.name == "Rule") {
+        let id: String = rule.text_of("ID").chars().take(NOTED_ID_CHARS_MAX).collect();
+        rule.children.retain(|action| {
+            let class = action.text_of("StorageClass");
+            let exists =
+                class.is_empty() || StorageClass::named(class).is_some_and(|class| classes.contains_key(&class));
+            notes.extend((!exists).then(|| {
+                format!("the lifecycle rule {id:?} loses its transition to {class:?}, a class that this cluster lacks")
+            }));
+            exists
+        });
+        let xml = Element::group("LifecycleConfiguration", [rule]).to_xml();
+        match foreign::lifecycle_rules(xml.as_bytes(), request(), classes) {
+            Ok(rules) => all.rules.extend(rules),
+            Err(why) => notes.push(format!("the lifecycle rule {id:?} is left out: {why}")),
         }
-        Ok(Some(all).filter(|all| !all.rules.is_empty()))
     }
+    Some(all).filter(|all| !all.rules.is_empty())
 }
 
 impl Pass {
@@ -300,4 +309,54 @@ fn fingerprint(document: &[u8]) -> u64 {
     }
     let json = serde_json::from_slice(document).map(|value| of_json(&value));
     json.unwrap_or_else(|_| Element::parse(document).map_or(hash(&document), |root| of_xml(&root)))
+}
+
+/// For the fuzzer: another store's lifecycle rules, for a cluster whose only other class is GLACIER.
+pub fn fuzz(bytes: &[u8]) -> String {
+    fingerprint(bytes);
+    let Ok(root) = Element::parse(bytes) else {
+        return "refused".to_owned();
+    };
+    let setting = ClassSetting {
+        policy: PolicyId(1),
+        transition_bytes_min: 0,
+    };
+    let classes = Classes::from([(StorageClass::Glacier, setting)]);
+    let (given, mut notes) = (root.all("Rule").count(), Vec::new());
+    let rules = lifecycle(root, &classes, RequestId::default, &mut notes)
+        .unwrap_or_default()
+        .rules;
+    assert!(rules.len() <= given, "no rule is invented");
+    assert!(rules.len() + notes.len() >= given, "no rule is left out without a note");
+    for action in rules.iter().flat_map(|rule| &rule.actions) {
+        if let Action::MoveAfter(_, class) | Action::MoveAt(_, class) | Action::MoveNoncurrent { class, .. } = action {
+            assert!(classes.contains_key(class), "a transition's class exists");
+        }
+    }
+    match rules.first() {
+        Some(rule) => format!(
+            "{:?} {} {} {}",
+            rule.form,
+            rule.filter.len(),
+            rule.actions.len(),
+            notes.len().min(3)
+        ),
+        None => format!("refused {}", notes.len().min(3)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notes_do_not_multiply_a_long_rule_id() {
+        let mut children = vec![Element::group("Transition", [Element::leaf("StorageClass", "TAPE")]); 100];
+        children.push(Element::leaf("ID", "x".repeat(100_000)));
+        let root = Element::group("LifecycleConfiguration", [Element::group("Rule", children)]);
+        let mut notes = Vec::new();
+        assert_eq!(lifecycle(root, &Classes::new(), RequestId::default, &mut notes), None);
+        assert_eq!(notes.len(), 101);
+        assert!(notes.concat().len() < 100_000);
+    }
 }

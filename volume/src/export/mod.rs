@@ -47,6 +47,7 @@ use lease::Lease;
 use standby::Standby;
 pub use statistics::{Requests, Statistics};
 use ticket::Ticket;
+pub use ticket::fuzz as fuzz_ticket;
 
 /// The default limit on the data of requests in progress.
 pub const MEMORY_BYTES: usize = 256 << 20;

@@ -7,6 +7,7 @@
 //! ```
 //! A ticket has no expiry time, because a relay must be able to reconnect while its agent is down.
 
+use identity::ticket::ImageTickets;
 use uuid::Uuid;
 
 use crate::records::Destination;
@@ -51,14 +52,47 @@ impl Volumes {
     }
 
     pub(super) fn verify_ticket(&self, volume: Uuid, text: &str) -> Option<Ticket> {
-        let (scope, signed) = text.split_once(':')?;
-        let (attachment, timeline) = scope.split_once('/').unwrap_or((scope, "0"));
         let tickets = self.identity.image_tickets().for_volumes();
-        Some(Ticket {
-            volume,
-            attachment: attachment.parse().ok()?,
-            host: tickets.check(signed, &format!("{volume}/{scope}"), self.ledger.now_ms())?,
-            timeline: timeline.parse().ok()?,
-        })
+        verify(&tickets, volume, text, self.ledger.now_ms())
     }
+}
+
+fn verify(tickets: &ImageTickets, volume: Uuid, text: &str, now_ms: u64) -> Option<Ticket> {
+    let (scope, signed) = text.split_once(':')?;
+    let (attachment, timeline) = scope.split_once('/').unwrap_or((scope, "0"));
+    Some(Ticket {
+        volume,
+        attachment: attachment.parse().ok()?,
+        host: tickets.check(signed, &format!("{volume}/{scope}"), now_ms)?,
+        timeline: timeline.parse().ok()?,
+    })
+}
+
+/// For the fuzzer: a scope and a host, which are signed here, and a forged scope or ticket, one a line.
+pub fn fuzz(bytes: &[u8]) -> String {
+    let given = String::from_utf8_lossy(bytes);
+    let mut lines = given.lines();
+    let [scope, host, forged] = [(); 3].map(|()| lines.next().unwrap_or_default());
+    let (tickets, volume) = (ImageTickets::new(&[1; 32]).for_volumes(), Uuid::from_u128(1));
+    let signed = tickets.make(host, &format!("{volume}/{scope}"), u64::MAX);
+    let real = format!("{scope}:{signed}");
+    for other in [
+        forged.to_owned(),
+        format!("{forged}:{signed}"),
+        format!("{real}{forged}"),
+    ] {
+        assert!(
+            other == real || verify(&tickets, volume, &other, 0).is_none(),
+            "a changed ticket opens nothing"
+        );
+    }
+    assert!(
+        verify(&tickets, Uuid::nil(), &real, 0).is_none(),
+        "it opens no other volume"
+    );
+    let Some(ticket) = verify(&tickets, volume, &real, 0) else {
+        return "refused".to_owned();
+    };
+    assert_eq!(ticket.host, host);
+    format!("{} {}", ticket.timeline.leading_zeros(), forged.contains(':'))
 }

@@ -339,6 +339,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "fuzz",
         &[
+            "datapath",
+            "halo-admin",
+            "halo-deploy",
+            "volume",
             "amqp",
             "node",
             "oidc",

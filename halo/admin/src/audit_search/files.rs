@@ -77,6 +77,35 @@ fn backwards(path: &Path, mut visit: impl FnMut(&[u8]) -> bool) -> io::Result<()
     Ok(())
 }
 
+/// For the fuzzer: a line with a filter, and a log. The search must agree with reading the log from its start.
+pub fn fuzz(bytes: &[u8]) -> String {
+    use std::os::fd::AsRawFd;
+
+    use rustix::fs::{MemfdFlags, memfd_create};
+
+    let (first, log) = bytes.split_at(bytes.iter().position(|byte| *byte == b'\n').unwrap_or(bytes.len()));
+    let Ok(Ok(filter)) = serde_json::from_slice::<Filter>(first).map(Filter::checked) else {
+        return "refused".to_owned();
+    };
+    let file = File::from(memfd_create("log", MemfdFlags::CLOEXEC).expect("Linux has files in memory"));
+    file.write_all_at(log, 0).expect("it is in memory");
+    let part = newest(Path::new(&format!("/proc/self/fd/{}", file.as_raw_fd())), &filter);
+    let lines = log
+        .split(|byte| *byte == b'\n')
+        .filter_map(|line| serde_json::from_slice::<Value>(line).ok());
+    let matching: BTreeMap<_, _> = lines
+        .filter(|line| filter.matches(line))
+        .map(|line| (position(&line), line))
+        .collect();
+    assert_eq!(part.gap, None);
+    assert!(part.lines.len() <= LINES_MAX);
+    assert!(
+        part.more || matching.values().rev().eq(&part.lines),
+        "every match is found, newest first"
+    );
+    format!("{} {}", part.lines.len(), part.more)
+}
+
 #[cfg(test)]
 mod tests {
     #[test]

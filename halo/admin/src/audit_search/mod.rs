@@ -6,7 +6,7 @@
 //! audit-result/1/ID/PROCESS   { "process", "lines", "more", "gap" }
 //! ```
 
-mod files;
+pub(crate) mod files;
 pub(crate) mod filter;
 
 use std::collections::BTreeSet;

@@ -13,7 +13,7 @@ mod firewall;
 mod machine;
 mod machines;
 
-pub use firewall::output;
+pub use firewall::{fuzz as fuzz_firewall, output};
 
 use std::path::{Path, PathBuf};
 

@@ -126,40 +126,7 @@ impl Haproxy {
         let table = table.or_else(|error| self.write("loaded", "").and(Err(error)))?;
         let totals: BTreeMap<Uuid, Statistics> =
             serde_json::from_str(&files::read(self.file("totals-1"))?).unwrap_or_default();
-        let mut report = Report::default();
-        for line in table.lines() {
-            // The columns used are pxname, svname, scur, stot, bin, bout, ereq and status.
-            let columns: Vec<_> = line.split(',').take(18).collect();
-            let Some(listener) = columns[0].parse().ok().filter(|_| columns.len() == 18) else {
-                continue;
-            };
-            if columns[1] == "FRONTEND" {
-                let [
-                    active_connections,
-                    total_connections,
-                    bytes_in,
-                    bytes_out,
-                    request_errors,
-                ] = [4, 7, 8, 9, 12].map(|at| columns[at].parse().unwrap_or(0));
-                let own = Statistics {
-                    active_connections,
-                    total_connections,
-                    bytes_in,
-                    bytes_out,
-                    request_errors,
-                };
-                report
-                    .statistics
-                    .insert(listener, own.plus(totals.get(&listener).copied().unwrap_or_default()));
-            } else if columns[17].starts_with("DOWN") {
-                report.down.extend(
-                    columns[1]
-                        .split_once('.')
-                        .and_then(|(member, _)| member.parse::<Uuid>().ok()),
-                );
-            }
-        }
-        Ok(report)
+        Ok(parse_report(&table, &totals))
     }
 
     fn request(&self, command: &str) -> io::Result<String> {
@@ -185,4 +152,54 @@ impl Haproxy {
             .for_each(|process| kill(process));
         files::remove(&self.folder)
     }
+}
+
+/// Reads the response to `show stat`.
+fn parse_report(table: &str, totals: &BTreeMap<Uuid, Statistics>) -> Report {
+    let mut report = Report::default();
+    for line in table.lines() {
+        // The columns used are pxname, svname, scur, stot, bin, bout, ereq and status.
+        let columns: Vec<_> = line.split(',').take(18).collect();
+        let Some(listener) = columns[0].parse().ok().filter(|_| columns.len() == 18) else {
+            continue;
+        };
+        if columns[1] == "FRONTEND" {
+            let [
+                active_connections,
+                total_connections,
+                bytes_in,
+                bytes_out,
+                request_errors,
+            ] = [4, 7, 8, 9, 12].map(|at| columns[at].parse().unwrap_or(0));
+            let own = Statistics {
+                active_connections,
+                total_connections,
+                bytes_in,
+                bytes_out,
+                request_errors,
+            };
+            report
+                .statistics
+                .insert(listener, own.plus(totals.get(&listener).copied().unwrap_or_default()));
+        } else if columns[17].starts_with("DOWN") {
+            report.down.extend(
+                columns[1]
+                    .split_once('.')
+                    .and_then(|(member, _)| member.parse::<Uuid>().ok()),
+            );
+        }
+    }
+    report
+}
+
+/// For the fuzzer: the statistics of two processes in a row.
+pub(crate) fn fuzz(table: &str) -> [usize; 2] {
+    let first = parse_report(table, &BTreeMap::new());
+    for (listener, sum) in parse_report(table, &first.statistics).statistics {
+        assert!(
+            sum.bytes_in >= first.statistics[&listener].bytes_in,
+            "totals never fall"
+        );
+    }
+    [first.statistics.len(), first.down.len()]
 }

@@ -6,7 +6,7 @@ mod haproxy;
 use compute_protocol::balancer::{Balancer, Report};
 use compute_protocol::plan::{Network, Port};
 
-pub(crate) use self::haproxy::Haproxy;
+pub(crate) use self::haproxy::{Haproxy, fuzz};
 use crate::namespace::Namespace;
 use crate::routes::Routes;
 use crate::steps::{Step, Steps};

@@ -21,7 +21,7 @@ use metadata::keys::{Release, oldest_reader};
 use serde::{Deserialize, Serialize};
 
 use super::snapshot::PartRow;
-use super::types::Applied;
+use super::types::{Applied, LogId};
 use super::{Space, layout};
 
 const MAGIC: &[u8; 8] = b"HALOMETA";
@@ -147,7 +147,19 @@ pub(crate) fn read_frame(from: &mut dyn Read) -> io::Result<Frame> {
     if sum != checksum(&body).to_le_bytes() {
         return Err(damaged("a frame's checksum is wrong"));
     }
-    postcard::from_bytes(&body).map_err(|_| damaged("a frame cannot be decoded"))
+    let frame: Frame = postcard::from_bytes(&body).map_err(|_| damaged("a frame cannot be decoded"))?;
+    if let Frame::Shard { applied, .. } = &frame {
+        applied.last.map_or(Ok(()), check_index)?;
+    }
+    Ok(frame)
+}
+
+/// A restore computes the next index.
+pub(super) fn check_index(id: LogId) -> io::Result<()> {
+    match id.index {
+        u64::MAX => Err(damaged("a log index is too large")),
+        _ => Ok(()),
+    }
 }
 
 pub(crate) fn damaged(what: &str) -> io::Error {

@@ -6,6 +6,7 @@
 //! The whole export is read before the first change. The same request completes an interrupted import.
 
 mod export;
+pub(crate) mod fuzzing;
 mod plan;
 mod write;
 

@@ -136,6 +136,32 @@ fn judge(subject: &'static str, firewalls: &[Firewall], needed: &[Opening], comp
     }
 }
 
+/// For the fuzzer: the output of `nft list ruleset` or `iptables-save`.
+pub fn fuzz(bytes: &[u8]) -> String {
+    let listed = String::from_utf8_lossy(bytes);
+    let mut firewalls = Firewall::of_nftables(&listed);
+    firewalls.push(Firewall::of_iptables("iptables", &listed, true));
+    let needed = [
+        Opening::Forwarding(OWN.into()),
+        Opening::Dns,
+        Opening::Tunnels,
+        Opening::Bridge("br-ex".into()),
+        Opening::Ports(vec![8080, 9000]),
+    ];
+    let findings = judge(FOR_VMS, &firewalls, &needed, &Computer::default());
+    for finding in &findings {
+        assert_eq!(
+            finding.remedy.is_none(),
+            finding.commands.is_empty(),
+            "what is blocked gets a command"
+        );
+    }
+    format!(
+        "{:?}",
+        Vec::from_iter(findings.iter().take(2).map(|finding| finding.commands.len()))
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -24,6 +24,7 @@ use ids::{ClusterId, ShardId};
 use serde::{Deserialize, Serialize};
 use wire::Secret;
 
+use crate::shard::backup_file::{check_index, damaged};
 use crate::shard::types::{Entry, LogId};
 
 const MAGIC: &[u8; 8] = b"HALOCONT";
@@ -43,6 +44,15 @@ pub(super) struct LogContent {
     pub(super) last: LogId,
     /// The replica's digest after that entry, if it knew it.
     pub(super) digest: Option<[u8; 32]>,
+}
+
+impl LogContent {
+    pub(super) fn decode(bytes: &[u8]) -> io::Result<Self> {
+        let log: Self = postcard::from_bytes(bytes).map_err(|_| damaged("a log cannot be decoded"))?;
+        log.entries.iter().try_for_each(|entry| check_index(entry.log_id))?;
+        check_index(log.last)?;
+        Ok(log)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

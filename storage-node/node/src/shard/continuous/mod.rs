@@ -9,6 +9,7 @@ mod chain;
 mod destination;
 mod export;
 mod file;
+mod fuzzing;
 mod plan;
 mod reader;
 
@@ -18,6 +19,7 @@ pub use destination::{Destination, FILES_MAX, FolderDestination};
 pub(crate) use export::{FullCopy, LogEnd};
 pub use file::FILE_BYTES_MAX;
 pub(crate) use file::{BackupFile, Cipher, folder_of};
+pub use fuzzing::fuzz as fuzz_contents;
 pub use plan::Until;
 pub(super) use plan::date;
 pub use reader::ContinuousBackup;

@@ -81,7 +81,7 @@ impl Source<'_> {
     }
 
     fn log(&mut self, file: &BackupFile) -> io::Result<LogContent> {
-        postcard::from_bytes(&self.read(file)?).map_err(|_| damaged("a log cannot be decoded"))
+        LogContent::decode(&self.read(file)?)
     }
 
     fn verify(&mut self, file: &BackupFile) -> io::Result<Verified> {
