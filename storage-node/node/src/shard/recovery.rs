@@ -93,6 +93,7 @@ impl Shards {
                 left,
                 marks_shards: true,
                 key_shards: running.node.key_shards.lock().ready,
+                has_lineage: running.node.lineage.id().is_some(),
             }),
             Err(why) => StoreReport::Hidden(format!("node {me}: {why}")),
         };

@@ -67,6 +67,9 @@ pub struct StoreSurvey {
     /// How many key shards may have buckets, as far as it knows.
     #[serde(default)]
     pub key_shards: u64,
+    /// It descends from a restore (`lineage`).
+    #[serde(default)]
+    pub has_lineage: bool,
 }
 
 /// The backup that an operator gives to a recovery.
@@ -349,7 +352,7 @@ fn advice(shards: &[ShardRecovery], backup: &BackupSurvey) -> Vec<String> {
     advice
 }
 
-/// The stores that were read, without those that a sound store knows to have been replaced.
+/// The stores that were read, without those that a sound store knows to have been replaced, one by one or by a restore.
 fn usable_stores(reports: &BTreeMap<NodeId, StoreReport>) -> BTreeMap<NodeId, &StoreSurvey> {
     let read = reports.iter().filter_map(|(node, report)| match report {
         StoreReport::Read(survey) => Some((*node, survey)),
@@ -359,8 +362,13 @@ fn usable_stores(reports: &BTreeMap<NodeId, StoreReport>) -> BTreeMap<NodeId, &S
     let former: BTreeSet<_> = sound
         .flat_map(|(_, survey)| survey.former_stores.iter().copied())
         .collect();
-    read.filter(|(node, survey)| !former.contains(&(*node, survey.incarnation)))
-        .collect()
+    let mut stores: BTreeMap<NodeId, &StoreSurvey> = read.collect();
+    stores.retain(|node, survey| !former.contains(&(*node, survey.incarnation)));
+    // A store from before the restore would be quarantined again, as its shard's only voter.
+    if stores.values().any(|store| store.has_lineage && store.doubt.is_none()) {
+        stores.retain(|_, store| store.has_lineage || store.doubt.is_none());
+    }
+    stores
 }
 
 /// `None` for a shard that has a leader.

@@ -110,6 +110,21 @@ fn dur_5_a_store_from_before_a_recovery_is_not_used_despite_its_higher_term() {
 }
 
 #[test]
+fn dur_5_a_store_that_a_restore_has_quarantined_is_no_source() {
+    let voters = [1, 2, 3];
+    let restored = |index: u64, doubt: Option<String>| {
+        StoreReport::Read(StoreSurvey {
+            has_lineage: true,
+            doubt,
+            ..store([replica(index, voters)])
+        })
+    };
+    let beside = |other: StoreReport| planned(0, [other, restored(9, None), down()], None);
+    assert_eq!(beside(damaged(replica(10, voters))), Ok((vec![2], vec![1, 3])));
+    assert_eq!(beside(restored(10, Some("damaged".into()))), Ok((vec![1], vec![3])));
+}
+
+#[test]
 fn dur_5_nothing_is_planned_while_a_majority_or_a_better_copy_may_exist() {
     let voters = [1, 2, 3];
     let member = || sound([replica(9, voters)]);
