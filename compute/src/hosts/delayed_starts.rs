@@ -47,7 +47,8 @@ struct Confirmation {
     confirmed: Confirmed,
     /// The first VMs whose start or move was refused since.
     waiting: BTreeSet<Uuid>,
-    /// The hosts that were forced down at every confirmation. That is the only way to revoke a host that has VMs.
+    /// The hosts that were forced down at every confirmation. That is the only way to revoke a host that has VMs, so the
+    /// list outlasts the next restore.
     #[serde(default)]
     excluded: BTreeSet<String>,
 }
@@ -141,6 +142,7 @@ impl Compute {
         if stored.row.timeline != timeline {
             stored.row = Confirmation {
                 timeline,
+                excluded: std::mem::take(&mut stored.row.excluded),
                 ..Confirmation::default()
             };
         }
@@ -153,7 +155,7 @@ impl Compute {
         Ok(timeline == 0 || self.confirmation(timeline).await?.row.trusts(host))
     }
 
-    /// The hosts whose keys the next confirmation would make trusted.
+    /// The hosts that are neither trusted nor forced down since the restore.
     pub(super) async fn unconfirmed_hosts(&self) -> Result<Vec<String>, LedgerError> {
         let (timeline, mut hosts) = (self.ledger.timeline().await?, Vec::new());
         if timeline == 0 {
@@ -185,7 +187,8 @@ impl Compute {
             if confirmed == Confirmed::All {
                 let (inventory, mut excluded) = (self.inventory().await?, BTreeSet::new());
                 for (host, _) in inventory.hosts.values() {
-                    if !stored.row.trusts(host) && host.is_declared_off(timeline) {
+                    let stays_out = host.forced_down && stored.row.excluded.contains(&host.name);
+                    if !stored.row.trusts(host) && (stays_out || host.is_declared_off(timeline)) {
                         excluded.insert(host.name.clone());
                     }
                 }

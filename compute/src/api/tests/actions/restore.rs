@@ -405,6 +405,24 @@ async fn sec_1_a_confirmation_leaves_out_a_host_that_is_forced_down() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn sec_1_a_host_that_was_left_out_stays_out_after_the_next_restore() {
+    let (mut cloud, id) = Cloud::with_server().await;
+    let compute = cloud.world.compute.clone();
+    cloud.roll_back(&cloud.back_up(SERVERS).await).await;
+    cloud.force_down("a", true).await;
+    compute.confirm_restore(Confirmed::All).await.unwrap();
+
+    cloud.roll_back(&cloud.back_up(SERVERS).await).await;
+    compute.confirm_restore(Confirmed::All).await.unwrap();
+    cloud.survey(0, id, Some((1, Power::Running))).await;
+    assert!(cloud.hosts[0].machines.is_empty());
+
+    cloud.force_down("a", false).await;
+    compute.confirm_restore(Confirmed::All).await.unwrap();
+    assert_eq!(cloud.desired(0, id).await.wanted, Wanted::Running);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_vm_that_returned_to_a_host_with_its_old_copy_runs_while_the_claim_waits() {
     let (mut cloud, id) = Cloud::with_server().await;
     cloud.add_host("b", 16).await;
