@@ -1,5 +1,7 @@
 //! The capabilities of this host's libvirt and QEMU, read from libvirt's XML when the agent starts.
 
+use std::path::PathBuf;
+
 use compute_protocol::{Bus, Choice, Firmware, MachineType, NicModel, ScsiModel, VideoModel, VirtType};
 use sha2::{Digest, Sha256};
 
@@ -13,6 +15,8 @@ pub struct Capabilities {
     pub qemu_user: Option<(u32, u32)>,
     /// UEFI firmware is installed.
     pub uefi: bool,
+    /// Its files.
+    pub(crate) firmware: Vec<PathBuf>,
     /// QEMU has the i440FX chipset, and with it IDE.
     pub(super) pc: bool,
     /// QEMU can emulate x86-64-v3.
@@ -51,6 +55,7 @@ impl Capabilities {
                 .collect(),
             cpu_model: None,
             uefi: has("os", "firmware", "efi"),
+            firmware: firmware(domain),
             pc: host.contains(">pc</machine>"),
             emulates_v3: qemu_version >= QEMU_WITH_AVX2,
             video: video.filter(|model| has("video", "modelType", model.name())).collect(),
@@ -87,6 +92,12 @@ impl Capabilities {
         let possible = |model: &VideoModel| *model == VideoModel::Absent || self.video.contains(model);
         wanted.filter(possible).unwrap_or_default()
     }
+}
+
+fn firmware(domain: &str) -> Vec<PathBuf> {
+    let loader = between(domain, "<loader supported='yes'>", "<enum").unwrap_or_default();
+    let files = loader.split("<value>").filter_map(|rest| rest.split_once("</value>"));
+    files.map(|(file, _)| file.into()).collect()
 }
 
 fn host_cpu(domain: &str) -> String {

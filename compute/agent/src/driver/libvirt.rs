@@ -95,6 +95,12 @@ impl Libvirt {
         Ok(format!("{}{kind}/{model}", compute_protocol::migration::CPU_FEATURE))
     }
 
+    /// The XML that this host defines a VM with.
+    pub(crate) fn render(&self, plan: &Plan) -> String {
+        let name = format!("{}{}", self.prefix, plan.id);
+        domain_xml::render(plan, &name, self.virt, &self.capabilities)
+    }
+
     pub(super) fn log(&self, id: Uuid) -> PathBuf {
         self.libvirtd.machine_logs().join(format!("{}{id}.log", self.prefix))
     }
@@ -152,8 +158,7 @@ impl Driver for Libvirt {
         if wanted.is_some_and(|model| model != self.capabilities.video(wanted)) {
             tracing::warn!(machine = %plan.id, ?wanted, "QEMU lacks the image's video model; the VM gets VGA");
         }
-        let name = format!("{}{}", self.prefix, plan.id);
-        let xml = domain_xml::render(plan, &name, self.virt, &self.capabilities);
+        let xml = self.render(plan);
         self.call(|connection| connection.define_domain_xml(&xml).map(|_| ()))
     }
 

@@ -17,6 +17,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeekExt, AsyncWrite, AsyncWriteExt
 use crate::data_folder::{MachineFolder, there};
 
 const BUFFER_BYTES: u64 = 1 << 20;
+const QCOW2_HEADER_BYTES: usize = 80;
 
 /// The VM's files that the agents copy, in order. libvirt copies the disks of one that runs.
 pub(super) fn of(folder: &MachineFolder, is_live: bool) -> Vec<PathBuf> {
@@ -71,6 +72,25 @@ pub(super) async fn receive(path: &Path, from: &mut (impl AsyncRead + Unpin)) ->
     }
 }
 
+/// Refuses a qcow2 that would make QEMU or `qemu-img` open another of this host's files. A rebase replaces the backing file.
+pub(super) async fn check_qcow2(path: &Path, is_rebased: bool) -> anyhow::Result<()> {
+    let (file, mut header) = (File::open(path).await?, Vec::new());
+    file.take(QCOW2_HEADER_BYTES as u64).read_to_end(&mut header).await?;
+    anyhow::ensure!(
+        !names_a_file(header, is_rebased),
+        "the source sent a qcow2 that names another file"
+    );
+    Ok(())
+}
+
+fn names_a_file(mut header: Vec<u8>, is_rebased: bool) -> bool {
+    header.resize(QCOW2_HEADER_BYTES, 0);
+    let has_backing_file = header[8..16] != [0; 8];
+    // Version 2 has no feature bits.
+    let has_data_file = header[4..8] != [0, 0, 0, 2] && header[79] & 4 != 0;
+    header.starts_with(b"QFI\xfb") && (has_data_file || (has_backing_file && !is_rebased))
+}
+
 async fn copy(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),
@@ -91,6 +111,25 @@ mod tests {
     use std::os::unix::fs::FileExt;
 
     use super::*;
+
+    #[tokio::test]
+    async fn sec_1_a_received_qcow2_names_no_other_file() {
+        let folder = tempfile::tempdir().unwrap();
+        for (name, options, allowed) in [
+            ("plain", "compat=1.1", [true, true]),
+            ("old", "compat=0.10", [true, true]),
+            ("overlay", "backing_file=plain,backing_fmt=qcow2", [false, true]),
+            ("external", "data_file=data", [false, false]),
+        ] {
+            let mut create = std::process::Command::new("qemu-img");
+            create.args(["create", "-q", "-f", "qcow2", "-o", options, name, "1M"]);
+            assert!(create.current_dir(folder.path()).status().unwrap().success());
+            for (is_rebased, allowed) in [false, true].into_iter().zip(allowed) {
+                let checked = check_qcow2(&folder.path().join(name), is_rebased).await;
+                assert_eq!(checked.is_ok(), allowed, "{name}");
+            }
+        }
+    }
 
     #[tokio::test]
     async fn a_sparse_file_arrives_whole_or_with_an_error() {

@@ -12,6 +12,7 @@
 //! ```
 
 mod files;
+mod gate;
 pub(super) mod link;
 mod receive;
 mod send;

@@ -11,10 +11,11 @@ use tokio::net::UnixStream;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use super::gate::Gate;
 use super::link::{self, Channel, Listener, Tunnel};
 use super::{Activity, Manifest, Needs, files, unless_cancelled};
 use crate::data_folder::{MachineFolder, replace};
-use crate::driver::Libvirt;
+use crate::driver::{BaseFormat, Libvirt};
 use crate::images::Kept;
 use crate::machine::{Done, Trouble, Worker, nics};
 use crate::networks::Stage;
@@ -57,8 +58,9 @@ impl Worker {
                 if !migration.is_live {
                     return Ok(());
                 }
+                let gate = self.gate(wish)?;
                 tokio::select! {
-                    Err(error) = self.serve_libvirt(wish, &mut listener) => return Err(error),
+                    Err(error) = self.serve_libvirt(wish, gate, &mut listener) => return Err(error),
                     () = sleep(super::longest(wish) + PREPARE_TIMEOUT) => bail!("the migration took too long"),
                     last = self.receive_activity(&mut control, migration) => last?,
                 }
@@ -145,10 +147,18 @@ impl Worker {
                 files::receive(&part, control).await?,
                 "neither the image service nor the source has the VM's image"
             );
+            if Kept::from_file_name(&name).is_some_and(|kept| kept.format == BaseFormat::Qcow2) {
+                files::check_qcow2(&part, false).await?;
+            }
             blocking(move || images.adopt(&part, &name)).await?;
         }
         for file in files::of(&self.folder, migration.is_live) {
             if files::receive(&file, control).await? {
+                if file == self.folder.disk() {
+                    files::check_qcow2(&file, layout.root.base.is_some()).await?;
+                } else if file == self.folder.nvram() {
+                    files::check_qcow2(&file, false).await?;
+                }
                 self.host.give_to_qemu(&file)?;
             }
         }
@@ -194,16 +204,40 @@ impl Worker {
         .await
     }
 
-    /// The source has this host's libvirtd until the future is dropped.
-    async fn serve_libvirt(&self, wish: &Arc<Machine>, listener: &mut Listener) -> anyhow::Result<Infallible> {
+    fn gate(&mut self, wish: &Machine) -> anyhow::Result<Gate> {
+        let networks = self.host.networks.view().plan;
+        let plan = self.definition(wish, &networks)?;
+        let libvirt = self.host.driver.libvirt()?;
+        Gate::new(self.id, &libvirt.render(&plan), libvirt.capabilities.firmware.clone())
+    }
+
+    async fn serve_libvirt(
+        &self,
+        wish: &Arc<Machine>,
+        gate: Gate,
+        listener: &mut Listener,
+    ) -> anyhow::Result<Infallible> {
+        let (channel, tunnel) = listener.accept().await?;
+        ensure!(
+            channel == Channel::Libvirt,
+            "the source opened its tunnels in the wrong order"
+        );
+        let libvirtd = UnixStream::connect(self.host.driver.libvirt()?.libvirtd.socket()).await?;
+        tokio::select! {
+            Err(refusal) = gate.serve(libvirtd, tunnel) => Err(refusal),
+            failed = self.serve_qemu(wish, listener) => failed,
+        }
+    }
+
+    async fn serve_qemu(&self, wish: &Arc<Machine>, listener: &mut Listener) -> anyhow::Result<Infallible> {
         let mut copies = JoinSet::new();
         loop {
             let (channel, tunnel) = listener.accept().await?;
-            let socket = match channel {
-                Channel::Libvirt => UnixStream::connect(self.host.driver.libvirt()?.libvirtd.socket()).await?,
-                Channel::Memory | Channel::Disks => vnc::connect(channel.socket(self.id)).await?,
-                Channel::Heartbeat | Channel::Control => bail!("the source opened a tunnel twice"),
-            };
+            ensure!(
+                matches!(channel, Channel::Memory | Channel::Disks),
+                "the source opened a tunnel twice"
+            );
+            let socket = vnc::connect(channel.socket(self.id)).await?;
             if channel == Channel::Memory {
                 self.attach_taps(wish).await?;
             }
@@ -216,10 +250,9 @@ impl Worker {
         let (host, wish) = (Arc::clone(&self.host), Arc::clone(wish));
         blocking(move || {
             for nic in host.driver.nics(wish.id)? {
-                match wish.ports.iter().find(|port| nics::serves(&nic, port)) {
-                    Some(port) => host.networks.attach(&wish, port.id)?,
-                    None => ensure!(!nic.up, "a port of the VM was just removed; try again"),
-                }
+                let port = wish.ports.iter().find(|port| nics::serves(&nic, port));
+                host.networks
+                    .attach(&wish, port.context("a NIC of the VM has no port")?.id)?;
             }
             Ok(())
         })

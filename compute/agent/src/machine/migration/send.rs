@@ -14,7 +14,7 @@ use super::{Activity, CHECK_EVERY, Manifest, Needs, files, is_cancelled, unless_
 
 use crate::disks::create::virtual_size;
 use crate::driver::{Libvirt, Route};
-use crate::machine::{Worker, volumes};
+use crate::machine::{Worker, nics, volumes};
 use crate::reconcile::{Attempt, Found};
 use crate::{blocking, console, relay};
 
@@ -90,6 +90,13 @@ impl Worker {
             ensure!(
                 volumes::all_plugged(wish, &disks),
                 "the guest has not released a detached volume; hard reboot it first"
+            );
+            let cards = self.drive(move |driver| driver.nics(id)).await?;
+            ensure!(
+                cards
+                    .iter()
+                    .all(|nic| wish.ports.iter().any(|port| nics::serves(nic, port))),
+                "the guest has not released a detached port; try again, or hard reboot it first"
             );
             passed_cpu = self.libvirt(Libvirt::passed_cpu).await?;
         }
