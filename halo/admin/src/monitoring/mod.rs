@@ -15,12 +15,12 @@ mod host_metrics;
 mod node_metrics;
 mod process;
 mod recorder;
+mod render_thread;
 mod volume_metrics;
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use clock::threads;
 use halo_cli::admin_documents::HostView;
 use halo_config::Config;
 use ids::ShardId;
@@ -34,6 +34,7 @@ use wire::status::NodeStatus;
 pub use self::certificates::CertificateEnds;
 pub(crate) use self::node_metrics::lacks_leader;
 pub(crate) use self::recorder::LATENCY_LIMITS;
+use self::render_thread::RenderThread;
 use crate::api::volumes::{Overdue, VolumeView};
 
 /// All that is told.
@@ -42,6 +43,7 @@ pub struct Monitoring {
     counted: PrometheusHandle,
     certificates: CertificateEnds,
     ca_file: Option<PathBuf>,
+    thread: RenderThread,
 }
 
 /// What was asked for this answer.
@@ -69,25 +71,26 @@ impl Monitoring {
     /// Begins to count.
     ///
     /// # Errors
-    /// When this process counts already.
+    /// When this process counts already, or cannot start a thread.
     pub fn start(config: &Config, certificates: CertificateEnds) -> anyhow::Result<Self> {
         Ok(Self {
             counted: recorder::start()?,
             certificates,
             ca_file: config.cluster.tls.as_ref().map(|tls| tls.ca_file.to_path_buf()),
+            thread: RenderThread::start()?,
         })
     }
 
     /// Everything in Prometheus' text format.
     pub async fn text(&self, asked: Asked) -> Option<String> {
         let monitoring = self.clone();
-        threads::blocking(move || monitoring.render(&asked)).await.ok()
+        self.thread.run(move || monitoring.render(&asked)).await
     }
 
     /// Parses the counters and histograms, which are in that format too.
     pub(crate) async fn read_counted<T: Send + 'static>(&self, parse: fn(&str) -> T) -> Option<T> {
         let counted = self.counted.clone();
-        threads::blocking(move || parse(&counted.render())).await.ok()
+        self.thread.run(move || parse(&counted.render())).await
     }
 
     /// Reads files.
@@ -133,7 +136,24 @@ pub(crate) mod tests {
             counted: PrometheusBuilder::new().build_recorder().handle(),
             certificates: Arc::new(Vec::new),
             ca_file: None,
+            thread: RenderThread::start().unwrap(),
         }
+    }
+
+    #[tokio::test]
+    async fn scrapes_leave_no_memory_with_the_blocking_threads() {
+        fn check_thread() {
+            assert_eq!(std::thread::current().name(), Some("metrics"));
+        }
+        let monitoring = Monitoring {
+            certificates: Arc::new(|| {
+                check_thread();
+                Vec::new()
+            }),
+            ..silent()
+        };
+        assert!(monitoring.text(Asked::default()).await.is_some());
+        assert!(monitoring.read_counted(|_| check_thread()).await.is_some());
     }
 
     #[test]
