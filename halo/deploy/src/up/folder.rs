@@ -45,7 +45,8 @@ impl Folder {
     /// that user could not read the files that root adds.
     pub(super) fn check_owner(&self, also_root: bool) -> anyhow::Result<()> {
         let user = rustix::process::geteuid().as_raw();
-        for path in [self.0.clone(), self.cluster_file()] {
+        // The last one belongs to whoever started the cluster last.
+        for path in [self.0.clone(), self.cluster_file(), self.processes_file()] {
             let Ok(found) = path.metadata() else { break };
             let is_denied = access(&path, Access::READ_OK | Access::WRITE_OK) == Err(Errno::ACCESS);
             let (owner, folder) = (found.uid(), pasted(&self.0));
@@ -168,5 +169,25 @@ impl Folder {
     #[must_use]
     pub fn lock_file(&self) -> PathBuf {
         self.0.join("run/lock")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_left_by_another_users_start_are_refused_with_the_remedy() {
+        let data = tempfile::tempdir().unwrap();
+        let folder = Folder::at(data.path()).unwrap();
+        std::fs::create_dir(data.path().join("run")).unwrap();
+        std::fs::write(folder.cluster_file(), "").unwrap();
+        std::fs::write(folder.processes_file(), "").unwrap();
+        folder.check_owner(true).unwrap();
+        if std::os::unix::fs::chown(folder.processes_file(), Some(54321), None).is_err() {
+            eprintln!("skipped: only root can change a file's owner");
+            return;
+        }
+        assert!(folder.check_owner(true).unwrap_err().to_string().contains("chown -R"));
     }
 }
