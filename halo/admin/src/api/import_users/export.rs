@@ -62,7 +62,7 @@ pub(super) enum Status {
 
 #[derive(Deserialize)]
 pub(super) struct Mapping {
-    policy: String,
+    pub(super) policy: String,
 }
 
 impl Mapping {

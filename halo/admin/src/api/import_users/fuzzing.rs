@@ -39,7 +39,9 @@ pub fn minio_export(bytes: &[u8]) -> String {
         Ok(export) => export,
         Err(why) => return format!("refused {}", why.replace(|c: char| c.is_ascii_digit(), "")),
     };
-    let plan::Plan { entities, report } = plan::of(&export, Some("root"));
+    let Ok(plan::Plan { entities, report }) = plan::of(&export, Some("root")) else {
+        return "refused as too large".to_owned();
+    };
     for (at, wanted) in entities.iter().enumerate() {
         for document in wanted.document.iter().chain(wanted.inline.values()) {
             Policy::parse(document, PolicyKind::Identity).expect("Halo accepts what it converted");

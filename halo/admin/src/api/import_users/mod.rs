@@ -52,7 +52,7 @@ pub(super) async fn import(State(parts): Parts, Document(request): Document<Impo
     let project = project(&parts, &request.project).await?;
     let planned = tokio::task::spawn_blocking(move || {
         let zip = STANDARD.decode(request.export).map_err(|_| "it is not in base64")?;
-        Ok::<_, String>(plan::of(&export::read(&zip)?, request.root_user.as_deref()))
+        plan::of(&export::read(&zip)?, request.root_user.as_deref())
     });
     let plan = planned
         .await

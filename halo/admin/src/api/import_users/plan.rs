@@ -23,6 +23,10 @@ pub(super) const DISABLED: &str = "minio-disabled";
 const BUILT_IN: [&str; 5] = ["consoleAdmin", "diagnostics", "readonly", "readwrite", "writeonly"];
 /// A user's groups and policies, with those of its groups. IAM's own limits permit as many, but in tens.
 const REFERENCES_MAX: usize = 120;
+/// Of what planning reads and copies. A small export can need much more, since each service account repeats its parent's names.
+const SPENT_BYTES_MAX: usize = 128 << 20;
+/// What a string in a collection takes besides its text.
+const STRING_BYTES: usize = 64;
 
 #[derive(Default)]
 pub(super) struct Plan {
@@ -54,17 +58,22 @@ struct Planner<'a> {
     empty: BTreeSet<&'a str>,
     boundaries: BTreeSet<String>,
     plan: Plan,
+    spent_bytes: usize,
+    /// How many entities, notes and problems `spent_bytes` includes.
+    counted: [usize; 3],
 }
 
-pub(super) fn of(export: &Export, root_user: Option<&str>) -> Plan {
+pub(super) fn of(export: &Export, root_user: Option<&str>) -> Result<Plan, String> {
     let mut planner = Planner {
         export,
         root_user,
         empty: BTreeSet::new(),
         boundaries: BTreeSet::new(),
         plan: Plan::default(),
+        spent_bytes: 0,
+        counted: [0; 3],
     };
-    planner.policies();
+    planner.policies()?;
     for (name, group) in &export.groups {
         let mapping = export
             .group_policies
@@ -75,14 +84,17 @@ pub(super) fn of(export: &Export, root_user: Option<&str>) -> Plan {
             ..Wanted::new(Kind::Group, name)
         };
         planner.plan.entities.push(group);
+        planner.check_size()?;
     }
     for (name, user) in &export.users {
         let user = planner.user(name, &user.secret_key, None);
         planner.add(Kind::User, name, user);
+        planner.check_size()?;
     }
     for (key, account) in &export.service_accounts {
         let user = planner.service_account(key, account);
         planner.add(Kind::User, key, user);
+        planner.check_size()?;
     }
     let users = export.user_policies.iter().chain(&export.external_policies);
     let users = users.filter(|(name, _)| !export.users.contains_key(*name));
@@ -96,8 +108,9 @@ pub(super) fn of(export: &Export, root_user: Option<&str>) -> Plan {
     {
         let problem = format!("{name:?}: not imported: identities of LDAP and OpenID Connect have no equal");
         planner.plan.report.problems.push(problem);
+        planner.check_size()?;
     }
-    planner.plan
+    Ok(planner.plan)
 }
 
 impl Wanted {
@@ -118,6 +131,25 @@ impl Wanted {
 }
 
 impl Planner<'_> {
+    fn check_size(&mut self) -> Result<(), String> {
+        let Plan { entities, report } = &self.plan;
+        let counts = [entities.len(), report.notes.len(), report.problems.len()];
+        let [entity, note, problem] = std::mem::replace(&mut self.counted, counts);
+        let texts = entities[entity..]
+            .iter()
+            .flat_map(|one| one.policies.iter().chain(&one.groups).chain(&one.document))
+            .chain(&report.notes[note..])
+            .chain(&report.problems[problem..]);
+        self.spent_bytes += texts.map(|text| STRING_BYTES + text.len()).sum::<usize>();
+        if self.spent_bytes > SPENT_BYTES_MAX {
+            return Err(format!(
+                "the policies and groups of all its accounts come to more than {} MiB",
+                SPENT_BYTES_MAX >> 20
+            ));
+        }
+        Ok(())
+    }
+
     fn add(&mut self, kind: Kind, name: &str, wanted: Result<Wanted, String>) {
         match wanted {
             Ok(wanted) => self.plan.entities.push(wanted),
@@ -129,7 +161,7 @@ impl Planner<'_> {
         }
     }
 
-    fn policies(&mut self) {
+    fn policies(&mut self) -> Result<(), String> {
         let export = self.export;
         let mappings = export.user_policies.values().chain(export.group_policies.values());
         let used: BTreeSet<_> = mappings.flat_map(Mapping::names).collect();
@@ -137,6 +169,7 @@ impl Planner<'_> {
             self.plan.report.notes.push(format!(
                 "policy {name:?}: it is attached, but no longer exists in MinIO"
             ));
+            self.check_size()?;
         }
         for (name, text) in &export.policies {
             if BUILT_IN.contains(&name.as_str()) && !used.contains(name.as_str()) {
@@ -147,7 +180,9 @@ impl Planner<'_> {
             } else {
                 self.empty.insert(name);
             }
+            self.check_size()?;
         }
+        Ok(())
     }
 
     fn convert(&mut self, subject: &str, text: &str) -> Result<Option<String>, String> {
@@ -163,7 +198,8 @@ impl Planner<'_> {
         Ok(converted.document)
     }
 
-    fn attached(&self, mapping: Option<&Mapping>) -> BTreeSet<String> {
+    fn attached(&mut self, mapping: Option<&Mapping>) -> BTreeSet<String> {
+        self.spent_bytes += mapping.map_or(0, |mapping| mapping.policy.len());
         let has_effect = |name: &&str| self.export.policies.contains_key(*name) && !self.empty.contains(name);
         mapping
             .into_iter()
@@ -207,9 +243,11 @@ impl Planner<'_> {
         let has = |names: &Option<BTreeSet<String>>, name: &str| names.iter().any(|names| names.contains(name));
         user.policies = self.attached(export.user_policies.get(owner));
         let mut references = user.policies.len();
+        self.spent_bytes += export.groups.len();
         for (name, group) in &export.groups {
             if has(&group.members, owner) || account.is_some_and(|account| has(&account.groups, name)) {
                 user.groups.insert(name.clone());
+                self.spent_bytes += name.len();
                 references += 1 + self.attached(export.group_policies.get(name)).len();
                 if group.status == Status::Disabled {
                     self.disable(
@@ -298,4 +336,32 @@ pub(super) fn substitute_name(name: &str) -> String {
 
 fn digest(text: &str) -> String {
     hex::encode(&Sha256::digest(text)[..16])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{export, fuzzing};
+    use super::*;
+
+    #[test]
+    fn service_accounts_cannot_multiply_their_parents_names_without_bound() {
+        let table = |count: usize, width: usize, value: Value| {
+            Value::Object(
+                (0..count)
+                    .map(|number| (format!("{number:0width$}"), value.clone()))
+                    .collect(),
+            )
+        };
+        let plan = |count: usize| {
+            let users = json!({ "parent": { "secretKey": "x".repeat(40), "status": "on" } });
+            let groups = table(REFERENCES_MAX, 1024, json!({ "status": "on", "members": ["parent"] }));
+            let account =
+                json!({ "parent": "parent", "secretKey": "x".repeat(40), "status": "on", "sessionPolicy": null });
+            let accounts = table(count, 20, account);
+            let lines = format!("{{}}\n{users}\n{groups}\n{accounts}\n{{}}\n{{}}\n{{}}");
+            of(&export::read(&fuzzing::minio_zip(lines.as_bytes())).unwrap(), None)
+        };
+        assert!(plan(100).is_ok());
+        assert!(plan(1200).is_err_and(|why| why.contains("128 MiB")));
+    }
 }
