@@ -240,13 +240,15 @@ impl Compute {
         if !host.is_declared_off(timeline) {
             return Ok(copies);
         }
+        // Its copy of a shelved VM would outrank the host that has unshelved it.
+        let is_surveying = !self.unsurveyed_hosts().await?.is_empty();
         for vm in vms {
             if !is_on(vm)
                 || vm.generation > GENERATION_MAX
                 || self
                     .server(vm.id)
                     .await?
-                    .is_some_and(|server| server.row.is_on(&host.name))
+                    .is_some_and(|server| server.row.is_on(&host.name) || (is_surveying && server.row.is_offloaded()))
             {
                 continue;
             }

@@ -435,3 +435,18 @@ async fn a_vm_that_returned_to_a_host_with_its_old_copy_runs_while_the_claim_wai
     cloud.force_down("a", true).await;
     assert_eq!(cloud.desired(0, id).await.wanted, Wanted::Evacuated);
 }
+
+#[tokio::test(start_paused = true)]
+async fn sec_1_a_revoked_host_cannot_keep_an_unshelved_server_from_its_host() {
+    let (mut cloud, id, _) = Cloud::with_root_volume().await;
+    cloud.run(id, "shelve").await;
+    cloud.pass(10, &[0]).await;
+    cloud.add_host("b", 16).await;
+    cloud.roll_back(&cloud.back_up(SERVERS).await).await;
+    cloud.force_down("b", true).await;
+    cloud.survey(1, id, Some((99, Power::Running))).await;
+    cloud.world.compute.confirm_restore(Confirmed::All).await.unwrap();
+    cloud.survey(0, id, Some((50, Power::Running))).await;
+    assert!(cloud.row(id).await.is_on("a"));
+    assert_eq!(cloud.desired(1, id).await.wanted, Wanted::Evacuated);
+}
