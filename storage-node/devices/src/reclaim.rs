@@ -2,7 +2,7 @@
 //! place.
 //!
 //! ```text
-//! 0. on a full device, seal the newest segment when much of it is dead                       Accounts::newest_is_to_end
+//! 0. on a full or small device, seal the newest segment when much of it is dead              Accounts::newest_is_to_end
 //! 1. choose a victim, and whether to rewrite it or to free its dead bytes in place           Accounts::next_work
 //! 2. scan it; if a needed record cannot be found, skip the segment for a while               voids::survey
 //! 3. for each record   dead blob: skip      live blob: verify every frame and the hash, append it again

@@ -23,6 +23,8 @@ const SHORT_PERMILLE: u64 = 870;
 const COPIES_GAIN_MIN_PERMILLE: u64 = 50;
 /// The newest segment ends early for this part of a whole one: less would leave a great many small segments.
 const NEWEST_GAIN_PART: u32 = 16;
+/// On a small device it also ends when its dead bytes take this part of the capacity.
+const NEWEST_DEVICE_PART: u64 = 8;
 /// How long a segment that could not be worked on is left alone, unless something in it changes.
 const BLOCKED_MS: u64 = 3_600_000;
 
@@ -116,8 +118,9 @@ impl Accounts {
     pub(crate) fn newest_is_to_end(&self, means: &Means, segment_bytes: u32) -> bool {
         let newest = self.rows.last_key_value().map(|(_, row)| row);
         let dead = newest.filter(|row| !row.sealed && row.rot_bytes == 0).map(dead_bytes);
-        let any_gain_counts = means.way != Way::InPlace && means.gain_wanted_permille() == 0;
-        any_gain_counts && dead.is_some_and(|dead| dead >= u64::from(segment_bytes / NEWEST_GAIN_PART))
+        let matters = |dead| means.gain_wanted_permille() == 0 || dead >= means.capacity_bytes / NEWEST_DEVICE_PART;
+        means.way != Way::InPlace
+            && dead.is_some_and(|dead| dead >= u64::from(segment_bytes / NEWEST_GAIN_PART) && matters(dead))
     }
 
     /// Bytes that come back when a segment is rewritten; `None` when it is not worth it, or its copies find no room.
@@ -191,6 +194,24 @@ fn voiding_frees(row: &SegmentRow, means: &Means) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_newest_segment_ends_when_its_dead_bytes_are_much_of_the_device() {
+        let mut accounts = Accounts::default();
+        accounts.edit(1).indexed = 40 << 20;
+        let ends = |capacity_bytes| {
+            let means = Means {
+                way: Way::Any,
+                used_bytes: 40 << 20,
+                capacity_bytes,
+                copies_fill_permille: 950,
+                gain_permille: 250,
+                now_ms: 0,
+            };
+            accounts.newest_is_to_end(&means, 256 << 20)
+        };
+        assert_eq!([120 << 20, 1 << 30].map(ends), [true, false]);
+    }
 
     #[test]
     fn the_fuller_a_device_the_smaller_a_gain_counts() {
