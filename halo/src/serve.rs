@@ -247,7 +247,7 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
     let volumes = foundation.volumes()?;
     let compute = foundation.compute(&volumes)?;
     let machines = foundation.serve_compute(&compute, &volumes, &mut handlers).await?;
-    let internal = (compute.networking().clone(), halo_config::listening::alone(&config));
+    let internal = (compute.networking().clone(), halo_config::listening::internal(&config));
     beside.spawn(supervise_with("internal ports", internal, |(network, listeners)| {
         network.keep_closed(listeners.into_iter().map(|(_, address)| address).collect())
     }));

@@ -36,7 +36,7 @@ impl Compute {
             // With revision 0 and `more`, the agent leaves its other VMs as they are, and asks for all of them in a second.
             return Ok(State {
                 more: true,
-                machines: Box::pin(self.running_copies(&host.row, &poll.machines)).await?,
+                machines: Box::pin(self.fence_copies(&host.row, &poll.machines)).await?,
                 ..State::default()
             });
         }

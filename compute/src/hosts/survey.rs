@@ -235,7 +235,7 @@ impl Compute {
 
     /// What powers off the copies on a forced-down host whose key is not trusted. What it says about its own VMs is ignored,
     /// because that could outrank the host to which they have moved.
-    pub(super) async fn running_copies(&self, host: &Host, vms: &[Observed]) -> Result<Vec<Machine>, LedgerError> {
+    pub(super) async fn fence_copies(&self, host: &Host, vms: &[Observed]) -> Result<Vec<Machine>, LedgerError> {
         let (timeline, mut copies) = (self.ledger.timeline().await?, Vec::new());
         if !host.is_declared_off(timeline) {
             return Ok(copies);

@@ -23,22 +23,22 @@ pub fn of_node(shared: &ClusterSection, section: &StorageSection) -> anyhow::Res
 /// A node whose own address cannot be resolved is left out.
 #[must_use]
 pub fn all(config: &Config) -> Vec<(&'static str, SocketAddr)> {
-    [alone(config), for_clients(config)].concat()
+    [internal(config), for_clients(config)].concat()
 }
 
 /// Those at which no other process can listen.
 #[must_use]
 pub fn exclusive(config: &Config) -> Vec<(&'static str, SocketAddr)> {
     if config.shares_ports() {
-        alone(config)
+        internal(config)
     } else {
         all(config)
     }
 }
 
-/// Those that are not for clients.
+/// Those that are not for clients. Routers close them to VMs.
 #[must_use]
-pub fn alone(config: &Config) -> Vec<(&'static str, SocketAddr)> {
+pub fn internal(config: &Config) -> Vec<(&'static str, SocketAddr)> {
     let mut all = vec![("the admin API", config.admin.listen)];
     let node = config.storage.as_ref().filter(|_| config.has(Role::Storage));
     if let Some([calls, blobs]) = node.and_then(|section| of_node(&config.cluster, section).ok()) {

@@ -46,6 +46,7 @@ impl ShardGroup {
         }
         let members: BTreeMap<u64, EmptyNode> = members.iter().map(|node| (node.0, EmptyNode::default())).collect();
         let lineage = &self.node.lineage;
+        // Stores the adopted id and makes it final before the first entry.
         let joined = lineage.join(lineage.id(), true).await;
         joined.map_err(|failure| ShardFault::Fatal(failure.to_string()))?;
         let noted = self.has_founded();

@@ -124,6 +124,7 @@ impl Running {
         if !leads || node.lineage.id().is_none() {
             return;
         }
+        // Any question carries the lineage. The digests are not used.
         let (kind, message) = (CallKind::RaftUpkeep, &UpkeepMessage::Digests);
         let told = futures::stream::iter(self.others(nodes))
             .map(|peer| node.exchange::<_, UpkeepAnswer>(peer, shard, kind, message, TOLD_WITHIN));
