@@ -4,6 +4,8 @@ import contextlib
 import threading
 
 import moving
+from cases import hardware
+from cases.flavors import SPECS
 from cases.grub import UEFI_SCRIPT
 from computing import READY
 from moving import Vm, until
@@ -14,7 +16,7 @@ CLOSED_PORT = 8000
 
 def run(world, kind: str) -> None:
     with moving.hosts(world, system_libvirt=kind == "system", nodes={"system": 5, "volumes": 4}.get(kind, 3)) as (cloud, hosts):
-        {"volumes": on_volumes, "local": with_local_disks, "system": with_system_libvirt}[kind](world, cloud, hosts)
+        {"volumes": on_volumes, "local": with_local_disks, "system": with_system_libvirt, "hardware": with_every_device}[kind](world, cloud, hosts)
 
 
 @contextlib.contextmanager
@@ -150,6 +152,24 @@ def with_local_disks(world, cloud, hosts) -> None:
 
     openstack("server remove network first second")
     cold(world, vm, check)
+
+
+def with_every_device(world, cloud, hosts) -> None:
+    """The destination accepts only the devices that it knows."""
+    cloud.openstack(
+        "flavor create --vcpus 2 --ram 128 --disk 1 tuned"
+        + "".join(f" --property {spec}" for spec in SPECS.split() if spec.startswith(("hw", "quota")))
+    )
+    disk = hosts[0].folder / "boot-sector.raw"
+    disk.write_bytes(hardware.DISK)
+    for values, _ in hardware.VARIANTS:
+        world.say(" ".join(values))
+        properties = dict(zip(hardware.PROPERTIES, values, strict=True), hw_qemu_guest_agent="yes", os_type="windows")
+        options = " ".join(f"--property {name}={value}" for name, value in properties.items() if value)
+        image = cloud.openstack.json(f"image create --disk-format raw --file {disk} {options} variant")["id"]
+        vm = Vm(cloud, hosts, "first", f"--image {image} --flavor tuned")
+        vm.migrate()
+        cloud.openstack("server delete --wait first")
 
 
 def with_system_libvirt(world, cloud, hosts) -> None:
