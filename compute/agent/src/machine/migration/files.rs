@@ -51,7 +51,7 @@ pub(super) async fn send(path: &Path, to: &mut (impl AsyncWrite + Unpin)) -> io:
 }
 
 /// Returns whether the file exists.
-pub(super) async fn receive(path: &Path, from: &mut (impl AsyncRead + Unpin)) -> io::Result<bool> {
+pub(super) async fn receive(path: &Path, from: &mut (impl AsyncRead + Unpin), bytes_max: u64) -> io::Result<bool> {
     if from.read_u64().await? == 0 {
         return Ok(false);
     }
@@ -61,8 +61,11 @@ pub(super) async fn receive(path: &Path, from: &mut (impl AsyncRead + Unpin)) ->
         .mode(0o600)
         .open(path)
         .await?;
+    let mut end = 0;
     loop {
         let (offset, length) = (from.read_u64().await?, from.read_u64().await?);
+        end = extent_end(end, offset, length, bytes_max)
+            .ok_or_else(|| io::Error::other("the source sent a file that is malformed or too large for the flavor"))?;
         if length == 0 {
             file.set_len(offset).await?;
             return file.sync_all().await.map(|()| true);
@@ -70,6 +73,13 @@ pub(super) async fn receive(path: &Path, from: &mut (impl AsyncRead + Unpin)) ->
         file.seek(SeekFrom::Start(offset)).await?;
         copy(from, &mut file, length).await?;
     }
+}
+
+/// Extents ascend, so `bytes_max` also bounds their number.
+fn extent_end(previous_end: u64, offset: u64, length: u64, bytes_max: u64) -> Option<u64> {
+    offset
+        .checked_add(length)
+        .filter(|end| offset >= previous_end && *end <= bytes_max)
 }
 
 /// Refuses a qcow2 that would make QEMU or `qemu-img` open another of this host's files. A rebase replaces the backing file.
@@ -141,8 +151,21 @@ mod tests {
         file.set_len(12 << 20).unwrap();
         send(&path("a"), &mut sent).await.unwrap();
         assert!(sent.len() < 6 << 20);
-        assert!(receive(&path("b"), &mut &sent[..]).await.unwrap());
+        assert!(receive(&path("b"), &mut &sent[..], 12 << 20).await.unwrap());
         assert!(std::fs::read(path("a")).unwrap() == std::fs::read(path("b")).unwrap());
-        assert!(receive(&path("c"), &mut &sent[..sent.len() - 16]).await.is_err());
+        assert!(
+            receive(&path("c"), &mut &sent[..sent.len() - 16], 12 << 20)
+                .await
+                .is_err()
+        );
+        assert!(receive(&path("d"), &mut &sent[..], 11 << 20).await.is_err());
+    }
+
+    #[test]
+    fn sec_1_extents_ascend_within_the_bound() {
+        assert_eq!(extent_end(4, 4, 6, 10), Some(10));
+        for (offset, length) in [(3, 1), (4, 7), (11, 0), (u64::MAX, 6)] {
+            assert_eq!(extent_end(4, offset, length, 10), None);
+        }
     }
 }

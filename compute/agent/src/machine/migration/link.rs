@@ -16,13 +16,14 @@ use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional_with_sizes};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, copy_bidirectional_with_sizes};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
+use super::gate;
 use crate::compute_client::ComputeClient;
 use crate::data_folder::{make_folder, there};
 
@@ -53,6 +54,10 @@ impl Channel {
         if self == Self::Disks { 3 } else { 1 }
     }
 
+    pub(super) fn uri(self, vm: Uuid) -> String {
+        format!("unix://{}", self.socket(vm).display())
+    }
+
     pub(super) fn socket(self, vm: Uuid) -> PathBuf {
         socket_folder(vm).join(format!("{self:?}"))
     }
@@ -79,6 +84,7 @@ pub(in crate::machine) fn remove_sockets(vm: Uuid) {
 pub(super) struct Link {
     client: ComputeClient,
     url: String,
+    vm: Uuid,
 }
 
 impl Link {
@@ -87,6 +93,7 @@ impl Link {
         let link = |process| Self {
             client: client.clone(),
             url: format!("{process}{PATH}/{vm}/{migration}"),
+            vm,
         };
         let mut all: Vec<_> = client.processes.borrow().distinct().into_iter().map(link).collect();
         let first = usize::from(migration.as_u128() as u16) % all.len().max(1);
@@ -124,9 +131,19 @@ impl Link {
         let mut copies = JoinSet::new();
         for _ in 0..channel.tunnels_max() {
             let (socket, _) = listener.accept().await?;
-            copies.spawn(copy(socket, self.open(channel).await?));
+            let (vm, tunnel) = (self.vm, self.open(channel).await?);
+            copies.spawn(async move {
+                if channel == Channel::Libvirt {
+                    return gate::filter_replies(vm, socket, tunnel).await;
+                }
+                copy(socket, tunnel).await;
+                Ok(())
+            });
         }
         drop(listener);
+        while let Some(copied) = copies.join_next().await {
+            copied??;
+        }
         std::future::pending().await
     }
 }
@@ -141,7 +158,7 @@ pub(super) struct Listener {
 impl Listener {
     pub(super) fn new(client: &ComputeClient, vm: Uuid, migration: Uuid) -> Self {
         let ((sender, tunnels), mut offers) = (mpsc::channel(1), JoinSet::new());
-        for Link { client, url } in Link::all(client, vm, migration) {
+        for Link { client, url, .. } in Link::all(client, vm, migration) {
             let sender = sender.clone();
             offers.spawn(async move {
                 loop {
@@ -220,7 +237,7 @@ pub(super) async fn write(tunnel: &mut Tunnel, message: &impl Serialize) -> anyh
     Ok(tunnel.flush().await?)
 }
 
-pub(super) async fn read<T: DeserializeOwned>(tunnel: &mut Tunnel) -> anyhow::Result<T> {
+pub(super) async fn read<T: DeserializeOwned>(tunnel: &mut (impl AsyncRead + Unpin)) -> anyhow::Result<T> {
     let length = tunnel
         .read_u32()
         .await

@@ -11,6 +11,7 @@
 //! Activity            ------>
 //! ```
 
+mod admit;
 mod files;
 mod gate;
 pub(super) mod link;

@@ -13,8 +13,9 @@ use tokio::time::{sleep, timeout};
 
 use super::gate::Gate;
 use super::link::{self, Channel, Listener, Tunnel};
-use super::{Activity, Manifest, Needs, files, unless_cancelled};
+use super::{Activity, Manifest, Needs, admit, files, unless_cancelled};
 use crate::data_folder::{MachineFolder, replace};
+use crate::disks::create::virtual_size;
 use crate::driver::{BaseFormat, Libvirt};
 use crate::images::Kept;
 use crate::machine::{Done, Trouble, Worker, nics};
@@ -85,21 +86,15 @@ impl Worker {
     ) -> anyhow::Result<()> {
         let Manifest {
             version,
-            layout,
+            mut layout,
             devices,
             config_drive,
             root_bytes,
             passed_cpu,
             needs_thaw,
         } = link::read(control).await?;
-        ensure!(
-            layout.images().all(|name| Kept::from_file_name(name).is_some()),
-            "the source named an invalid image"
-        );
-        ensure!(
-            version == super::VERSION && layout.rescue.is_none(),
-            "the source's agent is too new"
-        );
+        ensure!(version == super::VERSION, "the source's agent is too new");
+        admit::check_sizes(wish, &layout, root_bytes)?;
         if let Some(cpu) = passed_cpu {
             let own = &self.host.driver.libvirt()?.capabilities.host_cpu;
             ensure!(
@@ -107,44 +102,37 @@ impl Worker {
                 "the guest uses the source's CPU ({cpu}), and the destination has another ({own}); migrate it cold"
             );
         }
+        let (images, mut held) = (Arc::clone(&self.host.images), Vec::new());
+        for image in Vec::from_iter(admit::own_images(wish)) {
+            if layout.images().any(|name| name.starts_with(&image.digest)) {
+                match images.get(image).await {
+                    Ok(base) => held.push(base),
+                    Err(error) => tracing::info!(machine = %self.id, %error, "the image comes from the source instead"),
+                }
+            }
+        }
+        let verified = Vec::from_iter(held.iter().map(|base| base.kept.file_name()));
+        let renamed = admit::rename_images(&mut layout, &verified, self.id, migration.id)?;
         // From here on the record keeps the images in the cache.
         self.remember(|record| {
             (record.layout, record.devices, record.config_drive) = (layout.clone(), devices, config_drive)
         })
         .await?;
+        blocking(move || drop(held)).await;
         if needs_thaw {
             let frozen = self.folder.frozen();
             blocking(move || std::fs::write(frozen, "")).await?;
         }
         self.publish(wish).await;
-        let (images, cache) = (Arc::clone(&self.host.images), self.host.folder.images());
-        for image in [
-            Some(&wish.image),
-            wish.image.kernel.as_deref(),
-            wish.image.ramdisk.as_deref(),
-        ]
-        .into_iter()
-        .flatten()
-        {
-            if layout.images().any(|name| name.starts_with(&image.digest))
-                && let Err(error) = images.get(image).await
-            {
-                tracing::info!(machine = %self.id, %error, "the image comes from the source instead");
-            }
-        }
         let needs = Needs {
-            images: layout
-                .images()
-                .filter(|name| !cache.join(name).exists())
-                .cloned()
-                .collect(),
+            images: renamed.iter().map(|(theirs, _)| theirs.clone()).collect(),
             folders: self.folders(),
         };
         link::write(control, &needs).await?;
-        for name in needs.images {
+        for (_, name) in renamed {
             let (images, part) = (Arc::clone(&images), self.folder.path().join("image.part"));
             ensure!(
-                files::receive(&part, control).await?,
+                files::receive(&part, control, admit::image_bytes_max(wish)).await?,
                 "neither the image service nor the source has the VM's image"
             );
             if Kept::from_file_name(&name).is_some_and(|kept| kept.format == BaseFormat::Qcow2) {
@@ -153,9 +141,13 @@ impl Worker {
             blocking(move || images.adopt(&part, &name)).await?;
         }
         for file in files::of(&self.folder, migration.is_live) {
-            if files::receive(&file, control).await? {
+            let bytes_max = admit::file_bytes_max(wish, &self.folder, &file);
+            if files::receive(&file, control, bytes_max).await? {
                 if file == self.folder.disk() {
                     files::check_qcow2(&file, layout.root.base.is_some()).await?;
+                    let disk = file.clone();
+                    let bytes = blocking(move || virtual_size(&disk)).await?;
+                    admit::check_sizes(wish, &layout, bytes)?;
                 } else if file == self.folder.nvram() {
                     files::check_qcow2(&file, false).await?;
                 }

@@ -10,7 +10,7 @@ use compute_protocol::{Event, Machine};
 use tokio::time::{Instant, sleep};
 
 use super::link::{self, Channel, Link, Tunnel};
-use super::{Activity, CHECK_EVERY, Manifest, Needs, files, is_cancelled, unless_cancelled};
+use super::{Activity, CHECK_EVERY, Manifest, Needs, admit, files, is_cancelled, unless_cancelled};
 
 use crate::disks::create::virtual_size;
 use crate::driver::{Libvirt, Route};
@@ -124,6 +124,7 @@ impl Worker {
     ) -> anyhow::Result<Needs> {
         link::write(control, manifest).await?;
         let needs: Needs = link::read(control).await?;
+        admit::check_folders(&needs.folders)?;
         let images = manifest.layout.images().filter(|name| needs.images.contains(name));
         let images = Vec::from_iter(images.map(|name| self.host.folder.images().join(name)));
         for file in images.into_iter().chain(files::of(&self.folder, migration.is_live)) {

@@ -7,6 +7,8 @@ use anyhow::{Context, ensure};
 use super::xml::Element;
 
 const WORD_BYTES_MAX: usize = 64;
+/// libvirt's largest default, which is QXL's. Halo never sets a size.
+const VIDEO_KIB_MAX: u32 = 64 << 10;
 const ADDRESS: &str =
     "type=pci|drive|usb|isa|virtio-serial domain bus slot function multifunction controller target unit port";
 
@@ -40,7 +42,7 @@ fn attributes(path: &str) -> Option<&'static str> {
         "controller/model" => "name",
         "controller/target" => "chassis chassisNr port hotplug",
         "input" => "type=keyboard|mouse|tablet bus=ps2|usb",
-        "video/model" => "type ram vram vram64 vgamem heads primary device",
+        "video/model" => "type ram vram vram64 vgamem heads=1 primary device",
         "watchdog" => "model=i6300esb|itco action=reset|poweroff|none",
         "address" | "controller/address" | "input/address" | "video/address" | "watchdog/address" => ADDRESS,
         _ => return None,
@@ -66,6 +68,9 @@ fn checked_at(path: &str, element: &Element) -> anyhow::Result<Element> {
     for (name, value) in &element.attributes {
         let allows = |rule: &str| match rule.split_once('=') {
             Some((known, values)) => known == name && values.split('|').any(|one| one == value),
+            None if matches!(rule, "ram" | "vram" | "vram64" | "vgamem") => {
+                rule == name && value.parse::<u32>().is_ok_and(|kib| kib <= VIDEO_KIB_MAX)
+            }
             None => rule == name && is_word(value),
         };
         ensure!(

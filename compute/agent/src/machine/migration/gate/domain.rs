@@ -10,6 +10,7 @@ use anyhow::{Context, bail, ensure};
 
 use super::abi::{checked, is_word, merged};
 use super::xml::Element;
+use crate::images::Kept;
 
 const DEVICES_MAX: usize = 256;
 
@@ -36,14 +37,16 @@ pub(super) fn local_disks(domain: &Element) -> Vec<&str> {
     let devices = domain.child("devices").into_iter().flat_map(|all| &all.children);
     devices
         .filter(|disk| disk.name == "disk" && disk.get("type") == Some("file") && disk.child("readonly").is_none())
-        .filter_map(|disk| disk.of("target", "dev"))
+        .filter_map(|disk| disk.child_attribute("target", "dev"))
         .collect()
 }
 
 fn os(own: &Element, source: &Element, firmware: &[PathBuf]) -> anyhow::Result<Element> {
     ensure!(
         source.required("type")?.text == "hvm"
-            && source.of("type", "machine").is_some_and(|name| name.starts_with("pc-")),
+            && source
+                .child_attribute("type", "machine")
+                .is_some_and(|name| name.starts_with("pc-")),
         "the machine type is not allowed"
     );
     let os = merged(own.clone(), source, &["type", "bios", "bootmenu", "boot"])?;
@@ -64,18 +67,18 @@ fn os(own: &Element, source: &Element, firmware: &[PathBuf]) -> anyhow::Result<E
     installed(&loader.text)?;
     loader.set("readonly", "yes");
     loader.set("type", "pflash");
-    if let Some(secure @ ("yes" | "no")) = source.of("loader", "secure") {
+    if let Some(secure @ ("yes" | "no")) = source.child_attribute("loader", "secure") {
         loader.set("secure", secure);
     }
-    if let Some(template) = source.of("nvram", "template") {
+    if let Some(template) = source.child_attribute("nvram", "template") {
         installed(template)?;
         nvram.set("template", template);
     }
-    if source.of("loader", "format") == Some("qcow2") {
+    if source.child_attribute("loader", "format") == Some("qcow2") {
         loader.set("format", "qcow2");
         nvram.set("format", "qcow2");
     }
-    if let Some(format @ ("raw" | "qcow2")) = source.of("nvram", "templateFormat") {
+    if let Some(format @ ("raw" | "qcow2")) = source.child_attribute("nvram", "templateFormat") {
         nvram.set("templateFormat", format);
     }
     let mut os = os.without(&["firmware", "loader", "nvram"]);
@@ -92,6 +95,7 @@ fn devices(own: &Element, source: &Element) -> anyhow::Result<Element> {
         let facts: &[&str] = match name {
             // libvirt adds them.
             "emulator" | "console" | "audio" => continue,
+            "video" if devices.child("video").is_some() => bail!("the domain has several video devices"),
             "controller" | "input" | "video" | "watchdog" => {
                 devices.children.push(checked(device)?);
                 continue;
@@ -120,9 +124,16 @@ fn devices(own: &Element, source: &Element) -> anyhow::Result<Element> {
 /// What tells a device from the others of its kind.
 fn identity(device: &Element) -> [Option<&str>; 2] {
     match (device.name.as_str(), device.get("type")) {
-        ("disk", Some("network")) => [None, device.of("alias", "name")],
-        ("disk", _) => [device.of("source", "file"), None],
-        ("interface", _) => [device.of("mac", "address"), device.of("target", "dev")],
+        ("disk", Some("network")) => [None, device.child_attribute("alias", "name")],
+        ("disk", _) => match device.child_attribute("source", "file") {
+            // A VM has at most one ISO, whose name can differ between the hosts.
+            Some(file) if file.rsplit('/').next().and_then(Kept::from_file_name).is_some() => [Some("image"); 2],
+            file => [file, None],
+        },
+        ("interface", _) => [
+            device.child_attribute("mac", "address"),
+            device.child_attribute("target", "dev"),
+        ],
         _ => [None, None],
     }
 }

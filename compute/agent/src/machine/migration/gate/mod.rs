@@ -1,7 +1,8 @@
 //! Stands between the source's libvirtd and this host's, whose clients are as powerful as root (SEC-1).
 //!
 //! No frame of the source is passed on. For each call that a peer-to-peer migration needs, the gate writes one of its own, and any
-//! other ends the migration. Replies go back unchanged. libvirt's `remote_protocol.x` defines the calls, and never changes one.
+//! other ends the migration. The source filters the replies.
+//! libvirt's `remote_protocol.x` defines the calls, and never changes one.
 //!
 //! ```text
 //! frame    LENGTH (with itself), PROGRAM, VERSION, PROCEDURE, TYPE, SERIAL, STATUS, arguments
@@ -9,6 +10,8 @@
 
 mod abi;
 mod domain;
+#[cfg(test)]
+mod fuzzing;
 #[cfg(test)]
 mod tests;
 mod xdr;
@@ -33,11 +36,17 @@ const REMOTE: u32 = 0x2000_8086;
 const KEEPALIVE: u32 = 0x6b65_6570;
 const VERSION: u32 = 1;
 const CALL: u32 = 0;
+const REPLY: u32 = 1;
 const MESSAGE: u32 = 2;
 const OK: u32 = 0;
+const ERROR: u32 = 1;
 
 const PING: u32 = 1;
 const PONG: u32 = 2;
+
+// In `remote_protocol.x`, after REMOTE_PROC_: CONNECT_OPEN, CONNECT_CLOSE, CONNECT_SUPPORTS_FEATURE, AUTH_LIST, AUTH_POLKIT,
+// DOMAIN_MIGRATE_PREPARE3_PARAMS, DOMAIN_MIGRATE_FINISH3_PARAMS, CONNECT_REGISTER_CLOSE_CALLBACK and
+// CONNECT_UNREGISTER_CLOSE_CALLBACK.
 const OPEN: u32 = 1;
 const CLOSE: u32 = 2;
 const SUPPORTS_FEATURE: u32 = 60;
@@ -83,37 +92,15 @@ impl Gate {
         libvirtd: impl AsyncRead + AsyncWrite,
         source: impl AsyncRead + AsyncWrite,
     ) -> anyhow::Result<()> {
-        let ((mut replies, mut to_libvirtd), (mut calls, mut to_source)) = (split(libvirtd), split(source));
-        let calling = async {
-            while let Ok(length) = calls.read_u32().await {
-                ensure!(
-                    (LENGTH_BYTES..=FRAME_BYTES_MAX).contains(&length),
-                    "a call has {length} bytes"
-                );
-                let mut frame = vec![0; (length - LENGTH_BYTES) as usize];
-                if calls.read_exact(&mut frame).await.is_err() {
-                    break;
-                }
-                let own = self.rewrite(&frame)?;
-                let own = [&(own.len() as u32 + LENGTH_BYTES).to_be_bytes(), &own[..]].concat();
-                if to_libvirtd.write_all(&own).await.is_err() {
-                    break;
-                }
-            }
-            Ok(())
-        };
-        tokio::select! {
-            done = calling => done.context("the destination refuses the source's request"),
-            _ = copy(&mut replies, &mut to_source) => Ok(()),
-        }
+        relay(libvirtd, source, move |frame| self.rewrite(frame))
+            .await
+            .context("the destination refuses the source's request")
     }
 
     /// Both frames lack their length.
     fn rewrite(&mut self, frame: &[u8]) -> anyhow::Result<Vec<u8>> {
-        let (mut from, mut header) = (Reader(frame), [0; 6]);
-        for field in &mut header {
-            *field = from.number()?;
-        }
+        let mut from = Reader(frame);
+        let header = from.header()?;
         let to = header.into_iter().fold(Writer::default(), Writer::number);
         let procedure = match header {
             [KEEPALIVE, VERSION, PING | PONG, MESSAGE, _, OK] => return Ok(to.0),
@@ -142,8 +129,11 @@ impl Gate {
         let domain = domain::rebuild(&self.own, &Element::parse(xml)?, &self.firmware)?;
         let source_cookie = Element::parse(from.text()?)?;
 
-        let uri = |channel: Channel| format!("unix://{}", channel.socket(self.vm).display());
-        let (xml, memory_uri, disks_uri) = (domain.to_string(), uri(Channel::Memory), uri(Channel::Disks));
+        let (xml, memory_uri, disks_uri) = (
+            domain.to_string(),
+            Channel::Memory.uri(self.vm),
+            Channel::Disks.uri(self.vm),
+        );
         let mut parameters = vec![("destination_xml", xml.as_str()), ("migrate_uri", memory_uri.as_str())];
         let mut flags = sys::VIR_MIGRATE_LIVE
             | sys::VIR_MIGRATE_PEER2PEER
@@ -184,5 +174,78 @@ impl Gate {
             .text(&format!("{cookie}\0"))
             .number(flags)
             .number(is_cancelled.into()))
+    }
+}
+
+/// The source's counterpart of [`Gate::serve`].
+pub(super) async fn filter_replies(
+    vm: Uuid,
+    libvirtd: impl AsyncRead + AsyncWrite,
+    destination: impl AsyncRead + AsyncWrite,
+) -> anyhow::Result<()> {
+    relay(libvirtd, destination, move |frame| rewrite_reply(vm, frame))
+        .await
+        .context("the source refuses the destination's reply")
+}
+
+/// libvirt itself refuses a reply whose procedure is not that of its call.
+fn rewrite_reply(vm: Uuid, frame: &[u8]) -> anyhow::Result<Vec<u8>> {
+    let mut from = Reader(frame);
+    let header = from.header()?;
+    let to = header.into_iter().fold(Writer::default(), Writer::number);
+    let (procedure, status) = match header {
+        [KEEPALIVE, VERSION, PING | PONG, MESSAGE, _, OK] => return Ok(to.0),
+        [REMOTE, VERSION, procedure, REPLY, _, status @ (OK | ERROR)] => (procedure, status),
+        _ => bail!("a migration needs no frame with the header {header:?}"),
+    };
+    match procedure {
+        PREPARE if status == OK => {
+            let cookie = from.text()?;
+            // libvirtd would connect to `uri_out` as root. Without one it keeps the source's own.
+            let is_own = from.number()? == 0 || from.text()? == Channel::Memory.uri(vm);
+            ensure!(is_own, "it names another address for the VM's memory");
+            Ok(to.text(cookie).number(0).0)
+        }
+        OPEN
+        | CLOSE
+        | SUPPORTS_FEATURE
+        | AUTH_LIST
+        | AUTH_POLKIT
+        | PREPARE
+        | FINISH
+        | REGISTER_CLOSE_CALLBACK
+        | UNREGISTER_CLOSE_CALLBACK => Ok(frame.to_vec()),
+        _ => bail!("a migration does not need libvirt's procedure {procedure}"),
+    }
+}
+
+/// Rewrites the other host's frames, and passes on those of this host's libvirtd unchanged.
+async fn relay(
+    libvirtd: impl AsyncRead + AsyncWrite,
+    peer: impl AsyncRead + AsyncWrite,
+    mut rewrite: impl FnMut(&[u8]) -> anyhow::Result<Vec<u8>>,
+) -> anyhow::Result<()> {
+    let ((mut from_libvirtd, mut to_libvirtd), (mut from_peer, mut to_peer)) = (split(libvirtd), split(peer));
+    let filtering = async {
+        while let Ok(length) = from_peer.read_u32().await {
+            ensure!(
+                (LENGTH_BYTES..=FRAME_BYTES_MAX).contains(&length),
+                "a frame has {length} bytes"
+            );
+            let mut frame = vec![0; (length - LENGTH_BYTES) as usize];
+            if from_peer.read_exact(&mut frame).await.is_err() {
+                break;
+            }
+            let own = rewrite(&frame)?;
+            let own = [&(own.len() as u32 + LENGTH_BYTES).to_be_bytes(), &own[..]].concat();
+            if to_libvirtd.write_all(&own).await.is_err() {
+                break;
+            }
+        }
+        Ok(())
+    };
+    tokio::select! {
+        done = filtering => done,
+        _ = copy(&mut from_libvirtd, &mut to_peer) => Ok(()),
     }
 }

@@ -1,6 +1,6 @@
 use super::*;
 
-const OWN: &str = "<domain type='kvm'><name>halo-vm</name><uuid>1</uuid><title>a &lt; b</title><memory>512</memory>\
+pub(super) const OWN: &str = "<domain type='kvm'><name>halo-vm</name><uuid>1</uuid><title>a &lt; b</title><memory>512</memory>\
     <os firmware='efi'><type arch='x86_64' machine='q35'>hvm</type><loader/><nvram>/vm/nvram</nvram></os><pm/><devices>\
     <disk type='file'><driver type='qcow2'/><source file='/vm/disk'/><backingStore/><target dev='vda'/></disk>\
     <disk type='file'><source file='/vm/config'/><target dev='vdb'/><readonly/></disk>\
@@ -8,7 +8,7 @@ const OWN: &str = "<domain type='kvm'><name>halo-vm</name><uuid>1</uuid><title>a
     <interface type='ethernet'><mac address='m'/><target dev='halo1'/><link state='down'/></interface>\
     <graphics type='vnc'><listen type='socket'/></graphics><serial type='pty'><log file='/vm/log'/></serial>\
     <rng><backend>/dev/urandom</backend></rng><channel type='unix'/></devices></domain>";
-const SOURCE: &str = "<domain type='kvm'><name>halo-vm</name><uuid>1</uuid><memory>512</memory>
+pub(super) const SOURCE: &str = "<domain type='kvm'><name>halo-vm</name><uuid>1</uuid><memory>512</memory>
     <os><type arch='x86_64' machine='pc-q35-7.2'>hvm</type><loader readonly='yes' type='pflash'>/ovmf/CODE.fd</loader>
     <nvram template='/ovmf/VARS.fd'>/vm/nvram</nvram></os>
     <features><acpi/><hyperv mode='custom'><spinlocks state='on' retries='8191'/></hyperv></features>
@@ -20,11 +20,11 @@ const SOURCE: &str = "<domain type='kvm'><name>halo-vm</name><uuid>1</uuid><memo
     <interface type='ethernet'><mac address='m'/><target dev='halo1'/></interface>
     <graphics type='vnc'><listen type='socket'/></graphics><serial type='pty'><log file='/vm/log'/></serial>
     <rng><backend>/dev/urandom</backend></rng></devices><seclabel type='dynamic' model='apparmor'/></domain>\n";
-const COOKIE: &str = "<qemu-migration><name>halo-vm</name><hostuuid>2</hostuuid><nbd/>
+pub(super) const COOKIE: &str = "<qemu-migration><name>halo-vm</name><hostuuid>2</hostuuid><nbd/>
     <cpu mode='custom'><model fallback='forbid'>EPYC-Rome</model><vendor>AMD</vendor><feature name='sse4.2'/></cpu>
     <capabilities><cap name='return-path' auto='yes'/></capabilities></qemu-migration>\n\0";
 
-fn gate() -> Gate {
+pub(super) fn gate() -> Gate {
     Gate::new(Uuid::nil(), OWN, vec!["/ovmf/CODE_4M.fd".into()]).unwrap()
 }
 
@@ -32,11 +32,11 @@ fn frame(header: [u32; 6]) -> Writer {
     header.into_iter().fold(Writer::default(), Writer::number)
 }
 
-fn call(procedure: u32) -> Writer {
+pub(super) fn call(procedure: u32) -> Writer {
     frame([REMOTE, VERSION, procedure, CALL, 7, OK])
 }
 
-fn prepare(xml: &str, cookie: &str) -> Vec<u8> {
+pub(super) fn prepare(xml: &str, cookie: &str) -> Vec<u8> {
     call(PREPARE)
         .parameters(&[("destination_xml", xml)])
         .text(cookie)
@@ -44,7 +44,7 @@ fn prepare(xml: &str, cookie: &str) -> Vec<u8> {
         .0
 }
 
-fn finish(name: &str, cookie: &str, flags: u32, cancelled: u32) -> Vec<u8> {
+pub(super) fn finish(name: &str, cookie: &str, flags: u32, cancelled: u32) -> Vec<u8> {
     let named = call(FINISH).parameters(&[("destination_name", name)]);
     named.text(cookie).number(flags).number(cancelled).0
 }
@@ -199,4 +199,50 @@ async fn sec_1_a_refusal_ends_the_connection() {
         libvirtd.read_to_end(&mut received).await.unwrap();
         assert_eq!(received, framed(AUTH_LIST));
     }
+}
+
+pub(super) fn prepare_reply(uri: Option<&str>) -> Vec<u8> {
+    let reply = frame([REMOTE, VERSION, PREPARE, REPLY, 7, OK]).text(COOKIE);
+    uri.into_iter().fold(reply.number(uri.is_some().into()), Writer::text).0
+}
+
+#[test]
+fn sec_1_the_destination_cannot_redirect_the_source() {
+    let sent = |uri: Option<&str>| rewrite_reply(Uuid::nil(), &prepare_reply(uri)).ok();
+    assert_eq!(sent(None), Some(prepare_reply(None)));
+    assert_eq!(sent(Some(&Channel::Memory.uri(Uuid::nil()))), sent(None));
+    assert_eq!(sent(Some("unix:///other")), None);
+
+    let passes = |header| rewrite_reply(Uuid::nil(), &frame(header).number(0).number(0).0).is_ok();
+    for status in [OK, ERROR] {
+        let passing =
+            Vec::from_iter((0..500).filter(|procedure| passes([REMOTE, VERSION, *procedure, REPLY, 7, status])));
+        assert_eq!(passing, [1, 2, 60, 66, 70, 303, 306, 360, 361]);
+    }
+    assert!(passes([KEEPALIVE, VERSION, PING, MESSAGE, 0, OK]));
+    assert!(!(2..7).any(|kind| passes([REMOTE, VERSION, PREPARE, kind, 7, OK])));
+}
+
+#[test]
+fn sec_1_video_memory_is_bounded() {
+    let passes = |video: &str| prepared(&changed("</devices>", &format!("{video}</devices>"))).is_ok();
+    for name in ["ram", "vram", "vram64", "vgamem"] {
+        for (kib, allowed) in [("16384", true), ("65536", true), ("65537", false), ("-1", false)] {
+            assert_eq!(
+                passes(&format!("<video><model {name}='{kib}' heads='1'/></video>")),
+                allowed
+            );
+        }
+    }
+    assert!(!passes("<video/><video/>"));
+}
+
+#[test]
+fn an_iso_may_have_another_name_here() {
+    let [here, there] = ["a", "b"].map(|digit| format!("/images/{}.512.raw", digit.repeat(64)));
+    let mut gate = gate();
+    gate.own = Element::parse(&OWN.replace("/vm/config", &here)).unwrap();
+    let sent = gate.rewrite(&prepare(&changed("/vm/config", &there), COOKIE)).unwrap();
+    let sent = String::from_utf8_lossy(&sent);
+    assert!(sent.contains(&here) && !sent.contains(&there));
 }

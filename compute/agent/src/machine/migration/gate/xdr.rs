@@ -14,13 +14,21 @@ pub(super) struct Reader<'a>(pub(super) &'a [u8]);
 
 impl<'a> Reader<'a> {
     fn take(&mut self, length: usize) -> anyhow::Result<&'a [u8]> {
-        let (taken, rest) = self.0.split_at_checked(length).context("the call is cut short")?;
+        let (taken, rest) = self.0.split_at_checked(length).context("the frame is cut short")?;
         self.0 = rest;
         Ok(taken)
     }
 
     pub(super) fn number(&mut self) -> anyhow::Result<u32> {
         Ok(u32::from_be_bytes(self.take(4)?.try_into()?))
+    }
+
+    pub(super) fn header(&mut self) -> anyhow::Result<[u32; 6]> {
+        let mut header = [0; 6];
+        for field in &mut header {
+            *field = self.number()?;
+        }
+        Ok(header)
     }
 
     pub(super) fn text(&mut self) -> anyhow::Result<&'a str> {

@@ -81,8 +81,7 @@ impl Element {
         self.child(name).with_context(|| format!("<{name}> is missing"))
     }
 
-    /// An attribute of a child.
-    pub(super) fn of(&self, child: &str, attribute: &str) -> Option<&str> {
+    pub(super) fn child_attribute(&self, child: &str, attribute: &str) -> Option<&str> {
         self.child(child)?.get(attribute)
     }
 
