@@ -53,12 +53,13 @@ def one_slow(nodes):
             cluster.options += SLOW
             cluster.up()
             with Load(cluster, world.folder, rclone=False):
-                wait_for(lambda: slow not in leaders(cluster), SECONDS_MAX, "the fast nodes to lead", lambda: leaders(cluster))
+                # The slow node can win an election that is still open.
+                wait_for(lambda: not {slow, None} & set(leaders(cluster)), SECONDS_MAX, "the fast nodes to lead", lambda: leaders(cluster))
             with Load(cluster, world.folder, rclone=False, seed=2) as load:
                 end = time.monotonic() + LOAD_SECONDS
                 while time.monotonic() < end:
                     load.run(1)
-                    assert slow not in leaders(cluster), "the slow node was made leader"
+                    assert slow not in leaders(cluster), f"node {slow} was made leader: {cluster.admin_loose('status')['shards']}"
             assert_reported(cluster, [slow])
             return load.figures()
 
