@@ -129,7 +129,20 @@ impl Haproxy {
         Ok(parse_report(&table, &totals))
     }
 
+    /// Asks the newest process. The previous one shares the socket until it handles its signal, and is in the totals already.
     fn request(&self, command: &str) -> io::Result<String> {
+        let (newest, begun) = (self.processes("pid").unwrap_or_default().pop(), Instant::now());
+        while begun.elapsed() < RESPONSE_TIMEOUT {
+            let both = self.exchange(&format!("show info;{command}"))?;
+            let (info, response) = both.split_once("\n\n").ok_or(io::ErrorKind::InvalidData)?;
+            if newest.is_none() || word_after(info, "Pid:") == newest.as_deref() {
+                return Ok(response.to_owned());
+            }
+        }
+        Err(io::ErrorKind::TimedOut.into())
+    }
+
+    fn exchange(&self, command: &str) -> io::Result<String> {
         let (socket, begun) = (Socket::new(Domain::UNIX, Type::STREAM, None)?, Instant::now());
         socket.set_write_timeout(Some(RESPONSE_TIMEOUT))?;
         socket.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
