@@ -5,7 +5,7 @@
 #   tests/conformance/run_swift_functional.sh HALO SWIFT_CHECKOUT PYTHON [pytest options]
 #
 # HALO is the executable, SWIFT_CHECKOUT a checkout of openstack/swift, PYTHON an interpreter that has its requirements,
-# pytest, boto, python-swiftclient and awscrt. With UPDATE=1 the list is written anew; KEEP names a folder for the outcomes.
+# pytest, boto, python-swiftclient, python-keystoneclient and awscrt. With UPDATE=1 the list is written anew; KEEP names a folder for the outcomes.
 set -eu
 halo=$1 checkout=$2 python=$3
 shift 3

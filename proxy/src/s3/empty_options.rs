@@ -65,5 +65,8 @@ pub(crate) fn remove(headers: &mut HeaderMap, query: &mut Query) {
     for name in empty.map(|(name, _)| name.clone()).collect::<Vec<HeaderName>>() {
         headers.remove(name);
     }
-    query.keep(|name, value| !(value.is_empty() && (PARAMETERS.contains(&name) || name.starts_with("response-"))));
+    // ListObjectVersions repeats an empty delimiter in its response.
+    let repeated = query.has("versions").then_some("delimiter");
+    let is_optional = |name: &str| PARAMETERS.contains(&name) || name.starts_with("response-");
+    query.keep(|name, value| !value.is_empty() || !is_optional(name) || Some(name) == repeated);
 }

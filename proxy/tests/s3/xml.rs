@@ -193,6 +193,8 @@ async fn versions_and_delete_markers_are_listed_by_key_and_newest_first() {
     ] {
         Call::new(method, &format!("/bkt/{path}")).send(&edge).await.ok();
     }
+    let empty = Call::get("/bkt").query("versions", "").query("delimiter", "");
+    assert!(empty.send(&edge).await.ok().text().contains("<Delimiter"));
     let listed = Call::get("/bkt").query("versions", "").query("delimiter", "/");
     let listed = listed.send(&edge).await.ok();
     assert_eq!(
