@@ -16,6 +16,7 @@ from ssh import Guest
 # The hosts' own subnet: tenants may use it too.
 FRONT, WEB, PEER = "192.0.2.0/24", "192.0.2.11", "192.0.2.12"
 BACK, DATABASE = "10.2.0.0/24", "10.2.0.20"
+METRICS_PORT = 7081
 
 
 def run(world) -> None:
@@ -23,8 +24,14 @@ def run(world) -> None:
     with rack.outside():
         cluster = TlsCluster(world.halo, world.folder / "two-hosts")
         cluster.up()
+        # The internal ports of `halo up` are on loopback, and FRONT hides rack.CLUSTER from the VMs.
+        cluster.down()
+        with (cluster.data / "node-1" / "node.toml").open("a") as config:
+            config.write(f'\n[metrics]\nlisten = ["{rack.OUTSIDE}:{METRICS_PORT}"]\n')
+        cluster.up()
         cloud = Cloud(world, cluster)
-        for step in (cloud.between_hosts, cloud.to_the_outside, cloud.other_project, cloud.move, cloud.kills, cloud.cut_off, cloud.remove):
+        steps = (cloud.between_hosts, cloud.to_the_outside, cloud.internal_ports, cloud.other_project)
+        for step in (*steps, cloud.move, cloud.kills, cloud.cut_off, cloud.remove):
             world.say(step.__name__)
             step()
         cluster.down()
@@ -89,6 +96,13 @@ class Cloud:
             assert guest.fetch(f"http://{rack.OUTSIDE_NAME}/") == source
             assert json.loads(guest.fetch(f"{METADATA}/openstack/latest/meta_data.json"))["uuid"] == self.servers[name]
         assert self.entry.fetch(f"{METADATA}/latest/meta-data/public-ipv4") == self.entry.address
+
+    def internal_ports(self) -> None:
+        """With a floating IP or its host's address, a VM reaches the web server but not a node's metrics at the same address."""
+        connect = f"nc -w 5 {rack.OUTSIDE}"
+        for guest in (self.entry, self.inner(DATABASE)):
+            guest.wait(f"{connect} 80 -e /bin/true && ! {connect} {METRICS_PORT} -e /bin/true", APPLY_SECONDS_MAX)
+        assert accepts(rack.OUTSIDE, METRICS_PORT)
 
     def other_project(self) -> None:
         """Its VM has web's address, which the first project's groups allow."""
