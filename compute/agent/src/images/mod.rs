@@ -67,7 +67,7 @@ pub struct Base {
 /// An image on this host, as its file's name says it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Kept {
-    digest: String,
+    pub(crate) digest: String,
     /// How it holds its disk.
     pub format: BaseFormat,
     /// The size of that disk in bytes.

@@ -41,7 +41,7 @@ pub(super) fn rename_images(
         if !verified.contains(name) {
             // It has the form of a SHA-256, but nobody can find an image that has it.
             let digest = format!("{}{:032x}", vm.simple(), migration.as_u128() ^ index);
-            let own = format!("{digest}.{}.{}", kept.virtual_size, kept.format.name());
+            let own = Kept { digest, ..kept }.file_name();
             renamed.push((std::mem::replace(name, own.clone()), own));
         }
     }
