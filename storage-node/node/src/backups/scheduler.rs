@@ -24,6 +24,8 @@ use crate::shard::{DataHolder, RESTORED_KEY, RESTORED_TABLE, Shards};
 
 const STEP_MIN: Duration = Duration::from_secs(1);
 const RECORD_WITHIN: Duration = Duration::from_secs(5);
+/// Recorded instead of a quarantine's own reason, whose advice is wrong once the node has rejoined.
+const NO_STORE: &str = "the node was waiting to rejoin the cluster";
 
 pub(crate) struct Scheduler {
     cluster: ClusterId,
@@ -104,7 +106,7 @@ impl Scheduler {
             };
         };
         let now_ms = self.clock.now_ms();
-        let own = match own {
+        let mut own = match own {
             Some(own) if own.limit_s == self.reclaim_delay_s => own,
             // Whether a node without a working disk belongs to the schedule is not known.
             None if folders.is_err() && self.folders.configured.is_none() => return Ok(()),
@@ -118,6 +120,10 @@ impl Scheduler {
                 return self.record(&joined).await;
             }
         };
+        if own.error.as_deref() == Some(NO_STORE) && !self.is_quarantined() {
+            own.error = None;
+            self.record(&own).await?;
+        }
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let restored = self.client.record(RESTORED_TABLE, RESTORED_KEY, RECORD_WITHIN).await;
         let accepted = restored.map_err(|e| e.to_string())?.is_none();
@@ -135,6 +141,10 @@ impl Scheduler {
             None => *waited = 0,
         }
         Ok(())
+    }
+
+    fn is_quarantined(&self) -> bool {
+        self.shards.status().quarantine.is_some()
     }
 
     async fn reason(&self, records: &BTreeMap<NodeId, Attempts>, now_ms: u64) -> Result<Reason, String> {
@@ -197,6 +207,7 @@ impl Scheduler {
         reason: Reason,
     ) -> Result<(), String> {
         own.attempt_ms = self.clock.now_ms();
+        let was_quarantined = self.is_quarantined();
         let outcome = match &folders {
             Ok(folders) => tokio::select! {
                 outcome = self.write(folders, accepted, own.error.is_some()) => outcome,
@@ -216,6 +227,9 @@ impl Scheduler {
             }
             Err(error) => {
                 tracing::warn!(error, "the scheduled backup of the metadata failed");
+                if was_quarantined || self.is_quarantined() {
+                    own.error = Some(NO_STORE.to_owned());
+                }
                 if let Reason::Request(request) = reason {
                     own.failed_request = Some(request);
                 }

@@ -414,6 +414,12 @@ fn config(dir: PathBuf, number: usize, each: usize, work: WorkOptions, book: Add
     };
     config.devices = (0..each).map(device).collect();
     config.work = work;
+    // A test turns scheduled backups on by creating this folder.
+    if dir.join("scheduled").exists() {
+        config.backup_dir = Some(dir.join("scheduled"));
+        config.backups.metadata_backup_interval_s = 5;
+        config.backups.metadata_backup_mode = node::backups::BackupMode::Files;
+    }
     config
 }
 

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clock::SystemRng;
 use ids::{NodeId, ShardId};
+use node::backups::backup_state;
 use node::shard::{Newcomer, RESTORED_KEY, RESTORED_TABLE, ShardOptions, restore};
 use wire::admin::AdminCall;
 
@@ -54,6 +55,36 @@ async fn dur_5_nodes_whose_disks_are_all_missing_found_nothing_and_have_everythi
     let after = cluster.store(u64::from(CHUNK)).await;
     cluster.put("after", after.clone()).await;
     assert_eq!(cluster.whole_copies(&after.stream).await, 3);
+    cluster.end().await;
+}
+
+/// The status kept advising a recovery until the node's next turn, which never comes here because the clock stands still.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_backup_error_of_a_quarantined_node_ends_with_its_quarantine() {
+    let mut cluster = Cluster::start(quick()).await;
+    let home = cluster.data_dir(2);
+    until("the node has noted that it is in use", async || {
+        home.join("node.member").exists()
+    })
+    .await;
+    cluster.stop(2).await;
+    let folder = home.join("metadata");
+    fs::rename(&folder, folder.with_extension("disk")).unwrap();
+    fs::create_dir(&folder).unwrap();
+    fs::create_dir(home.join("scheduled")).unwrap();
+    cluster.restart(2).await;
+    until("its backup has failed", async || {
+        let state = backup_state(&cluster.client, 0).await;
+        state.is_some_and(|state| state.errors.contains_key(&3))
+    })
+    .await;
+
+    fs::rename(folder.with_extension("disk"), &folder).unwrap();
+    until("the error is gone", async || {
+        let state = backup_state(&cluster.client, 0).await;
+        state.is_some_and(|state| state.errors.is_empty())
+    })
+    .await;
     cluster.end().await;
 }
 
