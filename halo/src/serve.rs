@@ -396,6 +396,7 @@ async fn start_storage(
         );
         return Ok(None);
     };
+    halo_admin::rehearsal::check_may_start(&section.metadata_dir)?;
     let ring = files::read_ring(&config.cluster)?;
     let mut settings = parts::node_config(config, section, cluster, tls, learned.book(&config.cluster))?;
     settings.note = Some(files::note_beside(&args.config)?);

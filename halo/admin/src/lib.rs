@@ -19,6 +19,7 @@ pub mod join;
 pub mod monitoring;
 pub mod operator;
 pub mod readiness;
+pub mod rehearsal;
 mod ring_change;
 pub mod ring_live;
 mod shared_cache;

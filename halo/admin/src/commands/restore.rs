@@ -9,6 +9,7 @@ use anyhow::{Context, ensure};
 use clap::Args;
 use clock::{SystemClock, SystemRng, WallClock};
 use halo_cli::terminal;
+use halo_config::certificates::Certificates;
 use halo_config::files::cluster_secret;
 use halo_config::load::load;
 use halo_config::{Config, StorageSection};
@@ -17,11 +18,13 @@ use node::shard::continuous::{ContinuousBackup, Until};
 use node::shard::{Restored, ShardOptions, check_no_store, restore, restore_continuous};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
+use wire::{Credentials, Role};
 
 use super::repair::progress_bar;
 use crate::address_note::AddressNote;
 use crate::api::model::DoneLine;
 use crate::api::recovery::RECOVERY_WARNINGS;
+use crate::rehearsal;
 
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Examples:
@@ -56,14 +59,37 @@ fn time_ms(text: &str) -> Result<u64, &'static str> {
 }
 
 pub(super) async fn run(args: &RestoreArgs) -> anyhow::Result<DoneLine> {
-    let args = args.clone();
-    let done = tokio::task::spawn_blocking(move || args.restore()).await??;
+    let config = Arc::new(load(&args.config, std::env::vars())?.config);
+    let (restoring, shared) = (args.clone(), Arc::clone(&config));
+    let mut done = tokio::task::spawn_blocking(move || restoring.restore(&shared)).await??;
+    if let Some(section) = config.storage.as_ref().filter(|_| !args.dry_run) {
+        let marked = args.mark_rehearsal(&config, section).await;
+        let marked = marked.context("make sure that the cluster is stopped before you start this node");
+        if let Err(warning) = marked.and_then(|()| rehearsal::check_may_start(&section.metadata_dir)) {
+            done = format!("{done}\nwarning: {warning:#}");
+        }
+    }
     Ok(DoneLine { done })
 }
 
 impl RestoreArgs {
-    fn restore(&self) -> anyhow::Result<String> {
-        let config = load(&self.config, std::env::vars())?.config;
+    /// Uses the addresses and credentials that the restored node would use.
+    async fn mark_rehearsal(&self, config: &Config, section: &StorageSection) -> anyhow::Result<()> {
+        let me = Credentials {
+            cluster: config.cluster.id.parse().context("cluster.id")?,
+            role: Role::Storage(NodeId(section.node)),
+            secret: cluster_secret(&config.cluster)?,
+            tls: Certificates::read(config, Arc::new(SystemClock))?.cluster(),
+        };
+        let book = config.cluster.address_book();
+        let note = AddressNote::read(&AddressNote::path_beside(&self.config), me.cluster)?;
+        for node in note.into_iter().flat_map(|note| note.nodes) {
+            book.record(NodeId(node.id), node.address);
+        }
+        rehearsal::mark_if_running(&section.metadata_dir, me, book).await
+    }
+
+    fn restore(&self, config: &Config) -> anyhow::Result<String> {
         let section = config.storage.as_ref();
         let section = section.context("the configuration has no section [storage]")?;
         let cluster = config.cluster.id.parse().context("cluster.id")?;
@@ -71,7 +97,7 @@ impl RestoreArgs {
         options.key_shards = config.cluster.key_shards;
         if self.from_destination || self.from.iter().all(|path| path.is_dir()) {
             options.secret = Some(cluster_secret(&config.cluster)?);
-            return self.continuous(&config, section, &options);
+            return self.continuous(config, section, &options);
         }
         let from = self.from.iter().find(|path| !path.is_dir()).context("--from")?;
         let file = File::open(from).with_context(|| format!("cannot open {}", from.display()))?;
@@ -81,7 +107,7 @@ impl RestoreArgs {
              --dry-run need folders with continuous backups",
             from.display()
         );
-        let nodes = self.members(&config, &options)?;
+        let nodes = self.members(config, &options)?;
         let restored = restore(&options, &nodes, &mut BufReader::new(file), &SystemRng)
             .with_context(|| format!("{} was not restored", from.display()))?;
         Ok(next_steps(section, restored))
