@@ -34,13 +34,19 @@ pub(crate) struct RestoredStore {
 }
 
 /// Runs the production restore, which writes a RocksDB, and copies the result into memory.
-pub(crate) fn restore(file: &Path, node: NodeId, nodes: &[NodeId], rng: &SimRng) -> Result<RestoredStore, Failure> {
+pub(crate) fn restore(
+    file: &Path,
+    node: NodeId,
+    nodes: &[NodeId],
+    now_ms: u64,
+    rng: &SimRng,
+) -> Result<RestoredStore, Failure> {
     let mut options = ShardOptions::new(CLUSTER, node, std::env::current_dir()?.join("restored"));
     options.key_shards = KEY_SHARDS;
     // A restore blocks, so it needs a thread that is not simulated. How much randomness its threads draw may vary.
     let restored = std::thread::scope(|scope| {
         let restoring = scope.spawn(|| {
-            node::shard::restore(&options, nodes, &mut BufReader::new(File::open(file)?), rng)?;
+            node::shard::restore(&options, nodes, &mut BufReader::new(File::open(file)?), now_ms, rng)?;
             copy(&options)
         });
         restoring.join()

@@ -108,8 +108,14 @@ impl RestoreArgs {
             from.display()
         );
         let nodes = self.members(config, &options)?;
-        let restored = restore(&options, &nodes, &mut BufReader::new(file), &SystemRng)
-            .with_context(|| format!("{} was not restored", from.display()))?;
+        let restored = restore(
+            &options,
+            &nodes,
+            &mut BufReader::new(file),
+            SystemClock.now_ms(),
+            &SystemRng,
+        )
+        .with_context(|| format!("{} was not restored", from.display()))?;
         Ok(next_steps(section, restored))
     }
 
@@ -146,7 +152,13 @@ impl RestoreArgs {
                 terminal::date(backup.time_ms())
             ),
             false => {
-                let restored = restore_continuous(options, &self.members(config, options)?, backup, &SystemRng);
+                let restored = restore_continuous(
+                    options,
+                    &self.members(config, options)?,
+                    backup,
+                    SystemClock.now_ms(),
+                    &SystemRng,
+                );
                 next_steps(section, restored.context("the continuous backup was not restored")?)
             }
         };

@@ -1,6 +1,6 @@
 //! Keeps stores from before a restore away from those after it, even if they have never met (DUR-5).
 //!
-//! A restore draws a random id, its lineage, which Raft messages carry (`envelope`). A cluster that was never restored has none.
+//! A restore draws an id, its lineage, which Raft messages carry (`envelope`). A cluster that was never restored has none.
 //! ```text
 //! this store            its peer    outcome
 //! any                   the same    they work together
@@ -9,11 +9,15 @@
 //! has one               has none    the peer is refused, and the response makes it do one of the above
 //! has entries and id    another     the peer is refused: neither can tell which restore the operator wants
 //! ```
+//! An id is `time of the restore in ms (64 bits) | random (64 bits)`. A clock may be wrong, so the time quarantines nobody.
+//! It only keeps a store of an earlier restore from quarantining one of a later restore (`node_parts`).
+//!
 //! Releases before 0.4 send no lineage, so the restore of a backup that they can open draws none.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use clock::Rng;
 use futures::StreamExt;
 use ids::{NodeId, ShardId};
 use parking_lot::Mutex;
@@ -28,6 +32,7 @@ use super::types::{from_value, to_value};
 use super::writer::{Durability, Writer};
 use crate::shard::{ReadSpaces, Space, StoreFailed, WriteSet};
 
+const RANDOM_BITS: u32 = 64;
 const TOLD_WITHIN: Duration = Duration::from_secs(1);
 
 /// The restore that a store's entries descend from.
@@ -52,7 +57,12 @@ impl Lineage {
         })
     }
 
-    pub(super) fn row(id: u128) -> WriteSet {
+    /// The row with a new id.
+    pub(super) fn of_restore(now_ms: u64, rng: &dyn Rng) -> WriteSet {
+        Self::row((u128::from(now_ms) << RANDOM_BITS) | (rng.u128() >> RANDOM_BITS))
+    }
+
+    fn row(id: u128) -> WriteSet {
         let mut set = WriteSet::new();
         set.put(Space::State, layout::lineage(), to_value(&id));
         set
@@ -60,6 +70,12 @@ impl Lineage {
 
     pub(super) fn id(&self) -> Option<u128> {
         *self.id.lock()
+    }
+
+    /// Whether `theirs` is the id of an earlier restore.
+    pub(super) fn is_later_than(&self, theirs: Option<u128>) -> bool {
+        let both = self.id().zip(theirs);
+        both.is_some_and(|(own, theirs)| own >> RANDOM_BITS > theirs >> RANDOM_BITS)
     }
 
     pub(super) fn fix(&self) {

@@ -178,6 +178,11 @@ impl Node {
         let malformed = |e: wire::calls::BadBody| RaftFault::Malformed(e.to_string());
         let (header, rest) = envelope::decode_header::<AnswerHeader>(&answer).map_err(malformed)?;
         let (outcome, lineage) = envelope::decode_message(rest).map_err(malformed)?;
+        let outcome = match outcome {
+            // A restore abandons the other nodes' stores unseen, which must not include those of a later restore.
+            Err(RaftFault::SenderGivenUp) if self.lineage.is_later_than(lineage) => Err(RaftFault::SenderReplaced),
+            outcome => outcome,
+        };
         Ok((AnswerHeader { lineage, ..header }, outcome))
     }
 
@@ -188,15 +193,22 @@ impl Node {
             return self.give_up_if_earlier(peer, shard).await;
         }
         let newcomer = *self.newcomer.borrow() != Newcomer::No;
-        if !newcomer {
+        let may_be_later = self.peers.is_restored && self.lineage.id().is_some();
+        if !newcomer && !may_be_later {
             return self.enter_quarantine(store_identity::refused_by(peer));
         }
         let (kind, question) = (CallKind::RaftUpkeep, UpkeepMessage::Digests);
         let asked = self.exchange::<_, UpkeepAnswer>(peer, shard, kind, &question, WHY_WITHIN);
-        if matches!(asked.await, Ok((_, Err(RaftFault::SenderGivenUp)))) {
-            self.enter_quarantine(store_identity::given_up_by(peer));
-        } else {
-            self.unwelcome.lock().insert(peer);
+        match asked.await {
+            Ok((_, Err(RaftFault::SenderGivenUp))) => self.enter_quarantine(store_identity::given_up_by(peer)),
+            _ if newcomer => drop(self.unwelcome.lock().insert(peer)),
+            Ok((header, Err(RaftFault::SenderReplaced | RaftFault::ReceiverReplaced)))
+                if !self.lineage.is_later_than(header.lineage) =>
+            {
+                self.enter_quarantine(store_identity::refused_by(peer));
+            }
+            // Without a response, the peer's next message decides.
+            _ => {}
         }
     }
 

@@ -71,9 +71,15 @@ pub struct Restored {
 ///
 /// # Errors
 /// When there is a store already, the backup is damaged or of another cluster, or the disk fails.
-pub fn restore(options: &ShardOptions, nodes: &[NodeId], from: &mut dyn Read, rng: &dyn Rng) -> io::Result<Restored> {
+pub fn restore(
+    options: &ShardOptions,
+    nodes: &[NodeId],
+    from: &mut dyn Read,
+    now_ms: u64,
+    rng: &dyn Rng,
+) -> io::Result<Restored> {
     check_no_store(options)?;
-    build(options, nodes, &mut BackupReader::new(from, options)?, rng)
+    build(options, nodes, &mut BackupReader::new(from, options)?, now_ms, rng)
 }
 
 /// As [`restore`], from a continuous backup.
@@ -84,10 +90,11 @@ pub fn restore_continuous(
     options: &ShardOptions,
     nodes: &[NodeId],
     mut from: ContinuousBackup<'_>,
+    now_ms: u64,
     rng: &dyn Rng,
 ) -> io::Result<Restored> {
     check_no_store(options)?;
-    build(options, nodes, &mut from, rng)
+    build(options, nodes, &mut from, now_ms, rng)
 }
 
 /// Whether a restore may write to the node's `metadata_dir`.
@@ -107,7 +114,13 @@ pub fn check_no_store(options: &ShardOptions) -> io::Result<()> {
     Ok(())
 }
 
-fn build(options: &ShardOptions, nodes: &[NodeId], from: &mut dyn BackupSource, rng: &dyn Rng) -> io::Result<Restored> {
+fn build(
+    options: &ShardOptions,
+    nodes: &[NodeId],
+    from: &mut dyn BackupSource,
+    now_ms: u64,
+    rng: &dyn Rng,
+) -> io::Result<Restored> {
     let (place, building) = (options.dir.join("db"), options.dir.join("restoring"));
     if building.exists() {
         std::fs::remove_dir_all(&building)?;
@@ -131,6 +144,7 @@ fn build(options: &ShardOptions, nodes: &[NodeId], from: &mut dyn BackupSource, 
         nodes,
         store: Arc::clone(&store),
         writer,
+        now_ms,
         rng,
     };
     let restored = futures::executor::block_on(restoring.all(from));
@@ -166,6 +180,7 @@ struct Restoring<'a> {
     nodes: &'a [NodeId],
     store: Arc<dyn RowStore>,
     writer: Writer,
+    now_ms: u64,
     rng: &'a dyn Rng,
 }
 
@@ -209,7 +224,9 @@ impl Restoring<'_> {
         let layout = layout.ok_or_else(|| damaged("its number of shards cannot be read"))?;
         self.note_key_shards(&layout, &shards).await?;
         if identity_row::oldest_reader(self.store.as_ref()).map_err(io::Error::other)? >= Release::V0_4 {
-            let written = self.writer.write(Lineage::row(self.rng.u128()), Durability::Synced);
+            let written = self
+                .writer
+                .write(Lineage::of_restore(self.now_ms, self.rng), Durability::Synced);
             written.await.map_err(io::Error::other)?;
         }
         Ok(Restored {

@@ -129,7 +129,7 @@ impl World {
         let remote = self.remote.clone();
         let restored = tokio::task::spawn_blocking(move || {
             let backup = ContinuousBackup::open(remote, &options, until, &|_, _| {})?;
-            restore_continuous(&options, &[], backup, &SystemRng)
+            restore_continuous(&options, &[], backup, 0, &SystemRng)
         });
         let restored = restored.await.unwrap().map_err(|error| error.to_string())?;
         let node = StorageNode::start(config, Arc::new(self.bench.clock.clone()), Arc::new(SystemRng));

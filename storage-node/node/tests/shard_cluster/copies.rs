@@ -109,7 +109,7 @@ async fn con_2_a_copy_from_before_a_restore_is_made_anew() {
     let mut options = ShardOptions::new(ClusterId(7), node, cluster.dir(node));
     options.key_shards = 0;
     let mut bytes = std::fs::File::open(&backup.file).unwrap();
-    restore(&options, &[], &mut bytes, &SeededRng::new(9)).unwrap();
+    restore(&options, &[], &mut bytes, 0, &SeededRng::new(9)).unwrap();
     let shards = cluster.open(node).await;
     write(&cluster, "after the restore").await;
     assert!(copy.is_right(&shards).await);

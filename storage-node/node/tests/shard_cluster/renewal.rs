@@ -281,7 +281,7 @@ async fn dur_5_a_node_that_joined_after_the_backup_does_not_overrule_the_restore
     let mut options = ShardOptions::new(ClusterId(7), first, cluster.dir(first));
     options.key_shards = 0;
     let mut file = std::fs::File::open(&backup.file).unwrap();
-    restore(&options, &[], &mut file, &SeededRng::new(9)).unwrap();
+    restore(&options, &[], &mut file, 0, &SeededRng::new(9)).unwrap();
 
     let restored = cluster.open(first).await;
     cluster.put("key", "after the restore").await;
@@ -312,7 +312,7 @@ async fn dur_5_a_store_that_has_met_no_restored_node_does_not_overrule_the_resto
     let mut options = ShardOptions::new(ClusterId(7), restored, cluster.dir(restored));
     options.key_shards = 0;
     let mut file = std::fs::File::open(&backup.file).unwrap();
-    restore(&options, &[], &mut file, &SeededRng::new(9)).unwrap();
+    restore(&options, &[], &mut file, 0, &SeededRng::new(9)).unwrap();
     let leader = cluster.open(restored).await;
     cluster.put("key", "after the restore").await;
     cluster.open(heir).await;
@@ -333,6 +333,41 @@ async fn dur_5_a_store_that_has_met_no_restored_node_does_not_overrule_the_resto
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn dur_5_a_store_of_an_earlier_restore_does_not_overrule_a_later_one() {
+    let mut cluster = Cluster::start(1, |_: &mut ShardOptions| {}).await;
+    let (nodes, folder) = ([1, 2].map(NodeId), tempfile::tempdir().unwrap());
+    let [first, second] = nodes;
+    let version = metadata::RELEASE_0_4_SINCE;
+    let raised = cluster.propose(SYSTEM, Command::RaiseApplyVersion { version });
+    raised.await.unwrap();
+    let backup = cluster.node(first).backup(folder.path(), &[]).await.unwrap();
+    cluster.open(second).await;
+    for (node, now_ms) in [(first, 1_000), (second, 2_000)] {
+        destroy(&mut cluster, node).await;
+        std::fs::remove_file(cluster.dir(node).join("synced")).unwrap();
+        let mut options = ShardOptions::new(ClusterId(7), node, cluster.dir(node));
+        options.key_shards = 0;
+        let mut file = std::fs::File::open(&backup.file).unwrap();
+        restore(&options, &nodes, &mut file, now_ms, &SeededRng::new(now_ms)).unwrap();
+    }
+    let later = cluster.open(second).await;
+    cluster.put("key", "after the later restore").await;
+    let earlier = cluster.open(first).await;
+
+    // The later store asks first, and learns that the earlier one has abandoned it.
+    let _ = later.add_learner(SYSTEM, first).await;
+    cluster
+        .until_async("one of the stores is quarantined", || async {
+            let _ = earlier.add_learner(SYSTEM, second).await;
+            later.status().quarantine.or(earlier.status().quarantine)
+        })
+        .await;
+    assert_eq!(later.status().quarantine, None);
+    cluster.stop(first).await;
+    assert_eq!(cluster.get("key").await.as_deref(), Some("after the later restore"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_store_is_made_from_a_backup() {
     let mut cluster = written_to().await;
     let folder = tempfile::tempdir().unwrap();
@@ -349,21 +384,21 @@ async fn a_store_is_made_from_a_backup() {
     let mut options = ShardOptions::new(ClusterId(7), node, cluster.dir(node));
     options.key_shards = 0;
     let rng = SeededRng::new(9);
-    let refused = restore(&options, &[], &mut bytes.as_slice(), &rng);
+    let refused = restore(&options, &[], &mut bytes.as_slice(), 0, &rng);
     assert!(refused.is_err(), "a store that is there is not overwritten");
     std::fs::remove_dir_all(cluster.dir(node).join("db")).unwrap();
     std::fs::remove_file(cluster.dir(node).join("synced")).unwrap();
     for broken in [&bytes[..bytes.len() - 1], &bytes[..bytes.len() / 2], &[]] {
-        let refused = restore(&options, &[], &mut &*broken, &rng);
+        let refused = restore(&options, &[], &mut &*broken, 0, &rng);
         assert!(refused.is_err(), "an incomplete backup is refused");
     }
     let mut flipped = bytes.clone();
     flipped[bytes.len() / 2] ^= 1;
-    assert!(restore(&options, &[], &mut flipped.as_slice(), &rng).is_err());
+    assert!(restore(&options, &[], &mut flipped.as_slice(), 0, &rng).is_err());
     options.cluster = ClusterId(8);
-    assert!(restore(&options, &[], &mut bytes.as_slice(), &rng).is_err());
+    assert!(restore(&options, &[], &mut bytes.as_slice(), 0, &rng).is_err());
     options.cluster = ClusterId(7);
-    restore(&options, &[], &mut bytes.as_slice(), &rng).unwrap();
+    restore(&options, &[], &mut bytes.as_slice(), 0, &rng).unwrap();
     let shards = cluster.open(node).await;
     cluster.put("key-1", "after the restore").await;
     let shown = get_from(&shards, "key-0", ReadFrom::AnyReplica).await.unwrap();

@@ -105,7 +105,7 @@ async fn metadata_that_turns_up_after_a_restore_stays_until_the_restore_is_accep
     fs::rename(&folders[0], folders[0].with_extension("lost")).unwrap();
     let mut options = ShardOptions::new(CLUSTER, NodeId(1), folders[0].clone());
     options.key_shards = 2;
-    restore(&options, &[], &mut fs::File::open(&backup.file).unwrap(), &SystemRng).unwrap();
+    restore(&options, &[], &mut fs::File::open(&backup.file).unwrap(), 0, &SystemRng).unwrap();
     for number in 0..3 {
         cluster.restart(number).await;
     }

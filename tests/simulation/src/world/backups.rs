@@ -104,7 +104,7 @@ impl World {
         let node = 1 + self.rng.below(self.plan.nodes);
         self.trace.event(&format!("restore {backup:?} on node {node}"));
         let nodes: Vec<NodeId> = self.nodes.keys().copied().map(NodeId).collect();
-        let restored = restore(&backup.file, NodeId(node), &nodes, &self.rng);
+        let restored = restore(&backup.file, NodeId(node), &nodes, self.now_ms, &self.rng);
         let put = restored.and_then(|restored| Ok(self.nodes[&node].backends.put_metadata(restored)?));
         put.map_err(|error| format!("DUR-5: {} is not restored: {error}", backup.file.display()))?;
         self.all_up();
