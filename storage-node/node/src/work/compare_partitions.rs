@@ -122,7 +122,9 @@ async fn look_after(context: WorkContext, device: DeviceId, policy: PolicyId) {
                 left = Left::all(own);
                 seen = Some(now);
             }
-            if let Err(why) = pass.go_on(&mut left).await {
+            if let Err(why) = pass.go_on(&mut left).await
+                && pass.check_rings().is_ok()
+            {
                 context.board.failed(&name, why);
             }
         }
@@ -214,6 +216,7 @@ impl ComparePass<'_> {
         let context = self.context;
         let (mut open, mut silent, mut waits) = (OpenJobs::default(), BTreeSet::new(), None);
         for partition in left.partitions.clone() {
+            self.check_rings()?;
             let span = Span::of(partition, self.live.current.ring.part_power());
             let before = left.heard.get(&partition);
             let said = match self.compare(span, before, &mut silent).await {
@@ -388,11 +391,8 @@ impl ComparePass<'_> {
         open.format = FORMAT;
         open.device = device.0;
         (open.since_ms, open.waiting) = before.map_or((now_ms, None), |before| (before.since_ms, before.waiting));
-        let (pace, copied, epoch) = (Pace::new(), Copied::default(), live.state.current.epoch);
-        let go_on = || {
-            let now = context.client.rings(policy);
-            now.is_some_and(|now| now.state.current.epoch == epoch) && context.devices.set().contains(device)
-        };
+        let (pace, copied) = (Pace::new(), Copied::default());
+        let go_on = || self.check_rings().is_ok() && context.devices.set().contains(device);
         let rate = || rate(context, policy);
         let control = CopyControl {
             pace: &pace,
@@ -458,6 +458,14 @@ impl ComparePass<'_> {
                 Err(why)
             }
             None => self.close_jobs().await,
+        }
+    }
+
+    /// Ends a pass whose rings were replaced. It would take the moved copies for surplus, and send them back.
+    fn check_rings(&self) -> Result<(), String> {
+        match self.context.client.rings(self.policy) {
+            Some(now) if now.state.current.epoch == self.live.state.current.epoch => Ok(()),
+            _ => Err("the rings changed meanwhile".to_owned()),
         }
     }
 

@@ -223,3 +223,48 @@ async fn heal_1_the_last_copy_is_copied_although_the_other_holders_are_silent() 
     assert!(bench.all_hold(&primaries, blob.key).await);
     bench.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn reb_1_a_pass_that_began_before_a_drain_sends_nothing_to_the_drained_disk() {
+    let bench = Bench::start().await;
+    until(
+        "the search for missing copies, which also sends them, has ended",
+        async || {
+            let passes = super::passes::read(bench.client(), DEADLINE).await.unwrap();
+            passes.search_ended_ms.is_some()
+        },
+    )
+    .await;
+    let (client, outside) = (bench.client(), DeviceId(DEVICES - 1));
+    let (stream, blob, primaries) = bench.blob();
+    let (first, drained) = (&bench.disks[&primaries[0]], primaries[2]);
+    let blocked = first.writable.write().await;
+    bench.store(&blob, &[outside]).await;
+    bench.commit(&stream, &[], true).await;
+    until("the surplus copy is sent to its first primary", async || {
+        first.writes_begun.load(Ordering::SeqCst) > 0
+    })
+    .await;
+
+    let mut builder = ring_builder(DEVICES - 1);
+    builder.set_weight(drained, 0.0).unwrap();
+    builder.rebalance(2, 1).unwrap();
+    let ring = builder.ring().unwrap();
+    let options = ApplyOptions {
+        min_part_hours: 0,
+        accept_fewer_domains: true,
+        dry_run: false,
+    };
+    client.apply_ring(PolicyId(0), &ring, options, DEADLINE).await.unwrap();
+    until("the ring is known", async || {
+        client.rings(PolicyId(0)).unwrap().state.current.version == ring.version()
+    })
+    .await;
+    drop(blocked);
+    until("the surplus copy is dropped", async || {
+        bench.is_gone(outside, blob.key).await
+    })
+    .await;
+    assert_eq!(bench.disks[&drained].writes_begun.load(Ordering::SeqCst), 0);
+    bench.end().await;
+}

@@ -44,6 +44,7 @@ impl ComparePass<'_> {
         let (mut after, mut waits) = (None, None);
         loop {
             let page = store.list(after, u64::MAX, PAGE).await.map_err(|e| e.to_string())?;
+            self.check_rings()?;
             let Some((last, _)) = page.last() else {
                 return waits.map_or(Ok(()), Err);
             };
@@ -130,10 +131,7 @@ impl ComparePass<'_> {
                 Err(why) => waits = Some(why),
             }
         }
-        let now = context.client.rings(self.policy);
-        if now.is_none_or(|now| now.state.current.epoch != live.state.current.epoch) {
-            return Err("the rings changed meanwhile".to_owned());
-        }
+        self.check_rings()?;
         if !dropped.is_empty() {
             let count = dropped.len() as u64;
             store.remove(dropped).await.map_err(|e| e.to_string())?;
@@ -203,6 +201,7 @@ impl ComparePass<'_> {
             return Ok(Brought::default());
         };
         for primary in lacking {
+            self.check_rings()?;
             let put = context.client.put_blob(primary, blob.clone(), BLOB_DEADLINE).await;
             put.map_err(|e| e.to_string())?;
             brought.sent += 1;
