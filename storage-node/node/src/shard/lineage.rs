@@ -125,10 +125,12 @@ impl Node {
                 "node {peer} has metadata that an operator has restored, and this node's store is from before that"
             ));
         }
-        Err(RaftFault::Stopped(format!(
-            "the metadata stores of nodes {peer} and {} are not from the same restore: set the earlier one aside",
-            self.identity.node
-        )))
+        Err(RaftFault::Stopped(self.other_restore(peer)))
+    }
+
+    fn other_restore(&self, peer: NodeId) -> String {
+        let me = self.identity.node;
+        format!("the metadata stores of nodes {peer} and {me} are not from the same restore: set the earlier one aside")
     }
 }
 
@@ -142,8 +144,15 @@ impl Running {
         }
         // Any question carries the lineage. The digests are not used.
         let (kind, message) = (CallKind::RaftUpkeep, &UpkeepMessage::Digests);
-        let told = futures::stream::iter(self.others(nodes))
-            .map(|peer| node.exchange::<_, UpkeepAnswer>(peer, shard, kind, message, TOLD_WITHIN));
+        let told = futures::stream::iter(self.others(nodes)).map(|peer| async move {
+            let response = node
+                .exchange::<_, UpkeepAnswer>(peer, shard, kind, message, TOLD_WITHIN)
+                .await;
+            // Two restored stores that each lead alone exchange nothing else.
+            if response.is_ok_and(|(header, _)| header.lineage.is_some() && header.lineage != node.lineage.id()) {
+                tracing::error!("{}", node.other_restore(peer));
+            }
+        });
         told.buffer_unordered(ASKED_AT_ONCE).count().await;
     }
 

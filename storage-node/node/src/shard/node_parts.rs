@@ -193,8 +193,7 @@ impl Node {
             return self.give_up_if_earlier(peer, shard).await;
         }
         let newcomer = *self.newcomer.borrow() != Newcomer::No;
-        let may_be_later = self.peers.is_restored && self.lineage.id().is_some();
-        if !newcomer && !may_be_later {
+        if !newcomer && self.lineage.id().is_none() {
             return self.enter_quarantine(store_identity::refused_by(peer));
         }
         let (kind, question) = (CallKind::RaftUpkeep, UpkeepMessage::Digests);
@@ -202,13 +201,10 @@ impl Node {
         match asked.await {
             Ok((_, Err(RaftFault::SenderGivenUp))) => self.enter_quarantine(store_identity::given_up_by(peer)),
             _ if newcomer => drop(self.unwelcome.lock().insert(peer)),
-            Ok((header, Err(RaftFault::SenderReplaced | RaftFault::ReceiverReplaced)))
-                if !self.lineage.is_later_than(header.lineage) =>
-            {
-                self.enter_quarantine(store_identity::refused_by(peer));
-            }
-            // Without a response, the peer's next message decides.
-            _ => {}
+            Ok((header, _)) if self.lineage.is_later_than(header.lineage) => {}
+            // This may be the only copy of the restore, so the peer's next message decides.
+            Err(_) | Ok((_, Err(RaftFault::Quarantined))) if self.peers.is_restored => {}
+            _ => self.enter_quarantine(store_identity::refused_by(peer)),
         }
     }
 

@@ -335,34 +335,30 @@ async fn dur_5_a_store_that_has_met_no_restored_node_does_not_overrule_the_resto
 #[tokio::test(flavor = "multi_thread")]
 async fn dur_5_a_store_of_an_earlier_restore_does_not_overrule_a_later_one() {
     let mut cluster = Cluster::start(1, |_: &mut ShardOptions| {}).await;
-    let (nodes, folder) = ([1, 2].map(NodeId), tempfile::tempdir().unwrap());
-    let [first, second] = nodes;
+    let ([first, second, heir], folder) = ([1, 2, 3].map(NodeId), tempfile::tempdir().unwrap());
     let version = metadata::RELEASE_0_4_SINCE;
     let raised = cluster.propose(SYSTEM, Command::RaiseApplyVersion { version });
     raised.await.unwrap();
     let backup = cluster.node(first).backup(folder.path(), &[]).await.unwrap();
     cluster.open(second).await;
-    for (node, now_ms) in [(first, 1_000), (second, 2_000)] {
+    for (node, abandoned, now_ms) in [(first, heir, 1_000), (second, first, 2_000)] {
         destroy(&mut cluster, node).await;
         std::fs::remove_file(cluster.dir(node).join("synced")).unwrap();
         let mut options = ShardOptions::new(ClusterId(7), node, cluster.dir(node));
         options.key_shards = 0;
         let mut file = std::fs::File::open(&backup.file).unwrap();
-        restore(&options, &nodes, &mut file, now_ms, &SeededRng::new(now_ms)).unwrap();
+        restore(&options, &[abandoned], &mut file, now_ms, &SeededRng::new(now_ms)).unwrap();
     }
     let later = cluster.open(second).await;
     cluster.put("key", "after the later restore").await;
-    let earlier = cluster.open(first).await;
+    let learner = cluster.open(heir).await;
+    later.add_learner(SYSTEM, heir).await.unwrap();
+    let last = cluster.applied_index(second, SYSTEM).unwrap();
+    cluster.applied(heir, SYSTEM, last).await;
 
-    // The later store asks first, and learns that the earlier one has abandoned it.
-    let _ = later.add_learner(SYSTEM, first).await;
-    cluster
-        .until_async("one of the stores is quarantined", || async {
-            let _ = earlier.add_learner(SYSTEM, second).await;
-            later.status().quarantine.or(earlier.status().quarantine)
-        })
-        .await;
-    assert_eq!(later.status().quarantine, None);
+    cluster.open(first).await;
+    learner.look_for_departures(&[first]).await;
+    assert_eq!(learner.status().quarantine, None);
     cluster.stop(first).await;
     assert_eq!(cluster.get("key").await.as_deref(), Some("after the later restore"));
 }
