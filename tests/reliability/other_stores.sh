@@ -74,7 +74,8 @@ start_weed master -mdir=master -defaultReplication=002 -volumeSizeLimitMB=1024 -
 for number in 1 2 3; do
     start_weed volume -port=$((8084 + number)) -dir=$number -max=200 -mserver=127.0.0.1:9333
 done
-start_weed filer -master=127.0.0.1:9333 -defaultStoreDir=filer -s3 -s3.config=s3.json
+# Without the gRPC port, the master can redirect the filer to itself in a loop that takes two cores.
+start_weed filer -master=127.0.0.1:9333.19333 -defaultStoreDir=filer -s3 -s3.config=s3.json
 
 for ready in 19000/minio/health/cluster 19001/minio/health/cluster 8333/healthz; do
     curl --noproxy '*' --silent --fail --output /dev/null --retry 90 --retry-delay 1 --retry-all-errors "http://127.0.0.1:$ready" ||
