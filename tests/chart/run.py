@@ -43,6 +43,8 @@ def main():
         podman.make_base()
         with cgroups.own():
             return apart.run([sys.executable, *sys.argv], "--cgroup")
+    if apart.entered():
+        apart.close()
     with frame.folder(options) as folder:
         world = World(options, folder)
         code = frame.run(options, folder, lambda name, _: runner.module(name)(world))
