@@ -1,4 +1,4 @@
-//! The program's allocator, and how long it retains freed memory.
+//! The program's allocator, how long it retains freed memory, and where it uses huge pages.
 //!
 //! Each chunk of an upload is a short-lived allocation of a few MiB. Memory that was returned to the kernel must be zeroed
 //! again, and often comes back in small pages, from which direct writes were half as fast as from huge pages. Retaining it
@@ -7,6 +7,7 @@
 use std::ffi::c_long;
 
 use libmimalloc_sys::{mi_option_set_default, mi_option_t};
+use nix::libc;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -19,6 +20,8 @@ const PURGE_DELAY_MS: c_long = 10_000;
 const RETAINED_MAX: mi_option_t = 45;
 /// Above a chunk's buffers, and below the 19 MiB that hashing a password takes.
 const RETAINED_MAX_KIB: c_long = 18 << 10;
+const HUGE_PAGE: usize = 2 << 20;
+const SPARSE_HEAP: usize = 16 << 20;
 
 /// Has freed memory kept for longer, unless `MIMALLOC_PURGE_DELAY` is set. To be called before a second thread runs.
 #[expect(unsafe_code, reason = "mimalloc's options are set through C alone")]
@@ -27,6 +30,16 @@ pub fn keep_freed_memory() {
         // SAFETY: the call stores one number in a table, and checks the index. No other thread reads the table yet.
         unsafe { mi_option_set_default(option, value) }
     }
+}
+
+/// Uses small pages for the start of the heap. Each thread reserves space there for each size class and touches little of it, so
+/// huge pages would mostly be empty. To be called before anything else allocates.
+#[expect(unsafe_code, reason = "madvise has no safe wrapper")]
+pub fn start_with_small_pages() {
+    let first = Box::new(0_u8);
+    let start = (&raw const *first).map_addr(|address| address - address % HUGE_PAGE);
+    // SAFETY: this advice changes neither contents nor mappings. If the kernel rejects it, only the saving is lost.
+    unsafe { libc::madvise(start.cast_mut().cast(), SPARSE_HEAP, libc::MADV_NOHUGEPAGE) };
 }
 
 #[cfg(test)]

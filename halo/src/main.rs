@@ -55,6 +55,7 @@ enum HaloCommand {
 
 fn main() -> ExitCode {
     allocator::keep_freed_memory();
+    allocator::start_with_small_pages();
     let line: Vec<OsString> = std::env::args_os().collect();
     let done = match ring_live::parse(&line) {
         Some(args) => live_ring(args),
