@@ -58,7 +58,7 @@ fn main() -> ExitCode {
     allocator::start_with_small_pages();
     let line: Vec<OsString> = std::env::args_os().collect();
     let done = match ring_live::parse(&line) {
-        Some(args) => live_ring(args),
+        Some(args) => ring_live::run(args).map(|()| ExitCode::SUCCESS),
         None => run(Halo::parse_from(line).command),
     };
     done.unwrap_or_else(|error| {
@@ -69,27 +69,20 @@ fn main() -> ExitCode {
 
 fn run(command: HaloCommand) -> anyhow::Result<ExitCode> {
     let good = match command {
-        HaloCommand::Up(args) => small_runtime()?.block_on(up::up(args)).map(|()| true)?,
-        HaloCommand::Down(args) => small_runtime()?.block_on(up::down(args)).map(|()| true)?,
+        HaloCommand::Up(args) => up::up(args).map(|()| true)?,
+        HaloCommand::Down(args) => up::down(args).map(|()| true)?,
         HaloCommand::Server(args) => serve::run(&args).map(|()| true)?,
         HaloCommand::Cluster(args) => cluster::run(&args)?,
-        HaloCommand::Admin(args) => small_runtime()?.block_on(halo_admin::commands::run(args))?,
+        HaloCommand::Admin(args) => halo_admin::commands::run(args)?,
         HaloCommand::Volume(args) => small_runtime()?.block_on(volumes::run(args)).map(|()| true)?,
         HaloCommand::Ring(args) => return Ok(ring(&args)),
         HaloCommand::Bench(args) => halo_bench::run(&args).map(|()| true)?,
-        HaloCommand::Doctor(args) if args.vm => {
-            doctor::run(&args, small_runtime()?.block_on(halo_admin::commands::check_vm(&args))?)?
-        }
+        HaloCommand::Doctor(args) if args.vm => doctor::run(&args, halo_admin::commands::check_vm(&args)?)?,
         HaloCommand::Doctor(args) => doctor::run(&args, Vec::new())?,
-        HaloCommand::Kubernetes(task) => small_runtime()?.block_on(kubernetes::run(task)).map(|()| true)?,
+        HaloCommand::Kubernetes(task) => kubernetes::run(task).map(|()| true)?,
         HaloCommand::Reference(args) => reference::run(&args).map(|()| true)?,
     };
     Ok(if good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-}
-
-fn live_ring(args: ring_live::RingLiveArgs) -> anyhow::Result<ExitCode> {
-    small_runtime()?.block_on(ring_live::run(args))?;
-    Ok(ExitCode::SUCCESS)
 }
 
 fn ring(args: &ring::command::Args) -> ExitCode {

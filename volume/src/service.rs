@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clock::{Rng, WallClock};
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use identity::Identity;
 use ledger::Ledger;
@@ -84,17 +85,20 @@ impl Volumes {
     }
 
     /// Does the background work, forever. It writes nothing before the service's first use.
-    pub async fn work(self: Arc<Self>) {
-        while !self.is_used().await.unwrap_or(false) {
-            self.jobs.wait(FIRST_USE_POLL).await;
-        }
-        tokio::join!(
-            self.clone().run_jobs(),
-            self.disks.clone().maintain(),
-            self.images.run(),
-            self.watch_damage(),
-            self.watch_backups()
-        );
+    #[must_use]
+    pub fn work(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            while !self.is_used().await.unwrap_or(false) {
+                self.jobs.wait(FIRST_USE_POLL).await;
+            }
+            tokio::join!(
+                self.clone().run_jobs(),
+                self.disks.clone().maintain(),
+                self.images.run(),
+                self.watch_damage(),
+                self.watch_backups()
+            );
+        })
     }
 
     /// Guards the records that release 0.3 cannot read.

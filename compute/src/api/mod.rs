@@ -61,6 +61,7 @@ impl Service for Compute {
     /// User data and metadata of one server, with room around them.
     const DOCUMENT_BYTES_MAX: usize = 512 * 1024;
 
+    #[inline(never)] // Otherwise each calling crate compiles all handlers again.
     fn routes() -> &'static [Route<Self>] {
         ROUTES
     }

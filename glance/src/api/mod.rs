@@ -39,6 +39,7 @@ impl Service for Images {
     const NAME: &'static str = "image";
     const DOCUMENT_BYTES_MAX: usize = 64 * 1024;
 
+    #[inline(never)] // Otherwise each calling crate compiles all handlers again.
     fn routes() -> &'static [Route<Self>] {
         ROUTES
     }

@@ -115,7 +115,11 @@ fn is_live(line: &[OsString]) -> bool {
 ///
 /// # Errors
 /// With a sentence for people.
-pub async fn run(args: RingLiveArgs) -> anyhow::Result<()> {
+pub fn run(args: RingLiveArgs) -> anyhow::Result<()> {
+    halo_cli::small_runtime()?.block_on(execute(args))
+}
+
+async fn execute(args: RingLiveArgs) -> anyhow::Result<()> {
     let client = args.reach.client()?;
     let nothing = serde_json::json!({});
     let which = args

@@ -98,8 +98,13 @@ impl From<toml::de::Error> for Fault {
 }
 
 pub fn parse(text: &str, environment: impl Iterator<Item = (String, String)>, base: &Path) -> Result<Loaded, Fault> {
+    parse_with(text, environment.collect(), base)
+}
+
+/// Not generic, so that only this crate compiles the parser.
+fn parse_with(text: &str, environment: Vec<(String, String)>, base: &Path) -> Result<Loaded, Fault> {
     let mut table: Table = toml::from_str(text)?;
-    let changed = overlay(&mut table, environment);
+    let changed = overlay(&mut table, environment.into_iter());
     let given = Given {
         text,
         changed: changed.then_some(&table),

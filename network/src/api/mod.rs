@@ -34,6 +34,7 @@ impl Service for Networking {
     const NAME: &'static str = "network";
     const DOCUMENT_BYTES_MAX: usize = 512 * 1024;
 
+    #[inline(never)] // Otherwise each calling crate compiles all handlers again.
     fn routes() -> &'static [Route<Self>] {
         ROUTES
     }

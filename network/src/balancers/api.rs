@@ -44,6 +44,7 @@ impl Service for Balancing {
     const NAME: &'static str = "load-balancer";
     const DOCUMENT_BYTES_MAX: usize = Networking::DOCUMENT_BYTES_MAX;
 
+    #[inline(never)] // Otherwise each calling crate compiles all handlers again.
     fn routes() -> &'static [Route<Self>] {
         BALANCER_ROUTES
     }

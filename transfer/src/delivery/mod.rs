@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use ledger::LeaseWatch;
 use proxy::rules::endpoints::{Endpoint, EndpointKind};
 use store::ShardId;
@@ -52,56 +53,63 @@ enum Client {
 
 impl Transfer {
     /// Runs until it is dropped.
-    pub async fn deliver(self) {
-        let (mut leases, mut idle) = (LeaseWatch::new(LEASE), LeaseWatch::new(IDLE_CHECK));
-        let (mut links, mut workers) = (BTreeMap::<String, Arc<Link>>::new(), JoinSet::new());
-        let (mut survey_at, mut gauges) = (Instant::now(), Gauges::default());
-        loop {
-            sleep(POLL).await;
-            while let Some(ended) = workers.try_join_next() {
-                ended.expect("the task runner reports a worker's panic");
-            }
-            let Ok(endpoints) = self.endpoints().await else {
-                continue;
-            };
-            links.retain(|name, link| Arc::strong_count(link) > 1 && link.endpoint.as_ref() == endpoints.0.get(name));
-            if endpoints.0.values().all(|endpoint| endpoint.projects.is_empty()) && gauges.0.is_empty() {
-                continue;
-            }
-            let (now, is_survey) = (Instant::now(), Instant::now() >= survey_at);
-            let mut queues = self.available_queues(!is_survey).await;
-            if is_survey {
-                gauges.set(&queues, self.ledger.now_ms());
-                idle.end_round();
-                survey_at = now + SURVEY;
-            }
-            queues.sort_by_cached_key(|_| self.ledger.rng.u64());
-            for (shard, queue) in queues {
-                let (state, name) = (&queue.state, queue.destination.name());
-                let is_due = match queue.destination {
-                    _ if state.has_work() => state.worker.is_none() || leases.has_expired(queue.id, state.lease, now),
-                    Destination::Remote { .. } => idle.has_expired(queue.id, state.lease, now) || state.lease == 0,
-                    Destination::Target(_) => false,
+    #[must_use]
+    pub fn deliver(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let (mut leases, mut idle) = (LeaseWatch::new(LEASE), LeaseWatch::new(IDLE_CHECK));
+            let (mut links, mut workers) = (BTreeMap::<String, Arc<Link>>::new(), JoinSet::new());
+            let (mut survey_at, mut gauges) = (Instant::now(), Gauges::default());
+            loop {
+                sleep(POLL).await;
+                while let Some(ended) = workers.try_join_next() {
+                    ended.expect("the task runner reports a worker's panic");
+                }
+                let Ok(endpoints) = self.endpoints().await else {
+                    continue;
                 };
-                if is_due {
-                    let link = links
-                        .entry(name.to_owned())
-                        .or_insert_with(|| self.link(name, endpoints.0.get(name)));
-                    if let Ok(permit) = link.workers.clone().try_acquire_owned() {
-                        workers.spawn(
-                            Worker {
-                                transfer: self.clone(),
-                                link: link.clone(),
-                                shard,
-                                queue,
-                            }
-                            .run(permit),
-                        );
+                links.retain(|name, link| {
+                    Arc::strong_count(link) > 1 && link.endpoint.as_ref() == endpoints.0.get(name)
+                });
+                if endpoints.0.values().all(|endpoint| endpoint.projects.is_empty()) && gauges.0.is_empty() {
+                    continue;
+                }
+                let (now, is_survey) = (Instant::now(), Instant::now() >= survey_at);
+                let mut queues = self.available_queues(!is_survey).await;
+                if is_survey {
+                    gauges.set(&queues, self.ledger.now_ms());
+                    idle.end_round();
+                    survey_at = now + SURVEY;
+                }
+                queues.sort_by_cached_key(|_| self.ledger.rng.u64());
+                for (shard, queue) in queues {
+                    let (state, name) = (&queue.state, queue.destination.name());
+                    let is_due = match queue.destination {
+                        _ if state.has_work() => {
+                            state.worker.is_none() || leases.has_expired(queue.id, state.lease, now)
+                        }
+                        Destination::Remote { .. } => idle.has_expired(queue.id, state.lease, now) || state.lease == 0,
+                        Destination::Target(_) => false,
+                    };
+                    if is_due {
+                        let link = links
+                            .entry(name.to_owned())
+                            .or_insert_with(|| self.link(name, endpoints.0.get(name)));
+                        if let Ok(permit) = link.workers.clone().try_acquire_owned() {
+                            workers.spawn(
+                                Worker {
+                                    transfer: self.clone(),
+                                    link: link.clone(),
+                                    shard,
+                                    queue,
+                                }
+                                .run(permit),
+                            );
+                        }
                     }
                 }
+                leases.end_round();
             }
-            leases.end_round();
-        }
+        })
     }
 
     async fn available_queues(&self, with_work: bool) -> Vec<(ShardId, Queue)> {

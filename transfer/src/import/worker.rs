@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use ledger::{Changes, LeaseWatch, Stored};
 use parking_lot::Mutex;
 use store::RecordCondition;
@@ -25,35 +26,39 @@ const IMPORTS_AT_ONCE: usize = 2;
 
 impl Transfer {
     /// Runs until it is dropped.
-    pub async fn run_imports(self) {
-        let (mut leases, mut workers) = (LeaseWatch::new(LEASE), JoinSet::<()>::new());
-        loop {
-            tokio::select! {
-                Some(ended) = workers.join_next() => ended.expect("the task runner reports a worker's panic"),
-                () = sleep(POLL) => {}
-            }
-            if workers.len() == IMPORTS_AT_ONCE
-                || !self
-                    .endpoints()
-                    .await
-                    .is_ok_and(|all| all.0.values().any(|endpoint| endpoint.kind.is_remote()))
-            {
-                continue;
-            }
-            let mut jobs = self.jobs().await.unwrap_or_default();
-            // The one that has waited longest comes first.
-            jobs.sort_by_key(|job| job.version);
-            for job in jobs
-                .into_iter()
-                .filter(|job| job.row.import.state == ImportState::Running)
-            {
-                let is_free = !job.row.has_worker || leases.has_expired(job.row.bucket, job.version, Instant::now());
-                if is_free && workers.len() < IMPORTS_AT_ONCE {
-                    workers.spawn(self.clone().work(job));
+    #[must_use]
+    pub fn run_imports(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let (mut leases, mut workers) = (LeaseWatch::new(LEASE), JoinSet::<()>::new());
+            loop {
+                tokio::select! {
+                    Some(ended) = workers.join_next() => ended.expect("the task runner reports a worker's panic"),
+                    () = sleep(POLL) => {}
                 }
+                if workers.len() == IMPORTS_AT_ONCE
+                    || !self
+                        .endpoints()
+                        .await
+                        .is_ok_and(|all| all.0.values().any(|endpoint| endpoint.kind.is_remote()))
+                {
+                    continue;
+                }
+                let mut jobs = self.jobs().await.unwrap_or_default();
+                // The one that has waited longest comes first.
+                jobs.sort_by_key(|job| job.version);
+                for job in jobs
+                    .into_iter()
+                    .filter(|job| job.row.import.state == ImportState::Running)
+                {
+                    let is_free =
+                        !job.row.has_worker || leases.has_expired(job.row.bucket, job.version, Instant::now());
+                    if is_free && workers.len() < IMPORTS_AT_ONCE {
+                        workers.spawn(self.clone().work(job));
+                    }
+                }
+                leases.end_round();
             }
-            leases.end_round();
-        }
+        })
     }
 
     async fn work(self, Stored { mut version, row }: Stored<Job>) {

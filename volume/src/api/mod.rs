@@ -78,6 +78,7 @@ const UNSUPPORTED: [(&str, &[&str]); 4] = [
 impl Service for Volumes {
     const NAME: &'static str = crate::quota::SERVICE;
 
+    #[inline(never)] // Otherwise each calling crate compiles all handlers again.
     fn routes() -> &'static [Route<Self>] {
         ROUTES
     }

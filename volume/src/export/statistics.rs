@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use ledger::{Changes, LedgerError, stored, stored_rows, won};
 use openstack::Refusal;
 use serde::{Deserialize, Serialize};
@@ -94,18 +95,21 @@ impl Volumes {
 
 impl Exports {
     /// Refreshes limits and publishes statistics until the future is dropped.
-    pub async fn run(self: Arc<Self>) {
-        let mut parts = 0;
-        loop {
-            tokio::time::sleep(PUBLISH_INTERVAL).await;
-            if let Err(error) = self.refresh_limits().await {
-                tracing::debug!(%error, "cannot refresh the limits of volumes");
+    #[must_use]
+    pub fn run(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let mut parts = 0;
+            loop {
+                tokio::time::sleep(PUBLISH_INTERVAL).await;
+                if let Err(error) = self.refresh_limits().await {
+                    tracing::debug!(%error, "cannot refresh the limits of volumes");
+                }
+                match self.publish(parts).await {
+                    Ok(published) => parts = published,
+                    Err(error) => tracing::debug!(%error, "cannot publish the statistics of volumes"),
+                }
             }
-            match self.publish(parts).await {
-                Ok(published) => parts = published,
-                Err(error) => tracing::debug!(%error, "cannot publish the statistics of volumes"),
-            }
-        }
+        })
     }
 
     /// Returns the number of records that this server now has.

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::ClusterClient;
+use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
@@ -55,20 +56,23 @@ pub(crate) struct Matches {
 }
 
 /// Searches this process's log on request, for as long as it runs.
-pub async fn respond((parts, log): (Arc<AdminParts>, PathBuf)) {
-    let Some(client) = parts.operator.cluster() else { return };
-    let (mut done, mut running) = (BTreeSet::new(), tokio::task::JoinSet::new());
-    loop {
-        sleep(LOOK_EVERY).await;
-        let searches: Vec<(String, Filter)> = shared_cache::list(client, SEARCHES).await;
-        done.retain(|known| searches.iter().any(|(id, _)| id == known));
-        while running.try_join_next().is_some() {}
-        for (id, filter) in searches {
-            if running.len() < SEARCHES_MAX && done.insert(id.clone()) {
-                running.spawn(search_here(parts.clone(), client.clone(), log.clone(), (id, filter)));
+#[must_use]
+pub fn respond((parts, log): (Arc<AdminParts>, PathBuf)) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let Some(client) = parts.operator.cluster() else { return };
+        let (mut done, mut running) = (BTreeSet::new(), tokio::task::JoinSet::new());
+        loop {
+            sleep(LOOK_EVERY).await;
+            let searches: Vec<(String, Filter)> = shared_cache::list(client, SEARCHES).await;
+            done.retain(|known| searches.iter().any(|(id, _)| id == known));
+            while running.try_join_next().is_some() {}
+            for (id, filter) in searches {
+                if running.len() < SEARCHES_MAX && done.insert(id.clone()) {
+                    running.spawn(search_here(parts.clone(), client.clone(), log.clone(), (id, filter)));
+                }
             }
         }
-    }
+    })
 }
 
 async fn search_here(parts: Arc<AdminParts>, client: ClusterClient, log: PathBuf, (id, filter): (String, Filter)) {

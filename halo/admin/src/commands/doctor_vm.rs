@@ -28,7 +28,11 @@ const SUBJECT: &str = "test VM";
 ///
 /// # Errors
 /// When the cluster's admin API cannot be reached.
-pub async fn check_vm(args: &DoctorArgs) -> anyhow::Result<Vec<Finding>> {
+pub fn check_vm(args: &DoctorArgs) -> anyhow::Result<Vec<Finding>> {
+    halo_cli::small_runtime()?.block_on(run_check(args))
+}
+
+async fn run_check(args: &DoctorArgs) -> anyhow::Result<Vec<Finding>> {
     let reach = args.reach();
     ensure!(
         !has_only_agent(reach.data()),

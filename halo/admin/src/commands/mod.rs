@@ -321,7 +321,11 @@ enum DeviceAction {
 ///
 /// # Errors
 /// With a sentence for people.
-pub async fn run(args: AdminArgs) -> anyhow::Result<bool> {
+pub fn run(args: AdminArgs) -> anyhow::Result<bool> {
+    halo_cli::small_runtime()?.block_on(execute(args))
+}
+
+async fn execute(args: AdminArgs) -> anyhow::Result<bool> {
     let shown = Shown { json: args.json };
     if let Action::Metadata(recovery::MetadataAction::Restore(wanted)) = &args.action {
         let done = restore::run(wanted).await?;

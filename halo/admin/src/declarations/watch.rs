@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use futures::future::BoxFuture;
 use halo_cli::admin_client::{AdminClient, AdminError};
 use halo_cli::admin_documents::{DeclarationsState, DeclarationsStatus};
 use halo_cli::sentence;
@@ -52,31 +53,34 @@ impl Outcome {
 }
 
 /// Runs for ever. `client` is one of this process's own admin API, so that the audit log has the changes.
-pub async fn watch((path, client, outcome): (PathBuf, AdminClient, Outcome)) {
-    let (mut last, mut responded) = (None, Instant::now());
-    loop {
-        let is_due = outcome.get().error.is_some() && responded.elapsed() > REFUSED_RETRY;
-        match read(path.clone()).await {
-            Err(error) => {
-                last = None;
-                outcome.set(Some(sentence(&error)));
-            }
-            Ok(found) if last.as_ref() == Some(&found) && !is_due => {}
-            Ok(found) => match apply(&client, found.1.clone()).await {
-                Err(error) if is_transient(&error) => {
-                    if outcome.get().state == DeclarationsState::Pending && responded.elapsed() > PENDING_MAX {
-                        outcome.set(Some(error.to_string()));
+#[must_use]
+pub fn watch((path, client, outcome): (PathBuf, AdminClient, Outcome)) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let (mut last, mut responded) = (None, Instant::now());
+        loop {
+            let is_due = outcome.get().error.is_some() && responded.elapsed() > REFUSED_RETRY;
+            match read(path.clone()).await {
+                Err(error) => {
+                    last = None;
+                    outcome.set(Some(sentence(&error)));
+                }
+                Ok(found) if last.as_ref() == Some(&found) && !is_due => {}
+                Ok(found) => match apply(&client, found.1.clone()).await {
+                    Err(error) if is_transient(&error) => {
+                        if outcome.get().state == DeclarationsState::Pending && responded.elapsed() > PENDING_MAX {
+                            outcome.set(Some(error.to_string()));
+                        }
                     }
-                }
-                ended => {
-                    outcome.set(ended.err().map(|error| error.to_string()));
-                    (last, responded) = (Some(found), Instant::now());
-                }
-            },
+                    ended => {
+                        outcome.set(ended.err().map(|error| error.to_string()));
+                        (last, responded) = (Some(found), Instant::now());
+                    }
+                },
+            }
+            let is_pending = outcome.get().state == DeclarationsState::Pending;
+            tokio::time::sleep(if is_pending { FIRST_RETRY } else { POLL }).await;
         }
-        let is_pending = outcome.get().state == DeclarationsState::Pending;
-        tokio::time::sleep(if is_pending { FIRST_RETRY } else { POLL }).await;
-    }
+    })
 }
 
 fn is_transient(error: &AdminError) -> bool {

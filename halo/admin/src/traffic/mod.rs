@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use ids::NodeId;
 use serde::{Deserialize, Serialize};
 use ts_rs::TS;
@@ -112,9 +113,12 @@ impl History {
 }
 
 /// Publishes this process's traffic, and the VM hosts that it hears, for as long as it runs.
-pub async fn report(parts: Arc<AdminParts>) {
-    let name = &parts.process;
-    tokio::join!(publish(&parts, name), host_contacts::publish(&parts, name));
+#[must_use]
+pub fn report(parts: Arc<AdminParts>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let name = &parts.process;
+        tokio::join!(publish(&parts, name), host_contacts::publish(&parts, name));
+    })
 }
 
 async fn publish(parts: &AdminParts, name: &str) {

@@ -49,7 +49,11 @@ struct Pod {
 ///
 /// # Errors
 /// With a sentence for the pod's log.
-pub async fn run(task: Task) -> anyhow::Result<()> {
+pub fn run(task: Task) -> anyhow::Result<()> {
+    halo_cli::small_runtime()?.block_on(execute(task))
+}
+
+async fn execute(task: Task) -> anyhow::Result<()> {
     let mut signals = EndSignals::listen()?;
     let spec = Spec::read()?;
     let pod = Pod {

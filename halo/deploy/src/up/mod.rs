@@ -163,7 +163,11 @@ pub struct DownArgs {
 ///
 /// # Errors
 /// With a sentence for people.
-pub async fn up(args: UpArgs) -> anyhow::Result<()> {
+pub fn up(args: UpArgs) -> anyhow::Result<()> {
+    halo_cli::small_runtime()?.block_on(start_cluster(args))
+}
+
+async fn start_cluster(args: UpArgs) -> anyhow::Result<()> {
     if args.check {
         return check(&Cluster::find(&args.data)?).await;
     }
@@ -332,7 +336,11 @@ fn runs_machines(folder: &Folder, args: &UpArgs) -> anyhow::Result<bool> {
 ///
 /// # Errors
 /// With a sentence for people.
-pub async fn down(args: DownArgs) -> anyhow::Result<()> {
+pub fn down(args: DownArgs) -> anyhow::Result<()> {
+    halo_cli::small_runtime()?.block_on(stop_cluster(args))
+}
+
+async fn stop_cluster(args: DownArgs) -> anyhow::Result<()> {
     let cluster = Cluster::find(&args.data)?;
     let stopped = end(&cluster).await?;
     if args.json {
