@@ -381,3 +381,23 @@ fn mistakes_are_answered_with_a_sentence() {
         assert!(!data.join("cluster.json").exists(), "nothing was created");
     }
 }
+
+#[test]
+fn a_node_uses_small_pages_for_the_start_of_its_heap() {
+    let folder = tempfile::tempdir().unwrap();
+    let _running = Running(folder.path());
+    let (_, pid) = pids(&up(folder.path(), &["--nodes", "1"]))[0];
+    let (mut size_kib, mut resident_kib, mut found) = (0, 0, false);
+    for line in std::fs::read_to_string(format!("/proc/{pid}/smaps")).unwrap().lines() {
+        match line.split_whitespace().collect::<Vec<_>>()[..] {
+            ["Size:", kib, _] => size_kib = kib.parse().unwrap(),
+            ["Rss:", kib, _] => resident_kib = kib.parse().unwrap(),
+            // Stacks have this flag too, but are smaller.
+            ["VmFlags:", ref flags @ ..] => {
+                found |= flags.contains(&"nh") && size_kib == 16 << 10 && resident_kib > 512;
+            }
+            _ => {}
+        }
+    }
+    assert_eq!(found, Path::new("/sys/kernel/mm/transparent_hugepage").exists());
+}
