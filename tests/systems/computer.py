@@ -74,7 +74,8 @@ class Computer:
     def power_on(self) -> None:
         # One CPU: QEMU before 8.1 can run stale code on one while the kernel patches it on another, which ends in "Oops: int3".
         words = ["qemu-system-x86_64", "-nodefaults", "-display", "none", "-machine", "q35", "-cpu", "Nehalem", "-smp", "1", "-m", "6144"]
-        words += ["-kernel", self.system / "vmlinuz", "-append", "root=/dev/nvme0n1 rw console=ttyS0 net.ifnames=0 mitigations=off"]
+        # With random addresses, QEMU translates a program again each time it starts.
+        words += ["-kernel", self.system / "vmlinuz", "-append", "root=/dev/nvme0n1 rw console=ttyS0 net.ifnames=0 mitigations=off norandmaps"]
         words += ["-chardev", f"file,id=log,path={self.folder}/console.log,append=on", "-serial", "chardev:log", "-device", "virtio-rng"]
         # The kernel has a driver for NVMe, and so needs no initrd.
         words += ["-drive", f"if=none,id=system,file={self.folder}/system.qcow2", "-device", "nvme,drive=system,serial=system"]
