@@ -1,7 +1,9 @@
 """A real MinIO is imported while a client writes, nodes are killed and MinIO restarts. Then its users' clients change the endpoint."""
 
+import io
 import itertools
 import os
+import tarfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -39,22 +41,25 @@ def rclone(stores, *words):
     return clients.run(["rclone", "--config", "", *map(str, words)], own_environment() | settings, SECONDS_MAX)
 
 
-def fill_bucket(minio, bucket, count, size):
-    (folder := minio.folder / bucket).mkdir()
-    for number in range(count):
-        (folder / str(number % 100)).mkdir(exist_ok=True)
-        (folder / str(number % 100) / str(number)).write_bytes(os.urandom(size))
+def put_small_objects(minio, bucket, count):
+    """MinIO unpacks an archive with a third of the CPU that single PUTs take."""
+    with tarfile.open(file := minio.folder / "objects.tar", "w") as archive:
+        for number in range(count):
+            entry = tarfile.TarInfo(f"{number % 100}/{number}")
+            entry.size = 1000
+            archive.addfile(entry, io.BytesIO(os.urandom(entry.size)))
     minio.s3.create_bucket(Bucket=bucket)
-    clients.run([str(clients.Mc.program), "--quiet", "mirror", str(folder), f"minio/{bucket}"], minio.environment, SECONDS_MAX)
+    upload = ["--quiet", "cp", "--disable-multipart", "--attr", "snowball-auto-extract=true", str(file), f"minio/{bucket}"]
+    clients.run([str(clients.Mc.program), *upload], minio.environment, SECONDS_MAX)
 
 
-def fill(world, minio):
+def fill(world, minio, count):
     for name, statements in USERS.items():
         (world.folder / "policy.json").write_text(policy(*statements))
         minio.mc("admin", "user", "add", "minio", name, SECRET)
         minio.mc("admin", "policy", "create", "minio", name, "policy.json")
         minio.mc("admin", "policy", "attach", "minio", name, "--user", name)
-    fill_bucket(minio, "small", world.pick(4000, 100_000), 1000)
+    put_small_objects(minio, "small", count)
     (world.folder / "file").write_bytes(os.urandom(40 << 20))
     restic(minio.endpoint, "init")
     restic(minio.endpoint, "backup", world.folder / "file")
@@ -77,7 +82,7 @@ def write(s3, stop):
 
 def run(world):
     with Minio(world.folder) as minio, world.cluster("new") as cluster, ThreadPoolExecutor(1) as pool:
-        fill(world, minio)
+        fill(world, minio, count := world.pick(4000, 100_000))
         add_remote(cluster, "minio", minio)
         admin(cluster, "import", "plan", "minio", "photos", "backup")
         writing = pool.submit(write, minio.s3, stop := threading.Event())
@@ -88,6 +93,7 @@ def run(world):
         writing.result()
         change_details(minio.s3, "photos")
         last = admin(cluster, "import", "start", "minio", "--wait")["buckets"]
+        assert last["small"]["progress"]["versions"] >= count, last
         assert last["small"]["progress"]["copied"] <= 7 and last["photos"]["progress"]["updated"] == 3, last
         admin(cluster, "import", "verify", "--bytes")
         admin(cluster, "import", "finish")

@@ -1,11 +1,12 @@
 """Ratios within one run: imports beside rclone, and PUTs, backlogs and delays beside plain PUTs of 4 KiB."""
 
 import json
+import os
 import time
 from datetime import datetime
 from statistics import median
 
-from cases.from_minio import fill_bucket, rclone
+from cases.from_minio import rclone
 from kit import clients
 from kit.minio import Minio
 from kit.sites import SECONDS_MAX, add_remote, admin, in_parallel, notify, queues, replicate, wait_drained
@@ -55,6 +56,15 @@ def run(world):
                     rate(world, now, "plain", what) / rate(world, previous, "plain", what) for _ in range(3 * ROUNDS)
                 )
     return {name: f"{value:.2f}" for name, value in figures.items()}
+
+
+def fill_bucket(minio, bucket, count, size):
+    (folder := minio.folder / bucket).mkdir()
+    for number in range(count):
+        (folder / str(number % 100)).mkdir(exist_ok=True)
+        (folder / str(number % 100) / str(number)).write_bytes(os.urandom(size))
+    minio.s3.create_bucket(Bucket=bucket)
+    clients.run([str(clients.Mc.program), "--quiet", "mirror", str(folder), f"minio/{bucket}"], minio.environment, SECONDS_MAX)
 
 
 def imports(world, cluster):
