@@ -10,10 +10,14 @@ from computer import ADDRESS, BOOT_SECONDS_MAX, FAR, GATEWAY
 from kit.waiting import wait_for
 from vm import SILENT_SECONDS, Vm
 
+# D-Bus gives a reload 25 s, so the emulated CPU is spared some 200 definitions of unused services, and serves firewalld first.
+START_FIREWALLD = r"""cd /usr/lib/firewalld/services && used=$(grep -rhoP '(service name|include service)=.\K[\w.-]+' .. | sed 's/$/.xml/') &&
+    ls | grep -vxF "$used" | xargs -r rm && systemctl enable --now firewalld && systemctl set-property firewalld CPUWeight=500 &&
+    firewall-cmd --state"""
 # How to start, reload and stop each one, and whether it also guards the computer itself.
 FIREWALLS = {
     "ufw": ("ufw allow ssh && ufw --force enable", "ufw reload", "ufw --force reset", True),
-    "firewalld": ("systemctl enable --now firewalld && firewall-cmd --state", "firewall-cmd --reload", "systemctl disable --now firewalld", True),
+    "firewalld": (START_FIREWALLD, "firewall-cmd --reload", "systemctl disable --now firewalld", True),
     "Docker": ("sysctl -w net.bridge.bridge-nf-call-iptables=1 && systemctl enable --now docker", "systemctl restart docker", None, False),
 }
 # Another service of the computer. Its second address is outside the range of the VM's own network.
