@@ -1,7 +1,7 @@
 """An emulated computer named `a`, with two object disks and two cables to the test.
 
-    tap0  10.0.0.254 ---- eth0   10.0.0.1     management, and the way out
-    tap1  203.0.113.1 --- eth1 - br-ex        the external network of floating IPs
+tap0  10.0.0.254 ---- eth0   10.0.0.1     management, and the way out
+tap1  203.0.113.1 --- eth1 - br-ex        the external network of floating IPs
 """
 
 import hashlib
@@ -21,6 +21,7 @@ BOOT_SECONDS_MAX = 300
 COMMAND_SECONDS_MAX = 600
 SSH_CONFIG = """Host a
     HostName {address}
+    ControlPath {folder}/ssh
 Host *
     IdentityFile {key}
     IdentityAgent none
@@ -59,8 +60,9 @@ class Computer:
         self.folder, self.system = folder, system_folder(release)
         self.file_system = file_system
         self.qemu: subprocess.Popen | None = None
+        self.connection: subprocess.Popen | None = None
         self.ssh_config = folder / "ssh_config"
-        self.ssh_config.write_text(SSH_CONFIG.format(address=ADDRESS, key=self.system / "key"))
+        self.ssh_config.write_text(SSH_CONFIG.format(address=ADDRESS, folder=folder, key=self.system / "key"))
         command("qemu-img", "create", "-q", "-f", "qcow2", "-F", "qcow2", "-b", self.system / "disk.qcow2", folder / "system.qcow2")
         for disk in map(Path, DISKS):
             command("truncate", "-s", "8G", folder / disk.name)
@@ -86,6 +88,17 @@ class Computer:
             words += ["-device", f"virtio-net,netdev=net{number},romfile="]
         self.qemu = subprocess.Popen(words, stdin=subprocess.DEVNULL)
         self.wait("true")
+        self.connect()
+
+    def connect(self) -> None:
+        """Commands share this connection once it is open, because a login takes the emulated CPU seconds."""
+        self.connection = subprocess.Popen(["ssh", "-F", self.ssh_config, "-M", "-N", "root@a"], stdin=subprocess.DEVNULL)
+
+    def disconnect(self) -> None:
+        if self.connection:
+            self.connection.terminate()
+            self.connection.wait()
+            self.connection = None
 
     def cut_power(self) -> None:
         """Its page cache is lost."""
@@ -93,11 +106,14 @@ class Computer:
             self.qemu.kill()
             self.qemu.wait()
             self.qemu = None
+        self.disconnect()
 
     def reboot(self) -> None:
         before = self.run("cat /proc/sys/kernel/random/boot_id")
+        self.disconnect()
         self.attempt("systemctl reboot")
         self.wait(f"test $(cat /proc/sys/kernel/random/boot_id) != {before}", 2 * BOOT_SECONDS_MAX)
+        self.connect()
 
     def attempt(self, script: str, text: str = "") -> subprocess.CompletedProcess[str]:
         words = ["ssh", "-F", self.ssh_config, "root@a", script]
