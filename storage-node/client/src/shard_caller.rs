@@ -51,7 +51,6 @@ enum Verdict<A> {
 
 /// How one attempt ended.
 struct Call<A> {
-    attempt: u32,
     node: NodeId,
     /// Whether the request may have reached the node.
     arrived: bool,
@@ -59,11 +58,10 @@ struct Call<A> {
 }
 
 impl<A> Call<A> {
-    fn late(attempt: u32, node: NodeId) -> Self {
+    fn late(node: NodeId) -> Self {
         let reason = "no response before the deadline".to_owned();
         let verdict = Verdict::Ask(NodeReply::Failed, WireError::NoAnswer { node, reason }.to_string());
         Self {
-            attempt,
             node,
             arrived: true,
             verdict,
@@ -108,7 +106,7 @@ impl ShardCaller {
         let mut reason = "no node is known".to_owned();
         let mut busy = 0;
         let mut perhaps_done = false;
-        let (mut calls, mut attempt) = (FuturesUnordered::new(), 0_u32);
+        let (mut calls, mut awaited) = (FuturesUnordered::new(), Vec::new());
         loop {
             let left = until.saturating_duration_since(Instant::now());
             if left.is_zero() {
@@ -122,20 +120,22 @@ impl ShardCaller {
                 }
                 Next::Ask(node) => node,
             };
-            attempt += 1;
-            calls.push(self.call::<A>(attempt, node, kind, body.clone(), left.min(RESPONSE_MAX)));
+            // A second copy would follow the first on the same connection, and a slow leader would write both to its log.
+            if !awaited.contains(&node) {
+                awaited.push(node);
+                calls.push(self.call::<A>(node, kind, body.clone(), left.min(RESPONSE_MAX)));
+            }
             let ended = async {
                 loop {
                     let call = calls.next().await?;
-                    if call.attempt == attempt || matches!(call.verdict, Verdict::Answer(_)) {
+                    awaited.retain(|other| *other != call.node);
+                    if call.node == node || matches!(call.verdict, Verdict::Answer(_)) {
                         return Some(call);
                     }
                 }
             };
             let ended = tokio::time::timeout(ATTEMPT_MAX, ended).await.ok().flatten();
-            let Call {
-                node, arrived, verdict, ..
-            } = ended.unwrap_or_else(|| Call::late(attempt, node));
+            let Call { node, arrived, verdict } = ended.unwrap_or_else(|| Call::late(node));
             match verdict {
                 Verdict::Answer(answer) => {
                     self.leaders.lock().insert(shard, node);
@@ -173,7 +173,6 @@ impl ShardCaller {
 
     async fn call<A: DeserializeOwned>(
         &self,
-        attempt: u32,
         node: NodeId,
         kind: CallKind,
         body: Bytes,
@@ -185,7 +184,6 @@ impl ShardCaller {
             self.hints.node_failed(node);
         }
         Call {
-            attempt,
             node,
             arrived,
             verdict: judge(answered),

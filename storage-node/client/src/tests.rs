@@ -28,6 +28,7 @@ use wire::calls::{
 use wire::{AddressBook, CallKind, Caller, Channel, Credentials, NodeAddress, Role, Secret, WireError};
 
 use super::cluster::VOTE_PAUSE;
+use super::shard_caller::ShardCaller;
 use super::system_copy::STALENESS_MAX;
 use super::*;
 
@@ -216,12 +217,15 @@ fn client_at(play: &Arc<Play>, clock_ms: u64) -> ClusterClient {
     client_in(play, clock_ms, None)
 }
 
-fn client_in(play: &Arc<Play>, clock_ms: u64, local: Option<LocalNode>) -> ClusterClient {
+fn book() -> AddressBook {
     let nowhere = NodeAddress {
         wire: "127.0.0.1:1".into(),
         blobs: "127.0.0.1:1".into(),
     };
-    let book = AddressBook::new(NODES.map(|node| (node, nowhere.clone())));
+    AddressBook::new(NODES.map(|node| (node, nowhere.clone())))
+}
+
+fn client_in(play: &Arc<Play>, clock_ms: u64, local: Option<LocalNode>) -> ClusterClient {
     let secret = Secret::new(b"a secret of at least sixteen bytes").unwrap();
     let credentials = Credentials {
         cluster: ClusterId(1),
@@ -231,7 +235,7 @@ fn client_in(play: &Arc<Play>, clock_ms: u64, local: Option<LocalNode>) -> Clust
     };
     let config = ClientConfig {
         credentials,
-        book,
+        book: book(),
         key_shards: 1,
         local,
     };
@@ -283,6 +287,24 @@ async fn the_response_of_a_leader_with_slow_syncs_is_accepted_after_others_were_
     let leader = Act::Slow(Duration::from_secs(4));
     let play = Play::new([not_leader(Some(NODES[2])), not_leader(Some(NODES[2])), leader]);
     assert_eq!(propose(&client(&play), 1).await, version(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_gets_a_command_again_only_after_the_earlier_call_has_ended() {
+    let play = Play::new([not_leader(Some(NODES[2])), not_leader(Some(NODES[2])), Act::Lead]);
+    // Not a whole client, whose background requests would use up the script.
+    let caller = Arc::<Play>::clone(&play);
+    let shards = ShardCaller::new(caller, book(), Arc::default(), Arc::new(SeededRng::new(5)), 1);
+    let body = encode(&ProposeCall {
+        shard: SHARD,
+        envelopes: Vec::new(),
+    });
+    let ask = || shards.ask::<Vec<Reply>>(SHARD, CallKind::Propose, body.clone(), LONG);
+    let repeated = Act::Say(ShardFault::BadCall("a second copy".to_owned()));
+    play.script(NODES[2], [Act::Slow(Duration::from_secs(4)), repeated]);
+    ask().await.unwrap();
+    play.script(NODES[2], [Act::Silent]);
+    ask().await.unwrap();
 }
 
 /// The client's own node, which follows the first one. It counts how often its vote is taken.
