@@ -8,6 +8,7 @@
 //! its vote request is pending at a live peer    the peer is syncing the vote, and a new term would discard that
 //! it was rejected twice for a shorter log       its new terms would keep defeating the slower replica that can win
 //! it twice rejected a peer with a longer log    the same, if its old voter list lacks that peer, so it never requests its vote
+//! it rejected a peer only because of the lease  in a handover, no heartbeats come while the leader syncs its vote for that peer
 //! a voter found its rows wrong                  its longer log would win again, and no follower would accept its entries
 //! ```
 //! This module also sends the heartbeats of a leader that is waiting for a slow disk. It sends none during a wait that far
@@ -50,6 +51,8 @@ struct State {
     /// The last vote that a peer with a longer log refused, since there was a leader.
     outdone: Option<Vote>,
     paused_until: Option<Instant>,
+    /// Unlike the pause, this also holds while there is a leader.
+    successor_due: Option<Instant>,
     /// Whose longer log causes no pause, and until when.
     ignored: Option<(NodeId, Instant)>,
 }
@@ -101,6 +104,11 @@ impl Elections {
         }
     }
 
+    /// A peer may win with the leader's vote, which takes up to `syncs`.
+    pub(super) fn wait_for_successor(&self, syncs: Duration) {
+        self.0.lock().successor_due = Some(Instant::now() + syncs);
+    }
+
     /// A voter has refused this replica because its rows are wrong.
     pub(super) fn pause_for_wrong_rows(&self) {
         self.0.lock().paused_until = Some(Instant::now() + WRONG_ROWS_PAUSE);
@@ -117,7 +125,8 @@ impl Elections {
         if current.is_some_and(|vote| vote.is_committed()) {
             (state.outdone, state.paused_until) = (None, None);
         }
-        state.is_undecided(current, is_live) || state.paused_until.is_some_and(|until| Instant::now() < until)
+        let until = state.paused_until.max(state.successor_due);
+        state.is_undecided(current, is_live) || until.is_some_and(|until| Instant::now() < until)
     }
 }
 

@@ -27,6 +27,7 @@ use super::feed::SystemFeed;
 use super::founding::Founding;
 use super::freshness::Freshness;
 use super::handover::Handover;
+use super::incoming::HEARTBEATS_WAITING_MAX;
 use super::leadership::Leadership;
 use super::load::Load;
 use super::log::{LogParts, ShardLog};
@@ -61,6 +62,8 @@ pub(crate) struct ShardGroup {
     pub(crate) state: Arc<ShardState>,
     pub(crate) contacts: Arc<Contacts>,
     pub(crate) handover: Handover,
+    /// One permit for each heartbeat that may wait for Raft.
+    pub(super) heartbeats: tokio::sync::Semaphore,
     /// How up to date a leader's messages have shown this replica to be.
     pub(crate) freshness: Mutex<Freshness>,
     /// Why this replica stopped itself.
@@ -145,6 +148,7 @@ impl ShardGroup {
             leader_reads: ReadIndex::start(Arc::new(leader_round)),
             any_reads: ReadIndex::start(Arc::new(any_round)),
             handover: Handover::default(),
+            heartbeats: tokio::sync::Semaphore::new(HEARTBEATS_WAITING_MAX),
             freshness: Mutex::default(),
             stopped: OnceLock::new(),
             receiving: tokio::sync::Mutex::new(None),

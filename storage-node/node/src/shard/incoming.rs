@@ -16,6 +16,10 @@ use super::room::{DiskSpace, is_spent};
 use super::snapshot::{Part, ReceiveFault, Receiving};
 use super::types::{Applied, ShardTypes, Vote};
 
+/// Each read can send a heartbeat. Without a limit, those that wait for one replica's slow sync fill the leader's connection, so
+/// the other shards get none and hold elections.
+pub(super) const HEARTBEATS_WAITING_MAX: usize = 64;
+
 /// A snapshot that is being received.
 pub(crate) struct Transfer {
     id: u128,
@@ -35,6 +39,9 @@ impl ShardGroup {
         if self.differs_from(&message.request.vote, message.digest) {
             return Err(RaftFault::Stopped("its rows differ from the sender's".into()));
         }
+        let is_heartbeat = message.request.entries.is_empty();
+        let permit = is_heartbeat.then(|| self.heartbeats.try_acquire());
+        let _permit = permit.transpose().map_err(|_| RaftFault::Behind)?;
         let proven = proven_committed(&message.request.vote, message.request.leader_commit.as_ref());
         let confirmed = message
             .request
@@ -98,10 +105,14 @@ impl ShardGroup {
                 "it has not yet caught up with the entries committed without it".into(),
             )),
             VoteMessage::Vote(request) => {
-                let asked = request.last_log_id;
+                let (candidate, asked) = (request.vote, request.last_log_id);
                 let response = self.raft.vote(request).await.map_err(|e| stopped(&e))?;
                 if !response.vote_granted && asked > response.last_log_id {
                     self.note_defeat_of_better(response.vote);
+                }
+                if !response.vote_granted && candidate > response.vote && asked >= response.last_log_id {
+                    let syncs = self.node.writer.sync_times().allowance();
+                    self.contacts.elections.wait_for_successor(syncs);
                 }
                 Ok(VoteAnswer::Vote(response))
             }

@@ -3,6 +3,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use clock::{SeededRng, SystemClock};
+use futures::FutureExt;
 use ids::{ClusterId, NodeId, RequestId, ShardId};
 use metadata::codec::encode_batch;
 use metadata::command::{Batch, Command, Envelope, RecordCondition};
@@ -240,4 +241,27 @@ async fn a_replica_that_refuses_entries_still_applies_those_it_has() {
     let caught_up = tokio::time::timeout(Duration::from_secs(30), applied.wait_for(|next| *next > last));
     assert!(caught_up.await.is_ok(), "it never learns what is committed");
     assert!(append(last + 1, Some(last)).await.unwrap().is_success());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_limited_number_of_heartbeats_wait_for_a_slow_sync() {
+    let receiver = Receiver::start().await;
+    let heartbeat = || {
+        let request = AppendEntriesRequest {
+            vote: vote(),
+            prev_log_id: None,
+            entries: Vec::new(),
+            leader_commit: None,
+        };
+        receiver.group.on_append(AppendMessage { digest: None, request })
+    };
+    // The first one brings a new vote, which must be synced.
+    receiver.faults.hold_syncs(true);
+    let mut waiting: Vec<_> = (0..HEARTBEATS_WAITING_MAX).map(|_| Box::pin(heartbeat())).collect();
+    let pending = waiting.iter_mut().all(|call| call.now_or_never().is_none());
+    let extra = heartbeat().now_or_never();
+    receiver.faults.hold_syncs(false);
+    assert!(pending && matches!(extra, Some(Err(RaftFault::Behind))), "{extra:?}");
+    futures::future::try_join_all(waiting).await.unwrap();
+    assert!(heartbeat().await.unwrap().is_success());
 }

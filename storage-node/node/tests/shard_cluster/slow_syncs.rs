@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use ids::NodeId;
+use ids::{NodeId, ShardId};
+use metadata::command::Command;
 use wire::status::ShardRole;
 
 use crate::kit::{Cluster, SYSTEM};
@@ -62,4 +63,32 @@ async fn a_leader_whose_own_sync_is_slow_does_not_transfer_to_a_home_that_just_b
     // Each attempt to transfer begins with one entry.
     cluster.applied(home, SYSTEM, index + 3).await;
     assert!(!leads(home));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_third_voter_starts_no_election_while_the_leader_syncs_its_vote_for_a_successor() {
+    let cluster = Cluster::start(3, |options| {
+        options.key_shards = 1;
+        options.upkeep.settle = Duration::from_secs(3600);
+        options.upkeep.tick = Duration::from_secs(3600);
+    })
+    .await;
+    cluster.put("key", "before").await;
+    // The nodes measure their disks in another shard, because a replica's own syncs also delay its elections.
+    cluster
+        .faults
+        .values()
+        .for_each(|faults| faults.set_sync_delay(2 * SYNC));
+    for _ in 0..5 {
+        cluster.propose(ShardId(1), Command::Tick).await.unwrap();
+    }
+    // Within one term, the candidate with the higher id defeats the other.
+    let old = cluster.leader(SYSTEM).await;
+    let successor = cluster.running().into_iter().filter(|node| *node != old).min().unwrap();
+    cluster.faults[&successor].set_sync_delay(Duration::ZERO);
+    let term = || cluster.node(successor).status().shards[0].term;
+    let before = term();
+    assert!(cluster.node(old).hand_over(SYSTEM, successor).await.unwrap());
+    cluster.put("key", "after").await;
+    assert_eq!((cluster.leader(SYSTEM).await, term()), (successor, before + 1));
 }
