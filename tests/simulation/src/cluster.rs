@@ -466,8 +466,11 @@ impl Held {
             let known = self.client.policies();
             policy = match made {
                 Ok(policy) => policy.id(),
-                // Made by a try whose answer was lost.
-                Err(_) => known.named("coded").map_or(policy, Policy::id),
+                // An attempt that failed may have created the policy, with or without its ring.
+                Err(_) => match known.named("coded").map(Policy::id) {
+                    Some(id) if self.client.ring_state(id, DEADLINE).await.is_ok() => id,
+                    _ => policy,
+                },
             };
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
