@@ -33,6 +33,9 @@ MADE_UP = {
 #: The same: what a cluster has from its start, and what a POST has made.
 MADE_BEFORE = re.compile(r"/projects/service/id|/credentials/[^/]+/id|/tasks/#1/id")
 MADE_BY_POST = re.compile(r"(/[a-z_]+|/(registered_)?limits/#1)?/id")
+#: Version ids depend on a bucket's shard, and that on which services have created their own buckets by then.
+VERSION_HEADERS = ("x-amz-version-id", "x-object-version-id")
+VERSION_ID = re.compile(r"[0-9a-f]{16}")
 #: Drawn by chance, or different in every release, and named by no later request: only the type is compared.
 UNPREDICTABLE = re.compile(r"/swift/version|/keypair/id|.*/(addr|OS-EXT-IPS-MAC:mac_addr|adminPass|hostId|OS-EXT-SRV-ATTR:(instance_name|reservation_id))")
 #: Since 0.3, whose services make up too many ids to list their places: ids and secrets are known by their form.
@@ -85,29 +88,29 @@ class Names:
         """The text as it must be in this run."""
         return re.sub(r"\{([^{}]+)\}", lambda found: self.values.get(found[1], found[0]), text)
 
-    def learn(self, number: int, method: str, lines: list[tuple[str, str]]) -> None:
+    def learn(self, number: int, method: str, target: str, lines: list[tuple[str, str]]) -> None:
         """Remembers what the cluster made up in an answer."""
         seen = set(self.values.values())
         hides_md5 = ("x-amz-server-side-encryption", "aws:kms") in lines or "x-amz-server-side-encryption-customer-algorithm" in dict(lines)
         for place, value in lines:
             value = value.strip('"[]')
+            if place in VERSION_HEADERS and VERSION_ID.fullmatch(value) and method not in ("GET", "HEAD") and value not in target:
+                # Each shard counts its own, so a later request means the newest version with that id.
+                self.values = {f"{number}:{place}": value} | self.values
             made = place in MADE_UP or (MADE_BY_POST if method == "POST" else MADE_BEFORE).fullmatch(place)
             if self.since_0_3:
                 if len(value) < MADE_UP_CHARS_MIN:
                     continue
-                if place == "x-amz-version-id" and method not in ("GET", "HEAD"):
-                    # Each shard counts its own, so a later request means the newest version with that id.
-                    self.values = {f"{number}:{place}": value} | self.values
                 made = made or MADE_UP_SINCE_0_3.fullmatch(place) or MADE_UP_FORM.fullmatch(value) or (hides_md5 and place == "etag")
             if made and value not in seen:
                 self.values[f"{number}:{place}"] = value
                 seen.add(value)
 
 
-def answer_lines(number: int, method: str, status: int, headers: Iterable[tuple[str, str]], body: bytes, names: Names) -> list[str]:
+def answer_lines(number: int, method: str, target: str, status: int, headers: Iterable[tuple[str, str]], body: bytes, names: Names) -> list[str]:
     """The answer to request `number`, ready to be compared."""
     found = list(headers_seen(method, headers, body)) + list(body_seen(body, names))
-    names.learn(number, method, found)
+    names.learn(number, method, target, found)
     lines = [f"= {status}"]
     generated = GENERATED if "/keypair/private_key" in dict(found) else ()
     for place, value in found:

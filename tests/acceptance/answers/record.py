@@ -80,7 +80,7 @@ def made_up(exchanges: Sequence[Exchange]) -> dict[str, int]:
     made: dict[str, int] = {}
     for at, exchange in enumerate(exchanges):
         names = Names({})
-        answer_lines(at, exchange.method, exchange.status, exchange.answer_headers, exchange.answer, names)
+        answer_lines(at, exchange.method, exchange.target, exchange.status, exchange.answer_headers, exchange.answer, names)
         for value in names.values.values():
             made.setdefault(value, at)
     return made
@@ -215,7 +215,7 @@ def main() -> None:
         names, requests = Names(here), []
         for number, exchange in enumerate(chosen(exchanges), 1):
             requests.append(Recorded(number, as_request(exchange, names), [f"= {exchange.status}"]))
-            answer_lines(number, exchange.method, exchange.status, exchange.answer_headers, exchange.answer, names)
+            answer_lines(number, exchange.method, exchange.target, exchange.status, exchange.answer_headers, exchange.answer, names)
         with Cluster(halo, folder / "asked", nodes=1) as cluster:
             answered = Replay(cluster.info).answers(requests)
     for before, after in zip(requests, answered, strict=True):

@@ -83,7 +83,7 @@ class Replay:
         is_accepted = status in (202, 204) or target.endswith("/os-volume_attachments")
         if (request.service in SERVICES and request.method != "GET" and is_accepted) or (request.service == "ec2" and b"=Describe" not in body):
             wait_for(lambda: not self.busy(request.service), ANSWER_SECONDS_MAX, f"the work of request {number} to end")
-        return answer_lines(number, request.method, status, answered, content, self.names)
+        return answer_lines(number, request.method, target, status, answered, content, self.names)
 
     def busy(self, service: str) -> bool:
         """Whether an import, or a task of a server or volume, is under way: the next response would depend on who is faster."""

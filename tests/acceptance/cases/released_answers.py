@@ -18,7 +18,7 @@ def run(world: Any) -> dict[str, str]:
     figures, wrong = {}, []
     for release in releases():
         recorded = read(listed(release, "answers"))
-        # A cluster upgraded from 0.2 has no root key. A PUT that was refused and now succeeds would shift all later version ids.
+        # A cluster upgraded from 0.2 has no root key.
         without_keys = {"HALO_ENCRYPTION__KEY_FILE": str(world.folder / "missing")}
         since_0_3 = release not in ("0.1", "0.2")
         with variables(VARIABLES if since_0_3 else without_keys), world.cluster(f"released-answers-{release}", nodes=1) as cluster:
