@@ -286,6 +286,9 @@ impl Networking {
 
     async fn store_report(&self, host: &str, request: &Request) -> Result<(), LedgerError> {
         self.settle(|draft| draft.take_report(host, request, false)).await?;
+        if let Some(addresses) = &request.trusted_addresses {
+            Box::pin(self.note_trusted_host(host, addresses)).await?;
+        }
         // During an upgrade this check takes seconds, so the rest of the report does not wait for it.
         let lacks_features = self
             .state
@@ -305,8 +308,13 @@ impl Networking {
         loop {
             let state = states.borrow_and_update().clone();
             let (mut plan, sources) = state.plan(host);
-            if plan.routers.iter().any(|router| router.gateway.is_some()) {
-                plan.internal_ports = Box::pin(self.internal_ports()).await?;
+            let is_physical = |segment: &Segment| !matches!(segment, Segment::Vxlan { .. });
+            if plan.routers.iter().any(|router| router.gateway.is_some())
+                || plan.networks.iter().any(|network| is_physical(&network.segment))
+            {
+                let closed = futures::future::try_join(self.internal_ports(), self.trusts());
+                let (internal_ports, trusts) = Box::pin(closed).await?;
+                (plan.internal_ports, plan.trusts) = (internal_ports, trusts.for_plan());
             }
             let digest = blake3::hash(&ledger::encode(&plan)).to_string();
             if digest != request.digest {
@@ -345,6 +353,7 @@ impl Networking {
     /// Forgets a host without VMs.
     pub async fn remove_host(&self, name: &str) -> Result<(), LedgerError> {
         self.statistics.send_modify(|all| drop(all.remove(name)));
-        self.settle(|draft| draft.remove(host_id(name))).await
+        self.settle(|draft| draft.remove(host_id(name))).await?;
+        self.note_trusted_host(name, &[]).await
     }
 }

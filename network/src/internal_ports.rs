@@ -20,10 +20,10 @@ use crate::shared;
 
 const RECORD: &[u8] = b"net/internal-ports";
 const PORTS_MAX: usize = 2048;
-const RENEW_MS: u64 = 3_600_000;
+pub(crate) const RENEW_MS: u64 = 3_600_000;
 pub(crate) const EXPIRE_MS: u64 = 24 * RENEW_MS;
 /// How often a process checks its entries, which restored metadata may lack.
-const CHECK_EVERY: Duration = Duration::from_secs(10);
+pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(10);
 
 type Renewals = BTreeMap<SocketAddr, u64>;
 
@@ -42,21 +42,18 @@ impl Networking {
     }
 
     pub(crate) async fn close_ports(&self, listeners: &[SocketAddr]) -> Result<(), LedgerError> {
-        if listeners.iter().all(|listener| listener.ip().is_loopback())
-            || !self.ledger.exists().await?
-            || self.ledger.all(shared::HOSTS, 1).await?.is_empty()
-            // A process of release 0.3 would send other plans, and hosts would alternate between the two.
-            || !self.ledger.has_left_0_3().await?
-        {
+        if listeners.iter().all(|listener| listener.ip().is_loopback()) || !self.may_close_ports().await? {
             return Ok(());
         }
-        let local = if listeners.iter().any(|listener| listener.ip().is_unspecified()) {
-            tokio::task::spawn_blocking(local_addresses).await.unwrap_or_default()
-        } else {
-            Vec::new()
-        };
-        let own = reachable(listeners, &local);
+        let own = routable(listeners).await;
         ledger::retry(|| self.renew_ports(&own)).await
+    }
+
+    pub(crate) async fn may_close_ports(&self) -> Result<bool, LedgerError> {
+        Ok(self.ledger.exists().await?
+            && !self.ledger.all(shared::HOSTS, 1).await?.is_empty()
+            // A process of release 0.3 would send other plans, and hosts would alternate between the two.
+            && self.ledger.has_left_0_3().await?)
     }
 
     /// None if another process wrote first.
@@ -85,6 +82,16 @@ impl Networking {
         let stored = self.ledger.get::<Renewals>(RECORD).await?;
         Ok(stored.into_iter().flat_map(|stored| stored.row.into_keys()).collect())
     }
+}
+
+/// Where a router could reach these listeners of this computer.
+pub(crate) async fn routable(listeners: &[SocketAddr]) -> BTreeSet<SocketAddr> {
+    let local = if listeners.iter().any(|listener| listener.ip().is_unspecified()) {
+        tokio::task::spawn_blocking(local_addresses).await.unwrap_or_default()
+    } else {
+        Vec::new()
+    };
+    reachable(listeners, &local)
 }
 
 /// Where a router could reach the listeners of a computer with the addresses `local`.

@@ -35,6 +35,7 @@ pub mod shared;
 mod state;
 #[cfg(test)]
 mod tests;
+mod trusted_proxies;
 mod virtual_ips;
 
 pub use api::ROUTES;
@@ -46,3 +47,4 @@ pub use rows::HostStatus;
 pub use servers::{Attachment, Nic, PortOptions};
 pub use service::{Networking, Transaction};
 pub use state::State;
+pub use trusted_proxies::TrustingProcess;

@@ -141,6 +141,7 @@ impl State {
             balancers: balancers.iter().filter_map(|balancer| balancer.planned(self)).collect(),
             handover: self.pending_handover(host),
             internal_ports: Vec::new(),
+            trusts: Vec::new(),
         };
         // Groups and floating IPs belong to their ports' projects, and the rows of hosts to none.
         let external = router_ids

@@ -74,6 +74,9 @@ pub struct Config {
     /// Outside addresses that VMs cannot connect to through a router.
     #[serde(default)]
     pub blocked_destinations: Vec<compute_protocol::IpCidr>,
+    /// Addresses of VMs on flat or VLAN networks that may connect to the cluster's internal ports.
+    #[serde(default)]
+    pub internal_port_clients: Vec<compute_protocol::IpCidr>,
     /// The message broker. Without one, messages come with the long polls.
     pub rabbitmq: Option<broker::Settings<PathBuf>>,
     /// What is logged, as in `info,halo_agent=debug`.
@@ -242,6 +245,7 @@ impl Config {
             tunnel_address: self.tunnel_address,
             physical_networks: self.physical_networks.clone(),
             blocked_destinations: self.blocked_destinations.clone(),
+            internal_port_clients: self.internal_port_clients.clone(),
         }
     }
 

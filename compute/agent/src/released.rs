@@ -52,6 +52,7 @@ fn understood(text: &str) -> Value {
         tunnel_address,
         physical_networks,
         blocked_destinations,
+        internal_port_clients,
         rabbitmq,
         log,
         misplaced: _,
@@ -63,6 +64,7 @@ fn understood(text: &str) -> Value {
         "vcpus": vcpus, "memory_mib": memory_mib, "disk_gib": disk_gib, "image_cache_gib": image_cache_gib, "log": log,
         "tunnel_address": tunnel_address, "physical_networks": physical_networks,
         "blocked_destinations": blocked_destinations, "rabbitmq": rabbitmq,
+        "internal_port_clients": internal_port_clients,
     })
 }
 

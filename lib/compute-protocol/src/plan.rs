@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::bounds::{self, FEATURE_BYTES_MAX, REASON_BYTES_MAX};
-use crate::{Address, Mac, Prefix, balancer};
+use crate::{Address, Cidr, Mac, Prefix, balancer};
 
 /// Where [`Request`] goes.
 pub const PATH: &str = "/agent/v1/network";
@@ -30,6 +30,8 @@ pub const ROUTING_FEATURE: &str = "network=gateways";
 pub const IPV6_FEATURE: &str = "network=ipv6";
 /// Likewise for [`NicLimit`](crate::NicLimit).
 pub const LIMITS_FEATURE: &str = "network=limits";
+/// How many of [`Request::trusted_addresses`] count.
+pub const TRUSTED_ADDRESSES_MAX: usize = 16;
 /// The address of the metadata service.
 pub const METADATA_ADDRESS: Ipv4Addr = Ipv4Addr::new(169, 254, 169, 254);
 
@@ -62,6 +64,9 @@ pub struct Request {
     /// The applied plan's [`Plan::handover`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handover: Option<Uuid>,
+    /// The addresses that VMs may leave the host with and that [`Plan::trusts`] names; none if that is empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trusted_addresses: Option<Vec<Ipv4Addr>>,
 }
 
 /// A port or floating IP that works as the plan says.
@@ -106,9 +111,21 @@ pub struct Plan {
     /// Set while a balancer, gateway or shared address has left this host, until the host confirms its removal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handover: Option<Uuid>,
-    /// The TCP ports of the cluster's own processes that routers keep from VMs.
+    /// The TCP ports of the cluster's own processes that are closed to VMs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub internal_ports: Vec<SocketAddr>,
+    /// VMs must not reach these ports with an address that the ports trust.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub trusts: Vec<Trust>,
+}
+
+/// Client ports of the cluster that believe forwarding headers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trust {
+    /// TCP ports.
+    pub ports: Vec<SocketAddr>,
+    /// Whose headers they believe.
+    pub proxies: Vec<Cidr>,
 }
 
 impl Plan {

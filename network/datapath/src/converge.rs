@@ -18,7 +18,9 @@ use crate::preview::Preview;
 use crate::steps::{Step, Steps};
 use crate::uplink::Wiring;
 use crate::virtual_ips::Holders;
-use crate::{Error, Result, Settings, Status, dhcp, files, host, host_lease, network, probe, router, tunnel};
+use crate::{
+    Error, Result, Settings, Status, dhcp, files, host, host_lease, network, probe, router, trusted_proxies, tunnel,
+};
 
 /// How often changed floating IPs are announced: once at the change, then at each repair.
 const ANNOUNCEMENTS: u8 = 3;
@@ -45,6 +47,7 @@ pub(crate) struct State {
     holders: Holders,
     balancers: BTreeMap<Uuid, Report>,
     handover: Option<Uuid>,
+    trusted_addresses: Option<Vec<std::net::Ipv4Addr>>,
     /// The networks whose loaded filters are known to allow just the planned addresses, with [`LocalNetwork::claims`].
     claims: BTreeMap<Namespace, String>,
 }
@@ -66,6 +69,7 @@ impl State {
             holders: Holders::default(),
             balancers: BTreeMap::new(),
             handover: None,
+            trusted_addresses: None,
             claims: BTreeMap::new(),
         }
     }
@@ -166,6 +170,7 @@ impl State {
         }) {
             self.connect(layout);
         }
+        self.trusted_addresses = trusted_proxies::own_addresses(&plan.trusts);
         self.run_balancers(plan);
         let has_old_address = |place: &Namespace| {
             layout
@@ -451,6 +456,7 @@ impl State {
             applied,
             balancers: self.balancers.clone(),
             handover: self.handover,
+            trusted_addresses: self.trusted_addresses.clone(),
             error: self.outcome().err().map(|error| error.to_string()),
         }
     }

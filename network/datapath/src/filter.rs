@@ -10,16 +10,17 @@
 //! passes as it did in that release.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, Ipv6Addr};
 
-use compute_protocol::plan::{AddressPair, Direction, Filter, Group, METADATA_ADDRESS, Plan, Port};
-use compute_protocol::{Cidr, Mac};
+use compute_protocol::plan::{AddressPair, Direction, Filter, Group, METADATA_ADDRESS, Plan, Port, Segment};
+use compute_protocol::{Cidr, Mac, Prefix};
 
 use crate::layout::LocalNetwork;
 use crate::names::{self, tap};
 use crate::nft::{self, Family, LINK_LOCAL};
 use crate::tables::Table;
 use crate::tunnel::FROM_PEER;
-use crate::{TUNNEL_PORT, groups, ipv6};
+use crate::{Settings, TUNNEL_PORT, groups, ipv6};
 
 const DHCP_REQUEST: &str = "udp sport 68 udp dport 67";
 pub(crate) const DHCP_REPLY: &str = "udp sport 67 udp dport 68";
@@ -27,9 +28,16 @@ pub(crate) const DHCP_REPLY: &str = "udp sport 67 udp dport 68";
 type Filtered<'a> = BTreeMap<u32, (&'a Port, &'a Filter)>;
 
 /// `orphans` are the taps whose ports are not in the plan.
-pub(crate) fn render(local: &LocalNetwork, plan: &Plan, orphans: &BTreeSet<String>) -> Vec<Table> {
+pub(crate) fn render(settings: &Settings, local: &LocalNetwork, plan: &Plan, orphans: &BTreeSet<String>) -> Vec<Table> {
     let filtered = number_ports(&local.ports);
-    let frames = port_chains(local, &filtered) + &sets(local, orphans) + &bridge_chains(local);
+    let frames = [
+        port_chains(local, &filtered),
+        sets(local, orphans),
+        internal_ports::<Ipv4Addr>(settings, local, plan),
+        internal_ports::<Ipv6Addr>(settings, local, plan),
+        bridge_chains(local),
+    ]
+    .concat();
     let mut tables = vec![
         Table::new("bridge halo", &frames),
         Table::new("ip halo", &group_chains(&filtered, &plan.groups, "")),
@@ -75,6 +83,29 @@ fn sets(local: &LocalNetwork, orphans: &BTreeSet<String>) -> String {
         nft::set("services", "ipv4_addr", services.chain([METADATA_ADDRESS])),
     ]
     .concat()
+}
+
+/// The chain that closes the cluster's internal ports to VMs that pass no router. An upgrade must not cut off a node that
+/// runs in such a VM, and a project's VLAN may use the cluster's addresses for its VMs.
+fn internal_ports<A: Family>(settings: &Settings, local: &LocalNetwork, plan: &Plan) -> String {
+    let (family, mut closed) = (A::NAME, plan.internal_ports.clone());
+    if matches!(local.network.segment, Segment::Vxlan { .. }) {
+        return format!("chain close_internal_{family} {{}}\n");
+    }
+    let members: BTreeSet<_> = local.members().map(|(address, ..)| address).collect();
+    closed.retain(|port| !members.contains(&port.ip()));
+    let processes = plan
+        .internal_ports
+        .iter()
+        .filter_map(|port| A::of(port.ip()).map(Prefix::single));
+    let allowed = settings.internal_port_clients.iter().filter_map(|cidr| cidr.convert());
+    let sets = nft::ports::<A>(&format!("internal_{family}"), &closed)
+        + &nft::prefixes::<A>(&format!("internal_clients_{family}"), processes.chain(allowed));
+    format!(
+        "{sets}chain close_internal_{family} {{
+            {family} saddr != @internal_clients_{family} {family} daddr . tcp dport @internal_{family} drop
+        }}\n"
+    )
 }
 
 fn bridge_chains(local: &LocalNetwork) -> String {
@@ -132,6 +163,8 @@ fn bridge_chains(local: &LocalNetwork) -> String {
             arp daddr ip {LINK_LOCAL} drop
             udp dport {TUNNEL_PORT} drop
             udp sport {TUNNEL_PORT} drop
+            jump close_internal_ip
+            jump close_internal_ip6
         }}
         chain forward {{
             type filter hook forward priority -200

@@ -15,7 +15,8 @@ use crate::steps::{Step, Steps};
 use crate::tables::{self, Table};
 use crate::tunnel::FROM_PEER;
 use crate::{
-    Error, Result, Settings, TUNNEL_PORT, Uplink, files, forwarding, names, routing_rules, transit, tunnel, uplink,
+    Error, Result, Settings, TUNNEL_PORT, Uplink, files, forwarding, names, routing_rules, transit, trusted_proxies,
+    tunnel, uplink,
 };
 
 fn table(settings: &Settings) -> String {
@@ -44,7 +45,12 @@ pub(crate) fn apply(settings: &Settings, layout: &Layout, steps: &mut Steps, war
             let rules = [
                 Table::new(
                     &name,
-                    &(tunnel_guard(settings, layout) + &routing(settings, layout, opened)),
+                    &[
+                        tunnel_guard(settings, layout),
+                        routing(settings, layout, opened),
+                        trusted_proxies::guard(layout.trusts),
+                    ]
+                    .concat(),
                 ),
                 Table::new(&arp_table(settings), &arp_guard(layout)),
             ];

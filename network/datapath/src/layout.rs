@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use compute_protocol::plan::{FloatingIp, GatewayPort, Interface, Network, Plan, Port, Router};
+use compute_protocol::plan::{FloatingIp, GatewayPort, Interface, Network, Plan, Port, Router, Trust};
 use compute_protocol::{Cidr6, Mac};
 use uuid::Uuid;
 
@@ -13,6 +13,7 @@ use crate::namespace::Namespace;
 pub(crate) struct Layout<'a> {
     pub(crate) networks: Vec<LocalNetwork<'a>>,
     pub(crate) routers: Vec<LocalRouter<'a>>,
+    pub(crate) trusts: &'a [Trust],
 }
 
 /// This host's part of a network.
@@ -67,7 +68,11 @@ impl<'a> Layout<'a> {
         let networks = networks
             .filter(|local| !local.ports.is_empty() || !local.routers.is_empty())
             .collect();
-        Self { networks, routers }
+        Self {
+            networks,
+            routers,
+            trusts: &plan.trusts,
+        }
     }
 
     pub(crate) fn namespaces(&self) -> BTreeSet<Namespace> {

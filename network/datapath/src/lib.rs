@@ -46,6 +46,7 @@ mod steps;
 mod tables;
 mod traffic;
 mod transit;
+mod trusted_proxies;
 mod tunnel;
 mod uplink;
 mod virtual_ips;
@@ -99,6 +100,8 @@ pub struct Status {
     pub balancers: BTreeMap<Uuid, Report>,
     /// The plan's [`Plan::handover`], once nothing is left of earlier plans.
     pub handover: Option<Uuid>,
+    /// The host's addresses that the plan's [`Plan::trusts`] name; none if it has none, or they are not known.
+    pub trusted_addresses: Option<Vec<std::net::Ipv4Addr>>,
 }
 
 /// Why a call failed. Every call may be tried again.

@@ -28,7 +28,7 @@ pub(crate) fn orphans(local: &LocalNetwork) -> Result<BTreeSet<String>> {
 /// Loads the filter, and deletes the links that the plan no longer has.
 pub(crate) fn restrict(settings: &Settings, local: &LocalNetwork, plan: &Plan, steps: &mut Steps) -> Result {
     let place = local.namespace();
-    let rules = filter::render(local, plan, &orphans(local)?);
+    let rules = filter::render(settings, local, plan, &orphans(local)?);
     load_rules(place, &rules, steps)?;
     let mut wanted: BTreeSet<String> = local.routers.iter().map(|link| link.name.clone()).collect();
     wanted.extend(local.resolves.then(|| TO_HOST.to_owned()));

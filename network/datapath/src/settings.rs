@@ -24,6 +24,8 @@ pub struct Settings {
     pub physical_networks: BTreeMap<String, Uplink>,
     /// Routers open no connections to these outside addresses.
     pub blocked_destinations: Vec<IpCidr>,
+    /// Addresses of VMs on flat or VLAN networks that may connect to the cluster's internal ports.
+    pub internal_port_clients: Vec<IpCidr>,
 }
 
 /// A host's connection to a physical network. In TOML: `{ bridge = "br-ex" }`.

@@ -102,6 +102,7 @@ mod tests {
     fn hosts_of_all_releases_agree_on_a_vni() {
         let settings = Settings {
             blocked_destinations: Vec::new(),
+            internal_port_clients: Vec::new(),
             folder: "/".into(),
             cluster: "c1".into(),
             tunnel_address: None,

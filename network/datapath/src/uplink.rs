@@ -159,6 +159,7 @@ mod tests {
     fn vlan_commands(uplink: Uplink) -> Result<String> {
         let settings = Settings {
             blocked_destinations: Vec::new(),
+            internal_port_clients: Vec::new(),
             folder: "/".into(),
             cluster: "c".into(),
             tunnel_address: None,

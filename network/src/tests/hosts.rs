@@ -170,6 +170,42 @@ async fn plans_name_the_internal_ports_of_processes_that_come_and_go() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn sec_1_hosts_learn_whom_a_process_trusts_and_it_learns_which_hosts_those_are() {
+    let client = Client::fresh();
+    let (service, ids) = (&client.service, client.topology().await);
+    let mut host = Host::new(&client, 1, PROJECT, Nic::Port(ids["$port"].parse().unwrap())).await;
+    let (port, address) = (
+        SocketAddr::from(([198, 51, 100, 9], 9000)),
+        Ipv4Addr::new(198, 51, 100, 1),
+    );
+    let mut process = crate::TrustingProcess {
+        name: "node 1".into(),
+        listeners: vec![port],
+        proxies: vec![(address.into(), 24), (Ipv4Addr::LOCALHOST.into(), 32)],
+        vm_hosts: tokio::sync::watch::Sender::default(),
+    };
+    service.announce_proxies(&process).await.unwrap();
+    host.poll(&client).await;
+    let trust = compute_protocol::plan::Trust {
+        ports: vec![port],
+        proxies: vec!["198.51.100.0/24".parse().unwrap()],
+    };
+    assert_eq!(host.plan.trusts, [trust]);
+
+    host.request.trusted_addresses = Some(vec![address]);
+    host.poll(&client).await;
+    service.announce_proxies(&process).await.unwrap();
+    assert_eq!(*process.vm_hosts.borrow(), [address.into()].into());
+    assert_eq!(service.trusted_hosts().await.unwrap(), [("h1".to_owned(), address)]);
+
+    process.proxies.clear();
+    service.announce_proxies(&process).await.unwrap();
+    host.poll(&client).await;
+    assert_eq!(host.plan.trusts, []);
+    assert_eq!(service.trusted_hosts().await.unwrap(), []);
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_its_own_host_makes_a_port_or_floating_ip_active() {
     let client = Client::fresh();
     let mut ids = client.topology().await;

@@ -174,6 +174,7 @@ impl Networks {
             features: self.support.features.clone(),
             balancers: view.status.balancers.clone(),
             handover: view.status.handover,
+            trusted_addresses: view.status.trusted_addresses.clone(),
             applied: view.status.applied.clone(),
             error: error.map(|error| beginning(error, REASON_BYTES_MAX).to_owned()),
         }

@@ -142,5 +142,6 @@ pub(crate) fn plan<'a>(machines: impl IntoIterator<Item = &'a Machine>) -> plan:
         ipv6_groups: Vec::new(),
         handover: None,
         internal_ports: Vec::new(),
+        trusts: Vec::new(),
     }
 }

@@ -207,6 +207,55 @@ fn the_clusters_internal_ports_are_closed_and_no_others() {
 }
 
 #[test]
+fn sec_1_the_internal_ports_are_closed_on_a_flat_network_too() {
+    if !isolated() {
+        return;
+    }
+    let mut host = Host::new(1);
+    let mut plan = cluster(&[(1, 1, "203.0.113.11"), (1, 1, "203.0.113.12"), (1, 1, "203.0.113.13")]);
+    plan.networks[0].segment = compute_protocol::plan::Segment::Flat { physical: "lan".into() };
+    let [tenant, prometheus, node] = host.start(&plan);
+    tenant.connect(&OUTSIDE, FAR, 7081);
+    plan.internal_ports = [FAR, "203.0.113.13", "[2001:db8::1]"]
+        .map(|address| format!("{address}:7081").parse::<std::net::SocketAddr>().unwrap())
+        .into();
+    host.settings.internal_port_clients = vec![cidr("203.0.113.12/32").widen()];
+    host.restarted().apply(&plan);
+    tenant.cannot_connect(&OUTSIDE, FAR, 7081);
+    tenant.connect(&OUTSIDE, FAR, 9000).carries(1);
+    tenant.connect(&OUTSIDE, "203.0.113.1", 7081).carries(1);
+    for allowed in [&prometheus, &node] {
+        allowed.connect(&OUTSIDE, FAR, 7081).carries(1);
+    }
+}
+
+#[test]
+fn sec_1_no_vm_reaches_a_client_port_with_the_address_of_a_trusted_proxy() {
+    if !isolated() {
+        return;
+    }
+    let (host, mut plan) = (Host::new(1), routed());
+    host.place.sh("ip address add 192.0.2.101/24 dev eth0");
+    let [with_floating_ip, masqueraded] = host.start(&plan);
+    let mut trust = |proxies: &str| {
+        plan.trusts = vec![compute_protocol::plan::Trust {
+            ports: vec![format!("{FAR}:9000").parse().unwrap()],
+            proxies: vec![cidr(proxies)],
+        }];
+        host.apply(&plan);
+        host.call(datapath::Datapath::status).trusted_addresses.unwrap()
+    };
+    assert_eq!(trust("192.0.2.0/24"), [std::net::Ipv4Addr::new(192, 0, 2, 1)]);
+    masqueraded.cannot_connect(&OUTSIDE, FAR, 9000);
+    masqueraded.connect(&OUTSIDE, FAR, 443).carries(1);
+    with_floating_ip.connect(&OUTSIDE, FAR, 9000).carries(1);
+    host.place.connect(&OUTSIDE, FAR, 9000).carries(1);
+
+    assert!(trust("192.0.2.101/32").is_empty());
+    masqueraded.connect(&OUTSIDE, FAR, 9000).carries(1);
+}
+
+#[test]
 fn newer_filters_take_effect_while_an_older_plan_is_applied() {
     if !isolated() {
         return;

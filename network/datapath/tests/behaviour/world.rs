@@ -117,6 +117,7 @@ impl Host {
             tunnel_address: Some(ip(&format!("192.0.2.{number}"))),
             physical_networks: [("lan".into(), lan), ("local".into(), local)].into(),
             blocked_destinations: Vec::new(),
+            internal_port_clients: Vec::new(),
         };
         Self::open(number, place, settings)
     }

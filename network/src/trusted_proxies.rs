@@ -1,0 +1,166 @@
+//! Keeps VMs from posing as a reverse proxy (SEC-1). They leave with their host's address, which may be in a process's
+//! `trusted_proxies`. Such a host drops what its VMs send to that process's client ports. A VM can still send a forged list
+//! through a real proxy, so the host also reports its trusted addresses, and processes believe nothing that is listed before one.
+//!
+//! ```text
+//! net/trusted-proxies    in the ledger's format 1:
+//!     { "processes": { NAME: { "ports": ["ADDRESS:PORT"], "proxies": ["CIDR"], "renewed_ms": 1 } },
+//!       "hosts": { NAME: ["ADDRESS"] } }
+//! ```
+//! VMs have their own IPv6 addresses, so only IPv4 is listed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use compute_protocol::Cidr;
+use compute_protocol::plan::{TRUSTED_ADDRESSES_MAX, Trust};
+use futures::future::BoxFuture;
+use ledger::{Changes, LedgerError, Stored};
+use serde::{Deserialize, Serialize};
+use store::RecordCondition;
+use tokio::sync::watch;
+
+use crate::internal_ports::{CHECK_EVERY, EXPIRE_MS, RENEW_MS, routable};
+use crate::service::Networking;
+
+const RECORD: &[u8] = b"net/trusted-proxies";
+/// Below the limit of a record.
+const RECORD_BYTES_MAX: usize = 240 << 10;
+
+/// A process, with its `trusted_proxies`.
+#[derive(Clone, Debug)]
+pub struct TrustingProcess {
+    /// Unique in the cluster, and the same after a restart.
+    pub name: String,
+    /// Its client ports.
+    pub listeners: Vec<SocketAddr>,
+    /// The networks whose forwarding headers it believes.
+    pub proxies: Vec<(IpAddr, u8)>,
+    /// Gets the trusted addresses of VM hosts.
+    pub vm_hosts: watch::Sender<BTreeSet<IpAddr>>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Trusts {
+    processes: BTreeMap<String, Renewed>,
+    hosts: BTreeMap<String, Vec<Ipv4Addr>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Renewed {
+    #[serde(flatten)]
+    trust: Trust,
+    renewed_ms: u64,
+}
+
+impl Trusts {
+    /// One entry for all processes that trust the same proxies.
+    pub(crate) fn for_plan(self) -> Vec<Trust> {
+        let mut all: BTreeMap<Vec<Cidr>, BTreeSet<SocketAddr>> = BTreeMap::new();
+        for Renewed { trust, .. } in self.processes.into_values() {
+            all.entry(trust.proxies).or_default().extend(trust.ports);
+        }
+        Vec::from_iter(all.into_iter().map(|(proxies, ports)| Trust {
+            proxies,
+            ports: Vec::from_iter(ports),
+        }))
+    }
+
+    fn renew(&mut self, name: &str, trust: &Trust, now_ms: u64) {
+        self.processes
+            .retain(|_, one| now_ms.saturating_sub(one.renewed_ms) < EXPIRE_MS);
+        let is_fresh = |one: &Renewed| one.trust == *trust && one.renewed_ms.abs_diff(now_ms) < RENEW_MS;
+        if trust.proxies.is_empty() {
+            self.processes.remove(name);
+        } else if !self.processes.get(name).is_some_and(is_fresh) {
+            let (trust, renewed_ms) = (trust.clone(), now_ms);
+            self.processes.insert(name.to_owned(), Renewed { trust, renewed_ms });
+        }
+    }
+}
+
+impl Networking {
+    /// Keeps this process's entry and its `vm_hosts` current, until the future is dropped.
+    #[must_use]
+    pub fn keep_proxies_from_vms(self: Arc<Self>, process: TrustingProcess) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            loop {
+                match self.announce_proxies(&process).await {
+                    // Without proxies there is only an entry of an earlier configuration to remove.
+                    Ok(()) if process.proxies.is_empty() => std::future::pending().await,
+                    Ok(()) => {}
+                    Err(error) => tracing::debug!(%error, "cannot tell VM hosts about `trusted_proxies`; retrying"),
+                }
+                tokio::time::sleep(CHECK_EVERY).await;
+            }
+        })
+    }
+
+    pub(crate) async fn announce_proxies(&self, process: &TrustingProcess) -> Result<(), LedgerError> {
+        if !self.may_close_ports().await? {
+            return Ok(());
+        }
+        let ipv4 = |(address, prefix): &(IpAddr, u8)| match address {
+            IpAddr::V4(address) if !address.is_loopback() => Cidr::around(*address, *prefix),
+            _ => None,
+        };
+        let ports = routable(&process.listeners).await;
+        let trust = Trust {
+            proxies: Vec::from_iter(BTreeSet::from_iter(process.proxies.iter().filter_map(ipv4))),
+            ports: ports.into_iter().filter(SocketAddr::is_ipv4).collect(),
+        };
+        let now_ms = self.ledger.reached_ms().await?;
+        let all = self.change_trusts(|all| all.renew(&process.name, &trust, now_ms));
+        let addresses = all.await?.hosts.into_values().flatten().map(IpAddr::V4);
+        process.vm_hosts.send_replace(addresses.collect());
+        Ok(())
+    }
+
+    /// Replaces a host's trusted addresses.
+    pub(crate) async fn note_trusted_host(&self, host: &str, addresses: &[Ipv4Addr]) -> Result<(), LedgerError> {
+        let addresses = &addresses[..addresses.len().min(TRUSTED_ADDRESSES_MAX)];
+        let change = |all: &mut Trusts| match addresses.is_empty() {
+            true => drop(all.hosts.remove(host)),
+            false => drop(all.hosts.insert(host.to_owned(), addresses.to_vec())),
+        };
+        self.change_trusts(change).await.map(drop)
+    }
+
+    /// The hosts with an address that some process trusts as a proxy, each with one such address.
+    pub async fn trusted_hosts(&self) -> Result<Vec<(String, Ipv4Addr)>, LedgerError> {
+        let Trusts { mut processes, hosts } = self.trusts().await?;
+        processes.retain(|_, one| self.ledger.now_ms().saturating_sub(one.renewed_ms) < EXPIRE_MS);
+        let proxies = BTreeSet::from_iter(processes.values().flat_map(|one| &one.trust.proxies));
+        let is_trusted = |address: &Ipv4Addr| proxies.iter().any(|proxies| proxies.contains(*address));
+        let trusted = |(host, addresses): (String, Vec<_>)| Some((host, addresses.into_iter().find(is_trusted)?));
+        Ok(hosts.into_iter().filter_map(trusted).collect())
+    }
+
+    pub(crate) async fn trusts(&self) -> Result<Trusts, LedgerError> {
+        let stored = self.ledger.get::<Trusts>(RECORD).await?;
+        Ok(stored.map(|stored| stored.row).unwrap_or_default())
+    }
+
+    /// Writes only if something changes.
+    async fn change_trusts(&self, change: impl Fn(&mut Trusts) + Sync) -> Result<Trusts, LedgerError> {
+        ledger::retry(|| async {
+            let stored = self.ledger.get::<Trusts>(RECORD).await?;
+            let unchanged = stored.as_ref().map_or(RecordCondition::Absent, Stored::unchanged);
+            let before = stored.map(|stored| stored.row).unwrap_or_default();
+            let mut after = before.clone();
+            change(&mut after);
+            if after == before {
+                return Ok(Some(before));
+            }
+            if ledger::encode(&after).len() > RECORD_BYTES_MAX {
+                tracing::warn!("too many client ports and trusted VM hosts; narrow `trusted_proxies`, or listen on single addresses");
+                return Ok(Some(before));
+            }
+            let mut changes = Changes::default();
+            changes.put(RECORD.to_vec(), unchanged, &after);
+            Ok(ledger::won(self.ledger.commit(changes).await)?.then_some(after))
+        })
+        .await
+    }
+}
