@@ -17,6 +17,7 @@
 mod console;
 mod disks;
 mod ending;
+mod gate;
 #[cfg(test)]
 mod join_tests;
 mod joining;
@@ -67,6 +68,7 @@ use wire::Role as WireRole;
 use self::console::Handlers;
 use self::disks::Disks;
 use self::ending::EndSignals;
+use self::gate::ClientGate;
 use joining::TokenSource;
 use learned_addresses::LearnedAddresses;
 
@@ -215,6 +217,11 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
             .is_none()
         {}
     });
+    let gate = ClientGate::default();
+    let followed = (gate.clone(), client.clone());
+    beside.spawn(supervise_with("client admission", followed, |(gate, client)| {
+        gate.follow(client)
+    }));
     let planes = client.planes();
     let operator = Arc::new(WireOperator::new(client, storage.as_ref().map(StorageNode::node)));
     let waiting = Arc::new(Waiting::new(planes.clone(), operator.clone()));
@@ -230,6 +237,7 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
     let at_rest = files::at_rest_key(&config.cluster)?;
     let identity = Arc::new(parts::identity(&config, store.clone(), &at_rest, &clock_and_rng)?);
     let iam = Arc::new(iam::Iam::new(identity.directory()));
+    let trusting = parts::trusting_process(&config);
     let foundation = services::Foundation {
         config: &config,
         store: &store,
@@ -238,6 +246,8 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
         certificates: &certificates,
         clock_and_rng: &clock_and_rng,
         audit: &audit,
+        gate: &gate,
+        vm_hosts: trusting.vm_hosts.subscribe(),
     };
     audit.started();
     let mut handlers = Handlers::default();
@@ -250,6 +260,10 @@ async fn serve(config: Config, args: &ServerArgs, audit: AuditLog) -> anyhow::Re
     let internal = (compute.networking().clone(), halo_config::listening::internal(&config));
     beside.spawn(supervise_with("internal ports", internal, |(network, listeners)| {
         network.keep_closed(listeners.into_iter().map(|(_, address)| address).collect())
+    }));
+    let trusting = (compute.networking().clone(), trusting);
+    beside.spawn(supervise_with("trusted proxies", trusting, |(network, process)| {
+        network.keep_proxies_from_vms(process)
     }));
     let metering = foundation.meter(&handlers, &compute, &volumes);
     let readiness: Arc<dyn Readiness> = match &storage {
@@ -435,6 +449,8 @@ async fn start_storage(
 struct Edges {
     certificate: Option<Tls>,
     options: ServerOptions,
+    /// None for the metrics port.
+    gate: Option<ClientGate>,
     ending: CancellationToken,
     servers: JoinSet<()>,
     /// What OpenStack's services change, for clients that may be gone.
@@ -446,6 +462,7 @@ impl Edges {
         Self {
             certificate: None,
             options: ServerOptions::default(),
+            gate: None,
             ending: CancellationToken::new(),
             servers: JoinSet::new(),
             running: TaskTracker::new(),
@@ -463,12 +480,14 @@ impl Edges {
                 .as_ref()
                 .map(|http| http.proxies.clone())
                 .unwrap_or_default(),
+            vm_hosts: foundation.vm_hosts.clone(),
             audit: foundation.audit.clone(),
             ..ServerOptions::default()
         };
         Self {
             certificate: foundation.certificates.of(role),
             options,
+            gate: Some(foundation.gate.clone()),
             ..Self::none()
         }
     }
@@ -484,6 +503,7 @@ impl Edges {
             identity,
             iam,
             clock_and_rng,
+            gate,
             ..
         } = *foundation;
         let Some(section) = config.proxy.as_ref().filter(|_| config.has(Role::Proxy)) else {
@@ -493,14 +513,14 @@ impl Edges {
         let budget = MemoryBudget::here(config);
         let edge = parts::edge(config, section, budget, store.clone(), iam, clock_and_rng)?;
         for address in &section.listen {
-            let server = edges.bind(*address, HeaderCase::Aws).await?;
+            let server = edges.bind(*address, HeaderCase::Aws, &[]).await?;
             edges.listen(
                 *address,
                 server.run(edge.clone(), edges.ending.clone().cancelled_owned()),
             );
         }
         for address in &section.website_listen {
-            let server = edges.bind(*address, HeaderCase::Aws).await?;
+            let server = edges.bind(*address, HeaderCase::Aws, &[]).await?;
             let (websites, ending) = (proxy::s3::WebsitePort(edge.clone()), edges.ending.clone());
             edges.listen(*address, server.run(websites, ending.cancelled_owned()));
         }
@@ -510,17 +530,17 @@ impl Edges {
             rng: clock_and_rng.rng.clone(),
             unfinished_upload_days: section.s3.unfinished_upload_days,
         };
-        edges.keep_on("lifecycle", expirer, proxy::rules::Expirer::run);
+        edges.keep_on_while_open(gate, "lifecycle", expirer, proxy::rules::Expirer::run);
         let ClockAndRng { clock, rng } = clock_and_rng.clone();
         let transfer = Transfer::new(store.clone(), identity.directory(), clock, rng).in_region(&section.s3.region);
-        edges.keep_on("imports", transfer.clone(), Transfer::run_imports);
-        edges.keep_on("replicas and events", transfer, Transfer::deliver);
+        edges.keep_on_while_open(gate, "imports", transfer.clone(), Transfer::run_imports);
+        edges.keep_on_while_open(gate, "replicas and events", transfer, Transfer::deliver);
         // The console sets quotas through Swift, even if that has no port.
         let mut settings = section.swift.clone().unwrap_or_default();
         settings.options.new_buckets = section.s3.new_buckets;
         let swift = parts::swift_edge(&settings, budget, store.clone(), identity, iam, at_rest, clock_and_rng)?;
         for address in &settings.listen {
-            let server = edges.bind(*address, HeaderCase::Swift).await?;
+            let server = edges.bind(*address, HeaderCase::Swift, &[]).await?;
             edges.listen(
                 *address,
                 server.run(swift.clone(), edges.ending.clone().cancelled_owned()),
@@ -528,7 +548,7 @@ impl Edges {
         }
         if section.swift.is_some() {
             edges.keep_on("quota migration", swift.clone(), SwiftEdge::migrate_quotas);
-            edges.keep_on("container sync", swift.clone(), SwiftEdge::sync);
+            edges.keep_on_while_open(gate, "container sync", swift.clone(), SwiftEdge::sync);
         }
         handlers.storage = Some((edge, swift));
         Ok(edges)
@@ -545,6 +565,17 @@ impl Edges {
         F: Future<Output = ()> + Send + 'static,
     {
         self.until_end(supervise_with(name, state, task));
+    }
+
+    /// The same, paused while clients are refused.
+    fn keep_on_while_open<S, F>(&mut self, gate: &ClientGate, name: &'static str, state: S, task: fn(S) -> F)
+    where
+        S: Clone + Send + Sync + 'static,
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.keep_on(name, (gate.clone(), state), move |(gate, state)| {
+            gate.while_open(move || task(state.clone()))
+        });
     }
 
     /// Has work done until the edges end. It is left wherever it waits: a cluster that does not answer keeps no process.
@@ -569,18 +600,33 @@ impl Edges {
 
     /// Serves an OpenStack API.
     async fn serve(&mut self, listen: &[SocketAddr], router: Router) -> anyhow::Result<()> {
+        self.serve_with_open_paths(listen, router, &[]).await
+    }
+
+    async fn serve_with_open_paths(
+        &mut self,
+        listen: &[SocketAddr],
+        router: Router,
+        open_paths: &'static [&'static str],
+    ) -> anyhow::Result<()> {
         let service = TowerToHyperService::new(router);
         for address in listen {
-            let server = self.bind(*address, HeaderCase::OpenStack).await?;
+            let server = self.bind(*address, HeaderCase::OpenStack, open_paths).await?;
             let ending = self.ending.clone().cancelled_owned();
             self.listen(*address, server.run(service.clone(), ending));
         }
         Ok(())
     }
 
-    async fn bind(&self, address: SocketAddr, header_case: HeaderCase) -> anyhow::Result<Server> {
+    async fn bind(
+        &self,
+        address: SocketAddr,
+        header_case: HeaderCase,
+        open_paths: &'static [&'static str],
+    ) -> anyhow::Result<Server> {
         let options = ServerOptions {
             header_case,
+            gate: self.gate.as_ref().map(|gate| gate.of_listener(header_case, open_paths)),
             ..self.options.clone()
         };
         Ok(Server::bind_with(address, self.certificate.clone(), options).await?)

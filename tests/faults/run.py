@@ -13,6 +13,7 @@ sys.path.append(str(Path(__file__).resolve().parents[1]))
 
 from cases import (  # noqa: E402
     added_shards,
+    admission,
     backups,
     continuous,
     cuts,
@@ -71,6 +72,7 @@ CASES = {
     "store_emptied": stores.emptied,
     "store_majority_lost": stores.majority_lost,
     "store_restored": stores.restored,
+    "clients_after_restore": admission.after_restore,
     "store_majority_lost_of_4": grown_stores.majority_lost(4),
     "store_majority_lost_of_5": grown_stores.majority_lost(5),
     "store_restored_of_4": grown_stores.restored(4),
@@ -164,7 +166,7 @@ CASES = {
     "volume_waits": volume_writes.waits,
 }
 SMALL = ("kill_leader", "kill_proxy", "kill_all", "stop_node", "cut_leader")
-SMALL += ("disk_full", "disk_damaged", "disk_replaced_empty", "store_majority_lost", "store_restored")
+SMALL += ("disk_full", "disk_damaged", "disk_replaced_empty", "store_majority_lost", "store_restored", "clients_after_restore")
 
 
 def main() -> int:

@@ -79,6 +79,7 @@ class ComputingCluster(Cluster):
         """Follows docs/disaster-recovery.md up to the check, which must find no damage."""
         self.admin("metadata", "restore", "--from", backup, "--config", self.data / "node-1" / "node.toml")
         self.up()
+        self.admin("metadata", "admit", "--all")
         self.admin("metadata", "check")
 
     def up_for_people(self) -> subprocess.CompletedProcess[str]:

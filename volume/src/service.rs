@@ -84,7 +84,7 @@ impl Volumes {
         }
     }
 
-    /// Does the background work, forever. It writes nothing before the service's first use.
+    /// Does the background work except [`Self::watch_backups`], forever. It writes nothing before the service's first use.
     #[must_use]
     pub fn work(self: Arc<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
@@ -95,8 +95,7 @@ impl Volumes {
                 self.clone().run_jobs(),
                 self.disks.clone().maintain(),
                 self.images.run(),
-                self.watch_damage(),
-                self.watch_backups()
+                self.watch_damage()
             );
         })
     }

@@ -49,7 +49,9 @@ pub fn internal(config: &Config) -> Vec<(&'static str, SocketAddr)> {
     all
 }
 
-fn for_clients(config: &Config) -> Vec<(&'static str, SocketAddr)> {
+/// The client ports, each with what it is for.
+#[must_use]
+pub fn for_clients(config: &Config) -> Vec<(&'static str, SocketAddr)> {
     let tables = serde_json::json!(config);
     let mut all = Vec::new();
     for api in Api::all().filter(|api| config.has(api.role)) {

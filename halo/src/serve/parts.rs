@@ -166,6 +166,18 @@ pub(super) fn process_name(config: &Config) -> String {
     }
 }
 
+/// What VM hosts must know about this process's `trusted_proxies`.
+pub(super) fn trusting_process(config: &Config) -> network::TrustingProcess {
+    let listeners = halo_config::listening::for_clients(config);
+    let proxies = config.http.iter().flat_map(|http| &http.proxies.trusted_proxies);
+    network::TrustingProcess {
+        name: process_name(config),
+        listeners: listeners.into_iter().map(|(_, address)| address).collect(),
+        proxies: proxies.map(|network| network.parts()).collect(),
+        vm_hosts: tokio::sync::watch::Sender::default(),
+    }
+}
+
 /// The store, its memory divided among writing, laggards, reading and documents (MEM-1).
 pub(super) fn store_over(
     config: &Config,

@@ -1,6 +1,8 @@
 //! Sets up the OpenStack services (identity, images, VMs, volumes) on the cluster's own records and objects, and connects them
 //! to each other.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -13,6 +15,7 @@ use identity::Identity;
 use identity::token::TokenContext;
 use openstack::Kit;
 use store::Store;
+use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 use transfer::Transfer;
 use uuid::Uuid;
@@ -20,6 +23,7 @@ use volume::Volumes;
 use volume::export::{self, Exports};
 
 use super::console::Handlers;
+use super::gate::{ClientGate, HOST_PATHS};
 use super::parts::process_name;
 use super::{ClockAndRng, Edges};
 
@@ -32,6 +36,8 @@ pub(super) struct Foundation<'a> {
     pub(super) certificates: &'a Certificates,
     pub(super) clock_and_rng: &'a ClockAndRng,
     pub(super) audit: &'a AuditLog,
+    pub(super) gate: &'a ClientGate,
+    pub(super) vm_hosts: watch::Receiver<BTreeSet<IpAddr>>,
 }
 
 impl Foundation<'_> {
@@ -95,7 +101,9 @@ impl Foundation<'_> {
         let (mut edges, kit) = self.listeners(Role::Image, service.public_url.as_ref());
         let images = self.images(edges.running.clone())?;
         let router = handlers.image.insert(glance::router(images.clone(), kit));
-        edges.serve(&service.listen, router.clone()).await?;
+        edges
+            .serve_with_open_paths(&service.listen, router.clone(), HOST_PATHS)
+            .await?;
         edges.keep_on("image upkeep", images, |images| async move { images.watch().await });
         Ok(edges)
     }
@@ -205,7 +213,7 @@ impl Foundation<'_> {
             }));
             let edge = proxy::s3::Ec2Edge::new(api, self.iam.clone(), clock, rng, &region);
             for address in &section.listen {
-                let server = edges.bind(*address, http_server::HeaderCase::Aws).await?;
+                let server = edges.bind(*address, http_server::HeaderCase::Aws, &[]).await?;
                 let ending = edges.ending.clone().cancelled_owned();
                 edges.listen(*address, server.run(edge.clone(), ending));
             }
@@ -213,6 +221,12 @@ impl Foundation<'_> {
             tracing::warn!("the EC2 API is off; run halo cluster plan again, or set compute.ec2.listen");
         }
         edges.keep_on("volume upkeep", volumes.clone(), Volumes::work);
+        edges.keep_on_while_open(
+            self.gate,
+            "volume backup schedules",
+            volumes.clone(),
+            Volumes::watch_backups,
+        );
         let name = self.config.agent_url().unwrap_or_else(|| process_name(self.config));
         let memory = section.volume.as_ref().and_then(|volume| volume.memory_bytes);
         let exports = Exports::new(volumes.clone(), name, memory.unwrap_or(export::MEMORY_BYTES));
@@ -220,7 +234,9 @@ impl Foundation<'_> {
         let router = handlers.compute.insert(compute::router(compute.clone(), kit));
         let router = router.clone().merge(halo_console::screen_router());
         // Hosts already reach and trust this port, so their volumes need no other.
-        edges.serve(&service.listen, router.merge(exports.router())).await?;
+        edges
+            .serve_with_open_paths(&service.listen, router.merge(exports.router()), HOST_PATHS)
+            .await?;
         edges.keep_on("compute upkeep", compute.clone(), |compute| async move {
             compute.work().await
         });

@@ -2,8 +2,10 @@
 //! trusted proxies.
 //!
 //! Each proxy appends the address that it saw, and the client can forge anything before that. So the list is read from its end,
-//! and the first address that is not a trusted proxy is the client (SEC-1).
+//! and the first address that is not a trusted proxy is the client (SEC-1). So is that of a VM host, even a trusted one,
+//! because its VMs leave with it.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
 use http::header::FORWARDED;
@@ -59,6 +61,14 @@ impl TryFrom<String> for Network {
     }
 }
 
+impl Network {
+    /// Its address, and the length of its prefix.
+    #[must_use]
+    pub fn parts(self) -> (IpAddr, u8) {
+        (self.0.network(), self.0.prefix_len())
+    }
+}
+
 impl From<Network> for String {
     fn from(network: Network) -> Self {
         network.0.to_string()
@@ -97,7 +107,7 @@ impl TrustedProxies {
     }
 
     /// Reads the headers of a request that came from a trusted proxy.
-    pub(crate) fn read(&self, headers: &HeaderMap) -> Forwarded {
+    pub(crate) fn read(&self, headers: &HeaderMap, vm_hosts: &BTreeSet<IpAddr>) -> Forwarded {
         match self.forwarding_headers {
             ForwardingHeaders::XForwarded => {
                 let hops = last_first(headers, "x-forwarded-for").map(|hop| Forwarded {
@@ -106,20 +116,22 @@ impl TrustedProxies {
                 });
                 let first = |name: &str| Some(headers.get(name)?.to_str().ok()?.split(',').next()?.trim());
                 Forwarded {
-                    client: self.origin(hops).client,
+                    client: self.origin(hops, vm_hosts).client,
                     scheme: first("x-forwarded-proto").and_then(scheme),
                     host: first("x-forwarded-host").and_then(host),
                 }
             }
-            ForwardingHeaders::Forwarded => self.origin(last_first(headers, FORWARDED.as_str()).map(element)),
+            ForwardingHeaders::Forwarded => self.origin(last_first(headers, FORWARDED.as_str()).map(element), vm_hosts),
         }
     }
 
     /// The hop nearest to the client that a trusted proxy vouches for. An unreadable one ends the search.
-    fn origin(&self, hops: impl Iterator<Item = Forwarded>) -> Forwarded {
+    fn origin(&self, hops: impl Iterator<Item = Forwarded>, vm_hosts: &BTreeSet<IpAddr>) -> Forwarded {
         let mut found = Forwarded::default();
         for hop in hops.take(HOPS_MAX) {
-            let is_proxy = hop.client.is_some_and(|address| self.trusts(address));
+            let is_proxy = hop
+                .client
+                .is_some_and(|address| self.trusts(address) && !vm_hosts.contains(&address));
             found = Forwarded {
                 client: hop.client.or(found.client),
                 scheme: hop.scheme.or(found.scheme),

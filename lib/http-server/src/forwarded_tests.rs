@@ -14,7 +14,7 @@ fn read(forwarding_headers: ForwardingHeaders, lines: &[(&'static str, &[u8])]) 
             HeaderValue::from_bytes(value).expect("a value"),
         )
     };
-    options.read(&lines.iter().map(line).collect())
+    options.read(&lines.iter().map(line).collect(), &[[10, 0, 0, 77].into()].into())
 }
 
 fn client(forwarded: &Forwarded) -> String {
@@ -23,7 +23,7 @@ fn client(forwarded: &Forwarded) -> String {
 
 #[test]
 fn sec_1_the_client_is_the_last_address_that_is_no_proxy() {
-    let cases: [(&[&[u8]], &str); 11] = [
+    let cases: [(&[&[u8]], &str); 12] = [
         (&[b"192.0.2.7"], "192.0.2.7"),
         (&[b"198.51.100.1, 192.0.2.7"], "192.0.2.7"),
         (&[b"198.51.100.1", b"192.0.2.7, fd00::1", b"10.0.0.9"], "192.0.2.7"),
@@ -33,6 +33,8 @@ fn sec_1_the_client_is_the_last_address_that_is_no_proxy() {
         (&[b"192.0.2.7, ::ffff:10.0.0.9"], "192.0.2.7"),
         (&[b"10.0.0.8, 10.0.0.9"], "10.0.0.8"),
         (&[b"198.51.100.1, unknown, 10.0.0.9"], "10.0.0.9"),
+        // A VM host.
+        (&[b"192.0.2.7, 10.0.0.77, 10.0.0.9"], "10.0.0.77"),
         (&[b"198.51.100.1,"], ""),
         (&[], ""),
     ];

@@ -2,8 +2,9 @@
 //!
 //! It supports only HTTP/1.1, like S3 itself: clients open several connections instead of streams.
 
+use std::collections::BTreeSet;
 use std::future::Future;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,11 +21,13 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::expect::Expectation;
 use crate::forwarded::TrustedProxies;
+use crate::gate::Gate;
 use crate::header_case::HeaderCase;
 use crate::health;
 use crate::linger::{Lingering, RequestBody, Unread};
@@ -57,6 +60,10 @@ pub struct ServerOptions {
     pub header_case: HeaderCase,
     /// Whose forwarding headers count.
     pub proxies: TrustedProxies,
+    /// The addresses among `proxies` that VMs leave with.
+    pub vm_hosts: watch::Receiver<BTreeSet<IpAddr>>,
+    /// Which clients are served; all without one.
+    pub gate: Option<Gate>,
     /// Where the service records changes; it finds the log by [`audit_trail`](crate::audit_trail()).
     pub audit: AuditLog,
     /// Whether other processes of the same user listen there too; one of them gets the connections, until it ends or hangs.
@@ -75,6 +82,8 @@ impl Default for ServerOptions {
             drain: Duration::from_secs(30),
             header_case: HeaderCase::default(),
             proxies: TrustedProxies::default(),
+            vm_hosts: watch::Sender::default().subscribe(),
+            gate: None,
             audit: AuditLog::default(),
             shared: false,
         }
@@ -269,6 +278,7 @@ impl Connection {
         let io = Lingering::new(Patient::new(io, self.options.write_timeout), unread.clone());
         let guest = Arc::clone(&place);
         let (options, spelling) = (Arc::clone(&self.options), Arc::clone(&self.spelling));
+        let inner = Arc::new(service);
         let service = service_fn(move |mut request: Request<Incoming>| {
             let busy = guest.busy();
             annotate(&mut request, info, &options);
@@ -278,15 +288,21 @@ impl Connection {
             let expectation = Expectation::of(&request);
             let unread = unread.clone();
             let request = request.map(|body| RequestBody::new(body, unread.clone()));
-            let answer = match health::is_asked(&request) {
-                true => Err(health::answer()),
-                false => Ok(service.call(request)),
-            };
-            let spelling = Arc::clone(&spelling);
+            let (service, options, spelling) = (Arc::clone(&inner), Arc::clone(&options), Arc::clone(&spelling));
             async move {
-                let mut response = match answer {
-                    Ok(answer) => answer.await?.map(Either::Right),
-                    Err(healthy) => healthy.map(Either::Left),
+                let is_health_check = health::is_asked(&request);
+                let (head, body) = request.into_parts();
+                let own = match &options.gate {
+                    _ if is_health_check => Some(health::answer()),
+                    Some(gate) => gate.refuse(&head).await,
+                    None => None,
+                };
+                let mut response = match own {
+                    Some(own) => {
+                        drop(body);
+                        own.map(Either::Left)
+                    }
+                    None => service.call(Request::from_parts(head, body)).await?.map(Either::Right),
                 };
                 expectation.settle(&mut response, unread.is_body_read());
                 busy.answered(&response);
@@ -328,7 +344,7 @@ impl Connection {
 fn annotate<B>(request: &mut Request<B>, info: ConnectionInfo, options: &ServerOptions) {
     request.extensions_mut().insert(info);
     if options.proxies.trusts(info.peer.ip()) {
-        let forwarded = options.proxies.read(request.headers());
+        let forwarded = options.proxies.read(request.headers(), &options.vm_hosts.borrow());
         request.extensions_mut().insert(forwarded);
     }
     // AWS's query protocol also makes changes with `GET /?Action=`, and Cinder associates QoS specs with GET.

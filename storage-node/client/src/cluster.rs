@@ -13,6 +13,7 @@ use metadata::query::{Answer, Found, Query};
 use metadata::reply::{Refusal, Reply};
 use ring::Ring;
 use tasks::supervise;
+use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use wire::blob_http::{BlobClient, ListCall, RemoteBlobs};
@@ -195,6 +196,12 @@ impl ClusterClient {
     #[must_use]
     pub fn caller(&self) -> &SharedCaller {
         &self.0.caller
+    }
+
+    /// Tells when this process's copy of the system shard has changed.
+    #[must_use]
+    pub fn system_changes(&self) -> watch::Receiver<u64> {
+        self.0.copy.changes()
     }
 
     /// The key shards, by this process's copy of the system shard.

@@ -52,6 +52,7 @@ def with_volume(nodes):
             cluster.admin("shard", "recover", "--accept-data-loss")
             assert cluster.admin_loose("metadata", "check", "--no-wait").get("check", {}).get("state") != "none"
             wait_whole(cluster)
+            cluster.admin("metadata", "admit", "--all")
             report = cluster.admin_loose("metadata", "check")
             assert report["check"]["state"] == "ended", report
             api = Volumes(cluster)
@@ -162,7 +163,7 @@ def from_backup(nodes):
                 for key in keys - {"replaced"}:
                     assert s3.get_object(Bucket=bucket, Key=key)["Body"].read() == bucket.encode() * 5000
                 s3.delete_object(Bucket=bucket, Key="replaced")
-            wait_for(lambda: cluster.problems().keys() == {"restored"}, SECONDS_MAX, "only `accept` to be missing", cluster.problems)
+            wait_for(lambda: cluster.problems().keys() == {"restored", "clients_refused"}, SECONDS_MAX, "only `accept` to be missing", cluster.problems)
             cluster.admin("metadata", "accept")
             s3.create_bucket(Bucket=deleted)
             s3.put_object(Bucket="created", Key="later", Body=b"x" * 5000)

@@ -148,6 +148,7 @@ def recover(cluster, options, lost):
     wait_for(lambda: sum(node["up"] for node in nodes()) >= cluster.nodes - lost, SECONDS_MAX, "the survivors to run", nodes)
     wait_for(attempt, SECONDS_MAX, "the recovery", lambda: attempts[-1])
     wait_whole(cluster)
+    cluster.admin("metadata", "admit", "--all")
     return json.loads(attempts[-1].stdout)["plan"]
 
 

@@ -1,7 +1,9 @@
 """docs/disaster-recovery.md on five nodes under restic: all metadata is destroyed, and later that of two nodes."""
 
+from botocore.exceptions import ClientError
 from kit import tree
 from kit.clients import Restic
+from kit.cluster import ONCE
 from kit.waiting import wait_for
 from machines import PLAN
 
@@ -36,7 +38,7 @@ def run(world):
     for machine in machines:
         machine.must("sh", "-ec", DESTROY)
     world.recover("Stop all nodes", "Find the newest backup", "Restore and start", names=NAMES)
-    assert "restored" in cluster.problems()
+    assert "restored" in cluster.problems() and is_refused(cluster)
     world.recover("Check and accept")
     restic.check()
     wait_for(lambda: not cluster.problems() and is_balanced(voters(cluster)), SECONDS_MAX, "the voters to stop moving", lambda: voters(cluster))
@@ -50,10 +52,21 @@ def run(world):
     world.recover("Recover from a lost majority")
     for node in lost:
         machines[node - 1].must("systemctl", "start", "halo")
+    wait_for(lambda: "clients_refused" in cluster.problems(), SECONDS_MAX, "the status to report the refusal", cluster.problems)
+    wait_for(lambda: is_refused(cluster), SECONDS_MAX, "clients to be refused")
+    world.recover("Admit clients", names=NAMES)
     cluster.wait_well(SECONDS_MAX)
     restic.check()
     tree.assert_same(tree.digest(source), restic.restore(source, world.own / "restored"), "restic's restore")
     return {"nodes that lost their metadata a second time": lost}
+
+
+def is_refused(cluster):
+    try:
+        cluster.boto(retries=ONCE).list_buckets()
+    except ClientError as error:
+        return "has not admitted clients" in str(error)
+    return False
 
 
 def voters(cluster):

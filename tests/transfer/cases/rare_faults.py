@@ -35,6 +35,7 @@ def restored_import(cluster, minio, link):
     cluster.admin("metadata", "restore", "--from", next(backups.iterdir()), "--config", cluster.data / "node-1/node.toml")
     cluster.up()
     assert "was restored" in cluster.admin_refused("import", "finish")
+    cluster.admin("metadata", "admit", "--all")
     assert admin(cluster, *start)["buckets"]["data"]["progress"]["copied"] == 1
     admin(cluster, "import", "verify", "--bytes")
     admin(cluster, "import", "finish")

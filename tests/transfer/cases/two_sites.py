@@ -75,6 +75,7 @@ def write_through_faults(world, east, west, links):
     west.admin("metadata", "restore", "--from", next(backups.iterdir()), "--config", west.data / "node-1/node.toml")
     west.spawn_up()
     west.wait_up()
+    west.admin("metadata", "admit", "--all")
     wait_for(lambda: history(both[1], "data") == before, SECONDS_MAX, "the other site to send what the restore has lost")
     wait_drained(east, west)
     assert_same(*both, "data")

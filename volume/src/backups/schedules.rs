@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use ledger::{Stored, retry};
 use openstack::Refusal;
@@ -228,7 +230,9 @@ impl Volumes {
         Ok(found)
     }
 
-    pub(crate) async fn watch_backups(&self) {
+    /// Runs the schedules and deletes the objects of deleted backups, forever.
+    #[must_use]
+    pub fn watch_backups(self: Arc<Self>) -> BoxFuture<'static, ()> {
         async fn repeat<F: Future<Output = Result<(), Refusal>>>(round: impl Fn() -> F) {
             loop {
                 tokio::time::sleep(POLL).await;
@@ -237,7 +241,12 @@ impl Volumes {
                 }
             }
         }
-        tokio::join!(repeat(|| self.run_schedules()), repeat(|| self.clean_up_backups()));
+        Box::pin(async move {
+            while !self.is_used().await.unwrap_or(false) {
+                tokio::time::sleep(POLL).await;
+            }
+            tokio::join!(repeat(|| self.run_schedules()), repeat(|| self.clean_up_backups()));
+        })
     }
 
     pub(crate) async fn run_schedules(&self) -> Result<(), Refusal> {

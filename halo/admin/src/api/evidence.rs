@@ -43,6 +43,9 @@ pub(super) async fn status_and_answers(parts: &AdminParts) -> (FullStatus, Answe
     warnings.extend(transfers.ok().and_then(Result::ok).unwrap_or_default());
     warnings.extend(backups);
     status.problems.extend(host_problems);
+    status
+        .problems
+        .extend(answers.passes.as_ref().and_then(super::recovery::clients::problem));
     // The one problem that needs no action stays last.
     status.problems.sort_by_key(|problem| problem.kind == "not_compared");
     status.healthy = status.problems.is_empty();

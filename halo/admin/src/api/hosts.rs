@@ -1,5 +1,6 @@
 //! VM hosts. Every process lists them and their problems; changes need the role `compute`, whose processes the agents poll.
 
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use axum::Json;
@@ -190,13 +191,31 @@ pub(super) async fn problems(parts: &AdminParts) -> (Vec<ProblemLine>, Vec<Probl
     let problems = hosts.iter().filter_map(problem).chain(starts_wait(&awaited));
     let problems = problems.chain(vms_unconfirmed(&vms.unwrap_or_default()));
     let (losses, risks) = compute.restart_problems().await;
+    let trusted = match hosts.is_empty() {
+        true => Vec::new(),
+        false => service.networking().trusted_hosts().await.unwrap_or_default(),
+    };
     (
         problems.chain(losses).collect(),
         warnings
             .chain(risks)
+            .chain(trusted_as_proxies(&trusted))
             .chain(super::maintenance::old_agents(&hosts))
             .collect(),
     )
+}
+
+fn trusted_as_proxies(hosts: &[(String, Ipv4Addr)]) -> Option<ProblemLine> {
+    let ((host, address), others) = hosts.split_first()?;
+    let others = (!others.is_empty()).then(|| format!(" and {} more", others.len()));
+    Some(ProblemLine {
+        kind: "host_is_trusted_proxy".to_owned(),
+        sentence: format!(
+            "`trusted_proxies` includes the VM host {host} ({address}){}, whose VMs therefore reach the APIs only through a \
+             reverse proxy: list only the proxies' own addresses (docs/reverse-proxy.md#with-vm-hosts)",
+            others.unwrap_or_default()
+        ),
+    })
 }
 
 fn vms_unconfirmed(vms: &[Uuid]) -> Option<ProblemLine> {

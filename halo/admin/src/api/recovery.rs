@@ -1,6 +1,7 @@
 //! Disaster recovery endpoints: recovery of shards that have lost their majority, and metadata backups.
 
 pub(super) mod check;
+pub mod clients;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +12,7 @@ use http::StatusCode;
 use ids::{DeviceId, NodeId, ShardId};
 use node::backups::{Backup, note_manual_backup};
 use node::shard::{BackupChoice, ON_METADATA_DISK, RecoveryPlan};
+use node::work::admitted_clients::{self, Admitted};
 use node::work::restore_check;
 use node::{RECOVERY_WITHIN, Recovery, recovery_call};
 use serde::{Deserialize, Serialize};
@@ -29,7 +31,7 @@ const ACCEPT_MAX: Duration = Duration::from_secs(15);
 
 /// What an operator must know before a recovery.
 pub const RECOVERY_WARNINGS: [&str; 2] = [
-    "keys, passwords, permissions, retention, legal holds and lifecycle rules go back in time too, so repeat later changes to them at once",
+    "keys, passwords, permissions, retention, legal holds and lifecycle rules go back in time too, so clients are refused until you have repeated later changes to them and run `halo admin metadata admit --all`",
     "volumes go back in time too, and may lose blocks: `halo admin metadata check` lists them afterwards",
 ];
 
@@ -245,9 +247,13 @@ pub(super) async fn accept_restored(State(parts): Parts) -> Result<Json<Accepted
     } else {
         "there is nothing to accept: no metadata was restored, or the restore was already accepted"
     };
+    let clients = match admitted_clients::admit(client, Admitted::All, ACCEPT_MAX).await? {
+        true => "; all clients are served again",
+        false => "",
+    };
     let check = check::read_state(&parts).await.ok();
     let vms = super::hosts::accept_restore(&parts).await;
-    let done = format!("{done}{}{vms}", caveat(check.as_ref()));
+    let done = format!("{done}{clients}{}{vms}", caveat(check.as_ref()));
     Ok(Json(Accepted { done, check }))
 }
 

@@ -142,6 +142,7 @@ routes! {
     post "/v1/metadata/copies" ClusterWrite => metadata_copies::set;
     get "/v1/metadata/check" ClusterRead => recovery::check::state; // of restored metadata against the disks
     post "/v1/metadata/lost" ClusterWrite => recovery::check::lost; // one page of the objects whose data is gone
+    post "/v1/metadata/admit" ClusterWrite => recovery::clients::admit; // after a restore or a recovery
     post "/v1/metadata/accept" ClusterWrite => recovery::accept_restored; // restored metadata is believed
     get "/v1/policies" ClusterRead => policies::list;
     post "/v1/policies" ClusterWrite => policies::create, body up to RING_BYTES_MAX;

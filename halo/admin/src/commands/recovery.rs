@@ -1,6 +1,7 @@
 //! `halo admin shard` and `halo admin metadata`: commands to recover from the loss of metadata stores.
 
 use std::io::IsTerminal;
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 use anyhow::{Context, bail};
@@ -16,6 +17,7 @@ use serde::Serialize;
 
 use super::{Shown, metadata_copies, restore, shard_count};
 use crate::api::model::{Accepted, DoneLine};
+use crate::api::recovery::clients::Admit;
 use crate::api::recovery::{BACKUP_MAX, BackUp, JoinToken, NewToken, RECOVERY_WARNINGS, Recover, Recovered};
 
 #[derive(Subcommand, Debug)]
@@ -106,8 +108,20 @@ pub(super) enum MetadataAction {
         #[arg(long)]
         no_wait: bool,
     },
+    /// Serve clients again after a restore or a recovery. First repeat the revocations and locks that it has undone.
+    #[command(after_help = "Examples:
+  halo admin metadata admit --from 192.0.2.7
+  halo admin metadata admit --all")]
+    Admit {
+        /// Serve only this address, such as that of your own computer. May be repeated, and replaces earlier addresses.
+        #[arg(long, value_name = "ADDRESS", required_unless_present = "all")]
+        from: Vec<IpAddr>,
+        /// Serve all clients, and resume lifecycle rules, replication, events, imports, container sync and backup schedules.
+        #[arg(long, conflicts_with = "from")]
+        all: bool,
+    },
     /// Keep the restored or recovered metadata for good. The data of objects that were written after the backup or lost in the recovery
-    /// is then deleted, and reclaim resumes.
+    /// is then deleted, reclaim resumes, and all clients are served.
     Accept,
     /// Show or set how many nodes keep each shard of the metadata. Three copies survive the loss of any one node, five of any
     /// two. The cluster keeps serving, and the command waits until every shard has that many voters.
@@ -194,6 +208,7 @@ pub(super) async fn metadata(client: &AdminClient, action: MetadataAction, shown
         }
         MetadataAction::Check { no_wait } => return super::check::run(client, !no_wait, shown).await,
         MetadataAction::Copies(args) => return metadata_copies::run(client, &args, shown).await.map(|()| true),
+        MetadataAction::Admit { from, all } => client.post("/v1/metadata/admit", &Admit { from, all }).await?,
         MetadataAction::Accept => {
             let accepted: Accepted = client.post("/v1/metadata/accept", &serde_json::json!({})).await?;
             return shown.show(&accepted, || terminal::line(&accepted.done)).map(|()| true);

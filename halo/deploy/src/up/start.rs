@@ -365,6 +365,10 @@ async fn wait_s3(endpoint: &str, ca: Option<&Path>, signer: &Signer, ends: Insta
                 );
                 return Ok(());
             }
+            Ok(Ok(answer)) if String::from_utf8_lossy(&answer.body).contains(http_server::NOT_ADMITTED) => {
+                halo_cli::terminal::note("clients are refused after a restore; `halo admin status` says what to do");
+                return Ok(());
+            }
             Ok(Ok(answer)) => error_code(&answer),
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("no response in {} s", ASK_MAX.as_secs()),

@@ -12,6 +12,7 @@ use metadata::command::{Command, Condition, NewBody, RecordCondition};
 use metadata::model::{ShortChunks, Stored, Stream, VersionSelector};
 use metadata::query::{Found, Query};
 
+use super::admitted_clients::{self, Admitted};
 use super::lost_streams::lost_among;
 use super::passes::{self, RestoreCheck};
 use super::test_bench::{Bench, CHUNK, DEADLINE, DEVICES, Fragile, tell};
@@ -107,6 +108,35 @@ impl Bench {
     async fn commit_gone(&self) {
         self.commit(&self.stream_of(PolicyId(0)).0, &[], true).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sec_1_clients_stay_out_after_each_recovery_even_once_it_is_accepted() {
+    let bench = Bench::at_rest().await;
+    let (sender, mut admitted) = tokio::sync::watch::channel(None);
+    let report = Box::new(move |admitted| drop(sender.send_replace(Some(admitted))));
+    let following = tokio::spawn(admitted_clients::follow(bench.client().clone(), report));
+    let mut becomes = async |wanted: Admitted| {
+        let seen = admitted.wait_for(|admitted| admitted.as_ref() == Some(&wanted));
+        tokio::time::timeout(DEADLINE, seen).await.unwrap().map(drop).unwrap();
+        let passes = passes::read(bench.client(), DEADLINE).await.unwrap();
+        assert_eq!(passes.timeline_switch.refuses_clients, wanted != Admitted::All);
+    };
+    becomes(Admitted::All).await;
+    for shard in [ShardId::SYSTEM, bench.bucket.shard, bench.bucket.shard] {
+        bench.recover(shard, false).await;
+        bench.lost_after_check().await;
+        until("the recovery is accepted", async || !bench.is_unaccepted().await).await;
+        becomes(Admitted::Only([].into())).await;
+        for wanted in [Admitted::Only([[192, 0, 2, 7].into()].into()), Admitted::All] {
+            let admit = admitted_clients::admit(bench.client(), wanted.clone(), DEADLINE);
+            assert!(admit.await.unwrap());
+            becomes(wanted).await;
+        }
+    }
+    following.abort();
+    drop(following.await);
+    bench.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

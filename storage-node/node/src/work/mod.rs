@@ -5,6 +5,7 @@
 //! stops at its next step, and any step that two nodes might run concurrently is safe to run twice. Work on a device runs on the
 //! node that has the device. Nothing here removes a blob unless the metadata log authorizes it (DUR-3).
 
+pub mod admitted_clients;
 pub mod apply_version;
 #[cfg(test)]
 mod backlog_tests;

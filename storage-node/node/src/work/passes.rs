@@ -8,6 +8,7 @@ use client::{ClusterClient, MetadataPlane, NodeRecord, RecordError};
 use ids::{DeviceId, ShardId};
 use metadata::model::Record;
 
+use super::admitted_clients::refuses_some;
 use super::bookmark::{decode, key_of};
 use super::missing::{SEARCH_TABLE, SearchNote};
 use super::restore_check::{CHECK_KEY, CHECK_TABLE, Check, ShardCheck, due};
@@ -36,6 +37,8 @@ pub struct Passes {
 pub struct AfterSwitch {
     /// One is not accepted yet, so nothing is reclaimed.
     pub is_unaccepted: bool,
+    /// The operator has not admitted all clients since.
+    pub refuses_clients: bool,
     /// The key shards that did not say whether they went back, so a check may be due.
     pub unknown: Vec<ShardId>,
     /// The key shards that have not been free of lost chunks since their check, or whose check has not ended.
@@ -115,6 +118,7 @@ pub async fn read(client: &ClusterClient, deadline: Duration) -> Result<Passes, 
         restore,
         timeline_switch: AfterSwitch {
             is_unaccepted,
+            refuses_clients: refuses_some(&checks, &marks),
             unknown: marks.unknown(&nodes).to_vec(),
             with_loss,
             lost_bucket,

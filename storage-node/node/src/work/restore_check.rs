@@ -8,6 +8,7 @@
 //!
 //! ```text
 //! table "restore_check", key "check":   Check, in the format of a `bookmark`
+//!                        key "clients": see `admitted_clients`
 //!                        other keys:    a `bookmark` of ShardCheck for each key shard
 //! ```
 //! A backup contains the records of earlier checks. Record versions only increase, and a restore overwrites the backup's restore

@@ -1,0 +1,79 @@
+//! Keeps clients out after a restore or a recovery, and pauses the tasks that follow their settings, until the operator admits them.
+
+use client::ClusterClient;
+use http_server::{Gate, GateState, HeaderCase};
+use node::work::admitted_clients::{self, Admitted};
+use tokio::sync::watch;
+
+/// Where the compute and image ports serve VM hosts, whose keys have their own confirmation.
+pub(super) const HOST_PATHS: &[&str] = &["/agent/v1/", "/export/v1/", "/hosts/images/"];
+
+/// Which clients this process serves.
+#[derive(Clone, Default)]
+pub(super) struct ClientGate(watch::Sender<GateState>);
+
+impl ClientGate {
+    /// Keeps the state current until the future is dropped.
+    pub(super) async fn follow(self, client: ClusterClient) {
+        let report = move |admitted| {
+            let state = match admitted {
+                Admitted::All => GateState::Open,
+                Admitted::Only(addresses) => GateState::Only(addresses),
+            };
+            self.0
+                .send_if_modified(|known| std::mem::replace(known, state.clone()) != state);
+        };
+        admitted_clients::follow(client, Box::new(report)).await;
+    }
+
+    pub(super) fn of_listener(&self, api: HeaderCase, open_paths: &'static [&'static str]) -> Gate {
+        let refusal: fn(&str) -> _ = match api {
+            HeaderCase::Aws => |sentence| {
+                let body = format!("<Error><Code>ServiceUnavailable</Code><Message>{sentence}</Message></Error>");
+                ("application/xml", body)
+            },
+            HeaderCase::Swift | HeaderCase::OpenStack => |sentence| ("text/plain; charset=utf-8", sentence.to_owned()),
+        };
+        Gate {
+            state: self.0.subscribe(),
+            open_paths,
+            refusal,
+        }
+    }
+
+    /// Runs a task only while all clients are served: a restore also brings back removed rules, and drops later locks.
+    pub(super) async fn while_open<F: Future<Output = ()>>(self, task: impl Fn() -> F) {
+        let mut state = self.0.subscribe();
+        while state.wait_for(|state| *state == GateState::Open).await.is_ok() {
+            let closed = async { drop(state.wait_for(|state| *state != GateState::Open).await) };
+            tokio::select! {
+                () = task() => return,
+                () = closed => {}
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn lock_1_a_task_runs_only_while_all_clients_are_served() {
+        let (gate, runs) = (ClientGate::default(), Arc::new(()));
+        let mut task = Box::pin(gate.clone().while_open(|| {
+            let running = runs.clone();
+            std::future::pending::<()>().map(move |()| drop(running))
+        }));
+        let closed = || GateState::Only([].into());
+        for state in [GateState::Unknown, closed(), GateState::Open, closed(), GateState::Open] {
+            gate.0.send_replace(state.clone());
+            assert!(futures::poll!(&mut task).is_pending());
+            assert_eq!(Arc::strong_count(&runs) == 2, state == GateState::Open, "{state:?}");
+        }
+    }
+}
