@@ -78,8 +78,9 @@ class ComputingCluster(Cluster):
     def restore(self, backup: Path) -> None:
         """Follows docs/disaster-recovery.md up to the check, which must find no damage."""
         self.admin("metadata", "restore", "--from", backup, "--config", self.data / "node-1" / "node.toml")
-        self.up()
+        super().up()
         self.admin("metadata", "admit", "--all")
+        self.connect()
         self.admin("metadata", "check")
 
     def up_for_people(self) -> subprocess.CompletedProcess[str]:

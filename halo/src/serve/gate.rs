@@ -3,6 +3,7 @@
 use client::ClusterClient;
 use http_server::{Gate, GateState, HeaderCase};
 use node::work::admitted_clients::{self, Admitted};
+use serde_json::json;
 use tokio::sync::watch;
 
 /// Where the compute and image ports serve VM hosts, whose keys have their own confirmation.
@@ -32,7 +33,11 @@ impl ClientGate {
                 let body = format!("<Error><Code>ServiceUnavailable</Code><Message>{sentence}</Message></Error>");
                 ("application/xml", body)
             },
-            HeaderCase::Swift | HeaderCase::OpenStack => |sentence| ("text/plain; charset=utf-8", sentence.to_owned()),
+            HeaderCase::Swift => |sentence| ("text/plain; charset=utf-8", sentence.to_owned()),
+            HeaderCase::OpenStack => |sentence| {
+                let error = json!({ "code": 503, "title": "Service Unavailable", "message": sentence });
+                ("application/json", json!({ "error": error }).to_string())
+            },
         };
         Gate {
             state: self.0.subscribe(),

@@ -6,6 +6,7 @@ import urllib.request
 
 from botocore.exceptions import ClientError
 from kit.cluster import ONCE, variables
+from kit.keystone import Keystone
 from kit.waiting import wait_for
 
 SECONDS_MAX = 60
@@ -34,14 +35,16 @@ def after_restore(world):
             assert status(url, "/healthcheck") == 200, api
             for path in ("/agent/v1/poll", "/export/v1/x", "/hosts/images/x"):
                 assert (status(url, path) == 503) == (api not in ("image", "compute")), (api, path)
-        since = cluster.problems()["clients_refused"].split("--since ")[1].split("`")[0]
+        login = Keystone(cluster.info["keystone"]).ask("POST", "/auth/tokens", {}, headers=[("X-Forwarded-For", STRANGER)])
+        assert login[2]["error"]["message"].endswith(f"Your address is {STRANGER}."), login
+        since = refusal(cluster).split("--since ")[1].split("`")[0]
         assert leaked["access"] in cluster.run("admin", "audit", "--since", since, "--json", *cluster.place).stdout
 
         cluster.admin("metadata", "admit", "--from", OPERATOR)
         cluster.down()
         cluster.up()
         assert (s3_code(cluster, OPERATOR), s3_code(cluster, STRANGER, leaked)) == (None, "ServiceUnavailable")
-        assert "clients_refused" in cluster.problems()
+        refusal(cluster)
         cluster.admin("key", "revoke", leaked["access"])
         cluster.admin("metadata", "admit", "--all")
         wait_for(lambda: s3_code(cluster, STRANGER) is None, SECONDS_MAX, "all clients to be served")
@@ -54,6 +57,11 @@ def after_restore(world):
         assert "all clients are served" in cluster.admin("metadata", "accept")["done"]
         wait_for(lambda: s3_code(cluster, STRANGER) is None, SECONDS_MAX, "all clients to be served after accept")
     return {}
+
+
+def refusal(cluster):
+    """What the status says about it."""
+    return wait_for(lambda: cluster.problems().get("clients_refused"), SECONDS_MAX, "the status to report the refusal", cluster.problems)
 
 
 def back_up(cluster, folder):
