@@ -9,6 +9,7 @@ from pathlib import Path
 
 import rack
 from computing import ComputingCluster
+from kit.cluster import variables
 from kit.waiting import wait_for
 from networking import APPLY_SECONDS_MAX, METADATA, Project, accepts, wait_blocked
 from ssh import Guest
@@ -16,7 +17,8 @@ from ssh import Guest
 # The hosts' own subnet: tenants may use it too.
 FRONT, WEB, PEER = "192.0.2.0/24", "192.0.2.11", "192.0.2.12"
 BACK, DATABASE = "10.2.0.0/24", "10.2.0.20"
-METRICS_PORT = 7081
+METRICS_PORT, WEBSITE_PORT = 7081, 9010
+HOST_B = "192.0.2.12"
 
 
 def run(world) -> None:
@@ -28,9 +30,10 @@ def run(world) -> None:
         cluster.down()
         with (cluster.data / "node-1" / "node.toml").open("a") as config:
             config.write(f'\n[metrics]\nlisten = ["{rack.OUTSIDE}:{METRICS_PORT}"]\n')
-        cluster.up()
+        with variables({"HALO_HTTP__TRUSTED_PROXIES": f'["{HOST_B}"]', "HALO_PROXY__WEBSITE_LISTEN": f'["{rack.OUTSIDE}:{WEBSITE_PORT}"]'}):
+            cluster.up()
         cloud = Cloud(world, cluster)
-        steps = (cloud.between_hosts, cloud.to_the_outside, cloud.internal_ports, cloud.other_project)
+        steps = (cloud.between_hosts, cloud.to_the_outside, cloud.internal_ports, cloud.trusted_host, cloud.other_project)
         for step in (*steps, cloud.move, cloud.kills, cloud.cut_off, cloud.remove):
             world.say(step.__name__)
             step()
@@ -56,7 +59,7 @@ class Cloud:
         self.cluster, self.key = cluster, world.key
         agent = world.halo.with_name("halo-agent")
         self.a = rack.Host("a", "192.0.2.11", world.folder / "host-a", agent)
-        self.b = rack.Host("b", "192.0.2.12", world.folder / "host-b", agent)
+        self.b = rack.Host("b", HOST_B, world.folder / "host-b", agent)
         self.a.run("ip link add br-ex up type bridge; ip link set eth1 master br-ex")
         self.a.join(cluster, 1, "--bridge", "physnet1=br-ex")
         cluster.openstack(*"network create --external --provider-network-type flat --provider-physical-network physnet1 public".split())
@@ -103,6 +106,17 @@ class Cloud:
         for guest in (self.entry, self.inner(DATABASE)):
             guest.wait(f"{connect} 80 -e /bin/true && ! {connect} {METRICS_PORT} -e /bin/true", APPLY_SECONDS_MAX)
         assert accepts(rack.OUTSIDE, METRICS_PORT)
+
+    def trusted_host(self) -> None:
+        """Host b is in `trusted_proxies`, so a VM that leaves with its address does not reach a client port."""
+        connect = f"nc -w 5 {rack.OUTSIDE}"
+        self.inner(DATABASE).wait(f"{connect} 80 -e /bin/true && ! {connect} {WEBSITE_PORT} -e /bin/true", APPLY_SECONDS_MAX)
+        self.entry.run(f"{connect} {WEBSITE_PORT} -e /bin/true")
+
+        def warnings():
+            return [warning["sentence"] for warning in self.cluster.status().get("warnings", ())]
+
+        wait_for(lambda: f"VM host b ({HOST_B})," in str(warnings()), APPLY_SECONDS_MAX, "the status to name the host", warnings)
 
     def other_project(self) -> None:
         """Its VM has web's address, which the first project's groups allow."""
