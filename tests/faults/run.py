@@ -174,7 +174,11 @@ def main() -> int:
     previous = "an earlier release's executable, for mixed_version, upgrade_*, downgrade_* and backup_of_earlier_release; may be repeated"
     runner.flags.add_argument("--previous", type=resolved, action="append", default=[], help=previous)
     options = runner.options()
-    apart.enter_mounts()
+    # In a shared network, another run could take the ports of a node while it is down.
+    if apart.enter():
+        apart.close()
+    else:
+        apart.enter_mounts()
 
     def case(name: str, own: Path) -> Figures:
         return {"what": CASES[name].__doc__, **CASES[name](OwnClusters(options, own))}

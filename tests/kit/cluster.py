@@ -64,6 +64,10 @@ class Cluster:
         command = [self.halo, "up", "--detach", "--json", "--data", str(self.data)]
         self.starting = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
+    def start_error(self) -> str:
+        """What `spawn_up` has printed, if it has failed."""
+        return self.starting.communicate()[1] if self.starting is not None and self.starting.poll() else ""
+
     def wait_up(self) -> None:
         """Waits for `spawn_up`, and for all nodes."""
         if self.starting is not None:

@@ -207,7 +207,7 @@ def wait_whole(cluster):
         rejoined = "quarantined" not in cluster.problems()
         return rejoined and all(len(nodes) == VOTERS for nodes in voters(cluster).values())
 
-    wait_for(is_whole, SECONDS_MAX, "every shard to have three voters", cluster.problems)
+    wait_for(is_whole, SECONDS_MAX, "every shard to have three voters", lambda: (cluster.start_error(), cluster.problems()))
     cluster.wait_up()
 
 
