@@ -253,6 +253,10 @@ async fn dur_3_what_the_newest_restorable_time_names_is_not_reclaimed() {
     assert!(bench.holds(device, named).await);
     world.remote.is_gone.store(false, Ordering::SeqCst);
     world.backed_up().await;
+    // Reclaim stays seconds behind the backup, and an idle shard's time would move only after a minute.
+    bench.clock.advance_ms(10_000);
+    world.write(bench.bucket.shard.0, "a", 1).await;
+    world.backed_up().await;
     until("it is reclaimed", async || bench.is_gone(device, named).await).await;
     world.bench.end().await;
 }
