@@ -163,7 +163,8 @@ def from_backup(nodes):
                 for key in keys - {"replaced"}:
                     assert s3.get_object(Bucket=bucket, Key=key)["Body"].read() == bucket.encode() * 5000
                 s3.delete_object(Bucket=bucket, Key="replaced")
-            wait_for(lambda: cluster.problems().keys() == {"restored", "clients_refused"}, SECONDS_MAX, "only `accept` to be missing", cluster.problems)
+            until_accepted = {"restored", "clients_refused"}
+            wait_for(lambda: cluster.problems().keys() == until_accepted, SECONDS_MAX, "only `accept` to be missing", cluster.problems)
             cluster.admin("metadata", "accept")
             s3.create_bucket(Bucket=deleted)
             s3.put_object(Bucket="created", Key="later", Body=b"x" * 5000)
