@@ -67,9 +67,13 @@ impl Trusts {
         }))
     }
 
-    fn renew(&mut self, name: &str, trust: &Trust, now_ms: u64) {
+    fn remove_expired(&mut self, now_ms: u64) {
         self.processes
             .retain(|_, one| now_ms.saturating_sub(one.renewed_ms) < EXPIRE_MS);
+    }
+
+    fn renew(&mut self, name: &str, trust: &Trust, now_ms: u64) {
+        self.remove_expired(now_ms);
         let is_fresh = |one: &Renewed| one.trust == *trust && one.renewed_ms.abs_diff(now_ms) < RENEW_MS;
         if trust.proxies.is_empty() {
             self.processes.remove(name);
@@ -129,8 +133,9 @@ impl Networking {
 
     /// The hosts with an address that some process trusts as a proxy, each with one such address.
     pub async fn trusted_hosts(&self) -> Result<Vec<(String, Ipv4Addr)>, LedgerError> {
-        let Trusts { mut processes, hosts } = self.trusts().await?;
-        processes.retain(|_, one| self.ledger.now_ms().saturating_sub(one.renewed_ms) < EXPIRE_MS);
+        let mut all = self.trusts().await?;
+        all.remove_expired(self.ledger.now_ms());
+        let Trusts { processes, hosts } = all;
         let proxies = BTreeSet::from_iter(processes.values().flat_map(|one| &one.trust.proxies));
         let is_trusted = |address: &Ipv4Addr| proxies.iter().any(|proxies| proxies.contains(*address));
         let trusted = |(host, addresses): (String, Vec<_>)| Some((host, addresses.into_iter().find(is_trusted)?));
