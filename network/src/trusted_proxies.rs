@@ -12,6 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use compute_protocol::Cidr;
 use compute_protocol::plan::{TRUSTED_ADDRESSES_MAX, Trust};
@@ -27,6 +28,8 @@ use crate::service::Networking;
 const RECORD: &[u8] = b"net/trusted-proxies";
 /// Below the limit of a record.
 const RECORD_BYTES_MAX: usize = 240 << 10;
+/// Requests can be waiting for the first read.
+const FIRST_READ_EVERY: Duration = Duration::from_millis(250);
 
 /// A process, with its `trusted_proxies`.
 #[derive(Clone, Debug)]
@@ -37,8 +40,8 @@ pub struct TrustingProcess {
     pub listeners: Vec<SocketAddr>,
     /// The networks whose forwarding headers it believes.
     pub proxies: Vec<(IpAddr, u8)>,
-    /// Gets the trusted addresses of VM hosts.
-    pub vm_hosts: watch::Sender<BTreeSet<IpAddr>>,
+    /// Gets the trusted addresses of VM hosts, once they are read.
+    pub vm_hosts: watch::Sender<Option<BTreeSet<IpAddr>>>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,12 +99,20 @@ impl Networking {
                     Ok(()) => {}
                     Err(error) => tracing::debug!(%error, "cannot tell VM hosts about `trusted_proxies`; retrying"),
                 }
-                tokio::time::sleep(CHECK_EVERY).await;
+                let is_read = process.proxies.is_empty() || process.vm_hosts.borrow().is_some();
+                tokio::time::sleep(if is_read { CHECK_EVERY } else { FIRST_READ_EVERY }).await;
             }
         })
     }
 
     pub(crate) async fn announce_proxies(&self, process: &TrustingProcess) -> Result<(), LedgerError> {
+        // Before anything is written, which a full disk can refuse.
+        let hosts = match self.ledger.exists().await? {
+            true => self.trusts().await?.hosts,
+            false => BTreeMap::new(),
+        };
+        let addresses = hosts.into_values().flatten().map(IpAddr::V4);
+        process.vm_hosts.send_replace(Some(addresses.collect()));
         if !self.may_close_ports().await? {
             return Ok(());
         }
@@ -115,10 +126,7 @@ impl Networking {
             ports: ports.into_iter().filter(SocketAddr::is_ipv4).collect(),
         };
         let now_ms = self.ledger.reached_ms().await?;
-        let all = self.change_trusts(|all| all.renew(&process.name, &trust, now_ms));
-        let addresses = all.await?.hosts.into_values().flatten().map(IpAddr::V4);
-        process.vm_hosts.send_replace(addresses.collect());
-        Ok(())
+        self.change_trusts(|all| all.renew(&process.name, &trust, now_ms)).await
     }
 
     /// Replaces a host's trusted addresses.
@@ -128,7 +136,7 @@ impl Networking {
             true => drop(all.hosts.remove(host)),
             false => drop(all.hosts.insert(host.to_owned(), addresses.to_vec())),
         };
-        self.change_trusts(change).await.map(drop)
+        self.change_trusts(change).await
     }
 
     /// The hosts with an address that some process trusts as a proxy, each with one such address.
@@ -148,7 +156,7 @@ impl Networking {
     }
 
     /// Writes only if something changes.
-    async fn change_trusts(&self, change: impl Fn(&mut Trusts) + Sync) -> Result<Trusts, LedgerError> {
+    async fn change_trusts(&self, change: impl Fn(&mut Trusts) + Sync) -> Result<(), LedgerError> {
         ledger::retry(|| async {
             let stored = self.ledger.get::<Trusts>(RECORD).await?;
             let unchanged = stored.as_ref().map_or(RecordCondition::Absent, Stored::unchanged);
@@ -156,15 +164,15 @@ impl Networking {
             let mut after = before.clone();
             change(&mut after);
             if after == before {
-                return Ok(Some(before));
+                return Ok(Some(()));
             }
             if ledger::encode(&after).len() > RECORD_BYTES_MAX {
                 tracing::warn!("too many client ports and trusted VM hosts; narrow `trusted_proxies`, or listen on single addresses");
-                return Ok(Some(before));
+                return Ok(Some(()));
             }
             let mut changes = Changes::default();
             changes.put(RECORD.to_vec(), unchanged, &after);
-            Ok(ledger::won(self.ledger.commit(changes).await)?.then_some(after))
+            Ok(ledger::won(self.ledger.commit(changes).await)?.then_some(()))
         })
         .await
     }

@@ -1,8 +1,6 @@
 //! Sets up the OpenStack services (identity, images, VMs, volumes) on the cluster's own records and objects, and connects them
 //! to each other.
 
-use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -37,7 +35,7 @@ pub(super) struct Foundation<'a> {
     pub(super) clock_and_rng: &'a ClockAndRng,
     pub(super) audit: &'a AuditLog,
     pub(super) gate: &'a ClientGate,
-    pub(super) vm_hosts: watch::Receiver<BTreeSet<IpAddr>>,
+    pub(super) vm_hosts: watch::Receiver<http_server::VmHosts>,
 }
 
 impl Foundation<'_> {

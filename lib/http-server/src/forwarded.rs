@@ -7,16 +7,23 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use http::header::FORWARDED;
 use http::{Extensions, HeaderMap};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 
 use crate::server::ConnectionInfo;
 
 /// The longest chain of proxies that is followed.
 const HOPS_MAX: usize = 16;
+/// How long a request waits for the [`VmHosts`].
+const UNKNOWN_MAX: Duration = Duration::from_secs(10);
+
+/// The trusted addresses that VMs leave with; None until the process has read them.
+pub type VmHosts = Option<BTreeSet<IpAddr>>;
 
 /// The reverse proxies in front of a server; none by default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,8 +113,17 @@ impl TrustedProxies {
         self.trusted_proxies.iter().any(|network| network.0.contains(&address))
     }
 
-    /// Reads the headers of a request that came from a trusted proxy.
-    pub(crate) fn read(&self, headers: &HeaderMap, vm_hosts: &BTreeSet<IpAddr>) -> Forwarded {
+    /// Reads the headers of a request that came from a trusted proxy. It waits for `vm_hosts` only if they decide the client.
+    pub(crate) async fn read_when_known(&self, headers: &HeaderMap, vm_hosts: &watch::Receiver<VmHosts>) -> Forwarded {
+        let is_unknown = vm_hosts.borrow().is_none();
+        if is_unknown && self.read(headers, None) != self.read(headers, Some(&BTreeSet::new())) {
+            let mut vm_hosts = vm_hosts.clone();
+            drop(tokio::time::timeout(UNKNOWN_MAX, vm_hosts.wait_for(Option::is_some)).await);
+        }
+        self.read(headers, vm_hosts.borrow().as_ref())
+    }
+
+    fn read(&self, headers: &HeaderMap, vm_hosts: Option<&BTreeSet<IpAddr>>) -> Forwarded {
         match self.forwarding_headers {
             ForwardingHeaders::XForwarded => {
                 let hops = last_first(headers, "x-forwarded-for").map(|hop| Forwarded {
@@ -126,12 +142,16 @@ impl TrustedProxies {
     }
 
     /// The hop nearest to the client that a trusted proxy vouches for. An unreadable one ends the search.
-    fn origin(&self, hops: impl Iterator<Item = Forwarded>, vm_hosts: &BTreeSet<IpAddr>) -> Forwarded {
+    fn origin(&self, hops: impl Iterator<Item = Forwarded>, vm_hosts: Option<&BTreeSet<IpAddr>>) -> Forwarded {
+        let may_run_vms = |address: IpAddr| match vm_hosts {
+            Some(known) => known.contains(&address),
+            None => !address.is_loopback(),
+        };
         let mut found = Forwarded::default();
         for hop in hops.take(HOPS_MAX) {
             let is_proxy = hop
                 .client
-                .is_some_and(|address| self.trusts(address) && !vm_hosts.contains(&address));
+                .is_some_and(|address| self.trusts(address) && !may_run_vms(address));
             found = Forwarded {
                 client: hop.client.or(found.client),
                 scheme: hop.scheme.or(found.scheme),

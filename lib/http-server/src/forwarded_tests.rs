@@ -14,7 +14,32 @@ fn read(forwarding_headers: ForwardingHeaders, lines: &[(&'static str, &[u8])]) 
             HeaderValue::from_bytes(value).expect("a value"),
         )
     };
-    options.read(&lines.iter().map(line).collect(), &[[10, 0, 0, 77].into()].into())
+    options.read(&lines.iter().map(line).collect(), Some(&[[10, 0, 0, 77].into()].into()))
+}
+
+#[tokio::test(start_paused = true)]
+async fn sec_1_no_hop_before_a_trusted_address_is_believed_until_the_vm_hosts_are_known() {
+    let proxies = TrustedProxies {
+        trusted_proxies: vec![Network::try_from("10.0.0.0/24".to_owned()).unwrap()],
+        ..TrustedProxies::default()
+    };
+    let host = IpAddr::from([10, 0, 0, 77]);
+    for (list, learned, wanted, times_out) in [
+        ("127.0.0.1, 10.0.0.77", Some([host].into()), "10.0.0.77", false),
+        ("192.0.2.7, 10.0.0.9", Some([host].into()), "192.0.2.7", false),
+        ("127.0.0.1, 10.0.0.77", None, "10.0.0.77", true),
+        ("198.51.100.1, 192.0.2.7", None, "192.0.2.7", false),
+    ] {
+        let headers = HeaderMap::from_iter([(
+            HeaderName::from_static("x-forwarded-for"),
+            HeaderValue::from_static(list),
+        )]);
+        let ((sender, vm_hosts), begun) = (watch::channel(None), tokio::time::Instant::now());
+        let (forwarded, _) =
+            tokio::join!(biased; proxies.read_when_known(&headers, &vm_hosts), async { sender.send(learned) });
+        assert_eq!(client(&forwarded), wanted, "{list}");
+        assert_eq!(begun.elapsed() >= UNKNOWN_MAX, times_out, "{list}");
+    }
 }
 
 fn client(forwarded: &Forwarded) -> String {

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::future::Future;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::expect::Expectation;
-use crate::forwarded::TrustedProxies;
+use crate::forwarded::{TrustedProxies, VmHosts};
 use crate::gate::Gate;
 use crate::header_case::HeaderCase;
 use crate::health;
@@ -61,7 +61,7 @@ pub struct ServerOptions {
     /// Whose forwarding headers count.
     pub proxies: TrustedProxies,
     /// The addresses among `proxies` that VMs leave with.
-    pub vm_hosts: watch::Receiver<BTreeSet<IpAddr>>,
+    pub vm_hosts: watch::Receiver<VmHosts>,
     /// Which clients are served; all without one.
     pub gate: Option<Gate>,
     /// Where the service records changes; it finds the log by [`audit_trail`](crate::audit_trail()).
@@ -82,7 +82,7 @@ impl Default for ServerOptions {
             drain: Duration::from_secs(30),
             header_case: HeaderCase::default(),
             proxies: TrustedProxies::default(),
-            vm_hosts: watch::Sender::default().subscribe(),
+            vm_hosts: watch::Sender::new(Some(BTreeSet::new())).subscribe(),
             gate: None,
             audit: AuditLog::default(),
             shared: false,
@@ -281,15 +281,15 @@ impl Connection {
         let inner = Arc::new(service);
         let service = service_fn(move |mut request: Request<Incoming>| {
             let busy = guest.busy();
-            annotate(&mut request, info, &options);
             if let Some(version) = tls {
                 request.extensions_mut().insert(version);
             }
             let expectation = Expectation::of(&request);
             let unread = unread.clone();
-            let request = request.map(|body| RequestBody::new(body, unread.clone()));
+            let mut request = request.map(|body| RequestBody::new(body, unread.clone()));
             let (service, options, spelling) = (Arc::clone(&inner), Arc::clone(&options), Arc::clone(&spelling));
             async move {
+                annotate(&mut request, info, &options).await;
                 let is_health_check = health::is_asked(&request);
                 let (head, body) = request.into_parts();
                 let own = match &options.gate {
@@ -341,10 +341,13 @@ impl Connection {
 }
 
 /// Tells the service where a request comes from, and where to record what it changes.
-fn annotate<B>(request: &mut Request<B>, info: ConnectionInfo, options: &ServerOptions) {
+async fn annotate<B>(request: &mut Request<B>, info: ConnectionInfo, options: &ServerOptions) {
     request.extensions_mut().insert(info);
     if options.proxies.trusts(info.peer.ip()) {
-        let forwarded = options.proxies.read(request.headers(), &options.vm_hosts.borrow());
+        let forwarded = options
+            .proxies
+            .read_when_known(request.headers(), &options.vm_hosts)
+            .await;
         request.extensions_mut().insert(forwarded);
     }
     // AWS's query protocol also makes changes with `GET /?Action=`, and Cinder associates QoS specs with GET.

@@ -172,8 +172,7 @@ async fn plans_name_the_internal_ports_of_processes_that_come_and_go() {
 #[tokio::test(start_paused = true)]
 async fn sec_1_hosts_learn_whom_a_process_trusts_and_it_learns_which_hosts_those_are() {
     let client = Client::fresh();
-    let (service, ids) = (&client.service, client.topology().await);
-    let mut host = Host::new(&client, 1, PROJECT, Nic::Port(ids["$port"].parse().unwrap())).await;
+    let service = &client.service;
     let (port, address) = (
         SocketAddr::from(([198, 51, 100, 9], 9000)),
         Ipv4Addr::new(198, 51, 100, 1),
@@ -185,6 +184,11 @@ async fn sec_1_hosts_learn_whom_a_process_trusts_and_it_learns_which_hosts_those
         vm_hosts: tokio::sync::watch::Sender::default(),
     };
     service.announce_proxies(&process).await.unwrap();
+    assert_eq!(*process.vm_hosts.borrow(), Some([].into()), "a cluster without hosts");
+
+    let ids = client.topology().await;
+    let mut host = Host::new(&client, 1, PROJECT, Nic::Port(ids["$port"].parse().unwrap())).await;
+    service.announce_proxies(&process).await.unwrap();
     host.poll(&client).await;
     let trust = compute_protocol::plan::Trust {
         ports: vec![port],
@@ -195,7 +199,7 @@ async fn sec_1_hosts_learn_whom_a_process_trusts_and_it_learns_which_hosts_those
     host.request.trusted_addresses = Some(vec![address]);
     host.poll(&client).await;
     service.announce_proxies(&process).await.unwrap();
-    assert_eq!(*process.vm_hosts.borrow(), [address.into()].into());
+    assert_eq!(*process.vm_hosts.borrow(), Some([address.into()].into()));
     assert_eq!(service.trusted_hosts().await.unwrap(), [("h1".to_owned(), address)]);
 
     process.proxies.clear();
