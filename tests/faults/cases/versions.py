@@ -7,6 +7,7 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
+from cases import admission
 from kit.cluster import kill
 from kit.keystone import Service
 from kit.load import BUCKET, Load
@@ -77,6 +78,8 @@ def there_and_back(world, release):
                     cluster.up()
                     load.run(world.pick(3, 6))
                     cluster.wait_healed(HEAL_SECONDS_MAX)
+                    # The load is on loopback, which is served even by a process that cannot read who is admitted.
+                    assert admission.status(cluster.s3["endpoint"], "/") == 403, "a client from another computer is not served"
                     if release.knows_images:
                         add_records(cluster, made)
         figures = load.verify()
