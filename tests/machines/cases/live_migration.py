@@ -138,7 +138,7 @@ def with_local_disks(world, cloud, hosts) -> None:
     cloud.project.network("second", "10.4.0.0/24")
     openstack("server add network first second")
     address = vm.cluster.machine(vm.id)["addresses"]["second"][0]["addr"]
-    vm.guest.wait(f"ip link set eth1 up && ip address add {address}/24 dev eth1")
+    vm.guest.wait(f"ip address show eth1 | grep -F {address}/24")
     # The root disk's partitions end before this.
     vm.guest.run("echo root | dd of=/dev/vda bs=1M seek=900 conv=fsync")
     there_and_back(world, vm, "/dev/vdc", "/dev/vdd", volume)
