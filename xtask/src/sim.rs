@@ -18,6 +18,9 @@ use crate::report::{ONLY_FULL, Outcome, Report};
 const FIXED: u64 = 200;
 /// New seeds in `./dev test --full`.
 const FRESH: u64 = 20;
+/// Run with `--full`, because no other seed is known to find their bugs. In 88000102 a node founds a shard together with a
+/// store that it has not registered.
+const FOUND_BUGS: [u64; 1] = [88_000_102];
 /// `./dev test` runs the unoptimised build, and this many times fewer seeds.
 const FEWER: u64 = 10;
 /// A seed that runs longer hangs.
@@ -72,7 +75,11 @@ pub fn verify(full: bool, report: &mut Report) {
         (Profile::Debug, FEWER)
     };
     let (fixed, fresh) = (FIXED / fewer, SystemClock.now_ms());
-    let seeds = (1..=fixed).chain(fresh..fresh + FRESH / fewer).collect();
+    let found_bugs = FOUND_BUGS.into_iter().filter(|_| full);
+    let seeds = (1..=fixed)
+        .chain(found_bugs)
+        .chain(fresh..fresh + FRESH / fewer)
+        .collect();
     let done = program(profile).and_then(|program| many(&program, seeds, None));
     report.add("simulation", &format!("seeds 1 to {fixed} and new ones"), done);
     let large = || {

@@ -25,7 +25,7 @@ use super::node_note::NoteFile;
 use super::recover::others;
 use super::work::{WorkContext, passes};
 use crate::backends::Folders;
-use crate::shard::{Newcomer, RESTORED_KEY, RESTORED_TABLE, VOTERS_MIN, holds_store};
+use crate::shard::{Newcomer, RESTORED_KEY, RESTORED_TABLE, VOTERS_MIN, founded_by, holds_store};
 
 /// The pause between two looks.
 const LOOK: Duration = Duration::from_secs(1);
@@ -328,10 +328,14 @@ async fn welcome(context: &WorkContext, node: NodeId) -> Result<(), String> {
     let Some(identity) = context.shards.identity() else {
         return Err("the metadata store is not open".into());
     };
+    // A leader sends this store no entry before it has registered it, so the rows of a shard that they founded together may be empty.
+    let founded = founded_by(&context.client.layout().shards, context.node, identity.incarnation);
+    let mut votes_in = context.shards.votes_in();
+    votes_in.extend(founded.into_keys());
     let call = AdminCall::Welcome {
         node: context.node,
         incarnation: identity.incarnation,
-        votes_in: context.shards.votes_in(),
+        votes_in,
     };
     match context.client.admin(node, &call, ANSWER_WITHIN).await? {
         AdminAnswer::Done(_) => Ok(()),

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use client::ShardLayout;
+use client::{ShardCount, ShardLayout};
 use ids::{NodeId, ShardId};
 use metadata::rows::{Family, ReadRows};
 use metadata::shard_weights::KEY_SHARDS_TABLE;
@@ -55,6 +55,15 @@ pub(super) fn layout_in(rows: &dyn ReadRows, configured: u64) -> Option<ShardLay
     })
 }
 
+/// The shards of the last addition that name this store as a founder, each with all its founders. DUR-5: every founder names
+/// the same members, and a store that has replaced a founder's knows nothing of its votes.
+pub(crate) fn founded_by(shards: &ShardCount, node: NodeId, incarnation: u128) -> BTreeMap<ShardId, BTreeSet<NodeId>> {
+    let (store, all) = (format!("{incarnation:032x}"), shards.founders.iter());
+    all.filter(|(_, founders)| founders.get(&node.0) == Some(&store))
+        .map(|(shard, founders)| (ShardId(*shard), founders.keys().copied().map(NodeId).collect()))
+        .collect()
+}
+
 impl Shards {
     /// How many key shards this node has opened.
     pub(crate) fn key_shards(&self) -> u64 {
@@ -98,13 +107,12 @@ impl Shards {
             return Ok(());
         };
         let (identity, known) = (running.node.identity, *running.node.key_shards.lock());
-        let store = format!("{:032x}", identity.incarnation);
-        // DUR-5: every founder names the same members, and a store that has replaced a founder's knows nothing of its votes.
-        let is_own = |founders: &BTreeMap<u64, String>| founders.get(&identity.node.0) == Some(&store);
-        let pending = layout.shards.founders.range(known.ready.max(layout.ready()) + 1..);
-        for (shard, founders) in pending.filter(|(_, founders)| is_own(founders)) {
-            let members: BTreeSet<NodeId> = founders.keys().copied().map(NodeId).collect();
-            let group = running.groups.get(ShardId(*shard)).ok_or(ShardFault::NoSuchShard)?;
+        let own = founded_by(&layout.shards, identity.node, identity.incarnation);
+        for (shard, members) in own
+            .into_iter()
+            .filter(|(shard, _)| shard.0 > known.ready.max(layout.ready()))
+        {
+            let group = running.groups.get(shard).ok_or(ShardFault::NoSuchShard)?;
             if !running.learn_lineage(nodes).await {
                 return Err(ShardFault::Unavailable("the system shard did not respond".into()));
             }
@@ -126,5 +134,22 @@ fn wanted(running: &Running, layout: &ShardLayout) -> KeyShards {
     KeyShards {
         count: used.map(|group| group.shard.0).fold(layout.shards.count, u64::max),
         ready: layout.ready(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dur_5_only_the_named_store_of_a_node_is_a_founder() {
+        let stores = |stores: [(u64, u128); 2]| stores.map(|(node, store)| (node, format!("{store:032x}"))).into();
+        let shards = ShardCount {
+            founders: [(4, stores([(1, 0xa), (2, 0xb)])), (5, stores([(2, 0xb), (3, 0xa)]))].into(),
+            ..ShardCount::default()
+        };
+        let of_node_1 = |store| founded_by(&shards, NodeId(1), store);
+        assert_eq!(of_node_1(0xa), [(ShardId(4), [NodeId(1), NodeId(2)].into())].into());
+        assert_eq!(of_node_1(0xb), BTreeMap::new());
     }
 }

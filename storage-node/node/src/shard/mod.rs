@@ -129,6 +129,7 @@ mod upkeep;
 mod watch;
 mod writer;
 
+pub(crate) use adding::founded_by;
 pub(crate) use backup::DataHolder;
 pub use backup::{BackedUp, ON_METADATA_DISK};
 pub(crate) use balance::home;
