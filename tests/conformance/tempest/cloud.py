@@ -115,8 +115,11 @@ def project_name(info: dict) -> str:
 def with_two_hosts(options: argparse.Namespace) -> Iterator[Cluster]:
     world = SimpleNamespace(halo=options.halo, folder=options.folder, stop=lambda: None)
     with two_hosts(world, nodes=options.nodes, vcpus=16) as (cluster, _):
-        cluster.openstack(*"network create --external --provider-network-type flat --provider-physical-network physnet1 public".split())
-        cluster.openstack(*f"subnet create --network public --subnet-range {rack.PROVIDER} --no-dhcp public".split())
+        networks = Service(cluster.info["keystone"], "network")
+        public = {"name": "public", "router:external": True, "provider:network_type": "flat", "provider:physical_network": "physnet1"}
+        made = networks.must("POST", "/v2.0/networks", {"network": public}, networks.token)["network"]
+        subnet = {"name": "public", "network_id": made["id"], "cidr": rack.PROVIDER, "ip_version": 4, "enable_dhcp": False}
+        networks.must("POST", "/v2.0/subnets", {"subnet": subnet}, networks.token)
         yield cluster
 
 
