@@ -1,7 +1,7 @@
 """A cluster of release 0.3 gets balancers and IPv6, but only on hosts with a new agent. An old host's VM is a member, and keeps its connection."""
 
 import moving
-from balancing import SERVE, Balancers, address, allow, bound_host, wait_pages
+from balancing import SERVE, Balancers, address, allow, bound_host, fixed_ip, wait_pages
 from cases.upgrade_networks import replace
 from moving import Vm, until
 
@@ -16,6 +16,9 @@ def run(world) -> None:
 
         def add_subnet() -> tuple[int, dict]:
             return cluster.networks.post("/v2.0/subnets", {"subnet": {"network_id": network["id"], "ip_version": 6, "cidr": "2001:db8:1::/64"}})
+
+        def add_balancer() -> tuple[int, dict]:
+            return api.octavia.post("/v2/lbaas/loadbalancers", {"loadbalancer": {"vip_subnet_id": fixed_ip(port)["subnet_id"]}})
 
         def attach() -> tuple[int, dict]:
             return cluster.nova("POST", f"/servers/{vm.id}/os-interface", {"interfaceAttachment": {"net_id": network["id"]}})
@@ -37,11 +40,12 @@ def run(world) -> None:
             cluster.admin("upgrade", "finish")
             until(lambda: add_subnet()[0] == 201, "the upgrade to take effect", add_subnet)
             cluster.up()
+            api = Balancers(cluster, project)
+            until(lambda: add_balancer()[0] == 201, "the new agent to report that it runs balancers", add_balancer)
             assert (refusal := attach())[0] == 409, refusal
             assert project.port(vm.id)["id"] == port["id"] and session.echoes()
 
             world.say("balancers avoid the old host")
-            api = Balancers(cluster, project)
             balancers = [api.wait(api.create(port)) for _ in range(3)]
             assert {bound_host(api.port(balancer), hosts) for balancer in balancers} == {vm.other}
             target = api.publish(balancers[0])
