@@ -85,6 +85,10 @@ pub(crate) fn reported(server: &Server, host: &str, report: &Report, now_ms: u64
         Event::Evacuated | Event::Deleted if server.awaits_power_off() => volumes::restore::powered_off(&mut after),
         Event::Evacuated if server.leaves_shelved_copy() => after.offload(true),
         Event::Evacuated => return Outcome::Refused("the VM belongs to this host"),
+        // The host starts the VM once it learns of the reboot.
+        Event::Stopped { cause } if *cause != StopCause::Wanted && pending_reboot(server, report).is_some() => {
+            return Outcome::Refused("a reboot of the VM was requested since");
+        }
         Event::Stopped { cause } => stopped(&mut after, *cause),
         Event::Failed { reason, again } => {
             if server.wish == DesiredState::Delete {
@@ -203,16 +207,21 @@ fn settle(server: &mut Server, power: PowerState) {
     }
 }
 
+/// The task of a reboot that the host had not done at the time of its report.
+fn pending_reboot(server: &Server, report: &Report) -> Option<TaskState> {
+    let rebooted = report.reboots.soft >= server.reboots.soft && report.reboots.hard >= server.reboots.hard;
+    server
+        .task
+        .filter(|task| !rebooted && matches!(task, TaskState::Rebooting | TaskState::RebootingHard))
+}
+
 fn running(server: &mut Server, report: &Report) {
     // This repeats a report from before the failure.
     if server.has_failed() && server.placement.as_ref().is_some_and(|at| at.failures > 0) {
         return;
     }
     mark_running(server);
-    let rebooted = report.reboots.soft >= server.reboots.soft && report.reboots.hard >= server.reboots.hard;
-    let reboot = server
-        .task
-        .filter(|task| !rebooted && matches!(task, TaskState::Rebooting | TaskState::RebootingHard));
+    let reboot = pending_reboot(server, report);
     if server.wish == DesiredState::Run {
         settle(server, PowerState::Running);
         server.task = server.task.or(reboot);

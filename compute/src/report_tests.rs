@@ -79,6 +79,33 @@ fn a_late_report_does_not_undo_a_start() {
     assert_eq!(after(&started, Event::Running).state, VmState::Active);
 }
 
+/// A user can request the reboot after the VM went off and before its host has reported that.
+#[test]
+fn a_late_report_does_not_undo_a_reboot() {
+    for action in [Action::RebootSoft, Action::RebootHard] {
+        for cause in [StopCause::Guest, StopCause::Crashed] {
+            let rebooting = wished(&run("vm"), action, 5).expect("it is allowed");
+            let mut stopped = report(1, off(cause));
+            let late = reported(&rebooting, "h", &stopped, 99);
+            assert!(matches!(late, Outcome::Refused(_)), "{action:?} {cause:?}: {late:?}");
+
+            stopped.reboots = rebooting.reboots;
+            let Outcome::Changed(after) = reported(&rebooting, "h", &stopped, 99) else {
+                panic!("it went off after the reboot");
+            };
+            assert_eq!((after.state, after.task), (VmState::Stopped, None));
+        }
+    }
+}
+
+#[test]
+fn a_vm_that_must_stop_does_not_wait_for_its_reboot() {
+    let mut rebooting = wished(&run("vm"), Action::RebootHard, 5).expect("it is allowed");
+    rebooting.wish = DesiredState::Stop;
+    let stopped = after(&rebooting, off(StopCause::Wanted));
+    assert_eq!((stopped.state, stopped.task), (VmState::Stopped, None));
+}
+
 #[test]
 fn a_reboot_ends_when_it_was_counted() {
     let rebooting = wished(&run("vm"), Action::RebootSoft, 5).expect("it is allowed");
