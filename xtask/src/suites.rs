@@ -19,9 +19,10 @@ pub const LANES: [&[&str]; 3] = [
     &["openstack", "acceptance", "console"],
 ];
 /// The cases that need idle cores, by suite, and therefore run after the lanes of `--full`: `logins` queues password hashes,
-/// which run at low priority, `slow_senders` sends 50 MiB/s, the others measure, and an emulated computer takes a whole core.
-/// An empty list means the whole suite.
-pub const ALONE: [(&str, &[&str]); 6] = [
+/// which run at low priority, `slow_senders` sends 50 MiB/s, `many_nodes` runs 48 nodes, the others measure, and an emulated
+/// computer takes a whole core. An empty list means the whole suite.
+pub const ALONE: [(&str, &[&str]); 7] = [
+    ("faults", &["many_nodes"]),
     ("acceptance", &["slow_senders"]),
     ("openstack", &["judging", "logins"]),
     ("console", &["numbers", "open-pages"]),
