@@ -170,7 +170,7 @@ impl Settings {
         record.map_or(Ok(Self::default()), |record| Self::decode(&record.value))
     }
 
-    /// Changes those of the account that `cx` acts in.
+    /// Changes those of the account that `cx` acts in. Returns when no proxy accepts the former ACL or signing keys.
     pub(crate) async fn change_account(
         store: &Store,
         cx: &RequestContext,
@@ -197,6 +197,31 @@ impl Settings {
                 }
             },
         )
-        .await
+        .await?;
+        store.settle_records().await;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use store::testing::Cluster;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn sec_1_revoking_an_account_acl_or_key_waits_for_stale_copies() {
+        for name in ["x-account-access-control", "x-account-meta-temp-url-key"] {
+            let cluster = Cluster::default();
+            let (store, cx) = (&cluster.store, cluster.request());
+            let grant = vec![(name.to_owned(), Some("value".to_owned()))];
+            Settings::change_account(store, &cx, &grant).await.unwrap();
+            cluster.metadata.freeze_copy();
+            let start = tokio::time::Instant::now();
+            let revocation = vec![(name.to_owned(), None)];
+            Settings::change_account(store, &cx, &revocation).await.unwrap();
+            assert!(start.elapsed() >= store.options().staleness_bound, "{name}");
+            assert_eq!(Settings::of_account(store, &cx).await.unwrap().get(name), None);
+        }
     }
 }
