@@ -9,6 +9,7 @@
 set -eu
 halo=$1 checkout=$2 python=$3
 shift 3
+[ -z "${KEEP:-}" ] || mkdir -p "$KEEP"
 here=$(cd "$(dirname "$0")" && pwd)
 work=$(mktemp -d)
 trap '"$halo" down --data "$work/data" >/dev/null 2>&1 || true; rm -rf "$work"' EXIT
@@ -86,5 +87,10 @@ fi
 grep -v '^#' "$expected" | cut -f1 | sed '/^$/d' | sort >"$work/expected"
 if ! diff "$work/expected" "$work/failed"; then
     echo "the outcome differs from $expected (<: passes now, >: fails now)" >&2
+    if [ -z "${KEEP:-}" ]; then
+        KEEP=$(mktemp -d)
+        cp "$outcomes" "$work/pytest.log" "$KEEP"
+    fi
+    echo "the outcomes and pytest's log are in $KEEP" >&2
     exit 1
 fi
