@@ -65,7 +65,7 @@ def main() -> None:
         # A cluster keeps what was deleted for an hour, so only a new one has the disk to itself.
         with start() as (cluster, service):
             rounds.append(bodies(cluster, service, options.mib))
-    rows += [(*alike[0][:2], statistics.median(row[2] for row in alike)) for alike in zip(*rounds, strict=True)]
+    rows += [(alike[0][0], statistics.median(figure for _, figure in alike)) for alike in zip(*rounds, strict=True)]
     with start() as (cluster, service):
         rows += at_once(cluster, service, min(options.mib, SHARED_MIB))
     print("| images | measured |\n|---|--:|")
