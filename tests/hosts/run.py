@@ -34,8 +34,9 @@ def main() -> int:
         world = World(options, folder)
 
         def case(name: str, own: Path) -> runner.Figures:
+            world.begin(own)
             try:
-                return runner.module(name)(world.begin(own))
+                return runner.module(name)(world)
             finally:
                 world.end()
 

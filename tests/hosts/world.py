@@ -32,6 +32,8 @@ class World(runner.World):
         apart.empty_run()
         machines.cable()
         self.bare = without_halo()
+        # The copy shows this computer's own files, which may include one of that name.
+        self.bare.must("rm", "-rf", machines.PLAN)
         #: With the package, for cases that begin later than that.
         self.installed = System("installed", self.bare)
         self.installed.install(self.package)
@@ -48,12 +50,11 @@ class World(runner.World):
         """Puts a package where the operator works."""
         shutil.copyfile(package, self.operator.path(machines.PLAN / PACKAGE))
 
-    def begin(self, own: Path) -> World:
+    def begin(self, own: Path) -> None:
         """A case begins, with a folder of its own."""
         self.own = own
         self.operator = Operator(self.installed)
         self.bring(self.package)
-        return self
 
     def end(self) -> None:
         """Nothing is left of the case."""

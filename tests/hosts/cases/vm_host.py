@@ -6,6 +6,7 @@ import shutil
 
 from kit.runner import Skipped
 from kit.waiting import wait_for
+from machines import PLAN
 
 SECONDS_MAX = 60
 
@@ -21,17 +22,17 @@ def run(world):
     def get_complete_token():
         """A token names the compute processes that have announced themselves so far; a running agent learns of the others."""
         token = next(word for word in world.follow("Add a VM host").split() if word.startswith("halo-host-"))
-        host.put("/root/token", token)
+        host.path(PLAN / "token").write_text(token)
         return len(json.loads(base64.urlsafe_b64decode(token.partition(".")[2] + "=="))["compute"]) == len(nodes)
 
     wait_for(get_complete_token, SECONDS_MAX, "a token that names every node")
 
-    join = ("halo-agent", "join", "--token-file", "/root/token", "--config")
-    host.must(*join, "/root/first/agent.toml")
-    settings = host.path("/root/first/agent.toml").read_text()
+    join = ("halo-agent", "join", "--token-file", "token", "--config")
+    host.must(*join, PLAN / "first/agent.toml")
+    settings = host.path(PLAN / "first/agent.toml").read_text()
     assert all(f"https://{node.address}:8774" in settings for node in nodes), settings
-    assert host.path("/root/first/ca.pem").read_text() == a.path("/etc/halo/tls/ca.crt").read_text()
-    assert "used or expired" in host.refused(*join, "/root/second/agent.toml")
+    assert host.path(PLAN / "first/ca.pem").read_text() == a.path("/etc/halo/tls/ca.crt").read_text()
+    assert "used or expired" in host.refused(*join, PLAN / "second/agent.toml")
 
     compute = ("halo", "admin", "compute")
     assert "--replace" in b.refused(*compute, "add", "d")
