@@ -57,7 +57,7 @@ impl Networks {
             if announce {
                 announce_at = Instant::now() + ANNOUNCE_AFTER;
             }
-            let view = self.view();
+            let view = self.begin_apply();
             let current = input(&view);
             let pause = if view.is_settled() { REPAIR_EVERY } else { REPAIR_AFTER };
             let (networks, host) = (Arc::clone(&self), Arc::clone(&host));
@@ -89,6 +89,17 @@ impl Networks {
                 blocking(move || networks.change(|datapath| datapath.follow_virtual_ips())).await;
             }
         }
+    }
+
+    /// Returns the view to apply next.
+    fn begin_apply(&self) -> View {
+        let mut target = View::default();
+        self.view.send_if_modified(|view| {
+            view.applying = Arc::clone(&view.plan);
+            target = view.clone();
+            !view.is_settled()
+        });
+        target
     }
 
     fn converge(&self, target: View) {
@@ -136,9 +147,33 @@ fn is_outdated(plan: &Plan, folder: &DataFolder) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::networks::{Support, memory::Memory};
+    use crate::networks::{Stage, Support, memory::Memory};
     use crate::reconcile::Record;
     use crate::wishes::{machine, plan};
+
+    #[test]
+    fn a_port_that_returns_during_its_removal_waits_for_the_next_apply() {
+        let networks = Networks::new(Arc::new(Memory::new(Arc::default())), Support::default());
+        let vm = machine(1);
+        let stage = || networks.view().stages(&vm)[0];
+        networks.offer(0, "first migration".into(), plan([&vm]));
+        networks.converge(networks.begin_apply());
+        assert_eq!(stage(), Stage::Applied);
+
+        networks.offer(1, "aborted".into(), Plan::default());
+        let removal = networks.begin_apply();
+        networks.offer(2, "second migration".into(), plan([&vm]));
+        assert_eq!(stage(), Stage::Planned);
+        networks.converge(removal);
+        let addition = networks.begin_apply();
+        assert_eq!(stage(), Stage::Planned);
+        networks.converge(addition);
+        assert_eq!(stage(), Stage::Applied);
+
+        networks.offer(3, "another change".into(), plan([&vm, &machine(2)]));
+        networks.begin_apply();
+        assert_eq!(stage(), Stage::Applied);
+    }
 
     #[test]
     fn only_a_current_plan_is_restored() {

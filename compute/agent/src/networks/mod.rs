@@ -62,6 +62,8 @@ pub(crate) struct View {
     /// The last plan given to the datapath, which may have failed in part.
     applied: Arc<Plan>,
     applied_serial: u64,
+    /// The plan that the datapath is getting; the same as `applied` between applies.
+    applying: Arc<Plan>,
     status: Status,
     tunnel_address: Option<Ipv4Addr>,
 }
@@ -115,7 +117,8 @@ impl View {
     fn stage(&self, machine: Uuid, id: Uuid) -> Stage {
         let has = |plan: &Plan| plan.ports.iter().any(|port| (port.id, port.machine) == (id, machine));
         let connected = self.status.applied.iter().any(|applied| applied.id == id);
-        match (has(&self.plan), has(&self.applied), connected) {
+        // A plan that is still being applied may remove a port that the newest one has again.
+        match (has(&self.plan), has(&self.applied) && has(&self.applying), connected) {
             (false, ..) => Stage::Unplanned,
             (true, false, _) => Stage::Planned,
             (true, true, false) => Stage::Applied,
