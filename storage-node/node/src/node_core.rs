@@ -78,7 +78,7 @@ impl NodeCore {
             let (shards, folder, is_missing) = open_shards(config, &noted, &links, &clock, &rng).await?;
             let devices = OpenDevices::new(config, noted.mounted(), Arc::clone(&clock), Arc::clone(&rng));
             let note = Arc::new(NoteFile::new(config, noted));
-            note.note_store(&shards).await;
+            note.follow(&shards).await;
             let service = Arc::new(NodeService {
                 node: config.node,
                 address: address.clone(),
@@ -117,8 +117,8 @@ impl NodeCore {
                 stop: &stop,
             };
             let rejoining = {
-                let (note, stop) = (Arc::clone(&note), stop.clone());
-                move |context| rejoin::run(context, folder.clone(), is_missing, note.clone(), stop.clone())
+                let stop = stop.clone();
+                move |context| rejoin::run(context, folder.clone(), is_missing, stop.clone())
             };
             core.tasks.push(runner.start("rejoining of shards", rejoining));
             core.look_after_itself(&runner, config, address, note);

@@ -31,11 +31,11 @@ use tokio_util::sync::CancellationToken;
 use super::config::NodeConfig;
 use super::open_devices::OpenDevices;
 use crate::backends::Folders;
-use crate::shard::Shards;
+use crate::shard::{Shards, StoreIdentity};
 
 /// The version of the file.
 const FORMAT: u32 = 1;
-/// The pause between two looks whether the store has opened by now.
+/// How soon a failed write of the file is retried.
 const LOOK: Duration = Duration::from_secs(10);
 /// How many former stores are remembered, the latest ones.
 const REPLACED_MAX: usize = 256;
@@ -185,10 +185,21 @@ impl NoteFile {
         self.beside_disk.load(Ordering::Relaxed)
     }
 
+    /// Notes the store that is open, and each one that opens later.
+    pub(super) async fn follow(self: &Arc<Self>, shards: &Shards) {
+        let file = Arc::clone(self);
+        shards.before_serving(Box::new(move |identity| {
+            let file = Arc::clone(&file);
+            Box::pin(async move { file.note_store(identity).await })
+        }));
+        if let Some(identity) = shards.identity() {
+            self.note_store(identity).await;
+        }
+    }
+
     /// Notes the metadata store that is open. What is acknowledged from then on is never taken for a first start's, nor
     /// that store's place given back to one before it.
-    pub(super) async fn note_store(&self, shards: &Shards) {
-        let Some(identity) = shards.identity() else { return };
+    async fn note_store(&self, identity: StoreIdentity) {
         if *self.seen.lock() == Some(identity.incarnation) {
             return;
         }
@@ -248,8 +259,8 @@ pub(super) async fn keep(file: Arc<NoteFile>, shards: Shards, devices: Arc<OpenD
         let mut progress = devices.progress();
         loop {
             let mounted = progress.borrow_and_update().mounted.clone();
-            if shards.identity().is_some() {
-                file.note_store(&shards).await;
+            if let Some(identity) = shards.identity() {
+                file.note_store(identity).await;
                 file.change(|known| known.mounted = mounted).await;
             }
             // Whichever comes first.

@@ -21,7 +21,6 @@ use tokio_util::sync::CancellationToken;
 use wire::admin::{AdminAnswer, AdminCall};
 use wire::status::{NodeStatus, ShardStatus};
 
-use super::node_note::NoteFile;
 use super::recover::others;
 use super::work::{WorkContext, passes};
 use crate::backends::Folders;
@@ -75,13 +74,7 @@ impl LateStore {
 }
 
 /// Looks after this node's membership until `stop`. The node has started without its store when that `is_missing`.
-pub(super) async fn run(
-    context: WorkContext,
-    folder: StoreFolder,
-    is_missing: bool,
-    note: Arc<NoteFile>,
-    stop: CancellationToken,
-) {
+pub(super) async fn run(context: WorkContext, folder: StoreFolder, is_missing: bool, stop: CancellationToken) {
     let looking = async {
         let (mut said, mut left_out, mut has_former) = (String::new(), None::<Instant>, true);
         let mut late = is_missing.then(LateStore::default);
@@ -98,10 +91,7 @@ pub(super) async fn run(
             if left_out.is_none_or(|at| at.elapsed() >= DAMAGED_PAUSE) && leave_damaged_out(&context).await {
                 left_out = Some(Instant::now());
             }
-            let outcome = look(&context, &folder, &mut late, &note)
-                .await
-                .err()
-                .unwrap_or_default();
+            let outcome = look(&context, &folder, &mut late).await.err().unwrap_or_default();
             if outcome != said && !outcome.is_empty() {
                 tracing::warn!(why = outcome, "this node has not rejoined yet");
             }
@@ -129,12 +119,7 @@ async fn may_forget(context: &WorkContext) -> bool {
 }
 
 /// One step; says why it could not be done.
-async fn look(
-    context: &WorkContext,
-    folder: &StoreFolder,
-    late: &mut Option<LateStore>,
-    note: &NoteFile,
-) -> Result<(), String> {
+async fn look(context: &WorkContext, folder: &StoreFolder, late: &mut Option<LateStore>) -> Result<(), String> {
     let shards = &context.shards;
     if shards.status().quarantine.is_some() {
         if shards.is_renewing() {
@@ -163,7 +148,6 @@ async fn look(
         leave(context).await?;
         *late = None;
         shards.start_over().await.map_err(|e| e.to_string())?;
-        note.note_store(shards).await;
         return Ok(());
     }
     // One node's refusal must not hold up the others, nor the step that removes its cause.

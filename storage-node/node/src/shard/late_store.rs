@@ -71,7 +71,7 @@ impl Shards {
         let _turn = self.inner.renewing.lock().await;
         if matches!(self.life(), Life::Quarantined(_)) {
             let life = self.live(self.options(Damage::Quarantine)).await?;
-            self.set_life(life);
+            self.serve(life).await;
         }
         Ok(())
     }

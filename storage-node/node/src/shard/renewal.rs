@@ -112,7 +112,7 @@ impl Shards {
             running.node.set_newcomer(Newcomer::Waiting).await?;
             tracing::warn!("this node starts over with an empty metadata store and joins its cluster again");
         }
-        self.set_life(life);
+        self.serve(life).await;
         Ok(())
     }
 

@@ -137,7 +137,7 @@ impl Shards {
         // Where somebody still holds it, opening says so.
         self.is_closed().await;
         let life = self.live(self.options(Damage::Quarantine)).await?;
-        self.set_life(life);
+        self.serve(life).await;
         if reopening.stopped.is_cancelled() {
             // That stop may have seen the store closed.
             self.stop().await;

@@ -3,8 +3,8 @@
 //! Knows: which shards exist. Must not know: their contents, or how requests are transported.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clock::{Rng, WallClock, threads};
@@ -72,6 +72,8 @@ pub struct Shards {
     pub(super) inner: Arc<Inner>,
 }
 
+type BeforeServing = Box<dyn Fn(StoreIdentity) -> BoxFuture<'static, ()> + Send + Sync>;
+
 /// What stays when the store is replaced under the shards (see `renewal`).
 pub(super) struct Inner {
     life: RwLock<Life>,
@@ -86,6 +88,7 @@ pub(super) struct Inner {
     was_open: Mutex<Option<u128>>,
     /// A store was begun anew: what the start knew of the folder is no longer so.
     pub(super) renewed: AtomicBool,
+    before_serving: OnceLock<BeforeServing>,
 }
 
 #[derive(Clone)]
@@ -129,6 +132,7 @@ impl Shards {
                 reopening: Reopening::default(),
                 was_open: Mutex::default(),
                 renewed: AtomicBool::new(false),
+                before_serving: OnceLock::new(),
             };
             let shards = Self { inner: Arc::new(inner) };
             // At a first start a folder that cannot be used is a mistake in the configuration.
@@ -245,6 +249,19 @@ impl Shards {
             only: was_open,
             ..options
         }
+    }
+
+    /// Runs `record` for each store that opens from now on, before a request can reach that store.
+    pub(crate) fn before_serving(&self, record: BeforeServing) {
+        self.inner.before_serving.get_or_init(|| record);
+    }
+
+    /// Serves a store that has opened after the start.
+    pub(super) async fn serve(&self, life: Life) {
+        if let (Life::Running(running), Some(record)) = (&life, self.inner.before_serving.get()) {
+            record(running.node.identity).await;
+        }
+        self.set_life(life);
     }
 
     pub(super) fn set_life(&self, life: Life) -> Life {
