@@ -204,6 +204,33 @@ async fn a_metadata_disk_that_fails_at_the_start_keeps_no_device_from_serving() 
     node.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dur_5_a_store_that_opens_late_is_recorded_before_it_serves() {
+    // A store that failed to open is reopened, and a missing one is quarantined until it is back.
+    for (hidden, has_failed) in [("metadata/db", true), ("metadata", false)] {
+        let home = Home::new();
+        home.use_once().await;
+        let (note, hidden, away) = (home.path("node.member"), home.path(hidden), home.path("away"));
+        let read_note = || serde_json::from_slice::<serde_json::Value>(&fs::read(&note).unwrap()).unwrap();
+        let mut known = read_note();
+        let store = known["store"].take();
+        fs::write(&note, known.to_string()).unwrap();
+        fs::rename(&hidden, &away).unwrap();
+        if has_failed {
+            fs::write(&hidden, "").unwrap();
+        }
+        let node = home.start().await;
+        until("both devices serve", async || node.devices().all().len() == 2).await;
+        assert!(!node.status().shards.takes_part());
+
+        fs::remove_file(&hidden).or_else(absent).unwrap();
+        fs::rename(&away, &hidden).unwrap();
+        until("the store serves", async || node.status().shards.takes_part()).await;
+        assert_eq!(read_note()["store"], store, "{}", hidden.display());
+        node.stop().await;
+    }
+}
+
 /// Its next files went to the other disk.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dur_5_a_store_over_which_a_disk_is_mounted_is_closed_and_stays_whole() {

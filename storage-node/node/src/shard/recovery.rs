@@ -161,7 +161,7 @@ impl Shards {
             return Err(still_in_use());
         }
         let life = self.live(self.options(Damage::Accept)).await;
-        self.set_life(life.map_err(|e| ShardFault::Fatal(e.to_string()))?);
+        self.serve(life.map_err(|e| ShardFault::Fatal(e.to_string()))?).await;
         for shard in &shards {
             self.wait_for_leader(*shard, LEADS_WITHIN).await?;
         }
