@@ -97,7 +97,7 @@ impl Networks {
         self.view.send_if_modified(|view| {
             view.applying = Arc::clone(&view.plan);
             target = view.clone();
-            !view.is_settled()
+            false
         });
         target
     }
