@@ -36,6 +36,7 @@ def main() -> int:
         def case(name: str, own: Path) -> runner.Figures:
             world.begin(own)
             try:
+                world.bring(world.package)
                 return runner.module(name)(world)
             finally:
                 world.end()

@@ -54,7 +54,6 @@ class World(runner.World):
         """A case begins, with a folder of its own."""
         self.own = own
         self.operator = Operator(self.installed)
-        self.bring(self.package)
 
     def end(self) -> None:
         """Nothing is left of the case."""

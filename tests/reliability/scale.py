@@ -12,6 +12,7 @@
 import argparse
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -265,6 +266,8 @@ def main():
     flags.add_argument("what", choices=measurements)
     flags.add_argument("--sizes", type=int, nargs="+")
     options = flags.parse_args()
+    # As for Ctrl-C, the clusters are stopped.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory(prefix="halo-scale-") as work:
         measurements[options.what](options, Path(work))
 
