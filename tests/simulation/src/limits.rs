@@ -17,6 +17,8 @@ use crate::rng::SimRng;
 const KIB: u64 = 1024;
 /// How many thousandths of the seeds make a limit small.
 const SMALL_PERMILLE: u64 = 500;
+/// The shortest tick interval, in syncs. A real node ticks once a minute.
+const SYNCS_PER_TICK: u64 = 5;
 
 /// What all processes of a seed are configured with.
 #[derive(Clone, Debug)]
@@ -47,6 +49,11 @@ impl Slow {
         if let Self::Syncs(ms) = self { ms } else { 0 }
     }
 
+    /// Every tick is a synced write in each shard, so more frequent ticks would keep the disks of an idle cluster busy.
+    pub(crate) fn tick_min(self) -> Duration {
+        Duration::from_millis(SYNCS_PER_TICK * self.sync_ms())
+    }
+
     pub(crate) fn bytes_per_ms(self) -> u64 {
         if let Self::Links(bytes) = self { bytes } else { u64::MAX }
     }
@@ -69,7 +76,7 @@ impl Limits {
             upkeep: Upkeep {
                 interval: draw.time(Upkeep::default().interval, 200..1_000),
                 settle: draw.time(Upkeep::default().settle, 1_000..5_000),
-                tick: draw.time(Upkeep::default().tick, 500..5_000),
+                tick: draw.time(Upkeep::default().tick, 500..5_000).max(slow.tick_min()),
             },
             heartbeat_ms: draw.rng.within(120..240),
             device: draw.device(),

@@ -33,7 +33,7 @@ impl World {
         let mut plan = Plan::of(seed);
         plan.backups = true;
         // Reclaim goes by shard time, which only ticks advance in an idle shard.
-        plan.limits.upkeep.tick = plan.limits.upkeep.tick.min(TICK_MAX);
+        plan.limits.upkeep.tick = plan.limits.upkeep.tick.min(TICK_MAX).max(plan.slow.tick_min());
         // A device that did not respond is left alone for minutes, and its entries would wait for it.
         plan.limits.work.reclaim_patience_ms = plan.limits.work.reclaim_patience_ms.min(PATIENCE_MS_MAX);
         let mut world = Self::with_plan(seed, plan, trace);
