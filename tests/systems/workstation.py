@@ -6,7 +6,9 @@ import os
 import re
 import shutil
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
+from typing import IO
 
 from computer import ADDRESS, BOOT_SECONDS_MAX, COMMAND_SECONDS_MAX, Computer
 from kit import page, runner
@@ -20,6 +22,7 @@ ONE_COMPUTER = {
     "--example > hosts.toml": "--example | sed -e 's/^# copies = 3/copies = 1/' -e '/^name = \"b\"/,$d' | sed '$d' > hosts.toml",
     "until ssh root@$host halo admin node may-stop; do sleep 2; done": "",
 }
+RESTIC = f". cluster/clients/awsrc; RESTIC_PASSWORD=test restic --repo s3:https://{ADDRESS}:9000/restic --no-cache --cacert cluster/clients/ca.crt"
 
 
 class Workstation(runner.World):
@@ -93,8 +96,16 @@ class Workstation(runner.World):
         return dict(line.split("=", 1) for line in lines if line.startswith(("OS_", "AWS_")))
 
     def restic(self, words: str) -> str:
-        repository = f"RESTIC_PASSWORD=test RESTIC_REPOSITORY=s3:https://{ADDRESS}:9000/restic"
-        return self.shell(f". cluster/clients/awsrc; {repository} restic --no-cache --cacert cluster/clients/ca.crt {words}")
+        return self.shell(f"{RESTIC} {words}")
+
+    @contextlib.contextmanager
+    def streamed_backup(self, name: str) -> Iterator[IO[bytes]]:
+        """Backs up what is written to the stream. The smallest packs make restic upload most often."""
+        words = [*page.SHELL, f"{RESTIC} backup --quiet --pack-size 4 --stdin --stdin-filename {name}"]
+        with subprocess.Popen(words, cwd=self.folder, env=self.environment, stdin=subprocess.PIPE) as restic:
+            assert restic.stdin
+            yield restic.stdin
+        assert restic.returncode == 0, f"restic backup: exit code {restic.returncode}"
 
     def back_up_and_restore(self) -> None:
         (self.folder / "files").mkdir(exist_ok=True)

@@ -1,5 +1,7 @@
 """From the packages of 0.3 to these, while restic backs up and a VM writes to its volume. The first attempt is interrupted."""
 
+import hashlib
+import os
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -27,7 +29,12 @@ def run(world):
     world.install_agent()
     world.say("a VM")
     vm = Vm(world)
-    counts = upgrade_under_load(world, vm)
+    world.back_up_and_restore()
+    # One backup spans the upgrade: restic retries while the only node restarts, but not when it opens the repository.
+    with world.streamed_backup("stream") as stream:
+        counts, digest = upgrade_under_load(world, vm, stream)
+    assert world.restic("dump latest stream | sha256sum") == f"{digest}  -"
+    world.back_up_and_restore()
     assert computer.run("halo --version") == world.shell(f"{world.halo} --version")
     assert counts == sorted(counts), "the guest was restarted"
     assert all(vm.request("r", FIRST_SECTOR + number)[1] == str(number) for number in range(len(counts)))
@@ -37,13 +44,18 @@ def run(world):
     return {"writes to the volume": len(counts)}
 
 
-def upgrade_under_load(world, vm):
-    """Returns the guest's count of requests at each write."""
-    computer, done, counts = world.computer, threading.Event(), []
+def upgrade_under_load(world, vm, stream):
+    """Returns the guest's count of requests at each write, and the SHA-256 of what restic was given."""
+    computer, done, counts, given = world.computer, threading.Event(), [], hashlib.sha256()
+
+    def give():
+        data = os.urandom(1 << 20)
+        given.update(data)
+        stream.write(data)
 
     def back_up():
-        while not done.is_set():
-            world.back_up_and_restore()
+        while not done.wait(WRITE_EVERY_SECONDS):
+            give()
 
     def write():
         while not done.wait(WRITE_EVERY_SECONDS):
@@ -51,6 +63,8 @@ def upgrade_under_load(world, vm):
 
     world.say("Upgrade")
     world.take_packages()
+    # More than a pipe holds, so this returns after restic has opened the repository.
+    give()
     with ThreadPoolExecutor() as pool:
         loads = [pool.submit(back_up), pool.submit(write)]
         try:
@@ -66,4 +80,4 @@ def upgrade_under_load(world, vm):
             done.set()
         for load in loads:
             load.result()
-    return counts
+    return counts, given.hexdigest()
