@@ -3,6 +3,9 @@
 //! Each chunk of an upload is a short-lived allocation of a few MiB. Memory that was returned to the kernel must be zeroed
 //! again, and often comes back in small pages, from which direct writes were half as fast as from huge pages. Retaining it
 //! makes 1 MiB PUTs a quarter faster, and speeds up larger PUTs in their first seconds. docs/design/planes.md has the figures.
+//!
+//! `.cargo/config.toml` compiles mimalloc without its large pages. With them, each thread keeps 4 MiB for each of eleven sizes
+//! between 96 and 512 KiB, also while it is idle. Without them, all threads share the memory for such buffers.
 
 use std::ffi::c_long;
 
@@ -49,14 +52,24 @@ mod tests {
     use super::*;
 
     const EXPECTED: &str = "EXPECTED_PURGE_DELAY_MS";
+    const DELAY: &str = "MIMALLOC_PURGE_DELAY";
 
     fn resident_pages() -> u64 {
         let sizes = std::fs::read_to_string("/proc/self/statm").unwrap();
         sizes.split(' ').nth(1).unwrap().parse().unwrap()
     }
 
-    /// mimalloc reads its variables when a program is loaded, so each case runs in a process of its own. The second one shows that
-    /// the option's number is still right.
+    /// mimalloc reads its variables when a program is loaded, so the test runs in a process of its own.
+    fn run_again(test: &str, delay: Option<&str>, expected: &str) {
+        let mut again = Command::new(std::env::current_exe().unwrap());
+        again.arg(format!("allocator::tests::{test}")).env_remove(DELAY);
+        again.envs(delay.map(|delay| (DELAY, delay)));
+        let said = again.env(EXPECTED, expected).output().unwrap().stdout;
+        let said = String::from_utf8(said).unwrap();
+        assert!(said.contains("1 passed"), "{said}");
+    }
+
+    /// The second run shows that the option's number is still right.
     #[test]
     #[expect(unsafe_code, reason = "mimalloc's options are read through C alone")]
     fn freed_memory_is_kept_for_ten_seconds_unless_the_environment_says_otherwise() {
@@ -70,15 +83,28 @@ mod tests {
             let delay = unsafe { libmimalloc_sys::mi_option_get(PURGE_DELAY) };
             return assert_eq!(delay.to_string(), expected);
         }
-        for given in [None, Some("1234")] {
-            let mut again = Command::new(std::env::current_exe().unwrap());
-            again
-                .arg("allocator::tests::freed_memory")
-                .env_remove("MIMALLOC_PURGE_DELAY");
-            again.envs(given.map(|delay| ("MIMALLOC_PURGE_DELAY", delay)));
-            let said = again.env(EXPECTED, given.unwrap_or("10000")).output().unwrap().stdout;
-            let said = String::from_utf8(said).unwrap();
-            assert!(said.contains("1 passed"), "{said}");
+        run_again("freed_memory", None, "10000");
+        run_again("freed_memory", Some("1234"), "1234");
+    }
+
+    #[test]
+    fn an_idle_thread_keeps_no_buffer_that_another_thread_freed() {
+        if std::env::var(EXPECTED).is_err() {
+            return run_again("an_idle_thread", Some("0"), "0");
         }
+        // Too few of a size to fill a large page, which the thread would then give up.
+        let sizes_kib = [128, 192, 256, 384, 512].repeat(6);
+        let buffers: Vec<_> = sizes_kib.into_iter().map(|kib| vec![1_u8; kib << 10]).collect();
+        let pages = buffers.iter().map(Vec::len).sum::<usize>() as u64 / 4096;
+        let free = move || {
+            let before = resident_pages();
+            drop(std::hint::black_box(buffers));
+            before.saturating_sub(resident_pages())
+        };
+        let returned = std::thread::spawn(free).join().unwrap();
+        assert!(
+            returned > pages / 2,
+            "{returned} of {pages} pages were returned: is HOST_CFLAGS overridden?"
+        );
     }
 }
