@@ -1,35 +1,158 @@
-//! The program's allocator, how long it retains freed memory, and where it uses huge pages.
+//! The program's allocator. It keeps three ranges of sizes apart, so that resident memory follows what is in use.
+//!
+//! | Size | Heap | Why |
+//! |---|---|---|
+//! | up to 10 KiB | mimalloc | needs no lock |
+//! | up to 512 KiB | glibc, like RocksDB | for each of 23 such sizes, mimalloc keeps 0.5 or 4 MiB per thread, also while it is idle |
+//! | larger | mimalloc, in an arena of their own | one small object among them would keep a whole huge page resident |
 //!
 //! Each chunk of an upload is a short-lived allocation of a few MiB. Memory that was returned to the kernel must be zeroed
 //! again, and often comes back in small pages, from which direct writes were half as fast as from huge pages. Retaining it
 //! makes 1 MiB PUTs a quarter faster, and speeds up larger PUTs in their first seconds. docs/design/planes.md has the figures.
-//!
-//! `.cargo/config.toml` compiles mimalloc without its large pages. With them, each thread keeps 4 MiB for each of eleven sizes
-//! between 96 and 512 KiB, also while it is idle. Without them, all threads share the memory for such buffers.
 
-use std::ffi::c_long;
+#![expect(
+    unsafe_code,
+    reason = "`GlobalAlloc` is an unsafe trait, and both allocators are C libraries"
+)]
 
-use libmimalloc_sys::{mi_option_set_default, mi_option_t};
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::ffi::{c_int, c_long};
+use std::num::NonZero;
+use std::ptr::{NonNull, null_mut};
+use std::sync::atomic::{AtomicPtr, Ordering};
+use std::time::Duration;
+
+use libmimalloc_sys::{
+    mi_heap_malloc_aligned, mi_heap_new_in_arena, mi_heap_t, mi_heap_zalloc_aligned, mi_option_set_default,
+    mi_option_t, mi_reserve_os_memory_ex,
+};
+use mimalloc::MiMalloc;
 use nix::libc;
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: BySize = BySize;
+/// Null in commands, and in a server that could not reserve the arena.
+static LARGE_HEAP: AtomicPtr<mi_heap_t> = AtomicPtr::new(null_mut());
 
+/// The largest size of mimalloc's small pages.
+const SMALL_MAX: usize = 10 << 10;
+/// Above this, mimalloc gives each allocation a range of its own.
+const MEDIUM_MAX: usize = 512 << 10;
+/// Above a chunk's buffers, and below the 19 MiB that hashing a password takes.
+const RETAINED_MAX: usize = 18 << 20;
+/// Address space only. Above the largest default budgets for data in flight.
+const LARGE_ARENA_BYTES: usize = 8 << 30;
 /// `mi_option_purge_delay` of `mimalloc.h`, for which the crate has no name.
-const PURGE_DELAY: mi_option_t = 15;
+const OPTION_PURGE_DELAY: mi_option_t = 15;
 /// Ten times mimalloc's own.
 const PURGE_DELAY_MS: c_long = 10_000;
-/// `mi_option_arena_max_object_size`: a larger allocation returns to the kernel when it is freed.
-const RETAINED_MAX: mi_option_t = 45;
-/// Above a chunk's buffers, and below the 19 MiB that hashing a password takes.
-const RETAINED_MAX_KIB: c_long = 18 << 10;
+/// `mi_option_arena_max_object_size`, in KiB: a larger allocation returns to the kernel when it is freed.
+const OPTION_RETAINED_MAX: mi_option_t = 45;
+/// glibc retains this much at the end of each arena, and maps larger allocations one by one.
+const GLIBC_RETAINED_BYTES: c_int = 8 << 20;
+const TRIM_PERIOD: Duration = Duration::from_secs(60);
 const HUGE_PAGE: usize = 2 << 20;
 const SPARSE_HEAP: usize = 16 << 20;
 
+#[derive(Clone, Copy)]
+enum Size {
+    Small,
+    Medium,
+    Large,
+}
+
+impl Size {
+    fn of(bytes: usize) -> Self {
+        match bytes {
+            ..=SMALL_MAX => Self::Small,
+            _ if bytes <= MEDIUM_MAX => Self::Medium,
+            _ => Self::Large,
+        }
+    }
+}
+
+struct BySize;
+
+// SAFETY: a block is freed with the size that it was allocated or last resized with, so it returns to the allocator that made
+// it. `MiMalloc` frees and resizes the blocks of any mimalloc heap.
+unsafe impl GlobalAlloc for BySize {
+    #[inline]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: the caller's guarantees are passed on.
+        unsafe {
+            match Size::of(layout.size()) {
+                Size::Small => MiMalloc.alloc(layout),
+                Size::Medium => System.alloc(layout),
+                Size::Large => in_large_heap(layout, false).map_or_else(|| MiMalloc.alloc(layout), NonNull::as_ptr),
+            }
+        }
+    }
+
+    #[inline]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: the caller's guarantees are passed on.
+        unsafe {
+            match Size::of(layout.size()) {
+                Size::Small => MiMalloc.alloc_zeroed(layout),
+                Size::Medium => System.alloc_zeroed(layout),
+                Size::Large => {
+                    in_large_heap(layout, true).map_or_else(|| MiMalloc.alloc_zeroed(layout), NonNull::as_ptr)
+                }
+            }
+        }
+    }
+
+    #[inline]
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        // SAFETY: the caller's guarantees are passed on.
+        unsafe {
+            match Size::of(layout.size()) {
+                Size::Small | Size::Large => MiMalloc.dealloc(block, layout),
+                Size::Medium => System.dealloc(block, layout),
+            }
+        }
+    }
+
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, bytes: usize) -> *mut u8 {
+        // SAFETY: the caller guarantees that `bytes` makes a valid layout. The copy fits both blocks, which do not overlap.
+        unsafe {
+            match (Size::of(layout.size()), Size::of(bytes)) {
+                (Size::Small, Size::Small) => MiMalloc.realloc(block, layout, bytes),
+                (Size::Medium, Size::Medium) => System.realloc(block, layout, bytes),
+                // Mostly in place. A block that grows would move to the heap of the small ones.
+                (Size::Large, Size::Large) if bytes <= layout.size() => MiMalloc.realloc(block, layout, bytes),
+                _ => {
+                    let moved = self.alloc(Layout::from_size_align_unchecked(bytes, layout.align()));
+                    if !moved.is_null() {
+                        moved.copy_from_nonoverlapping(block, bytes.min(layout.size()));
+                        self.dealloc(block, layout);
+                    }
+                    moved
+                }
+            }
+        }
+    }
+}
+
+/// `None` if there is no such heap, or no room in it.
+fn in_large_heap(layout: Layout, zeroed: bool) -> Option<NonNull<u8>> {
+    let heap = NonNull::new(LARGE_HEAP.load(Ordering::Acquire)).filter(|_| layout.size() < RETAINED_MAX)?;
+    let allocate = if zeroed {
+        mi_heap_zalloc_aligned
+    } else {
+        mi_heap_malloc_aligned
+    };
+    // SAFETY: the heap is never deleted, and since version 3 of mimalloc any thread may allocate from it.
+    NonNull::new(unsafe { allocate(heap.as_ptr(), layout.size(), layout.align()) }.cast())
+}
+
 /// Has freed memory kept for longer, unless `MIMALLOC_PURGE_DELAY` is set. To be called before a second thread runs.
-#[expect(unsafe_code, reason = "mimalloc's options are set through C alone")]
 pub fn keep_freed_memory() {
-    for (option, value) in [(PURGE_DELAY, PURGE_DELAY_MS), (RETAINED_MAX, RETAINED_MAX_KIB)] {
+    let retained_kib = c_long::try_from(RETAINED_MAX >> 10).unwrap_or(c_long::MAX);
+    for (option, value) in [
+        (OPTION_PURGE_DELAY, PURGE_DELAY_MS),
+        (OPTION_RETAINED_MAX, retained_kib),
+    ] {
         // SAFETY: the call stores one number in a table, and checks the index. No other thread reads the table yet.
         unsafe { mi_option_set_default(option, value) }
     }
@@ -37,7 +160,6 @@ pub fn keep_freed_memory() {
 
 /// Uses small pages for the start of the heap. Each thread reserves space there for each size class and touches little of it, so
 /// huge pages would mostly be empty. To be called before anything else allocates.
-#[expect(unsafe_code, reason = "madvise has no safe wrapper")]
 pub fn start_with_small_pages() {
     let first = Box::new(0_u8);
     let start = (&raw const *first).map_addr(|address| address - address % HUGE_PAGE);
@@ -45,8 +167,50 @@ pub fn start_with_small_pages() {
     unsafe { libc::madvise(start.cast_mut().cast(), SPARSE_HEAP, libc::MADV_NOHUGEPAGE) };
 }
 
+/// By default glibc makes eight arenas per core, each of which retains memory, and maps allocations from 128 KiB one by one.
+pub fn configure_glibc() {
+    let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
+    for (option, value) in [
+        (libc::M_ARENA_MAX, c_int::try_from(cores).unwrap_or(c_int::MAX)),
+        (libc::M_TRIM_THRESHOLD, GLIBC_RETAINED_BYTES),
+        (libc::M_MMAP_THRESHOLD, GLIBC_RETAINED_BYTES),
+    ] {
+        // SAFETY: the call stores one number, which it checks.
+        unsafe { libc::mallopt(option, value) };
+    }
+}
+
+/// Reserves the arena of the large allocations. Without it, they share the heap of the small ones.
+pub fn separate_large_allocations() {
+    // In this mode, the kernel would count all of the arena as used.
+    if std::fs::read("/proc/sys/vm/overcommit_memory").is_ok_and(|mode| mode.starts_with(b"2")) {
+        return;
+    }
+    let mut arena = null_mut();
+    // SAFETY: the first call writes the arena's id if it returns 0, and only then is the id used.
+    unsafe {
+        if mi_reserve_os_memory_ex(LARGE_ARENA_BYTES, true, true, true, &raw mut arena) == 0 {
+            LARGE_HEAP.store(mi_heap_new_in_arena(arena), Ordering::Release);
+        }
+    }
+}
+
+/// Never ends. By itself, glibc returns only the free memory at the end of an arena.
+pub async fn trim_regularly() {
+    loop {
+        tokio::time::sleep(TRIM_PERIOD).await;
+        let _ = clock::threads::blocking(trim).await;
+    }
+}
+
+fn trim() {
+    // SAFETY: the call takes the locks of the arenas, and releases only pages that no allocation uses.
+    unsafe { libc::malloc_trim(0) };
+}
+
 #[cfg(test)]
 mod tests {
+    use std::ffi::c_void;
     use std::process::Command;
 
     use super::*;
@@ -71,7 +235,6 @@ mod tests {
 
     /// The second run shows that the option's number is still right.
     #[test]
-    #[expect(unsafe_code, reason = "mimalloc's options are read through C alone")]
     fn freed_memory_is_kept_for_ten_seconds_unless_the_environment_says_otherwise() {
         if let Ok(expected) = std::env::var(EXPECTED) {
             keep_freed_memory();
@@ -80,7 +243,7 @@ mod tests {
             drop(large);
             assert!(resident_pages() < before, "a large allocation was retained");
             // SAFETY: the call reads one number, and nobody writes it meanwhile.
-            let delay = unsafe { libmimalloc_sys::mi_option_get(PURGE_DELAY) };
+            let delay = unsafe { libmimalloc_sys::mi_option_get(OPTION_PURGE_DELAY) };
             return assert_eq!(delay.to_string(), expected);
         }
         run_again("freed_memory", None, "10000");
@@ -92,19 +255,69 @@ mod tests {
         if std::env::var(EXPECTED).is_err() {
             return run_again("an_idle_thread", Some("0"), "0");
         }
-        // Too few of a size to fill a large page, which the thread would then give up.
-        let sizes_kib = [128, 192, 256, 384, 512].repeat(6);
-        let buffers: Vec<_> = sizes_kib.into_iter().map(|kib| vec![1_u8; kib << 10]).collect();
-        let pages = buffers.iter().map(Vec::len).sum::<usize>() as u64 / 4096;
-        let free = move || {
-            let before = resident_pages();
-            drop(std::hint::black_box(buffers));
-            before.saturating_sub(resident_pages())
+        configure_glibc();
+        for sizes_kib in [[12, 16, 24, 32, 48, 64, 80], [96, 128, 192, 256, 320, 384, 512]] {
+            // Too few of a size to fill a page of mimalloc, which the thread would then give up.
+            let buffers: Vec<_> = sizes_kib
+                .repeat(5)
+                .into_iter()
+                .map(|kib| vec![1_u8; kib << 10])
+                .collect();
+            let pages = buffers.iter().map(Vec::len).sum::<usize>() as u64 / 4096;
+            // Keeps the buffers away from the end of glibc's arena.
+            let _after = std::hint::black_box(vec![1_u8; MEDIUM_MAX]);
+            let free = move || {
+                trim();
+                let before = resident_pages();
+                drop(std::hint::black_box(buffers));
+                trim();
+                before.saturating_sub(resident_pages())
+            };
+            let returned = std::thread::spawn(free).join().unwrap();
+            assert!(returned > pages / 2, "{sizes_kib:?}: {returned} of {pages} pages");
+        }
+    }
+
+    #[test]
+    fn large_allocations_of_any_thread_come_from_their_own_heap() {
+        separate_large_allocations();
+        let is_apart = |block: &Vec<u8>| {
+            // SAFETY: the call only looks the address up.
+            unsafe { mi_heap_contains(LARGE_HEAP.load(Ordering::Acquire), block.as_ptr().cast()) }
         };
-        let returned = std::thread::spawn(free).join().unwrap();
-        assert!(
-            returned > pages / 2,
-            "{returned} of {pages} pages were returned: is HOST_CFLAGS overridden?"
-        );
+        let mut grown = vec![1; MEDIUM_MAX + 1];
+        grown.resize(4 << 20, 1);
+        let zeroed = std::thread::spawn(|| vec![0; MEDIUM_MAX + 1]).join().unwrap();
+        assert!(is_apart(&grown) && is_apart(&zeroed));
+        assert!(!is_apart(&vec![1; SMALL_MAX]) && !is_apart(&vec![1; RETAINED_MAX]));
+    }
+
+    unsafe extern "C" {
+        fn mi_heap_contains(heap: *const mi_heap_t, block: *const c_void) -> bool;
+    }
+
+    #[test]
+    fn a_block_keeps_its_bytes_and_alignment_between_any_two_sizes() {
+        let sizes = [SMALL_MAX, MEDIUM_MAX, 2 << 20].map(|edge| [edge, edge + 1]).concat();
+        let pattern: Vec<u8> = (0..=250).cycle().take(3 << 20).collect();
+        for (from, to) in sizes.iter().flat_map(|from| sizes.iter().map(move |to| (*from, *to))) {
+            for align in [1, 4096] {
+                let layout = |size| Layout::from_size_align(size, align).unwrap();
+                // SAFETY: each block is used within its size, and freed with its layout.
+                unsafe {
+                    let block = BySize.alloc_zeroed(layout(from));
+                    assert!(std::slice::from_raw_parts(block, from) == vec![0; from], "{from}");
+                    block.copy_from(pattern.as_ptr(), from);
+                    let block = BySize.realloc(block, layout(from), to);
+                    let kept = from.min(to);
+                    assert!(
+                        *std::slice::from_raw_parts(block, kept) == pattern[..kept],
+                        "{from} to {to}"
+                    );
+                    assert_eq!(block.addr() % align, 0);
+                    BySize.dealloc(block, layout(to));
+                }
+            }
+        }
     }
 }

@@ -56,6 +56,7 @@ enum HaloCommand {
 fn main() -> ExitCode {
     allocator::keep_freed_memory();
     allocator::start_with_small_pages();
+    allocator::configure_glibc();
     let line: Vec<OsString> = std::env::args_os().collect();
     let done = match ring_live::parse(&line) {
         Some(args) => ring_live::run(args).map(|()| ExitCode::SUCCESS),

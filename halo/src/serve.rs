@@ -129,7 +129,9 @@ pub fn run(args: &ServerArgs) -> anyhow::Result<()> {
         tracing::warn!(key, "ignoring an unknown key in the configuration");
     }
     raise_open_files();
+    crate::allocator::separate_large_allocations();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    runtime.spawn(crate::allocator::trim_regularly());
     // It outlives the runtime: requests that are cut at the end are recorded as they are dropped.
     let audit = audit::Writer::start(
         config.audit_file(&args.config),

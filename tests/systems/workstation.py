@@ -104,7 +104,11 @@ class Workstation(runner.World):
         words = [*page.SHELL, f"{RESTIC} backup --quiet --pack-size 4 --stdin --stdin-filename {name}"]
         with subprocess.Popen(words, cwd=self.folder, env=self.environment, stdin=subprocess.PIPE) as restic:
             assert restic.stdin
-            yield restic.stdin
+            try:
+                yield restic.stdin
+                restic.communicate(timeout=COMMAND_SECONDS_MAX)
+            finally:
+                restic.kill()
         assert restic.returncode == 0, f"restic backup: exit code {restic.returncode}"
 
     def back_up_and_restore(self) -> None:

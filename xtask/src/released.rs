@@ -110,7 +110,6 @@ fn compile_command(workspace: &Path, package: &str) -> anyhow::Result<Command> {
     let mut compile = cargo(&["build", "--release", "--locked", "--package", package, "--bin", package]);
     compile.current_dir(workspace);
     compile.env_remove("ROCKSDB_LIB_DIR").env_remove("ROCKSDB_STATIC");
-    compile.env_remove("HOST_CFLAGS");
     // This tree's archive saves ten minutes, if it is of the same version.
     let is_same = rocksdb_version(workspace).is_some_and(|version| Some(version) == rocksdb_version(&root()));
     if is_same && std::env::var_os("ROCKSDB_COMPILE").is_none() {

@@ -97,7 +97,6 @@ def never_reads(cluster, relay):
     before = peak_mib()
     for _ in range(200):
         client.send(READ, 0, 8 * MIB)
-    # Not by the metric: with transparent huge pages, the scrapes would add up to 100 MiB of their own.
     wait_for(lambda: any("the client stalled" in log.read_text() for log in cluster.data.glob("*/halo.log")), SECONDS_MAX, "the server to give up")
     growth = peak_mib() - before
     wait_for(lambda: metrics.values(cluster, "halo_volume_connections") == [0], SECONDS_MAX, "the server to disconnect")

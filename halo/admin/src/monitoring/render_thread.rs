@@ -1,8 +1,6 @@
 //! The one thread that renders metrics.
 //!
-//! Rendering a summary allocates up to 256 KiB. mimalloc serves each size class above 84 KiB from a 4 MiB page, which the thread
-//! keeps when it is empty, and which huge pages make resident. tokio's blocking threads take jobs in turn, so each of them would
-//! keep such pages: 500 scrapes added 290 MiB to a process with 27 of them.
+//! Scrapes wait for each other, so any number of them takes one core and the memory of one rendering.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};

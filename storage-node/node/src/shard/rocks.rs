@@ -20,7 +20,7 @@ use rocksdb::{
 };
 
 use super::rocks_shrinking::shrink;
-use super::tidier::{Steps, Tidier};
+use super::tidier::{FLUSH_PERIOD, Steps, Tidier};
 use crate::shard::{ReadPurpose, ReadSpaces, RowStore, Space, StoreFailed, WriteSet};
 
 /// Values from this size on lie in blob files (only in [`Space::Inline`]), in bytes.
@@ -105,7 +105,7 @@ impl RocksStore {
             drop(open(Options::default())?);
         }
         let db = Arc::new(open(ordered_wal_options())?);
-        let tidier = Tidier::start(&db).map_err(|e| OpenFailed::Other(e.to_string()))?;
+        let tidier = Tidier::start(&db, FLUSH_PERIOD).map_err(|e| OpenFailed::Other(e.to_string()))?;
         Ok(Self {
             tidier,
             blob_files_copied: Mutex::new(BLOB_FILES_COPIED.to_string()),

@@ -1,13 +1,16 @@
-//! Compacts ranges in which scans had to skip tombstones. A listing page after a million deleted keys reads a million tombstones
-//! until RocksDB compacts them, which may never happen after a burst of deletions.
+//! Background work that RocksDB starts only under a steady load of writes.
+//!
+//! - Compacts ranges in which scans had to skip tombstones. A listing page after a million deleted keys reads a million
+//!   tombstones until RocksDB compacts them, which may never happen after a burst of deletions.
+//! - Flushes memtables that fill slowly. Otherwise a node with few writes grows for hours, and keeps its memtables when idle.
 
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
 use clock::threads::Running;
 use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
-use rocksdb::{BottommostLevelCompaction, CompactOptions, DB};
+use rocksdb::{BottommostLevelCompaction, CompactOptions, DB, FlushOptions, properties};
 
 use super::rocks::name;
 use crate::shard::Space;
@@ -16,6 +19,9 @@ use crate::shard::Space;
 const TOMBSTONES_MAX: u64 = 10_000;
 /// The rest after a compaction in which no other is begun, as a multiple of the time that it took.
 const REST_FACTOR: u32 = 4;
+pub(super) const FLUSH_PERIOD: Duration = Duration::from_secs(300);
+/// A smaller memtable stays in memory: each flush makes a file, and every fourth file starts a compaction.
+const FLUSHED_BYTES_MIN: u64 = 4 << 20;
 
 /// A range of rows with many tombstones.
 struct Stretch {
@@ -32,10 +38,10 @@ pub(super) struct Tidier {
 }
 
 impl Tidier {
-    pub(super) fn start(db: &Arc<DB>) -> std::io::Result<Self> {
+    pub(super) fn start(db: &Arc<DB>, flush_period: Duration) -> std::io::Result<Self> {
         let (asked, stretches) = sync_channel(1);
         let db = Arc::clone(db);
-        let thread = Running::start("metadata-tidier", move || work(&db, &stretches))?;
+        let thread = Running::start("metadata-tidier", move || work(&db, &stretches, flush_period))?;
         Ok(Self { asked, _thread: thread })
     }
 
@@ -54,22 +60,50 @@ impl Tidier {
     }
 }
 
-fn work(db: &DB, stretches: &Receiver<Stretch>) {
-    let mut rest_until = Instant::now();
-    while let Ok(Stretch { space, from, until }) = stretches.recv() {
-        let begun = Instant::now();
-        let family = db.cf_handle(name(space));
-        let Some(family) = family.filter(|_| begun >= rest_until) else {
-            continue;
-        };
+fn work(db: &DB, stretches: &Receiver<Stretch>, flush_period: Duration) {
+    let (mut rest_until, mut flushed_at) = (Instant::now(), Instant::now());
+    loop {
+        match stretches.recv_timeout(flush_period.saturating_sub(flushed_at.elapsed())) {
+            Ok(stretch) if Instant::now() >= rest_until => {
+                let took = compact(db, stretch);
+                rest_until = Instant::now() + (took * REST_FACTOR).max(Duration::from_secs(1));
+            }
+            Ok(_) | Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return,
+        }
+        if flushed_at.elapsed() >= flush_period {
+            flush_large_memtables(db);
+            flushed_at = Instant::now();
+        }
+    }
+}
+
+/// Returns how long it took.
+fn compact(db: &DB, Stretch { space, from, until }: Stretch) -> Duration {
+    let begun = Instant::now();
+    if let Some(family) = db.cf_handle(name(space)) {
         let mut options = CompactOptions::default();
         options.set_exclusive_manual_compaction(false);
         // A lone file would only be moved down as it is, tombstones and all.
         options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
         db.compact_range_cf_opt(&family, Some(from), Some(until), &options);
-        let took = begun.elapsed();
-        tracing::debug!(?space, ?took, "compacted a range with many deleted rows");
-        rest_until = begun + took + (took * REST_FACTOR).max(Duration::from_secs(1));
+        tracing::debug!(?space, took = ?begun.elapsed(), "compacted a range with many deleted rows");
+    }
+    begun.elapsed()
+}
+
+fn flush_large_memtables(db: &DB) {
+    let mut options = FlushOptions::default();
+    options.set_wait(false);
+    for space in Space::ALL {
+        if let Some(family) = db.cf_handle(name(space))
+            && let Ok(Some(bytes)) = db.property_int_value_cf(&family, properties::CUR_SIZE_ACTIVE_MEM_TABLE)
+            && bytes >= FLUSHED_BYTES_MIN
+            && let Err(error) = db.flush_cf_opt(&family, &options)
+        {
+            // The rows are in the WAL, and the next write reports a failed store.
+            tracing::debug!(?space, %error, "could not flush a memtable");
+        }
     }
 }
 
@@ -118,5 +152,29 @@ mod tests {
             assert!(begun.elapsed() < Duration::from_secs(60), "the tombstones stay");
             std::thread::yield_now();
         }
+    }
+
+    #[test]
+    fn large_memtables_are_flushed_without_further_writes_and_small_ones_are_not() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut options = rocksdb::Options::default();
+        options.create_if_missing(true);
+        options.create_missing_column_families(true);
+        let db = Arc::new(DB::open_cf(&options, dir.path(), Space::ALL.map(name)).unwrap());
+        let family = |space| db.cf_handle(name(space)).unwrap();
+        let rows = |space| {
+            let rows = db.property_int_value_cf(&family(space), properties::NUM_ENTRIES_ACTIVE_MEM_TABLE);
+            rows.unwrap().unwrap()
+        };
+        db.put_cf(&family(Space::Log), b"small", vec![1; 3 << 20]).unwrap();
+        db.put_cf(&family(Space::Rows), b"large", vec![1; 4 << 20]).unwrap();
+        let tidier = Tidier::start(&db, Duration::from_millis(1)).unwrap();
+        let begun = Instant::now();
+        while rows(Space::Rows) > 0 {
+            assert!(begun.elapsed() < Duration::from_secs(60), "the memtable stays");
+            std::thread::yield_now();
+        }
+        drop(tidier);
+        assert_eq!(rows(Space::Log), 1);
     }
 }
