@@ -73,6 +73,8 @@ CASES = {
     "store_majority_lost": stores.majority_lost,
     "store_restored": stores.restored,
     "clients_after_restore": admission.after_restore,
+    "clients_during_recovery": admission.during_recovery(loses_system_shard=False),
+    "clients_during_recovery_of_system_shard": admission.during_recovery(loses_system_shard=True),
     "store_majority_lost_of_4": grown_stores.majority_lost(4),
     "store_majority_lost_of_5": grown_stores.majority_lost(5),
     "store_restored_of_4": grown_stores.restored(4),

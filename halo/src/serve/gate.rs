@@ -11,20 +11,37 @@ pub(super) const HOST_PATHS: &[&str] = &["/agent/v1/", "/export/v1/", "/hosts/im
 
 /// Which clients this process serves.
 #[derive(Clone, Default)]
-pub(super) struct ClientGate(watch::Sender<GateState>);
+pub(super) struct ClientGate {
+    /// Unknown while the system shard is unavailable.
+    state: watch::Sender<GateState>,
+    last_known: watch::Sender<GateState>,
+}
 
 impl ClientGate {
     /// Keeps the state current until the future is dropped.
     pub(super) async fn follow(self, client: ClusterClient) {
-        let report = move |admitted| {
-            let state = match admitted {
-                Admitted::All => GateState::Open,
-                Admitted::Only(addresses) => GateState::Only(addresses),
-            };
-            self.0
-                .send_if_modified(|known| std::mem::replace(known, state.clone()) != state);
+        admitted_clients::follow(client, Box::new(move |admitted| self.set(admitted))).await;
+    }
+
+    fn set(&self, admitted: Option<Admitted>) {
+        let state = match admitted {
+            None => GateState::Unknown,
+            Some(Admitted::All) => GateState::Open,
+            Some(Admitted::Only(addresses)) => GateState::Only(addresses),
         };
-        admitted_clients::follow(client, Box::new(report)).await;
+        let replace = |known: &mut GateState| std::mem::replace(known, state.clone()) != state;
+        if state != GateState::Unknown {
+            self.last_known.send_if_modified(replace);
+        }
+        self.state.send_if_modified(replace);
+    }
+
+    /// For the console, which shows an outage to its users.
+    pub(super) fn unchanged_in_outages(&self) -> Self {
+        Self {
+            state: self.last_known.clone(),
+            last_known: self.last_known.clone(),
+        }
     }
 
     pub(super) fn of_listener(&self, api: HeaderCase, open_paths: &'static [&'static str]) -> Gate {
@@ -40,7 +57,7 @@ impl ClientGate {
             },
         };
         Gate {
-            state: self.0.subscribe(),
+            state: self.state.subscribe(),
             open_paths,
             refusal,
         }
@@ -48,7 +65,7 @@ impl ClientGate {
 
     /// Runs a task only while all clients are served: a restore also brings back removed rules, and drops later locks.
     pub(super) async fn while_open<F: Future<Output = ()>>(self, task: impl Fn() -> F) {
-        let mut state = self.0.subscribe();
+        let mut state = self.state.subscribe();
         while state.wait_for(|state| *state == GateState::Open).await.is_ok() {
             let closed = async { drop(state.wait_for(|state| *state != GateState::Open).await) };
             tokio::select! {
@@ -76,7 +93,7 @@ mod tests {
         }));
         let closed = || GateState::Only([].into());
         for state in [GateState::Unknown, closed(), GateState::Open, closed(), GateState::Open] {
-            gate.0.send_replace(state.clone());
+            gate.state.send_replace(state.clone());
             assert!(futures::poll!(&mut task).is_pending());
             assert_eq!(Arc::strong_count(&runs) == 2, state == GateState::Open, "{state:?}");
         }

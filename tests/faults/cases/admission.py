@@ -1,15 +1,19 @@
 """A restore brings back a revoked key, which must not work before the operator has revoked it again."""
 
+import itertools
 import shutil
 import urllib.error
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 from botocore.exceptions import ClientError
-from kit.cluster import ONCE, variables
+from cases.grown_stores import BUCKETS, create_buckets, has_caught_up, is_balanced, voters, wait_whole
+from kit.cluster import ONCE, SEPARATE, variables
 from kit.keystone import Keystone
 from kit.waiting import wait_for
 
 SECONDS_MAX = 60
+RECOVERY_SECONDS_MAX = 400
 OPERATOR, STRANGER = "192.0.2.7", "192.0.2.8"
 # The test acts as a reverse proxy, to have clients that are not on loopback.
 SETTINGS = {"HALO_HTTP__TRUSTED_PROXIES": '["127.0.0.1"]'}
@@ -59,6 +63,43 @@ def after_restore(world):
     return {}
 
 
+def during_recovery(loses_system_shard):
+    def case(world):
+        """A client that retries throughout a recovery gets no response from the recovered shard. The console still shows an outage."""
+        with variables(SETTINGS), world.cluster("recovery-admission", nodes=4, extra=SEPARATE) as cluster:
+            wait_for(lambda: is_balanced(cluster), RECOVERY_SECONDS_MAX, "the voters to be placed", cluster.problems)
+            create_buckets(cluster)
+            wait_for(lambda: has_caught_up(cluster), SECONDS_MAX, "all voters to catch up", cluster.problems)
+            held = voters(cluster)
+            homes = {one["name"]: one["shard"] for one in cluster.admin("bucket", "list")["buckets"] if one["name"] in BUCKETS}
+            pairs = ((name, set(pair)) for name, shard in homes.items() for pair in itertools.combinations(held[shard], 2))
+            bucket, lost = next((name, pair) for name, pair in pairs if (pair <= held[0]) == loses_system_shard)
+            assert s3_code(cluster, STRANGER, bucket=bucket) is None
+            for node in lost:
+                cluster.kill(node)
+                shutil.rmtree(cluster.data / f"node-{node}" / "metadata")
+            wait_for(lambda: s3_code(cluster, STRANGER, bucket=bucket), SECONDS_MAX, "the shard to fail")
+            wait_for(lambda: "given_up" in cluster.admin_loose("shard", "recover"), SECONDS_MAX, "a plan")
+            assert status(cluster.info["console"]["url"], "/") == 200
+
+            def recover():
+                cluster.admin("shard", "recover", "--accept-data-loss")
+                cluster.spawn_up()
+                wait_whole(cluster)
+
+            with ThreadPoolExecutor() as pool:
+                recovery, codes = pool.submit(recover), set()
+                while not recovery.done():
+                    codes.add(s3_code(cluster, STRANGER, bucket=bucket))
+                recovery.result()
+            assert codes == {"ServiceUnavailable"}, codes
+            cluster.admin("metadata", "admit", "--all")
+            wait_for(lambda: s3_code(cluster, STRANGER, bucket=bucket) is None, SECONDS_MAX, "all clients to be served")
+        return {}
+
+    return case
+
+
 def refusal(cluster):
     """What the status says about it."""
     return wait_for(lambda: cluster.problems().get("clients_refused"), SECONDS_MAX, "the status to report the refusal", cluster.problems)
@@ -76,11 +117,11 @@ def restore(cluster, backup):
     cluster.up()
 
 
-def s3_code(cluster, client, key=None):
+def s3_code(cluster, client, key=None, bucket="data"):
     s3 = cluster.boto(key=key, retries=ONCE)
     s3.meta.events.register("before-send", lambda request, **_: request.headers.update({"X-Forwarded-For": client}))
     try:
-        s3.list_objects_v2(Bucket="data")
+        s3.list_objects_v2(Bucket=bucket)
     except ClientError as error:
         return error.response["Error"]["Code"]
     return None

@@ -169,11 +169,14 @@ pub(super) async fn recover(
     State(parts): Parts,
     Document(wanted): Document<Recover>,
 ) -> Result<Json<Recovered>, ApiError> {
-    let recovery = recovery(&parts, &wanted, wanted.accept_data_loss).await?;
+    let plan = recovery(&parts, &wanted, false).await?.plan;
     if !wanted.accept_data_loss {
-        let sentence = format!("with `accept_data_loss`, {}", recovery.plan.summary());
+        let sentence = format!("with `accept_data_loss`, {}", plan.summary());
         return Err(ApiError::new(StatusCode::BAD_REQUEST, sentence));
     }
+    clients::keep_out(super::cluster(&parts)?, &plan).await;
+    // This plans again, because lost nodes may have returned meanwhile.
+    let recovery = recovery(&parts, &wanted, true).await?;
     let done = recovery.to_string();
     Ok(Json(Recovered {
         done,

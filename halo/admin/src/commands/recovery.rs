@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use super::{Shown, metadata_copies, restore, shard_count};
 use crate::api::model::{Accepted, DoneLine};
-use crate::api::recovery::clients::Admit;
+use crate::api::recovery::clients::{Admit, DRAIN};
 use crate::api::recovery::{BACKUP_MAX, BackUp, JoinToken, NewToken, RECOVERY_WARNINGS, Recover, Recovered};
 
 #[derive(Subcommand, Debug)]
@@ -158,6 +158,7 @@ pub(super) async fn shard(client: &AdminClient, action: ShardAction, shown: &Sho
     }
     terminal::note(described);
     warn();
+    terminal::note(format!("waiting {} s for requests in progress to end", DRAIN.as_secs()));
     wanted.give_up = Some(plan.given_up.into_keys().collect());
     let done: Recovered = client
         .post_within("/v1/shards/recover", &wanted, RECOVERY_WITHIN)

@@ -6,13 +6,14 @@
 //! table "restore_check", key "clients":   Admission, in the format of a `bookmark`
 //! ```
 //! An admission names the shards' marks, so one in a backup does not cover that backup's restore. The system shard's mark
-//! is written with its earlier state. A key shard's counts once `restore_check` has recorded it, which takes seconds.
+//! is written with its earlier state. A key shard's counts once `restore_check` has recorded it, which takes seconds, so a
+//! recovery calls [`refuse_all`] first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use client::{ClusterClient, MetadataPlane, RecordError, TimelineSwitch};
+use client::{ClusterClient, MetadataPlane, PlaneError, RecordError, TimelineSwitch};
 use futures::future::BoxFuture;
 use ids::ShardId;
 use metadata::command::RecordCondition;
@@ -97,6 +98,17 @@ impl State {
         Self::of_answers([check?, admission?, mark?]).ok()
     }
 
+    async fn replace(self, client: &ClusterClient, admitted: Admitted, deadline: Duration) -> Result<(), RecordError> {
+        let admission = encode(&Admission {
+            marks: self.marks,
+            admitted,
+        });
+        let put = client.put_record(CHECK_TABLE, ADMISSION_KEY, RecordCondition::Any, admission, deadline);
+        put.await?;
+        client.settle_system_copies().await;
+        Ok(())
+    }
+
     fn admitted(&self) -> Admitted {
         let is_covered = |(shard, id)| self.admission.marks.get(shard) == Some(id);
         match self.marks.iter().all(is_covered) {
@@ -121,32 +133,37 @@ pub async fn admit(client: &ClusterClient, admitted: Admitted, deadline: Duratio
     if state.admitted() == Admitted::All {
         return Ok(false);
     }
-    let admission = encode(&Admission {
-        marks: state.marks,
-        admitted,
-    });
-    let put = client.put_record(CHECK_TABLE, ADMISSION_KEY, RecordCondition::Any, admission, deadline);
-    put.await?;
-    client.settle_system_copies().await;
-    Ok(true)
+    state.replace(client, admitted, deadline).await.map(|()| true)
 }
 
-/// Reports who is admitted, and again after every change, until the future is dropped.
+/// Refuses all clients until the next [`admit`].
+///
+/// # Errors
+/// When the system shard does not respond or refuses.
+pub async fn refuse_all(client: &ClusterClient, deadline: Duration) -> Result<(), RecordError> {
+    let state = State::read(client, deadline).await?;
+    state.replace(client, Admitted::Only(BTreeSet::new()), deadline).await
+}
+
+/// Reports who is admitted, and again after every change, until the future is dropped. Reports `None` while the system shard is
+/// unavailable, because it may return in an earlier state.
 #[must_use]
-pub fn follow(client: ClusterClient, report: Box<dyn Fn(Admitted) + Send + Sync>) -> BoxFuture<'static, ()> {
+pub fn follow(client: ClusterClient, report: Box<dyn Fn(Option<Admitted>) + Send + Sync>) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let mut changes = client.system_changes();
         loop {
             changes.mark_unchanged();
             if let Some(state) = State::copied(&client) {
-                report(state.admitted());
+                report(Some(state.admitted()));
                 // A copy that becomes outdated reports no change.
                 drop(tokio::time::timeout(client::STALENESS_MAX, changes.changed()).await);
                 continue;
             }
             // Requests query the shard too, so they could see a recovered state before the copy has it.
-            if let Ok(state) = State::read(&client, SHARD_DEADLINE).await {
-                report(state.admitted());
+            match State::read(&client, SHARD_DEADLINE).await {
+                Ok(state) => report(Some(state.admitted())),
+                Err(RecordError::Plane(PlaneError::Unavailable { .. })) => report(None),
+                Err(_) => {}
             }
             tokio::time::sleep(QUERY_EVERY).await;
         }

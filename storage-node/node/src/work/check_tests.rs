@@ -114,7 +114,7 @@ impl Bench {
 async fn sec_1_clients_stay_out_after_each_recovery_even_once_it_is_accepted() {
     let bench = Bench::at_rest().await;
     let (sender, mut admitted) = tokio::sync::watch::channel(None);
-    let report = Box::new(move |admitted| drop(sender.send_replace(Some(admitted))));
+    let report = Box::new(move |admitted| drop(sender.send_replace(admitted)));
     let following = tokio::spawn(admitted_clients::follow(bench.client().clone(), report));
     let mut becomes = async |wanted: Admitted| {
         let seen = admitted.wait_for(|admitted| admitted.as_ref() == Some(&wanted));
@@ -122,6 +122,15 @@ async fn sec_1_clients_stay_out_after_each_recovery_even_once_it_is_accepted() {
         let passes = passes::read(bench.client(), DEADLINE).await.unwrap();
         assert_eq!(passes.timeline_switch.refuses_clients, wanted != Admitted::All);
     };
+    becomes(Admitted::All).await;
+    // A recovery that was abandoned before it changed a shard.
+    admitted_clients::refuse_all(bench.client(), DEADLINE).await.unwrap();
+    becomes(Admitted::Only([].into())).await;
+    assert!(
+        admitted_clients::admit(bench.client(), Admitted::All, DEADLINE)
+            .await
+            .unwrap()
+    );
     becomes(Admitted::All).await;
     for shard in [ShardId::SYSTEM, bench.bucket.shard, bench.bucket.shard] {
         bench.recover(shard, false).await;

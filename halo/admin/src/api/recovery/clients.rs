@@ -1,12 +1,16 @@
-//! Admits clients after a restore or a recovery.
+//! Refuses clients before a recovery, and admits them after a restore or a recovery.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
+use client::ClusterClient;
 use halo_cli::terminal;
 use http::StatusCode;
+use ids::ShardId;
 use node::health::ProblemLine;
+use node::shard::RecoveryPlan;
 use node::work::admitted_clients::{self, Admitted};
 use node::work::passes::{Passes, RestoreCheck};
 use node::work::restore_check;
@@ -18,6 +22,8 @@ use crate::api::model::DoneLine;
 use crate::api::refusal::{ApiError, Document};
 
 const ADDRESSES_MAX: usize = 256;
+/// A process notices within 10 s that the system shard is down, and a request waits up to 20 s for a shard.
+pub const DRAIN: Duration = Duration::from_secs(30);
 
 /// `POST /v1/metadata/admit`
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -51,17 +57,33 @@ pub(in crate::api) async fn admit(State(parts): Parts, Document(wanted): Documen
     Ok(Json(DoneLine { done: done.to_owned() }))
 }
 
+/// Returns when no request waits for the plan's shards any more. It would be served from their earlier state.
+pub(super) async fn keep_out(client: &ClusterClient, plan: &RecoveryPlan) {
+    if plan.shards.is_empty() {
+        return;
+    }
+    // Without the system shard, the processes refuse clients by themselves.
+    if plan.shards.iter().all(|one| one.shard != ShardId::SYSTEM)
+        && let Err(error) = admitted_clients::refuse_all(client, ACCEPT_MAX).await
+    {
+        tracing::warn!(%error, "clients will be refused only once the recovered shards have returned");
+    }
+    tokio::time::sleep(DRAIN).await;
+}
+
 pub(in crate::api) fn problem(passes: &Passes) -> Option<ProblemLine> {
-    let (RestoreCheck::Running { backup_ms, .. } | RestoreCheck::Ended { backup_ms, .. }) = passes.restore else {
-        return None;
+    let cause = match passes.restore {
+        RestoreCheck::Running { backup_ms, .. } | RestoreCheck::Ended { backup_ms, .. } => format!(
+            "the metadata went back in time: repeat the revocations and locks that \
+             `halo admin audit --last 100000 --since {}` shows on each node, then run",
+            terminal::date(backup_ms)
+        ),
+        RestoreCheck::None => "a recovery has begun: finish it, or if the lost nodes have returned, run".to_owned(),
     };
     passes.timeline_switch.refuses_clients.then(|| ProblemLine {
         kind: "clients_refused".to_owned(),
         sentence: format!(
-            "clients are refused, and their rules and schedules are paused, because the metadata went back in time: \
-             repeat the revocations and locks that `halo admin audit --last 100000 --since {}` shows on each node, then run \
-             `halo admin metadata admit --all`",
-            terminal::date(backup_ms)
+            "clients are refused, and their rules and schedules are paused, because {cause} `halo admin metadata admit --all`"
         ),
     })
 }
