@@ -77,6 +77,9 @@ const WATCHERS_MAX: usize = 64;
 
 /// Open files a process asks the system for, as far as it is allowed to.
 const OPEN_FILES: u64 = 65_536;
+/// tokio's blocking threads take jobs in turn. With its default of 10 s, a few jobs per second keep all those that one disk stall
+/// started, and each has about 2 MiB of heap.
+const IDLE_THREAD_MAX: Duration = Duration::from_millis(200);
 
 const EXAMPLES: &str = "Examples:
   halo server --config /etc/halo/node.toml --check-config
@@ -130,7 +133,10 @@ pub fn run(args: &ServerArgs) -> anyhow::Result<()> {
     }
     raise_open_files();
     crate::allocator::separate_large_allocations();
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .thread_keep_alive(IDLE_THREAD_MAX)
+        .enable_all()
+        .build()?;
     runtime.spawn(crate::allocator::trim_regularly());
     // It outlives the runtime: requests that are cut at the end are recorded as they are dropped.
     let audit = audit::Writer::start(
