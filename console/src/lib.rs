@@ -48,6 +48,7 @@ use proxy::s3::S3Edge;
 use proxy::swift::SwiftEdge;
 use store::Store;
 
+pub use routes::shows_outage;
 pub use screen::screen_router;
 pub use session::ConsoleOptions;
 pub use target::{Target, Targets};

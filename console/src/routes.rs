@@ -17,10 +17,24 @@ use crate::{
     sign_up, sso, storage,
 };
 
+/// Whether the console needs this path to show an outage: its pages and the cluster's health.
+#[must_use]
+pub fn shows_outage(path: &str) -> bool {
+    match segments(path)[..] {
+        ["api", "health"] => true,
+        ["api" | "share", ..] | ["vnc", "socket"] => false,
+        _ => true,
+    }
+}
+
+fn segments(path: &str) -> Vec<&str> {
+    path.splitn(5, '/').skip(1).collect()
+}
+
 pub(crate) async fn serve(State(console): State<Console>, request: Request) -> Response {
     let (head, body) = request.into_parts();
     let path = head.uri.path();
-    let segments: Vec<&str> = path.splitn(5, '/').skip(1).collect();
+    let segments = segments(path);
     let (route, result) = match (head.method.as_str(), &segments[..]) {
         (_, ["api", rest @ ..]) => ("api", api(&console, &head, rest, body).await),
         ("GET" | "HEAD", ["share", rest @ ..]) => ("share", Ok(links::open(&console, &head, &rest.join("/")).await)),

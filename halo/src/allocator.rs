@@ -182,8 +182,7 @@ pub fn configure_glibc() {
 
 /// Reserves the arena of the large allocations. Without it, they share the heap of the small ones.
 pub fn separate_large_allocations() {
-    // In this mode, the kernel would count all of the arena as used.
-    if std::fs::read("/proc/sys/vm/overcommit_memory").is_ok_and(|mode| mode.starts_with(b"2")) {
+    if counts_reserved_memory() {
         return;
     }
     let mut arena = null_mut();
@@ -193,6 +192,11 @@ pub fn separate_large_allocations() {
             LARGE_HEAP.store(mi_heap_new_in_arena(arena), Ordering::Release);
         }
     }
+}
+
+/// In this mode, the kernel would count all of an arena as used.
+fn counts_reserved_memory() -> bool {
+    std::fs::read("/proc/sys/vm/overcommit_memory").is_ok_and(|mode| mode.starts_with(b"2"))
 }
 
 /// Never ends. By itself, glibc returns only the free memory at the end of an arena.
@@ -281,6 +285,9 @@ mod tests {
     #[test]
     fn large_allocations_of_any_thread_come_from_their_own_heap() {
         separate_large_allocations();
+        if counts_reserved_memory() {
+            return assert!(LARGE_HEAP.load(Ordering::Acquire).is_null());
+        }
         let is_apart = |block: &Vec<u8>| {
             // SAFETY: the call only looks the address up.
             unsafe { mi_heap_contains(LARGE_HEAP.load(Ordering::Acquire), block.as_ptr().cast()) }

@@ -34,7 +34,7 @@ impl Foundation<'_> {
             return Ok(Edges::none());
         };
         let (mut edges, kit) = self.listeners(Role::Proxy, None);
-        edges.gate = Some(self.gate.unchanged_in_outages());
+        edges.gate = Some(self.gate.passing_in_outages(halo_console::shows_outage));
         let targets = Targets {
             // Every process has the users' records, so it can log them in without the role.
             identity: target(handlers.identity, &section.identity_urls, section)?

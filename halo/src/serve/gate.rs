@@ -14,7 +14,7 @@ pub(super) const HOST_PATHS: &[&str] = &["/agent/v1/", "/export/v1/", "/hosts/im
 pub(super) struct ClientGate {
     /// Unknown while the system shard is unavailable.
     state: watch::Sender<GateState>,
-    last_known: watch::Sender<GateState>,
+    passes_in_outage: Option<fn(&str) -> bool>,
 }
 
 impl ClientGate {
@@ -29,18 +29,15 @@ impl ClientGate {
             Some(Admitted::All) => GateState::Open,
             Some(Admitted::Only(addresses)) => GateState::Only(addresses),
         };
-        let replace = |known: &mut GateState| std::mem::replace(known, state.clone()) != state;
-        if state != GateState::Unknown {
-            self.last_known.send_if_modified(replace);
-        }
-        self.state.send_if_modified(replace);
+        self.state
+            .send_if_modified(|known| std::mem::replace(known, state.clone()) != state);
     }
 
-    /// For the console, which shows an outage to its users.
-    pub(super) fn unchanged_in_outages(&self) -> Self {
+    /// The same gate, except that these paths are served while the system shard is unavailable.
+    pub(super) fn passing_in_outages(&self, paths: fn(&str) -> bool) -> Self {
         Self {
-            state: self.last_known.clone(),
-            last_known: self.last_known.clone(),
+            state: self.state.clone(),
+            passes_in_outage: Some(paths),
         }
     }
 
@@ -59,6 +56,7 @@ impl ClientGate {
         Gate {
             state: self.state.subscribe(),
             open_paths,
+            passes_in_outage: self.passes_in_outage.unwrap_or(|_| false),
             refusal,
         }
     }

@@ -1,19 +1,24 @@
-//! Refuses requests by their client's address, while the process admits only some clients.
+//! Refuses requests by their client's address, while the process admits only some clients. Requests in progress end too:
+//! otherwise a slow one could outlast a recovery, and then act on the metadata's earlier state.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, FORWARDED, HeaderValue, RETRY_AFTER};
 use http::request::Parts;
 use http::{Response, StatusCode};
+use http_body::{Body, Frame, SizeHint};
 use http_body_util::Full;
 use tokio::sync::watch;
 
 use crate::forwarded::{Forwarded, client_address};
+use crate::server::AnyError;
 
-/// How long a request waits while the state is [`GateState::Unknown`].
+/// How long a request waits, or continues, while the state is [`GateState::Unknown`].
 const UNKNOWN_MAX: Duration = Duration::from_secs(10);
 const UNKNOWN: &str = "The cluster's metadata is not available. Please retry.";
 /// What a client reads that is not admitted.
@@ -22,7 +27,7 @@ pub const NOT_ADMITTED: &str = "The cluster's metadata was restored, and its ope
 /// Which clients are served. Those on loopback always are.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum GateState {
-    /// The process has just started.
+    /// The process has just started, or the metadata is unavailable.
     #[default]
     Unknown,
     /// All.
@@ -38,36 +43,118 @@ pub struct Gate {
     pub state: watch::Receiver<GateState>,
     /// Requests whose paths begin with one of these always pass.
     pub open_paths: &'static [&'static str],
+    /// Whether a request for this path passes while the state is unknown.
+    pub passes_in_outage: fn(&str) -> bool,
     /// Makes the content type and body of the API's 503 from a sentence.
     pub refusal: fn(&str) -> (&'static str, String),
 }
 
 impl Gate {
-    /// The response to a request that must not pass.
-    pub(crate) async fn refuse(&self, request: &Parts) -> Option<Response<Full<Bytes>>> {
-        let is_exempt = || self.open_paths.iter().any(|open| request.uri.path().starts_with(open));
-        if *self.state.borrow() == GateState::Open || is_exempt() || is_local(request) {
-            return None;
+    /// `None` for a request that always passes.
+    pub(crate) fn guard(&self, request: &Parts) -> Option<Guard> {
+        let path = request.uri.path();
+        let is_exempt = self.open_paths.iter().any(|open| path.starts_with(open)) || is_local(request);
+        (!is_exempt).then(|| Guard {
+            gate: self.clone(),
+            client: client_address(&request.extensions),
+            passes_in_outage: (self.passes_in_outage)(path),
+        })
+    }
+}
+
+type Refusal = Response<Full<Bytes>>;
+/// Completes when a request in progress is no longer admitted.
+pub(crate) type Closing = Pin<Box<dyn Future<Output = Refusal> + Send>>;
+
+/// The gate for one request.
+pub(crate) struct Guard {
+    gate: Gate,
+    client: Option<IpAddr>,
+    passes_in_outage: bool,
+}
+
+impl Guard {
+    /// The response, if the request must not pass now.
+    pub(crate) async fn refuse(&mut self) -> Option<Refusal> {
+        let (state, client) = (&mut self.gate.state, self.client);
+        if !self.passes_in_outage && *state.borrow() == GateState::Unknown {
+            let known = state.wait_for(|state| *state != GateState::Unknown);
+            drop(tokio::time::timeout(UNKNOWN_MAX, known).await);
         }
-        let mut state = self.state.clone();
-        let known = state.wait_for(|state| *state != GateState::Unknown);
-        drop(tokio::time::timeout(UNKNOWN_MAX, known).await);
-        let client = client_address(&request.extensions);
-        let sentence = match &*self.state.borrow() {
+        let sentence = match &*state.borrow_and_update() {
             GateState::Open => return None,
             GateState::Only(admitted) if client.is_some_and(|client| admitted.contains(&client)) => return None,
             GateState::Only(_) => NOT_ADMITTED,
+            GateState::Unknown if self.passes_in_outage => return None,
             GateState::Unknown => UNKNOWN,
         };
         metrics::counter!("halo_unadmitted_requests_total").increment(1);
         let address = client.map(|client| format!(" Your address is {client}."));
-        let (content_type, body) = (self.refusal)(&format!("{sentence}{}", address.unwrap_or_default()));
+        let (content_type, body) = (self.gate.refusal)(&format!("{sentence}{}", address.unwrap_or_default()));
         let mut response = Response::new(Full::from(body));
         *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
         headers.insert(RETRY_AFTER, HeaderValue::from_static("5"));
         Some(response)
+    }
+
+    /// For a request that [`Self::refuse`] has let pass.
+    pub(crate) fn closing(mut self) -> Closing {
+        Box::pin(async move {
+            while self.gate.state.changed().await.is_ok() {
+                if let Some(refusal) = self.refuse().await {
+                    return refusal;
+                }
+            }
+            std::future::pending().await
+        })
+    }
+}
+
+/// The service's response, or the refusal if the gate closes first. That drops the call, and leaves `closing` empty.
+pub(crate) async fn unless_closed<T>(
+    closing: &mut Option<Closing>,
+    call: impl Future<Output = T>,
+) -> Result<T, Refusal> {
+    let Some(closed) = closing else {
+        return Ok(call.await);
+    };
+    let ended = tokio::select! {
+        biased;
+        refusal = closed => Err(refusal),
+        response = call => Ok(response),
+    };
+    ended.inspect_err(|_| *closing = None)
+}
+
+/// A response body that fails when the gate closes.
+pub(crate) struct Guarded<B> {
+    pub(crate) body: B,
+    pub(crate) closing: Option<Closing>,
+}
+
+impl<B: Body<Error: Into<AnyError>> + Unpin> Body for Guarded<B> {
+    type Data = B::Data;
+    type Error = AnyError;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<B::Data>, AnyError>>> {
+        if self
+            .closing
+            .take_if(|closed| closed.as_mut().poll(cx).is_ready())
+            .is_some()
+        {
+            return Poll::Ready(Some(Err("the client is no longer admitted".into())));
+        }
+        Pin::new(&mut self.body).poll_frame(cx).map_err(Into::into)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
     }
 }
 
@@ -93,9 +180,17 @@ mod tests {
         let gate = Gate {
             state,
             open_paths: &["/agent/"],
+            passes_in_outage: |path| path == "/page",
             refusal: |sentence| ("text/plain", sentence.to_owned()),
         };
         (sender, gate)
+    }
+
+    async fn lets_pass(gate: &Gate, request: &Parts) -> bool {
+        match gate.guard(request) {
+            Some(mut guard) => guard.refuse().await.is_none(),
+            None => true,
+        }
     }
 
     fn request(peer: &str, path: &str) -> Parts {
@@ -123,6 +218,7 @@ mod tests {
             (request("192.0.2.7", "/"), true),
             (request("::ffff:192.0.2.7", "/"), true),
             (request("192.0.2.8", "/"), false),
+            (request("192.0.2.8", "/page"), false),
             (request("192.0.2.8", "/agent/poll"), true),
             (request("192.0.2.8", "/bucket/agent/poll"), false),
             (forwarded(request("192.0.2.8", "/"), "192.0.2.7", false), false),
@@ -132,7 +228,7 @@ mod tests {
             (forwarded(local(), "192.0.2.8", false), false),
             (forwarded(local(), "unknown", true), false),
         ] {
-            assert_eq!(gate.refuse(&request).await.is_none(), passes, "{request:?}");
+            assert_eq!(lets_pass(&gate, &request).await, passes, "{request:?}");
         }
     }
 
@@ -145,8 +241,32 @@ mod tests {
             (GateState::Unknown, false),
         ] {
             let (sender, gate) = gate(GateState::Unknown);
-            let (refusal, _) = tokio::join!(biased; gate.refuse(&request), async { sender.send(later) });
-            assert_eq!(refusal.is_none(), passes);
+            let (passed, _) = tokio::join!(biased; lets_pass(&gate, &request), async { sender.send(later) });
+            assert_eq!(passed, passes);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn sec_1_a_request_in_progress_ends_in_a_long_outage_or_when_its_client_is_refused() {
+        let only = |address: &str| GateState::Only([address.parse().unwrap()].into());
+        let (short, long) = (UNKNOWN_MAX / 2, UNKNOWN_MAX * 2);
+        for (path, state, lasts, ends) in [
+            ("/", GateState::Unknown, short, false),
+            ("/", GateState::Unknown, long, true),
+            ("/page", GateState::Unknown, long, false),
+            ("/", only("192.0.2.7"), short, true),
+            ("/", only("192.0.2.8"), long, false),
+        ] {
+            let (sender, gate) = gate(GateState::Open);
+            let mut closing = gate.guard(&request("192.0.2.8", path)).map(Guard::closing);
+            let call = async {
+                sender.send_replace(state.clone());
+                tokio::time::sleep(lasts).await;
+                sender.send_replace(GateState::Open);
+                tokio::time::sleep(long).await;
+            };
+            let ended = unless_closed(&mut closing, call).await.is_err();
+            assert_eq!(ended, ends, "{path}, {state:?} for {lasts:?}");
         }
     }
 }

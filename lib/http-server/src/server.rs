@@ -27,7 +27,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::expect::Expectation;
 use crate::forwarded::{TrustedProxies, VmHosts};
-use crate::gate::Gate;
+use crate::gate::{Gate, Guard, Guarded, unless_closed};
 use crate::header_case::HeaderCase;
 use crate::health;
 use crate::linger::{Lingering, RequestBody, Unread};
@@ -37,7 +37,7 @@ use crate::shared_port;
 use crate::tls::Tls;
 
 /// The error of a body or service, whatever it is.
-type AnyError = Box<dyn std::error::Error + Send + Sync>;
+pub(crate) type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Limits of a [`Server`].
 #[derive(Clone, Debug)]
@@ -292,22 +292,31 @@ impl Connection {
                 annotate(&mut request, info, &options).await;
                 let is_health_check = health::is_asked(&request);
                 let (head, body) = request.into_parts();
-                let own = match &options.gate {
+                let mut guard = options.gate.as_ref().and_then(|gate| gate.guard(&head));
+                let own = match &mut guard {
                     _ if is_health_check => Some(health::answer()),
-                    Some(gate) => gate.refuse(&head).await,
+                    Some(guard) => guard.refuse().await,
                     None => None,
                 };
+                let is_read = head.method.is_safe();
+                let mut closing = guard.filter(|_| own.is_none()).map(Guard::closing);
                 let mut response = match own {
                     Some(own) => {
                         drop(body);
                         own.map(Either::Left)
                     }
-                    None => service.call(Request::from_parts(head, body)).await?.map(Either::Right),
+                    None => match unless_closed(&mut closing, service.call(Request::from_parts(head, body))).await {
+                        Ok(response) => response?.map(Either::Right),
+                        Err(refusal) => refusal.map(Either::Left),
+                    },
                 };
                 expectation.settle(&mut response, unread.is_body_read());
                 busy.answered(&response);
                 *response.extensions_mut() = Extensions::clone(&spelling);
-                Ok::<_, S::Error>(response.map(|body| Answering::new(body, busy)))
+                // A bulk request goes on working while its response is sent. A download was authorized already.
+                let closing = closing.filter(|_| !is_read);
+                let response = response.map(|body| Answering::new(body, busy));
+                Ok::<_, S::Error>(response.map(|body| Guarded { body, closing }))
             }
         });
         let connection = http1::Builder::new()

@@ -398,3 +398,70 @@ async fn a_connection_switches_protocols_only_when_the_service_accepts() {
     let declined = ask(address, &(head("h2c") + HEAD)).await;
     assert_eq!(declined.matches("plain").count(), 2, "{declined}");
 }
+
+fn gated() -> (watch::Sender<crate::GateState>, ServerOptions) {
+    let (sender, state) = watch::channel(crate::GateState::Open);
+    let gate = Gate {
+        state,
+        open_paths: &[],
+        passes_in_outage: |_| false,
+        refusal: |sentence| ("text/plain", sentence.to_owned()),
+    };
+    let options = ServerOptions {
+        gate: Some(gate),
+        ..ServerOptions::default()
+    };
+    (sender, options)
+}
+
+/// With this header, a client on loopback does not count as local.
+fn from_afar(method: &str) -> String {
+    format!("{method} /x HTTP/1.1\r\nhost: h\r\nx-forwarded-for: 192.0.2.8\r\nconnection: close\r\n\r\n")
+}
+
+#[tokio::test]
+async fn sec_1_a_request_in_progress_gets_the_refusal_when_the_gate_closes() {
+    let ((gate, options), service) = (gated(), Waiting::default());
+    let (address, _stop) = start_with(service.clone(), None, options).await;
+    let close = async {
+        service.asked.notified().await;
+        gate.send_replace(crate::GateState::Only([].into()));
+        service.go_on.notify_one();
+    };
+    let request = from_afar("PUT");
+    let (response, ()) = tokio::join!(ask(address, &request), close);
+    assert!(
+        response.starts_with("HTTP/1.1 503") && response.contains(crate::NOT_ADMITTED),
+        "{response}"
+    );
+}
+
+#[tokio::test]
+async fn sec_1_a_closing_gate_ends_the_response_to_a_change_but_no_download() {
+    for (method, is_finished) in [("POST", false), ("GET", true)] {
+        let ((gate, options), go_on) = (gated(), Arc::new(Notify::new()));
+        let told = Arc::clone(&go_on);
+        let service = service_fn(move |_| {
+            let told = Arc::clone(&told);
+            let last = futures::stream::once(async move {
+                told.notified().await;
+                Ok::<_, Infallible>(http_body::Frame::data(Bytes::from("done")))
+            });
+            std::future::ready(Ok::<_, Infallible>(Response::new(http_body_util::StreamBody::new(
+                last,
+            ))))
+        });
+        let server = Server::bind_with(([127, 0, 0, 1], 0).into(), None, options)
+            .await
+            .unwrap();
+        let mut stream = TcpStream::connect(server.local_addr()).await.unwrap();
+        tokio::spawn(server.run(service, std::future::pending()));
+        stream.write_all(from_afar(method).as_bytes()).await.unwrap();
+        assert_eq!(stream.read_u8().await.unwrap(), b'H');
+        gate.send_replace(crate::GateState::Only([].into()));
+        go_on.notify_one();
+        let mut rest = String::new();
+        stream.read_to_string(&mut rest).await.unwrap();
+        assert_eq!(rest.contains("done"), is_finished, "{method}: {rest}");
+    }
+}

@@ -59,7 +59,8 @@ impl Coordinator {
         }
     }
 
-    /// Plans a recovery, and carries it out if the loss is accepted. With `only`, no other nodes' stores are given up.
+    /// Plans a recovery, and carries it out if the loss is accepted. With `only`, no other nodes' stores are given up, and
+    /// it is carried out only if all of those are still lost.
     pub(crate) async fn recover(
         &self,
         from: Option<NodeId>,
@@ -95,8 +96,12 @@ impl Coordinator {
         };
         let plan = self.plan(from, backup.as_ref()).await.map_err(|why| why.to_string())?;
         if let Some(only) = &only {
-            plan.stays_within(only)
-                .map_err(|why| format!("{why}; nothing was changed: run the command again"))?;
+            let changed = |why| format!("{why}; no shard was changed: run the command again");
+            plan.stays_within(only).map_err(changed)?;
+            // A node that has returned may have brought back the system shard, and with it the clients.
+            if accept_data_loss && let Some(node) = only.iter().find(|node| !plan.given_up.contains_key(node)) {
+                return Err(changed(format!("node {node} has returned")));
+            }
         }
         if accept_data_loss {
             return self.carry_out(plan, from, backup.as_ref()).await;

@@ -1,8 +1,11 @@
 """A restore brings back a revoked key, which must not work before the operator has revoked it again."""
 
 import itertools
+import select
 import shutil
+import socket
 import urllib.error
+import urllib.parse
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
@@ -14,6 +17,8 @@ from kit.waiting import wait_for
 
 SECONDS_MAX = 60
 RECOVERY_SECONDS_MAX = 400
+# Per second.
+SLOW_BYTES = 4096
 OPERATOR, STRANGER = "192.0.2.7", "192.0.2.8"
 # The test acts as a reverse proxy, to have clients that are not on loopback.
 SETTINGS = {"HALO_HTTP__TRUSTED_PROXIES": '["127.0.0.1"]'}
@@ -65,7 +70,7 @@ def after_restore(world):
 
 def during_recovery(loses_system_shard):
     def case(world):
-        """A client that retries throughout a recovery gets no response from the recovered shard. The console still shows an outage."""
+        """Neither a client that retries throughout a recovery nor a slow upload reaches the recovered shard. The console shows an outage."""
         with variables(SETTINGS), world.cluster("recovery-admission", nodes=4, extra=SEPARATE) as cluster:
             wait_for(lambda: is_balanced(cluster), RECOVERY_SECONDS_MAX, "the voters to be placed", cluster.problems)
             create_buckets(cluster)
@@ -75,12 +80,16 @@ def during_recovery(loses_system_shard):
             pairs = ((name, set(pair)) for name, shard in homes.items() for pair in itertools.combinations(held[shard], 2))
             bucket, lost = next((name, pair) for name, pair in pairs if (pair <= held[0]) == loses_system_shard)
             assert s3_code(cluster, STRANGER, bucket=bucket) is None
+            upload = slow_upload(cluster, bucket)
             for node in lost:
                 cluster.kill(node)
                 shutil.rmtree(cluster.data / f"node-{node}" / "metadata")
             wait_for(lambda: s3_code(cluster, STRANGER, bucket=bucket), SECONDS_MAX, "the shard to fail")
             wait_for(lambda: "given_up" in cluster.admin_loose("shard", "recover"), SECONDS_MAX, "a plan")
-            assert status(cluster.info["console"]["url"], "/") == 200
+            console = cluster.info["console"]["url"]
+            assert [status(console, path) for path in ("/", "/api/health")] == [200, 200]
+            if loses_system_shard:
+                assert [status(console, path) for path in ("/api/session", "/share/x", "/vnc/socket")] == [503] * 3
 
             def recover():
                 cluster.admin("shard", "recover", "--accept-data-loss")
@@ -93,11 +102,31 @@ def during_recovery(loses_system_shard):
                     codes.add(s3_code(cluster, STRANGER, bucket=bucket))
                 recovery.result()
             assert codes == {"ServiceUnavailable"}, codes
+            assert upload.result().startswith(b"HTTP/1.1 503"), upload.result()
             cluster.admin("metadata", "admit", "--all")
             wait_for(lambda: s3_code(cluster, STRANGER, bucket=bucket) is None, SECONDS_MAX, "all clients to be served")
         return {}
 
     return case
+
+
+def slow_upload(cluster, bucket):
+    """Begins an upload that would outlast the recovery. Returns a future of the response, once the server reads the body."""
+    url = urllib.parse.urlsplit(cluster.boto().generate_presigned_url("put_object", {"Bucket": bucket, "Key": "slow"}))
+    connection = socket.create_connection((url.hostname, url.port), timeout=SECONDS_MAX)
+    head = f"PUT {url.path}?{url.query} HTTP/1.1\r\nHost: {url.netloc}\r\nX-Forwarded-For: {STRANGER}\r\n"
+    connection.sendall(f"{head}Content-Length: {1 << 30}\r\nExpect: 100-continue\r\n\r\n".encode())
+    assert connection.recv(4096).startswith(b"HTTP/1.1 100")
+
+    def send():
+        with connection:
+            for _ in range(RECOVERY_SECONDS_MAX):
+                connection.sendall(bytes(SLOW_BYTES))
+                if select.select([connection], [], [], 1)[0]:
+                    return connection.recv(4096)
+        return b"no response"
+
+    return ThreadPoolExecutor().submit(send)
 
 
 def refusal(cluster):

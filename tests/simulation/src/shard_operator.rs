@@ -65,7 +65,7 @@ impl Held {
     pub(crate) async fn recover(self, via: NodeId, lost: BTreeSet<NodeId>) -> Result<Vec<ShardId>, String> {
         let (mut recovered, mut refusal) = (Vec::new(), String::new());
         for _ in 0..REQUESTS_MAX {
-            match self.request_recovery(via, Some(lost.clone())).await {
+            match self.plan_and_recover(via, &lost).await {
                 Ok(None) => return Ok(recovered),
                 Ok(Some(done)) => recovered.extend(done.shards.iter().map(|one| one.shard)),
                 Err(why) => refusal = why,
@@ -73,6 +73,22 @@ impl Held {
             tokio::time::sleep(REQUEST_PAUSE).await;
         }
         Err(refusal)
+    }
+
+    /// Whether a recovery stops whose plan gave up the store of `via`, which runs again.
+    pub(crate) async fn stops_for_returned(self, via: NodeId, mut given_up: BTreeSet<NodeId>) -> bool {
+        given_up.insert(via);
+        self.request_recovery(via, Some(given_up)).await.is_err()
+    }
+
+    /// The two requests of the admin API.
+    async fn plan_and_recover(&self, via: NodeId, lost: &BTreeSet<NodeId>) -> Result<Option<RecoveryPlan>, String> {
+        let Some(plan) = self.request_recovery(via, None).await? else {
+            return Ok(None);
+        };
+        plan.stays_within(lost)?;
+        self.request_recovery(via, Some(plan.given_up.into_keys().collect()))
+            .await
     }
 
     /// Only plans, unless the loss of some nodes is `accepted`. `None` if every shard has a majority.

@@ -174,9 +174,9 @@ pub(super) async fn recover(
         let sentence = format!("with `accept_data_loss`, {}", plan.summary());
         return Err(ApiError::new(StatusCode::BAD_REQUEST, sentence));
     }
-    clients::keep_out(super::cluster(&parts)?, &plan).await;
-    // This plans again, because lost nodes may have returned meanwhile.
-    let recovery = recovery(&parts, &wanted, true).await?;
+    clients::keep_out(super::cluster(&parts)?, &plan).await?;
+    let give_up = Some(plan.given_up.into_keys().collect());
+    let recovery = recovery(&parts, &Recover { give_up, ..wanted }, true).await?;
     let done = recovery.to_string();
     Ok(Json(Recovered {
         done,

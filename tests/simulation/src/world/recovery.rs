@@ -80,6 +80,12 @@ impl World {
             Err(shard) if required[&shard].is_empty() => return Ok(false),
             Err(shard) => return Err(format!("DUR-5: the surviving replica of shard {shard} was not found")),
         };
+        if !plan.shards.is_empty() && !plan.given_up.contains_key(&via) {
+            let given_up = plan.given_up.keys().copied().collect();
+            if self.on_proxy(SETTLE_MS, |proxy| proxy.held().stops_for_returned(via, given_up)) != Some(true) {
+                return Err("SEC-1: a recovery went on although a lost node had returned".to_owned());
+            }
+        }
         self.recover(&plan, &lost, &survivors)?;
         // The stores that were only away come back after writes that they lack.
         self.run_for(2_000);

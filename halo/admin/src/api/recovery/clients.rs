@@ -22,7 +22,7 @@ use crate::api::model::DoneLine;
 use crate::api::refusal::{ApiError, Document};
 
 const ADDRESSES_MAX: usize = 256;
-/// A process notices within 10 s that the system shard is down, and a request waits up to 20 s for a shard.
+/// A process notices within 10 s that the system shard is down, and ends its requests 10 s later. The rest is a margin.
 pub const DRAIN: Duration = Duration::from_secs(30);
 
 /// `POST /v1/metadata/admit`
@@ -58,17 +58,20 @@ pub(in crate::api) async fn admit(State(parts): Parts, Document(wanted): Documen
 }
 
 /// Returns when no request waits for the plan's shards any more. It would be served from their earlier state.
-pub(super) async fn keep_out(client: &ClusterClient, plan: &RecoveryPlan) {
-    if plan.shards.is_empty() {
-        return;
-    }
+pub(super) async fn keep_out(client: &ClusterClient, plan: &RecoveryPlan) -> Result<(), ApiError> {
     // Without the system shard, the processes refuse clients by themselves.
-    if plan.shards.iter().all(|one| one.shard != ShardId::SYSTEM)
-        && let Err(error) = admitted_clients::refuse_all(client, ACCEPT_MAX).await
-    {
-        tracing::warn!(%error, "clients will be refused only once the recovered shards have returned");
+    if plan.shards.iter().all(|one| one.shard != ShardId::SYSTEM) {
+        let failed = |error| {
+            let sentence = format!(
+                "no shard was recovered, because the system shard did not store that clients are refused ({error}): \
+                 fix what `halo admin status` reports about that shard, then run the command again"
+            );
+            ApiError::new(StatusCode::SERVICE_UNAVAILABLE, sentence)
+        };
+        admitted_clients::refuse_all(client, ACCEPT_MAX).await.map_err(failed)?;
     }
     tokio::time::sleep(DRAIN).await;
+    Ok(())
 }
 
 pub(in crate::api) fn problem(passes: &Passes) -> Option<ProblemLine> {
