@@ -15,6 +15,7 @@ use axum::response::{AppendHeaders, IntoResponse, Response};
 use http::Method;
 use http::header::SET_COOKIE;
 use http::request::Parts;
+use http_server::InOutage;
 use serde_json::{Value, json};
 
 use crate::call::api_request;
@@ -37,7 +38,8 @@ pub(crate) async fn serve(parts: &ConsoleParts, head: &Parts) -> Result<Response
     let sent = cookies
         .iter()
         .find(|cookie| cookie.values(&head.headers).iter().any(|value| is_valid(parts, value)));
-    if !is_available(parts).await {
+    // The metadata may just have returned in an earlier state, in which a revoked session is valid.
+    if head.extensions.get::<InOutage>().is_some() || !is_available(parts).await {
         let nodes = match sent {
             Some(_) => status(parts, head).await?["nodes"].take(),
             None => Value::Null,

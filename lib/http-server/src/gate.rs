@@ -43,21 +43,30 @@ pub struct Gate {
     pub state: watch::Receiver<GateState>,
     /// Requests whose paths begin with one of these always pass.
     pub open_paths: &'static [&'static str],
-    /// Whether a request for this path passes while the state is unknown.
+    /// Whether a request for this path passes while the state is unknown. It is then marked with [`InOutage`].
     pub passes_in_outage: fn(&str) -> bool,
     /// Makes the content type and body of the API's 503 from a sentence.
     pub refusal: fn(&str) -> (&'static str, String),
 }
 
+/// Marks a request whose client may not be admitted. Its handler must authorize nothing with the metadata.
+#[derive(Clone, Copy, Debug)]
+pub struct InOutage;
+
 impl Gate {
-    /// `None` for a request that always passes.
-    pub(crate) fn guard(&self, request: &Parts) -> Option<Guard> {
+    /// `None` for a request that passes whoever is admitted.
+    pub(crate) fn guard(&self, request: &mut Parts) -> Option<Guard> {
         let path = request.uri.path();
-        let is_exempt = self.open_paths.iter().any(|open| path.starts_with(open)) || is_local(request);
-        (!is_exempt).then(|| Guard {
+        if self.open_paths.iter().any(|open| path.starts_with(open)) || is_local(request) {
+            return None;
+        }
+        if *self.state.borrow() == GateState::Unknown && (self.passes_in_outage)(path) {
+            request.extensions.insert(InOutage);
+            return None;
+        }
+        Some(Guard {
             gate: self.clone(),
             client: client_address(&request.extensions),
-            passes_in_outage: (self.passes_in_outage)(path),
         })
     }
 }
@@ -70,14 +79,13 @@ pub(crate) type Closing = Pin<Box<dyn Future<Output = Refusal> + Send>>;
 pub(crate) struct Guard {
     gate: Gate,
     client: Option<IpAddr>,
-    passes_in_outage: bool,
 }
 
 impl Guard {
     /// The response, if the request must not pass now.
     pub(crate) async fn refuse(&mut self) -> Option<Refusal> {
         let (state, client) = (&mut self.gate.state, self.client);
-        if !self.passes_in_outage && *state.borrow() == GateState::Unknown {
+        if *state.borrow() == GateState::Unknown {
             let known = state.wait_for(|state| *state != GateState::Unknown);
             drop(tokio::time::timeout(UNKNOWN_MAX, known).await);
         }
@@ -85,7 +93,6 @@ impl Guard {
             GateState::Open => return None,
             GateState::Only(admitted) if client.is_some_and(|client| admitted.contains(&client)) => return None,
             GateState::Only(_) => NOT_ADMITTED,
-            GateState::Unknown if self.passes_in_outage => return None,
             GateState::Unknown => UNKNOWN,
         };
         metrics::counter!("halo_unadmitted_requests_total").increment(1);
@@ -187,7 +194,7 @@ mod tests {
     }
 
     async fn lets_pass(gate: &Gate, request: &Parts) -> bool {
-        match gate.guard(request) {
+        match gate.guard(&mut request.clone()) {
             Some(mut guard) => guard.refuse().await.is_none(),
             None => true,
         }
@@ -232,6 +239,21 @@ mod tests {
         }
     }
 
+    #[test]
+    fn sec_1_a_request_that_passes_only_because_of_an_outage_is_marked() {
+        for (state, peer, path, is_marked) in [
+            (GateState::Unknown, "192.0.2.8", "/page", true),
+            (GateState::Unknown, "192.0.2.8", "/", false),
+            (GateState::Unknown, "127.0.0.1", "/page", false),
+            (GateState::Open, "192.0.2.8", "/page", false),
+        ] {
+            let mut request = request(peer, path);
+            let is_guarded = gate(state).1.guard(&mut request).is_some();
+            assert_eq!(request.extensions.get::<InOutage>().is_some(), is_marked, "{request:?}");
+            assert!(!(is_marked && is_guarded), "{request:?}");
+        }
+    }
+
     #[tokio::test(start_paused = true)]
     async fn sec_1_a_request_at_the_start_waits_for_the_state() {
         let request = request("192.0.2.8", "/");
@@ -253,12 +275,12 @@ mod tests {
         for (path, state, lasts, ends) in [
             ("/", GateState::Unknown, short, false),
             ("/", GateState::Unknown, long, true),
-            ("/page", GateState::Unknown, long, false),
+            ("/page", GateState::Unknown, long, true),
             ("/", only("192.0.2.7"), short, true),
             ("/", only("192.0.2.8"), long, false),
         ] {
             let (sender, gate) = gate(GateState::Open);
-            let mut closing = gate.guard(&request("192.0.2.8", path)).map(Guard::closing);
+            let mut closing = gate.guard(&mut request("192.0.2.8", path)).map(Guard::closing);
             let call = async {
                 sender.send_replace(state.clone());
                 tokio::time::sleep(lasts).await;

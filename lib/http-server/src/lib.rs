@@ -35,7 +35,7 @@ pub use admission::{Admission, AdmissionOptions, Permit};
 pub use audit_trail::audit_trail;
 pub use customer::customer;
 pub use forwarded::{Forwarded, ForwardingHeaders, Network, TrustedProxies, VmHosts, client_address, is_host};
-pub use gate::{Gate, GateState, NOT_ADMITTED};
+pub use gate::{Gate, GateState, InOutage, NOT_ADMITTED};
 pub use header_case::HeaderCase;
 pub use linger::RequestBody;
 pub use metering::{Tally, TrafficMeter};

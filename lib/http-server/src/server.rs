@@ -291,14 +291,13 @@ impl Connection {
             async move {
                 annotate(&mut request, info, &options).await;
                 let is_health_check = health::is_asked(&request);
-                let (head, body) = request.into_parts();
-                let mut guard = options.gate.as_ref().and_then(|gate| gate.guard(&head));
+                let (mut head, body) = request.into_parts();
+                let mut guard = options.gate.as_ref().and_then(|gate| gate.guard(&mut head));
                 let own = match &mut guard {
                     _ if is_health_check => Some(health::answer()),
                     Some(guard) => guard.refuse().await,
                     None => None,
                 };
-                let is_read = head.method.is_safe();
                 let mut closing = guard.filter(|_| own.is_none()).map(Guard::closing);
                 let mut response = match own {
                     Some(own) => {
@@ -313,8 +312,7 @@ impl Connection {
                 expectation.settle(&mut response, unread.is_body_read());
                 busy.answered(&response);
                 *response.extensions_mut() = Extensions::clone(&spelling);
-                // A bulk request goes on working while its response is sent. A download was authorized already.
-                let closing = closing.filter(|_| !is_read);
+                // Bulk requests, ZIP files and large objects authorize their later parts while the response is sent.
                 let response = response.map(|body| Answering::new(body, busy));
                 Ok::<_, S::Error>(response.map(|body| Guarded { body, closing }))
             }

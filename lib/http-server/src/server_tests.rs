@@ -437,8 +437,8 @@ async fn sec_1_a_request_in_progress_gets_the_refusal_when_the_gate_closes() {
 }
 
 #[tokio::test]
-async fn sec_1_a_closing_gate_ends_the_response_to_a_change_but_no_download() {
-    for (method, is_finished) in [("POST", false), ("GET", true)] {
+async fn sec_1_a_closing_gate_ends_a_response_that_has_begun() {
+    for (method, closes) in [("POST", true), ("GET", true), ("GET", false)] {
         let ((gate, options), go_on) = (gated(), Arc::new(Notify::new()));
         let told = Arc::clone(&go_on);
         let service = service_fn(move |_| {
@@ -458,10 +458,12 @@ async fn sec_1_a_closing_gate_ends_the_response_to_a_change_but_no_download() {
         tokio::spawn(server.run(service, std::future::pending()));
         stream.write_all(from_afar(method).as_bytes()).await.unwrap();
         assert_eq!(stream.read_u8().await.unwrap(), b'H');
-        gate.send_replace(crate::GateState::Only([].into()));
+        if closes {
+            gate.send_replace(crate::GateState::Only([].into()));
+        }
         go_on.notify_one();
         let mut rest = String::new();
         stream.read_to_string(&mut rest).await.unwrap();
-        assert_eq!(rest.contains("done"), is_finished, "{method}: {rest}");
+        assert_eq!(rest.contains("done"), !closes, "{method}: {rest}");
     }
 }

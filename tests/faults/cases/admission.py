@@ -1,6 +1,7 @@
 """A restore brings back a revoked key, which must not work before the operator has revoked it again."""
 
 import itertools
+import json
 import select
 import shutil
 import socket
@@ -98,11 +99,14 @@ def during_recovery(loses_system_shard):
 
             with ThreadPoolExecutor() as pool:
                 recovery, codes = pool.submit(recover), set()
+                # With the system shard, clients are served until the refusal is stored.
+                validated = pool.submit(validates_sessions, console, lambda: recovery.done() or not loses_system_shard)
                 while not recovery.done():
                     codes.add(s3_code(cluster, STRANGER, bucket=bucket))
                 recovery.result()
             assert codes == {"ServiceUnavailable"}, codes
-            assert upload.result().startswith(b"HTTP/1.1 503"), upload.result()
+            assert not validated.result(), "the console validated a session against the recovered system shard"
+            assert upload.result().startswith(b"HTTP/1.1 503") and f"Your address is {STRANGER}".encode() in upload.result(), upload.result()
             cluster.admin("metadata", "admit", "--all")
             wait_for(lambda: s3_code(cluster, STRANGER, bucket=bucket) is None, SECONDS_MAX, "all clients to be served")
         return {}
@@ -127,6 +131,15 @@ def slow_upload(cluster, bucket):
         return b"no response"
 
     return ThreadPoolExecutor().submit(send)
+
+
+def validates_sessions(console, is_over):
+    """Whether the console ever reports the metadata as available, which it does only after it has looked for a session."""
+    while not is_over():
+        code, body = get(console, "/api/health")
+        if code == 200 and json.loads(body)["available"]:
+            return True
+    return False
 
 
 def refusal(cluster):
@@ -157,9 +170,13 @@ def s3_code(cluster, client, key=None, bucket="data"):
 
 
 def status(url, path):
+    return get(url, path)[0]
+
+
+def get(url, path):
     origin = "/".join(url.split("/")[:3])
     try:
         with urllib.request.urlopen(urllib.request.Request(origin + path, headers={"X-Forwarded-For": STRANGER}), timeout=SECONDS_MAX) as response:
-            return response.status
+            return response.status, response.read()
     except urllib.error.HTTPError as error:
-        return error.code
+        return error.code, error.read()

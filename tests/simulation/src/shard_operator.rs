@@ -78,7 +78,8 @@ impl Held {
     /// Whether a recovery stops whose plan gave up the store of `via`, which runs again.
     pub(crate) async fn stops_for_returned(self, via: NodeId, mut given_up: BTreeSet<NodeId>) -> bool {
         given_up.insert(via);
-        self.request_recovery(via, Some(given_up)).await.is_err()
+        let refusal = self.request_recovery(via, Some(given_up)).await.err();
+        refusal.is_some_and(|why| why.contains("has returned"))
     }
 
     /// The two requests of the admin API.
