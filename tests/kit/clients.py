@@ -271,6 +271,6 @@ def is_installed(kind: type[Client]) -> bool:
 
 
 def has_javascript_sdk() -> bool:
-    """The SDK needs Node 18; Ubuntu 22.04 has 12."""
+    """`./dev test` installs Node.js 26 if the system's is older."""
     version = subprocess.run([JavaScript.name, "--version"], capture_output=True, text=True).stdout
-    return (NODE_MODULES / "@aws-sdk").is_dir() and int(version.lstrip("v").split(".")[0]) >= 18
+    return (NODE_MODULES / "@aws-sdk").is_dir() and int(version.lstrip("v").split(".")[0]) >= 26

@@ -259,13 +259,12 @@ fn many_cores_get_many_codegen_units() {
 }
 
 #[test]
-fn node_is_installed_only_if_the_system_has_none_that_runs_vite() {
+fn node_is_installed_only_if_the_system_has_none_of_version_26_or_later() {
     for (version, is_too_old) in [
         ("18.20.4", true),
-        ("20.9.0", true),
-        ("20.19.0", false),
-        ("22.12.0", true),
-        ("24.1.0", false),
+        ("24.1.0", true),
+        ("26.0.0", false),
+        ("30.1.0", false),
     ] {
         let computer = Computer::new();
         computer.stub("node", &format!("echo v{version}"));

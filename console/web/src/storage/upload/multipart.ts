@@ -37,7 +37,7 @@ export async function createUpload(bucket: Bucket, key: string, type: string, si
 
 export async function listParts(bucket: Bucket, { key, id }: Upload, signal: AbortSignal): Promise<Map<number, Part>> {
   const parts = new Map<number, Part>();
-  for (let after = 0; after < PARTS_MAX; ) {
+  for (let after = 0; after < PARTS_MAX;) {
     const root = await s3Xml(bucket, { key, query: { uploadId: id, "part-number-marker": after }, signal });
     const page = children(root, "Part");
     for (const item of page) {
